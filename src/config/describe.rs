@@ -50,6 +50,7 @@ const SHOWN_WHERE_SET: &[&str] = &[
     REGISTRY_URL,
     "confluent.value.schema.validation",
     "follower.replication.throttled.rate",
+    super::DELAY_ENABLE,
     "klamm.metrics.listener",
     "leader.replication.throttled.rate",
     "replica.alter.log.dirs.io.max.bytes.per.second",

@@ -117,8 +117,6 @@ pub enum Effect {
     NoEffect(&'static str),
     /// Accepted; it promises nothing by itself, and acts when this part is there.
     Waits(&'static str),
-    /// Accepted without a warning: it describes a topic that is created when this part is there.
-    OfTopic(&'static str),
     /// It does what Kafka says it does for the default and this value; all others ask for this part, and are refused.
     ActsFor(&'static str, &'static str),
     /// It changes what is promised, and this part is not there: refused unless it is the default.
@@ -211,7 +209,7 @@ impl ConfigKey {
             }
             Effect::LoneNode => format!("{} Matters with more than one node.", self.doc),
             Effect::NoEffect(why) => format!("{} No effect in klamm: {why}.", self.doc),
-            Effect::Waits(part) | Effect::OfTopic(part) => {
+            Effect::Waits(part) => {
                 format!("{} No effect until klamm supports {part}.", self.doc)
             }
             Effect::RefusedUntil(part) => {
@@ -371,8 +369,7 @@ fn check_throttled(items: &[String]) -> Result<(), String> {
 }
 
 fn check_offset_reset(text: &str) -> Result<(), String> {
-    let by_duration = text.strip_prefix("by_duration:").is_some_and(|span| span.starts_with('P'));
-    if by_duration || matches!(text, "latest" | "earliest") {
+    if super::ShareOffsetReset::parse(text).is_some() {
         return Ok(());
     }
     Err("must be one of latest, earliest, by_duration:PnDTnHnMn.nS".to_owned())

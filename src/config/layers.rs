@@ -154,6 +154,11 @@ impl BrokerLayers {
         self.optional_integer(name).map(Option::unwrap_or_default)
     }
 
+    /// The value of a key of Kafka's type `int`.
+    pub(super) fn int(&self, name: &str) -> Result<i32, ConfigError> {
+        Ok(i32::try_from(self.integer(name)?).unwrap_or(i32::MAX))
+    }
+
     pub(super) fn optional_integer(&self, name: &str) -> Result<Option<i64>, ConfigError> {
         match self.value(name)? {
             Some(Value::Integer(number)) => Ok(Some(number)),

@@ -226,7 +226,7 @@ fn look_at(name: &str, value: &str) -> Result<Found, ConfigError> {
             value: value.to_owned(),
             part: format!("{} for a single listener", row.name),
         }),
-        Effect::Acts | Effect::LoneNode | Effect::OfTopic(_) => Ok(Found::Acts),
+        Effect::Acts | Effect::LoneNode => Ok(Found::Acts),
         Effect::ActsFor(..) | Effect::RefusedUntil(_) => {
             row.check_built(value).map_err(|error| error.of_key(name)).map(|()| Found::Acts)
         }

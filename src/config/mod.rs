@@ -8,6 +8,7 @@ use klamm_types as types;
 
 mod adopted;
 mod authorizer;
+mod bounded;
 mod broker;
 mod cleaner;
 mod cluster;
@@ -29,6 +30,7 @@ mod quorum;
 mod quotas;
 mod replication;
 mod sasl;
+mod share;
 pub mod table;
 mod throttled;
 mod tls;
@@ -38,13 +40,14 @@ mod transactions;
 mod verification;
 
 pub use authorizer::{AuthorizerConfig, STANDARD_AUTHORIZER};
+pub use bounded::MemberTimes;
 pub use broker::BrokerConfig;
 pub use cleaner::CleanerConfig;
 pub use cluster::ClusterConfig;
 pub use connections::{ConnectionLimit, ConnectionLimits};
 pub use describe::{DescribedConfig, REGISTRY_URL, Synonym, describe_client_metrics};
 pub use error::{ConfigError, Warning};
-pub use groups::{ConsumerGroupSettings, GroupSettings, MigrationPolicy};
+pub use groups::{GroupSettings, MigrationPolicy};
 pub use key::{ConfigKey, Effect, Fallback, Importance, Kind, Scope, Update, Valid, Value};
 pub use layers::{ConfigSource, broker_key};
 pub use listeners::{AdvertisedListener, ListenAddress, Listener, SecurityProtocol};
@@ -58,6 +61,10 @@ pub use quotas::QuotaWindows;
 pub use replication::ReplicationConfig;
 pub use sasl::{
     CONTROLLER_MECHANISM, INTER_BROKER_MECHANISM, KeyRefresh, ListenerSasl, OAuthBearerConfig, SaslMechanism,
+};
+pub use share::{
+    DEAD_LETTER_TOPIC, DEAD_LETTERS_ENABLE, DELAY_ENABLE, DeliverySettings, ShareCoordinatorSettings,
+    ShareOffsetReset, ShareSettings,
 };
 pub use throttled::ThrottledReplicas;
 pub use tls::{

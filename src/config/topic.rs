@@ -7,6 +7,7 @@ use super::error::ConfigError;
 use super::key::{Scope, Value};
 use super::layers::BrokerLayers;
 use super::nearest::suggest;
+use super::share::{DEAD_LETTERS_ENABLE, DELAY_ENABLE};
 use super::table;
 use super::throttled::ThrottledReplicas;
 
@@ -97,6 +98,8 @@ pub struct TopicConfig {
     pub cleanup_policy: CleanupPolicy,
     /// `compression.type` with its level.
     pub compression_type: CompressionSetting,
+    /// `klamm.delivery.delay.enable`
+    pub delays_delivery: bool,
     pub delete_retention_ms: i64,
     pub file_delete_delay_ms: i64,
     pub flush_messages: i64,
@@ -126,6 +129,8 @@ pub struct TopicConfig {
     pub segment_index_bytes: u32,
     pub segment_jitter_ms: i64,
     pub segment_ms: i64,
+    /// `errors.deadletterqueue.group.enable`
+    pub takes_dead_letters: bool,
     pub unclean_leader_election_enable: bool,
 }
 
@@ -145,6 +150,7 @@ impl TopicConfig {
         let read = Self {
             cleanup_policy: CleanupPolicy { delete: has("delete"), compact: has("compact") },
             compression_type: view.compression(),
+            delays_delivery: view.value(DELAY_ENABLE) == Value::Boolean(true),
             delete_retention_ms: view.integer("delete.retention.ms"),
             file_delete_delay_ms: view.integer("file.delete.delay.ms"),
             flush_messages: view.integer("flush.messages"),
@@ -176,6 +182,7 @@ impl TopicConfig {
             segment_index_bytes: view.size("segment.index.bytes"),
             segment_jitter_ms: view.integer("segment.jitter.ms"),
             segment_ms: view.integer("segment.ms"),
+            takes_dead_letters: view.value(DEAD_LETTERS_ENABLE) == Value::Boolean(true),
             unclean_leader_election_enable: view.value("unclean.leader.election.enable")
                 == Value::Boolean(true),
         };

@@ -29,22 +29,20 @@ pub struct TransactionSettings {
 
 impl TransactionSettings {
     pub(super) fn build(layers: &BrokerLayers) -> Result<Self, ConfigError> {
-        let int =
-            |name: &str| Ok::<i32, ConfigError>(i32::try_from(layers.integer(name)?).unwrap_or(i32::MAX));
         let factor = layers.optional_integer("transaction.state.log.replication.factor")?;
         let min_isr = layers.optional_integer("transaction.state.log.min.isr")?;
         Ok(Self {
-            max_timeout_ms: int("transaction.max.timeout.ms")?,
+            max_timeout_ms: layers.int("transaction.max.timeout.ms")?,
             id_expiration_ms: layers.integer("transactional.id.expiration.ms")?,
             id_expiration_interval_ms: layers
                 .integer("transaction.remove.expired.transaction.cleanup.interval.ms")?,
             abort_interval_ms: layers
                 .integer("transaction.abort.timed.out.transaction.cleanup.interval.ms")?,
             two_phase_commit: layers.boolean("transaction.two.phase.commit.enable")?,
-            topic_partitions: int("transaction.state.log.num.partitions")?,
+            topic_partitions: layers.int("transaction.state.log.num.partitions")?,
             topic_replication_factor: factor.and_then(|factor| i16::try_from(factor).ok()),
             topic_min_isr: min_isr.and_then(|min_isr| i32::try_from(min_isr).ok()),
-            topic_segment_bytes: int("transaction.state.log.segment.bytes")?,
+            topic_segment_bytes: layers.int("transaction.state.log.segment.bytes")?,
         })
     }
 }

@@ -41,6 +41,7 @@ mod control;
 mod error;
 mod header;
 mod legacy;
+mod not_before;
 mod reader;
 mod rewrite;
 mod stored;
@@ -59,6 +60,7 @@ pub use header::{
     TimestampType, advance_sequence, assign_offsets,
 };
 pub use legacy::LegacyMessage;
+pub use not_before::{NOT_BEFORE_HEADER, NoTime};
 pub use reader::{Header, HeaderRef, Headers, HeadersIter, OwnedRecords, Record, RecordReader, RecordRef};
 pub use rewrite::{Rewrite, assign_producer, empty_batch, recompress, rewrite, stamp};
 pub use stored::{StoredFault, check_records, check_stored};

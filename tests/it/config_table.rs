@@ -13,8 +13,9 @@ const OF_AUTHORIZER: &[&str] = &["allow.everyone.if.no.acl.found", "super.users"
 /// klamm's own, and one of Confluent's brokers.
 const OWN: &[&str] = &["klamm.metrics.listener", "confluent.schema.registry.url"];
 
-/// Of Confluent's brokers.
-const OF_TOPICS: &[&str] = &["confluent.key.schema.validation", "confluent.value.schema.validation"];
+/// Two of Confluent's brokers, and klamm's own.
+const OF_TOPICS: &[&str] =
+    &["confluent.key.schema.validation", "confluent.value.schema.validation", "klamm.delivery.delay.enable"];
 
 /// scope, name, type, default, valid values, importance, update mode or synonym, internal.
 fn facts() -> Vec<Vec<String>> {

@@ -46,7 +46,7 @@ mod tests;
 use std::collections::{BTreeMap, HashMap};
 
 use crate::assignor::Partitions;
-use crate::config::ConsumerGroupSettings;
+use crate::config::MemberTimes;
 use crate::metadata::{ConfigResource, ConfigResourceType, Rights};
 use crate::protocol::Str;
 use crate::records::GroupRecord;
@@ -198,7 +198,7 @@ impl ConsumerGroup {
     }
 
     /// The settings of the group.
-    fn settings(&self, step: &Step<'_>) -> ConsumerGroupSettings {
+    fn settings(&self, step: &Step<'_>) -> MemberTimes {
         let resource = ConfigResource::new(ConfigResourceType::Group, self.id.as_str());
         step.settings.consumer_group(&step.image.configs(&resource))
     }

@@ -1,0 +1,94 @@
+//! A number that a group may set for itself, within bounds that the broker sets.
+
+use std::collections::BTreeMap;
+
+use super::error::ConfigError;
+use super::key::{Scope, Value};
+use super::layers::BrokerLayers;
+use super::table;
+
+/// The group's key `KIND.NAME`, with the broker's `group.KIND.NAME`, `group.KIND.min.NAME` and `group.KIND.max.NAME`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct Bounded {
+    key: &'static str,
+    default: i32,
+    min: i32,
+    max: i32,
+}
+
+impl Bounded {
+    pub fn build(layers: &BrokerLayers, key: &'static str) -> Result<Self, ConfigError> {
+        let int = |bound| layers.int(&broker_key(key, bound));
+        Ok(Self { key, default: int("")?, min: int("min.")?, max: int("max.")? })
+    }
+
+    /// What holds for a group with these settings: within the bounds, whatever they were when it was set.
+    pub fn of(&self, own: &BTreeMap<String, String>) -> i32 {
+        self.set_in(own).map_or(self.default, |number| number.min(self.max).max(self.min))
+    }
+
+    pub fn check(&self, own: &BTreeMap<String, String>) -> Result<(), ConfigError> {
+        let (side, bound, limit) = match self.set_in(own) {
+            Some(number) if number < self.min => ("below", "min.", self.min),
+            Some(number) if number > self.max => ("above", "max.", self.max),
+            _ => return Ok(()),
+        };
+        let bound = broker_key(self.key, bound);
+        Err(ConfigError::Conflict(format!("{} may not be {side} {bound}, {limit}", self.key)))
+    }
+
+    fn set_in(&self, own: &BTreeMap<String, String>) -> Option<i32> {
+        match own_value(own, self.key)? {
+            Value::Integer(number) => i32::try_from(number).ok(),
+            _ => None,
+        }
+    }
+}
+
+fn broker_key(key: &str, bound: &str) -> String {
+    let (kind, name) = key.split_once('.').unwrap_or_default();
+    format!("group.{kind}.{bound}{name}")
+}
+
+/// What a group has set `key` to, where that can be read.
+pub(super) fn own_value(own: &BTreeMap<String, String>, key: &str) -> Option<Value> {
+    let text = own.get(key)?;
+    table::find(Scope::Group, key)?.parse(text).ok()
+}
+
+/// The times that members keep to where the coordinator assigns: in consumer groups and in share groups.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct MemberTimes {
+    pub session_timeout_ms: i32,
+    pub heartbeat_interval_ms: i32,
+    /// The least time between two assignments.
+    pub assignment_interval_ms: i32,
+}
+
+/// Defaults and bounds of [`MemberTimes`] for one kind of group.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct BoundedTimes {
+    pub session_timeout: Bounded,
+    pub heartbeat_interval: Bounded,
+    pub assignment_interval: Bounded,
+}
+
+impl BoundedTimes {
+    pub fn of(&self, own: &BTreeMap<String, String>) -> MemberTimes {
+        MemberTimes {
+            session_timeout_ms: self.session_timeout.of(own),
+            heartbeat_interval_ms: self.heartbeat_interval.of(own),
+            assignment_interval_ms: self.assignment_interval.of(own),
+        }
+    }
+
+    /// Each is within its bounds, and a session is longer than the beats that keep it.
+    pub fn check(&self, own: &BTreeMap<String, String>) -> Result<(), ConfigError> {
+        let Self { session_timeout: session, heartbeat_interval: beat, assignment_interval } = self;
+        [session, beat, assignment_interval].iter().try_for_each(|time| time.check(own))?;
+        if session.of(own) <= beat.of(own) {
+            return Err(ConfigError::Conflict(format!("{} has to be longer than {}", session.key, beat.key)));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,205 @@
+//! The settings of share groups, typed: those of the broker, and what a group may set for itself.
+
+use std::collections::BTreeMap;
+
+use jiff::{Span, SpanRelativeTo};
+
+use super::bounded::{Bounded, BoundedTimes, MemberTimes, own_value};
+use super::error::ConfigError;
+use super::key::Value;
+use super::layers::BrokerLayers;
+
+/// The key by which a topic has share groups hold records back until their time.
+pub const DELAY_ENABLE: &str = "klamm.delivery.delay.enable";
+/// The key by which a topic takes dead letters.
+pub const DEAD_LETTERS_ENABLE: &str = "errors.deadletterqueue.group.enable";
+/// The key by which a share group names the topic for its dead letters.
+pub const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
+
+/// What the broker's configuration says about share groups.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ShareSettings {
+    /// `group.share.max.size`
+    pub max_size: usize,
+    /// `group.share.max.share.sessions`
+    pub sessions_max: usize,
+    /// `group.share.initialize.retry.interval.ms`
+    pub initialize_retry_interval_ms: i64,
+    /// `errors.deadletterqueue.topic.name.prefix`
+    pub dead_letter_prefix: String,
+    /// `errors.deadletterqueue.auto.create.topics.enable`
+    pub creates_dead_letter_topics: bool,
+    pub coordinator: ShareCoordinatorSettings,
+    times: BoundedTimes,
+    delivery_count_limit: Bounded,
+    record_locks_max: Bounded,
+    lock_duration: Bounded,
+}
+
+/// The keys that begin with `share.coordinator.`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ShareCoordinatorSettings {
+    /// `snapshot.update.records.per.snapshot`
+    pub updates_per_snapshot: usize,
+    /// `cold.partition.snapshot.interval.ms`
+    pub cold_snapshot_interval_ms: i64,
+    /// `state.topic.prune.interval.ms`
+    pub prune_interval_ms: i64,
+    pub write_timeout_ms: i64,
+    pub topic_partitions: i32,
+    /// Where it is set.
+    pub topic_replication_factor: Option<i16>,
+    /// Where it is set.
+    pub topic_min_isr: Option<i32>,
+    pub topic_segment_bytes: i32,
+    /// `state.topic.compression.codec`, Kafka's number.
+    pub topic_codec: i8,
+}
+
+/// How one share group's records are handed out.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct DeliverySettings {
+    /// `share.delivery.count.limit`
+    pub delivery_count_limit: i16,
+    /// `share.partition.max.record.locks`
+    pub record_locks_max: i32,
+    /// `share.record.lock.duration.ms`
+    pub lock_duration_ms: i32,
+    /// `share.renew.acknowledge.enable`
+    pub allows_renewal: bool,
+    /// `share.isolation.level`
+    pub reads_committed: bool,
+    /// `share.auto.offset.reset`
+    pub offset_reset: ShareOffsetReset,
+    /// `errors.deadletterqueue.topic.name`
+    pub dead_letter_topic: Option<String>,
+    /// `errors.deadletterqueue.copy.record.enable`
+    pub copies_dead_letters: bool,
+}
+
+/// Where a share group starts in a partition that it has not read yet.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ShareOffsetReset {
+    Earliest,
+    Latest,
+    /// At the first record that is at most so many milliseconds old.
+    ByDuration(i64),
+}
+
+impl ShareOffsetReset {
+    pub(super) fn parse(text: &str) -> Option<Self> {
+        match text {
+            "earliest" => Some(Self::Earliest),
+            "latest" => Some(Self::Latest),
+            _ => {
+                let span = text.strip_prefix("by_duration:").filter(|span| span.starts_with(['P', 'p']))?;
+                let span =
+                    span.parse::<Span>().ok()?.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?;
+                i64::try_from(span.as_millis()).ok().map(Self::ByDuration)
+            }
+        }
+    }
+}
+
+impl ShareSettings {
+    pub(super) fn build(layers: &BrokerLayers) -> Result<Self, ConfigError> {
+        let bounded = |key| Bounded::build(layers, key);
+        Ok(Self {
+            max_size: layers.size("group.share.max.size")?,
+            sessions_max: layers.size("group.share.max.share.sessions")?,
+            initialize_retry_interval_ms: layers.integer("group.share.initialize.retry.interval.ms")?,
+            dead_letter_prefix: layers.text("errors.deadletterqueue.topic.name.prefix")?.unwrap_or_default(),
+            creates_dead_letter_topics: layers.boolean("errors.deadletterqueue.auto.create.topics.enable")?,
+            coordinator: ShareCoordinatorSettings::build(layers)?,
+            times: BoundedTimes {
+                session_timeout: bounded("share.session.timeout.ms")?,
+                heartbeat_interval: bounded("share.heartbeat.interval.ms")?,
+                assignment_interval: bounded("share.assignment.interval.ms")?,
+            },
+            delivery_count_limit: bounded("share.delivery.count.limit")?,
+            record_locks_max: bounded("share.partition.max.record.locks")?,
+            lock_duration: bounded("share.record.lock.duration.ms")?,
+        })
+    }
+
+    pub(super) fn check_group(&self, own: &BTreeMap<String, String>) -> Result<(), ConfigError> {
+        self.times.check(own)?;
+        let numbers = [self.delivery_count_limit, self.record_locks_max, self.lock_duration];
+        numbers.iter().try_for_each(|number| number.check(own))?;
+        match self.delivery(own).dead_letter_topic {
+            Some(topic) if topic.starts_with("__") => Err(ConfigError::InvalidValue {
+                name: DEAD_LETTER_TOPIC.to_owned(),
+                value: topic,
+                why: "names that begin with __ are for internal topics".to_owned(),
+            }),
+            _ => Ok(()),
+        }
+    }
+
+    /// What the members of a share group with these settings of its own keep to.
+    #[must_use]
+    pub fn member_times(&self, own: &BTreeMap<String, String>) -> MemberTimes {
+        self.times.of(own)
+    }
+
+    /// How the records of a share group with these settings of its own are handed out.
+    #[must_use]
+    pub fn delivery(&self, own: &BTreeMap<String, String>) -> DeliverySettings {
+        let text = |key| own_value(own, key).map(|value| value.to_string());
+        let is = |key, wanted| own_value(own, key) == Some(Value::Boolean(wanted));
+        let offset_reset = text("share.auto.offset.reset").and_then(|text| ShareOffsetReset::parse(&text));
+        DeliverySettings {
+            delivery_count_limit: i16::try_from(self.delivery_count_limit.of(own)).unwrap_or(i16::MAX),
+            record_locks_max: self.record_locks_max.of(own),
+            lock_duration_ms: self.lock_duration.of(own),
+            allows_renewal: !is("share.renew.acknowledge.enable", false),
+            reads_committed: text("share.isolation.level").is_some_and(|level| level == "read_committed"),
+            offset_reset: offset_reset.unwrap_or(ShareOffsetReset::Latest),
+            dead_letter_topic: text(DEAD_LETTER_TOPIC).filter(|name| !name.is_empty()),
+            copies_dead_letters: is("errors.deadletterqueue.copy.record.enable", true),
+        }
+    }
+}
+
+impl ShareCoordinatorSettings {
+    fn build(layers: &BrokerLayers) -> Result<Self, ConfigError> {
+        let factor = layers.optional_integer("share.coordinator.state.topic.replication.factor")?;
+        let min_isr = layers.optional_integer("share.coordinator.state.topic.min.isr")?;
+        let codec = layers.integer("share.coordinator.state.topic.compression.codec")?;
+        Ok(Self {
+            updates_per_snapshot: layers.size("share.coordinator.snapshot.update.records.per.snapshot")?,
+            cold_snapshot_interval_ms: layers
+                .integer("share.coordinator.cold.partition.snapshot.interval.ms")?,
+            prune_interval_ms: layers.integer("share.coordinator.state.topic.prune.interval.ms")?,
+            write_timeout_ms: layers.integer("share.coordinator.write.timeout.ms")?,
+            topic_partitions: layers.int("share.coordinator.state.topic.num.partitions")?,
+            topic_replication_factor: factor.and_then(|factor| i16::try_from(factor).ok()),
+            topic_min_isr: min_isr.and_then(|min_isr| i32::try_from(min_isr).ok()),
+            topic_segment_bytes: layers.int("share.coordinator.state.topic.segment.bytes")?,
+            topic_codec: i8::try_from(codec).unwrap_or(0),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::GroupSettings;
+
+    #[test]
+    fn a_duration_is_read_as_iso_8601_without_months_or_a_sign() {
+        let parse = |span: &str| ShareOffsetReset::parse(&format!("by_duration:{span}"));
+        assert_eq!(parse("P1DT2H0.5S"), Some(ShareOffsetReset::ByDuration(93_600_500)));
+        assert_eq!(["P1M", "-PT1H", "1h", "P", ""].map(parse), [None; 5]);
+    }
+
+    #[test]
+    fn a_share_group_sets_its_limits_within_the_brokers() {
+        let settings = GroupSettings::default();
+        let own = |value: &str| BTreeMap::from([("share.delivery.count.limit".to_owned(), value.to_owned())]);
+        assert_eq!(settings.share.delivery(&own("3")).delivery_count_limit, 3);
+        assert_eq!(settings.share.delivery(&own("11")).delivery_count_limit, 10);
+        let refusal = settings.check_group(&own("11")).unwrap_err().to_string();
+        assert!(refusal.contains("group.share.max.delivery.count.limit, 10"), "{refusal}");
+    }
+}
