@@ -28,6 +28,7 @@ sys.path.insert(0, str(HERE / "drivers"))
 
 T = TypeVar("T")
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
+SMALL_JVM = ("-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1")
 
 
 class Mismatch(Exception):
@@ -391,15 +392,24 @@ class World:
         if name in ("franz", "sarama", "sarama-old", "kafka-go"):
             return Driver([self.once(f"go {release}", lambda: self.build_go(release)), name, bootstrap])
         if name == "java" and release:
-            small = ["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]
-            return Driver(["java", *small, "-cp", f"{release}/*", drivers / "JavaClient.java", bootstrap])
+            return Driver(["java", *SMALL_JVM, "-cp", f"{release}/*", drivers / "JavaClient.java", bootstrap])
         if name == "java":
             return Driver([KAFKA, "java", drivers / "JavaClient.java", bootstrap])
+        if name == "java-share":
+            classpath = self.once("ShareClient", lambda: self.build_java(drivers / "ShareClient.java"))
+            return Driver(["java", *SMALL_JVM, "-cp", classpath, "ShareClient", bootstrap])
         if name == "kcat":
             return command_clients.Kcat(bootstrap)
         if name == "klamm":
             return command_clients.Klamm(bootstrap, klamm())
         raise ValueError(name)
+
+    def build_java(self, source: Path) -> str:
+        """Compiles a driver that is started often; returns the class path to run it with."""
+        jars = subprocess.run([KAFKA, "classpath"], capture_output=True, text=True, check=True).stdout.strip()
+        classes = self.folder / "classes"
+        subprocess.run(["javac", *(f"-J{option}" for option in SMALL_JVM), "-proc:none", "-cp", jars, "-d", classes, source], check=True)
+        return f"{classes}:{jars}"
 
     def build_go(self, release: Path | None) -> Path:
         binary = (release or PEERS_HOME) / "go-clients"

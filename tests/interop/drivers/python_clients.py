@@ -10,6 +10,7 @@ import json
 import sys
 import time
 
+from python_shares import ConfluentShares
 from python_transactions import AioKafkaTransactions, ConfluentTransactions, KafkaPythonTransactions
 
 # What one request changed another may show a moment later: Kafka's brokers follow the controller.
@@ -33,7 +34,7 @@ def record_out(offset, timestamp, key, value, headers):
     return {"offset": offset, "timestamp": timestamp, "key": encode(key), "value": encode(value), "headers": headers}
 
 
-class Confluent(ConfluentTransactions):
+class Confluent(ConfluentShares, ConfluentTransactions):
     """librdkafka, the one that the wheel bundles."""
 
     def __init__(self, bootstrap):

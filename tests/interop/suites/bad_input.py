@@ -17,11 +17,11 @@ def api_versions(version=0, correlation=7):
     return struct.pack(">i", len(body)) + body
 
 
-def produce(batch, acks=1, version=8, topic=b"bad-input"):
+def produce(batch, acks=1, version=8, topic=b"bad-input", partition=0):
     """A Produce request with these bytes as the records of one partition."""
     records = struct.pack(">i", len(batch)) + batch
     body = struct.pack(">hhih", 0, version, 1, -1) + struct.pack(">hhi", -1, acks, 10000)
-    body += struct.pack(">ih", 1, len(topic)) + topic + struct.pack(">ii", 1, 0) + records
+    body += struct.pack(">ih", 1, len(topic)) + topic + struct.pack(">ii", 1, partition) + records
     return struct.pack(">i", len(body)) + body
 
 

@@ -66,6 +66,7 @@ type request struct {
 	Offset     int64    `json:"offset"`
 	Count      int      `json:"count"`
 	transactional
+	shared
 }
 
 type client interface {
@@ -92,6 +93,10 @@ func answer(c client, r request) (any, error) {
 		return map[string]any{"records": records}, err
 	case "admin":
 		return c.admin(ctx, r.Topic)
+	case "subscribe", "poll", "acknowledge", "commit", "quit":
+		if c, ok := c.(franz); ok {
+			return c.share(ctx, r)
+		}
 	}
 	if c, ok := c.(member); ok {
 		switch r.Op {
