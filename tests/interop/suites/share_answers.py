@@ -104,6 +104,16 @@ class Asker:
         limits = dict(maxWaitMs=15_000 if finds else 50, minBytes=1, maxBytes=1 << 20, maxRecords=count, batchSize=count)
         return self.in_session(what, "SHARE_FETCH", batches, **{**limits, **body})
 
+    def await_records(self, what: str) -> None:
+        """Fetches until some come: records of a session that ends do not always wake a fetch that waits at Kafka."""
+        def have_come() -> bool:
+            self.fetch(what, count=15, finds=False)
+            if self.script.heard[-1][1]:
+                return True
+            self.script.heard.pop()
+            return False
+        wait_until(what, have_come, PATIENCE)
+
     def acknowledge(self, what: str, *batches: Batch, **body: Any) -> dict[str, Any]:
         return self.in_session(what, "SHARE_ACKNOWLEDGE", batches, **body)
 
@@ -139,11 +149,11 @@ def the_end_of_a_session(script: Script) -> None:
     one.fetch("all", count=15)
     one.acknowledge("an acknowledgement ends it", (0, 4, ACCEPT), epoch=CLOSE)
     one.fetch("a fetch afterwards", epoch=1)
-    two.fetch("another gets the rest", count=15)
+    two.await_records("another gets the rest")
     two.fetch("a fetch ends it", (5, 9, ACCEPT), epoch=CLOSE, finds=False)
-    three.fetch("a third gets the rest", count=15)
+    three.await_records("a third gets the rest")
     script.queue.admin.disconnect(name=three.id)
-    four.fetch("its connection has ended", count=15)
+    four.await_records("its connection has ended")
     three.fetch("its session on a new connection")
 
 

@@ -31,6 +31,7 @@ from queues import (
     expect_soon,
     record,
 )
+from suites.transactional_clients import refused
 
 HOUR_MS = 3_600_000
 REJECTED, EXHAUSTED = "Offset rejected by client.", "Offset delivery count exceeded the threshold."
@@ -337,14 +338,15 @@ def delayed_records_wait_and_hold_nothing_up(queue: Queue) -> None:
     member = queue.join()
     queue.expect_drained(member)
     due = {"later": now_ms() + 1500, "as a date": now_ms() + 1000, "soon": now_ms() + 500, "overdue": now_ms() - HOUR_MS}
-    headers = due | {"as a date": datetime.fromtimestamp(due["as a date"] / 1000, UTC).isoformat(timespec="milliseconds"), "no time": "?"}
+    headers = due | {"as a date": datetime.fromtimestamp(due["as a date"] / 1000, UTC).isoformat(timespec="milliseconds")}
     queue.produce(record(value, headers={NOT_BEFORE: when}) for value, when in headers.items())
     seen: list[Delivery] = []
     while len(seen) < len(headers):
         seen += member.take()
         expect("records before their time", [it for it in member.held if due.get(it.value, 0) > now_ms()], [])
         member.settle()
-    expect("offsets and counts", counts(seen), first_times(*range(501, 506)))
+    expect("offsets and counts", counts(seen), first_times(*range(501, 505)))
+    expect_in("a header that is no time", "INVALID_RECORD", refused(queue.produce, records=[record("never", headers={NOT_BEFORE: "?"})]))
     queue.expect_drained(member)
 
 
