@@ -22,7 +22,7 @@ from queues import DELAY
 JOIN_SOON = [word for setting in ("min.heartbeat.interval.ms=200", "heartbeat.interval.ms=200", "assignment.interval.ms=0")
              for word in ("--set", f"group.share.{setting}")]
 PARTITIONS = 4
-FILL = ["produce", "--batch", 128, "-s", 100, "-n", 1_000_000, "-c", PARTITIONS, "--warm-memory", "600MiB"]
+FILL = ["produce", "--batch", 128, "-s", 100, "-n", 4_000_000, "-c", PARTITIONS, "--warm-memory", "600MiB"]
 SINGLY = ["--max-records", 1, "--record-limit"]
 # Title, topic, and what `klamm bench share` does.
 LOADS: list[tuple[str, str, list[Any]]] = [
@@ -32,7 +32,7 @@ LOADS: list[tuple[str, str, list[Any]]] = [
     ("16 members, one record a fetch", "filled", ["-c", 16, *SINGLY]),
     ("from produce to delivery, 1,000 records a second", "live", ["-c", 1, "--rate", 1000]),
 ]
-SECONDS, WARM_UP_SECONDS = 1, 5
+SECONDS, WARM_UP_SECONDS = 1, 10
 DELAYED = int(os.environ.get("MEASURE_DELAYED", "1000000"))
 # The first record is due after the first of these, the last after the second; the third is how long it may be late.
 LEAD_SECONDS, SPAN_SECONDS, GRACE_SECONDS = 20, 25, 20
@@ -85,7 +85,7 @@ def delayed(world: World, shuffled: bool) -> Iterator[tuple[str, str]]:
         first = time.time() + LEAD_SECONDS
         load.fill(count=DELAYED, first=first, seconds=SPAN_SECONDS, shuffled=shuffled)
         yield "resident memory before the group reads", memory(broker)
-        yield "a new member gets the record behind them after", f"{load.overtake()['seconds']:.2f} s"
+        yield "a new group gets the record behind them after", f"{load.overtake()['seconds']:.2f} s"
         yield "resident memory while they wait", memory(broker)
         broker.kill()
         began = time.monotonic()
