@@ -6,6 +6,7 @@ use crate::protocol::messages::group_metadata_key::GroupMetadataKey;
 use crate::protocol::messages::list_groups_response::ListedGroup;
 use crate::protocol::{ErrorCode, Str};
 
+use super::exchange::{Answer, Refusal, Token};
 use super::group::{ClassicState, Group};
 use super::records::GroupRecord;
 use super::state::State;
@@ -49,19 +50,19 @@ impl State {
             .collect()
     }
 
-    pub(super) fn delete_group(&mut self, step: &mut Step<'_>, group_id: &Str) -> DeletableGroupResult {
+    pub(super) fn delete_group(&mut self, step: &mut Step<'_>, token: Token, group_id: &Str) {
         let refusal = match self.groups.get(group_id) {
-            None => Some((ErrorCode::GroupIdNotFound, format!("group {group_id} does not exist"))),
+            None => {
+                Some(Refusal::new(ErrorCode::GroupIdNotFound, format!("group {group_id} does not exist")))
+            }
             Some(Group::Classic(group)) if group.state == ClassicState::Empty => None,
             Some(Group::Consumer(group)) if group.is_empty() => None,
-            Some(Group::Classic(_) | Group::Consumer(_)) => Some((
-                ErrorCode::NonEmptyGroup,
-                format!("group {group_id} still has members; stop them first"),
-            )),
+            Some(Group::Classic(_) | Group::Consumer(_)) => Some(has_members(group_id)),
+            Some(Group::Share(_)) => return self.delete_share_group(step, token, group_id),
             // Who speaks the group's protocol may delete it; here nobody does.
             Some(Group::Foreign(_)) => {
                 let message = format!("klamm does not support the type of group {group_id}");
-                Some((ErrorCode::NonEmptyGroup, message))
+                Some(Refusal::new(ErrorCode::NonEmptyGroup, message))
             }
         };
         if refusal.is_none() {
@@ -70,13 +71,7 @@ impl State {
             }
             self.forget_group(step, group_id);
         }
-        let (code, error_message) = refusal.unzip();
-        DeletableGroupResult {
-            group_id: group_id.clone(),
-            error_code: code.unwrap_or(ErrorCode::None).code(),
-            error_message: error_message.map(Str::from),
-            ..DeletableGroupResult::default()
-        }
+        step.effects.answer(token, deletion(group_id, refusal));
     }
 
     /// Writes the group's own tombstones. It has no members; ids that were given out are worth nothing.
@@ -89,10 +84,22 @@ impl State {
                 vec![GroupRecord::GroupMetadata(GroupMetadataKey { group: group_id.detached() }, None)]
             }
             Some(Group::Consumer(group)) => group.tombstones(),
+            Some(Group::Share(group)) => group.tombstones(),
             Some(Group::Foreign(_)) | None => Vec::new(),
         };
         for tombstone in tombstones {
             self.write(step, tombstone);
         }
     }
+}
+
+/// What DeleteGroups says of one group.
+pub(super) fn deletion(group_id: &Str, refusal: Option<Refusal>) -> Answer {
+    let (error_code, error_message) = refusal.map(Refusal::fields).unwrap_or_default();
+    let group_id = group_id.clone();
+    Answer::DeleteGroup(DeletableGroupResult { group_id, error_code, error_message, ..Default::default() })
+}
+
+pub(super) fn has_members(group_id: &str) -> Refusal {
+    Refusal::new(ErrorCode::NonEmptyGroup, format!("group {group_id} still has members; stop them first"))
 }

@@ -4,10 +4,14 @@
 use crate::metadata::Rights;
 use crate::protocol::ErrorCode;
 use crate::protocol::Str;
+use crate::protocol::messages::alter_share_group_offsets_request::AlterShareGroupOffsetsRequest;
+use crate::protocol::messages::alter_share_group_offsets_response::AlterShareGroupOffsetsResponse;
 use crate::protocol::messages::consumer_group_describe_response::DescribedGroup as DescribedConsumerGroup;
 use crate::protocol::messages::consumer_group_heartbeat_request::ConsumerGroupHeartbeatRequest;
 use crate::protocol::messages::consumer_group_heartbeat_response::ConsumerGroupHeartbeatResponse;
 use crate::protocol::messages::delete_groups_response::DeletableGroupResult;
+use crate::protocol::messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequest;
+use crate::protocol::messages::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponse;
 use crate::protocol::messages::describe_groups_response::DescribedGroup;
 use crate::protocol::messages::heartbeat_request::HeartbeatRequest;
 use crate::protocol::messages::heartbeat_response::HeartbeatResponse;
@@ -22,9 +26,14 @@ use crate::protocol::messages::offset_delete_request::OffsetDeleteRequest;
 use crate::protocol::messages::offset_delete_response::OffsetDeleteResponse;
 use crate::protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use crate::protocol::messages::offset_fetch_response::OffsetFetchResponseGroup;
+use crate::protocol::messages::share_group_describe_response::DescribedGroup as DescribedShareGroup;
+use crate::protocol::messages::share_group_heartbeat_request::ShareGroupHeartbeatRequest;
+use crate::protocol::messages::share_group_heartbeat_response::ShareGroupHeartbeatResponse;
 use crate::protocol::messages::sync_group_request::SyncGroupRequest;
 use crate::protocol::messages::sync_group_response::SyncGroupResponse;
 
+use super::assignor::Partitions;
+use super::group::StateErrand;
 use super::records::GroupRecord;
 use crate::types::{ProducerEpoch, ProducerId};
 
@@ -78,9 +87,15 @@ pub enum Request {
         states: Vec<Str>,
         types: Vec<Str>,
     },
-    DeleteGroups(Vec<Str>),
+    DeleteGroup(Str),
     ConsumerGroupHeartbeat(ConsumerGroupHeartbeatRequest),
     ConsumerGroupDescribe(Vec<Str>),
+    ShareGroupHeartbeat(ShareGroupHeartbeatRequest),
+    AlterShareGroupOffsets(AlterShareGroupOffsetsRequest),
+    DeleteShareGroupOffsets(DeleteShareGroupOffsetsRequest),
+    ShareGroupDescribe(Str),
+    /// The partitions that a share group has state for; none, of any other id.
+    SharePartitions(Str),
 }
 
 /// Offsets that a producer commits with its transaction.
@@ -105,9 +120,14 @@ pub enum Answer {
     OffsetDelete(OffsetDeleteResponse),
     DescribeGroups(Vec<DescribedGroup>),
     ListGroups(Vec<ListedGroup>),
-    DeleteGroups(Vec<DeletableGroupResult>),
+    DeleteGroup(DeletableGroupResult),
     ConsumerGroupHeartbeat(ConsumerGroupHeartbeatResponse),
     ConsumerGroupDescribe(Vec<DescribedConsumerGroup>),
+    ShareGroupHeartbeat(ShareGroupHeartbeatResponse),
+    AlterShareGroupOffsets(AlterShareGroupOffsetsResponse),
+    DeleteShareGroupOffsets(DeleteShareGroupOffsetsResponse),
+    ShareGroupDescribe(DescribedShareGroup),
+    SharePartitions(Partitions),
 }
 
 /// What comes out of a call: records for the log, and answers that may be given once they are committed.
@@ -119,6 +139,8 @@ pub struct Effects {
     pub producer: Option<(ProducerId, ProducerEpoch)>,
     /// Of this request, and of others that waited.
     pub answers: Vec<(Token, Answer)>,
+    /// To be run once the records are committed; [`crate::Shard::hear`] takes their reports.
+    pub errands: Vec<StateErrand>,
 }
 
 impl Effects {
@@ -142,6 +164,12 @@ impl Refusal {
     #[must_use]
     pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         Self { code, message: Some(Str::from(message.into())) }
+    }
+
+    /// ErrorCode and ErrorMessage of an answer.
+    #[must_use]
+    pub fn fields(self) -> (i16, Option<Str>) {
+        (self.code.code(), self.message)
     }
 }
 

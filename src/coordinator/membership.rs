@@ -59,7 +59,7 @@ impl State {
         if !allowed.contains(&request.session_timeout_ms) {
             return Err((ErrorCode::InvalidSessionTimeout, request.member_id.clone()));
         }
-        if matches!(self.groups.get(&request.group_id), Some(Group::Foreign(_))) {
+        if matches!(self.groups.get(&request.group_id), Some(Group::Share(_) | Group::Foreign(_))) {
             return Err((ErrorCode::InconsistentGroupProtocol, Str::empty()));
         }
         Ok(())

@@ -11,9 +11,10 @@
 //! | file | what it is |
 //! |---|---|
 //! | `shard` | one partition's groups and offsets; requests to functions |
-//! | `group` | a group of either protocol, and what both can be asked |
+//! | `group` | a group of any type, and what all can be asked |
 //! | `group/classic` | JoinGroup and SyncGroup: members vote and their leader assigns |
 //! | `group/consumer` | KIP-848: the coordinator assigns and reconciles |
+//! | `group/share` | KIP-932: members read partitions together; errands go to share coordinators |
 //! | `offsets` | committed offsets, those of open transactions, their expiry |
 //! | `records` | what stands in the log |
 //! | `log` | records to batches, batches to a shard |
@@ -45,7 +46,8 @@ pub mod transactions;
 pub use assignor::{Assignor, AssignorError, GroupSpec, Partitions, Subscriber};
 pub use exchange::{Answer, Asked, Client, Effects, Refusal, Request, Token, TransactionalCommit};
 pub use group::{
-    ClassicGroup, ClassicMember, ClassicProtocol, ClassicState, ConsumerGroup, Group, GroupType, InitialDelay,
+    ClassicGroup, ClassicMember, ClassicProtocol, ClassicState, ConsumerGroup, Group, GroupType,
+    InitialDelay, ShareGroup, StateChange, StateErrand, StateReport,
 };
 pub use log::{LogError, batches_of, replay};
 pub use offsets::Committed;

@@ -2,7 +2,7 @@
 //! `None` (a tombstone) where it is forgotten. Keys start with the type, values with their version, each two
 //! bytes, and are Kafka's to the letter.
 //!
-//! What share and streams groups wrote is kept out of the way: the log keeps it, memory only remembers that
+//! What streams groups wrote is kept out of the way: the log keeps it, memory only remembers that
 //! the group is one of theirs.
 
 use bytes::{BufMut, Bytes, BytesMut};
@@ -26,7 +26,18 @@ use crate::protocol::messages::group_metadata_key::GroupMetadataKey;
 use crate::protocol::messages::group_metadata_value::GroupMetadataValue;
 use crate::protocol::messages::offset_commit_key::OffsetCommitKey;
 use crate::protocol::messages::offset_commit_value::OffsetCommitValue;
+use crate::protocol::messages::share_group_current_member_assignment_key::ShareGroupCurrentMemberAssignmentKey;
+use crate::protocol::messages::share_group_current_member_assignment_value::ShareGroupCurrentMemberAssignmentValue;
+use crate::protocol::messages::share_group_member_metadata_key::ShareGroupMemberMetadataKey;
+use crate::protocol::messages::share_group_member_metadata_value::ShareGroupMemberMetadataValue;
 use crate::protocol::messages::share_group_metadata_key::ShareGroupMetadataKey;
+use crate::protocol::messages::share_group_metadata_value::ShareGroupMetadataValue;
+use crate::protocol::messages::share_group_state_partition_metadata_key::ShareGroupStatePartitionMetadataKey;
+use crate::protocol::messages::share_group_state_partition_metadata_value::ShareGroupStatePartitionMetadataValue;
+use crate::protocol::messages::share_group_target_assignment_member_key::ShareGroupTargetAssignmentMemberKey;
+use crate::protocol::messages::share_group_target_assignment_member_value::ShareGroupTargetAssignmentMemberValue;
+use crate::protocol::messages::share_group_target_assignment_metadata_key::ShareGroupTargetAssignmentMetadataKey;
+use crate::protocol::messages::share_group_target_assignment_metadata_value::ShareGroupTargetAssignmentMetadataValue;
 use crate::protocol::messages::streams_group_metadata_key::StreamsGroupMetadataKey;
 use crate::protocol::{DecodeError, Decoder, EncodeError, Encoder, Message, Str};
 
@@ -51,7 +62,7 @@ macro_rules! records {
         #[allow(missing_docs, reason = "the names are Kafka's")]
         pub enum GroupRecord {
             $($variant($key, Option<$value>),)*
-            /// A share or streams group is there, or is no longer.
+            /// A streams group is there, or is no longer.
             ForeignGroup {
                 /// Whose it is.
                 kind: ForeignKind,
@@ -59,7 +70,7 @@ macro_rules! records {
                 /// Whether it is there.
                 exists: bool,
             },
-            /// What is kept in the log and not in memory: details of share and streams groups, and types of a
+            /// What is kept in the log and not in memory: details of streams groups, and types of a
             /// later Kafka.
             Unread {
                 /// The type in the key.
@@ -89,11 +100,6 @@ macro_rules! records {
                         Ok(Self::OffsetCommit(key, read_value(value)?))
                     }
                     $(<$key as Message>::TYPE => Ok(Self::$variant(read(key, 0)?, read_value(value)?)),)*
-                    <ShareGroupMetadataKey as Message>::TYPE => {
-                        let key: ShareGroupMetadataKey = read(key, 0)?;
-                        let exists = value.is_some();
-                        Ok(Self::ForeignGroup { kind: ForeignKind::Share, group_id: key.group_id, exists })
-                    }
                     <StreamsGroupMetadataKey as Message>::TYPE => {
                         let key: StreamsGroupMetadataKey = read(key, 0)?;
                         let exists = value.is_some();
@@ -158,6 +164,35 @@ records! {
         ConsumerGroupCurrentMemberAssignmentKey, ConsumerGroupCurrentMemberAssignmentValue
     ) version |_| 0;
     ConsumerGroupRegularExpression(ConsumerGroupRegularExpressionKey, ConsumerGroupRegularExpressionValue) version |_| 0;
+    ShareGroupMemberMetadata(ShareGroupMemberMetadataKey, ShareGroupMemberMetadataValue) version |_| 0;
+    ShareGroupMetadata(ShareGroupMetadataKey, ShareGroupMetadataValue) version |_| 0;
+    ShareGroupTargetAssignmentMetadata(
+        ShareGroupTargetAssignmentMetadataKey, ShareGroupTargetAssignmentMetadataValue
+    ) version |_| 0;
+    ShareGroupTargetAssignmentMember(
+        ShareGroupTargetAssignmentMemberKey, ShareGroupTargetAssignmentMemberValue
+    ) version |_| 0;
+    ShareGroupCurrentMemberAssignment(
+        ShareGroupCurrentMemberAssignmentKey, ShareGroupCurrentMemberAssignmentValue
+    ) version |_| 0;
+    ShareGroupStatePartitionMetadata(
+        ShareGroupStatePartitionMetadataKey, ShareGroupStatePartitionMetadataValue
+    ) version |_| 0;
+}
+
+impl GroupRecord {
+    /// Of a share group's record: the group's id, and whether it is a tombstone.
+    pub(crate) fn of_share_group(&self) -> Option<(&Str, bool)> {
+        match self {
+            Self::ShareGroupMemberMetadata(key, value) => Some((&key.group_id, value.is_none())),
+            Self::ShareGroupMetadata(key, value) => Some((&key.group_id, value.is_none())),
+            Self::ShareGroupTargetAssignmentMetadata(key, value) => Some((&key.group_id, value.is_none())),
+            Self::ShareGroupTargetAssignmentMember(key, value) => Some((&key.group_id, value.is_none())),
+            Self::ShareGroupCurrentMemberAssignment(key, value) => Some((&key.group_id, value.is_none())),
+            Self::ShareGroupStatePartitionMetadata(key, value) => Some((&key.group_id, value.is_none())),
+            _ => None,
+        }
+    }
 }
 
 /// The two bytes that keys and values start with.

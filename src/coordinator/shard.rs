@@ -9,8 +9,9 @@ use crate::protocol::Str;
 use crate::protocol::messages::consumer_group_heartbeat_response::ConsumerGroupHeartbeatResponse;
 use crate::types::{Offset, ProducerId};
 
+use super::assignor::Partitions;
 use super::exchange::{Answer, Asked, Effects, Refusal, Request};
-use super::group::Group;
+use super::group::{Group, StateReport};
 use super::offsets::Committed;
 use super::records::GroupRecord;
 use super::state::State;
@@ -52,8 +53,10 @@ impl Shard {
     pub fn loaded(&mut self, around: Surroundings<'_>) -> Effects {
         self.step(around, |state, step| {
             for group in state.groups.values_mut() {
-                if let Group::Classic(group) = group {
-                    group.loaded(step);
+                match group {
+                    Group::Classic(group) => group.loaded(step),
+                    Group::Share(group) => group.loaded(step),
+                    Group::Consumer(_) | Group::Foreign(_) => {}
                 }
             }
             state.consumer_groups_loaded(step);
@@ -77,6 +80,7 @@ impl Shard {
         Some(self.step(around, |state, step| match state.groups.get_mut(&due.group_id) {
             Some(Group::Classic(group)) => group.timer(step, &due.timer),
             Some(Group::Consumer(_)) => state.consumer_group_timer(step, &due),
+            Some(Group::Share(_)) => state.share_group_timer(step, &due),
             Some(Group::Foreign(_)) | None => {}
         }))
     }
@@ -91,7 +95,17 @@ impl Shard {
         self.step(around, |state, step| {
             state.forget_topics(step, &changes.gone);
             state.consumer_groups_follow(step, &changes.changed);
+            for group in state.groups.values_mut() {
+                if let Group::Share(group) = group {
+                    group.follow(step, changes);
+                }
+            }
         })
+    }
+
+    /// One of its errands has ended.
+    pub fn hear(&mut self, around: Surroundings<'_>, report: &StateReport) -> Effects {
+        self.step(around, |state, step| state.hear(step, report))
     }
 
     /// How many groups there are.
@@ -117,9 +131,10 @@ impl Shard {
     pub fn survey(&self) -> Vec<GroupSurvey> {
         let mut survey = Vec::with_capacity(self.state.groups.len());
         for (id, group) in &self.state.groups {
-            let members = match group {
-                Group::Classic(group) => group.members.len(),
-                Group::Consumer(group) => group.member_count(),
+            let (members, shared) = match group {
+                Group::Classic(group) => (group.members.len(), Partitions::default()),
+                Group::Consumer(group) => (group.member_count(), Partitions::default()),
+                Group::Share(group) => (group.member_count(), group.initialized()),
                 Group::Foreign(_) => continue,
             };
             let topics = self.state.offsets.of_group(id).into_iter().flatten();
@@ -127,7 +142,7 @@ impl Shard {
                 let partitions = partitions.iter().map(|(index, committed)| (*index, committed.offset));
                 (topic.clone(), partitions.collect())
             });
-            survey.push(GroupSurvey { id: id.clone(), members, topics: topics.collect() });
+            survey.push(GroupSurvey { id: id.clone(), members, topics: topics.collect(), shared });
         }
         survey
     }
@@ -179,15 +194,28 @@ impl State {
                 groups.iter().map(|group_id| self.describe_group(version, group_id)).collect(),
             ),
             Request::ListGroups { states, types } => Answer::ListGroups(self.list_groups(&states, &types)),
-            Request::DeleteGroups(groups) => Answer::DeleteGroups(
-                groups.iter().map(|group_id| self.delete_group(step, group_id)).collect(),
-            ),
+            Request::DeleteGroup(group_id) => return self.delete_group(step, token, &group_id),
             Request::ConsumerGroupHeartbeat(request) => {
                 let answered = self.consumer_group_heartbeat(step, &client, version, &request);
                 Answer::ConsumerGroupHeartbeat(answered.unwrap_or_else(refused_heartbeat))
             }
             Request::ConsumerGroupDescribe(groups) => Answer::ConsumerGroupDescribe(
                 groups.iter().map(|group_id| self.describe_consumer_group(step, group_id)).collect(),
+            ),
+            Request::ShareGroupHeartbeat(request) => {
+                Answer::ShareGroupHeartbeat(self.share_group_heartbeat(step, &client, &request))
+            }
+            Request::AlterShareGroupOffsets(request) => {
+                return self.alter_share_offsets(step, token, &request);
+            }
+            Request::DeleteShareGroupOffsets(request) => {
+                return self.delete_share_offsets(step, token, &request);
+            }
+            Request::ShareGroupDescribe(group_id) => {
+                Answer::ShareGroupDescribe(self.describe_share_group(step.image, group_id))
+            }
+            Request::SharePartitions(group_id) => Answer::SharePartitions(
+                self.share_group(&group_id).map(|group| group.initialized()).unwrap_or_default(),
             ),
         };
         step.effects.answer(token, answer);
@@ -209,6 +237,8 @@ pub struct GroupSurvey {
     pub members: usize,
     /// The committed offsets: topics with their partitions.
     pub topics: Vec<(Str, Vec<(i32, i64)>)>,
+    /// Of a share group: the partitions whose offsets are with share coordinators.
+    pub shared: Partitions,
 }
 
 /// What became of topics from one image to the next, by name.

@@ -19,6 +19,9 @@ use super::step::Step;
 pub(super) struct State {
     pub(super) groups: HashMap<Str, Group>,
     pub(super) offsets: Offsets,
+    /// The highest epoch of a deleted share group. New ones begin above it, so that a partition's leader who still has
+    /// the state of a namesake is fenced.
+    pub(super) deleted_share_epoch: i32,
 }
 
 impl State {
@@ -78,7 +81,10 @@ impl State {
                 }
             }
             GroupRecord::Unread { .. } => {}
-            record => ConsumerGroup::apply(&mut self.groups, record),
+            record => match record.of_share_group() {
+                Some((group_id, is_tombstone)) => self.apply_to_share_group(group_id, is_tombstone, record),
+                None => ConsumerGroup::apply(&mut self.groups, record),
+            },
         }
     }
 

@@ -21,6 +21,8 @@ pub enum Timer {
     Resync(Str),
     /// A consumer group's patterns are to be looked up.
     RegexRefresh,
+    /// A share group gives up waiting for the report of its errand.
+    Errand,
 }
 
 /// A group's timer.

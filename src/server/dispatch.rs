@@ -119,12 +119,17 @@ pub(crate) static APIS: ApiTable<Node> = ApiTable::new(&[
         configs::list_resources(node, &call)
     }),
     named(ApiKey::DescribeTopicPartitions, |node, _, call| describe_topics::handle(node, &call)),
+    named(ApiKey::ShareGroupHeartbeat, |node, _, call| groups::share::heartbeat(node, call)),
+    named(ApiKey::ShareGroupDescribe, |node, _, call| groups::share::describe(node, call)),
     needs::<AddRaftVoterRequest, _>(Operation::Alter, |node, _, call| {
         quorum::add(&call.controller(&node.controller), &node.cluster_id, call)
     }),
     needs::<RemoveRaftVoterRequest, _>(Operation::Alter, |node, _, call| {
         quorum::remove(&call.controller(&node.controller), &node.cluster_id, call)
     }),
+    named(ApiKey::DescribeShareGroupOffsets, |node, _, call| groups::share_offsets::describe(node, call)),
+    named(ApiKey::AlterShareGroupOffsets, |node, _, call| groups::share::alter_offsets(node, call)),
+    named(ApiKey::DeleteShareGroupOffsets, |node, _, call| groups::share::delete_offsets(node, call)),
     decided::<UnregisterControllerRequest, _>(),
 ]);
 

@@ -23,6 +23,7 @@ use super::tasks::transaction_verifier::TransactionVerifier;
 use super::telemetry::Telemetry;
 use crate::config::BrokerConfig;
 use crate::controller::Controller;
+use crate::ends::Leaders;
 use crate::metadata::rights::{AllowedTopic, Denied};
 use crate::metadata::{Image, Rights};
 use crate::protocol::ErrorCode;
@@ -68,6 +69,8 @@ pub struct Node {
     pub leader_throttle: Throttle,
     /// The way to the coordinators of transactions, for partitions that these come to.
     pub verifier: TransactionVerifier,
+    /// The way to the leaders of partitions, for their ends.
+    pub(super) leaders: Leaders,
     /// Ids for idempotent producers.
     pub producer_ids: ProducerIds,
     pub(super) logins: Arc<Logins>,

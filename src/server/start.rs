@@ -543,6 +543,7 @@ fn assemble(
         isr,
         verifier: TransactionVerifier::default(),
         producer_ids: ProducerIds::default(),
+        leaders: Default::default(),
         telemetry: Telemetry::default(),
         schemas: OnceLock::new(),
         logins,

@@ -1,6 +1,6 @@
 //! Server-side assignors: who of a group's members should own which partitions. What came out last time is part
 //! of the input, so that a partition moves only where it must. Kafka's results: every partition that somebody
-//! subscribes to has one owner, who subscribes to it.
+//! subscribes to has one owner, who subscribes to it. Only in a share group (`simple`) it may have several.
 //!
 //! Where Kafka's result depends on the order of a hash table, members and topics are taken in the order of their
 //! ids here: the same input has the same outcome.
@@ -8,6 +8,7 @@
 mod heterogeneous;
 mod partitions;
 mod range;
+pub(crate) mod simple;
 mod uniform;
 
 use std::collections::BTreeMap;

@@ -9,6 +9,18 @@ use crate::types::Uuid;
 pub struct Partitions(Box<[(Uuid, Box<[i32]>)]>);
 
 impl Partitions {
+    /// From topics with their partitions, as messages list them.
+    pub fn of_topics<'a>(topics: impl Iterator<Item = (Uuid, impl IntoIterator<Item = &'a i32>)>) -> Self {
+        topics
+            .flat_map(|(topic, partitions)| partitions.into_iter().map(move |index| (topic, *index)))
+            .collect()
+    }
+
+    /// As messages list them: `topic` makes the entry of one topic.
+    pub fn listed<T>(&self, topic: impl Fn(Uuid, Vec<i32>) -> T) -> Vec<T> {
+        self.iter().map(|(id, partitions)| topic(id, partitions.to_vec())).collect()
+    }
+
     /// The topics with their partitions.
     pub fn iter(&self) -> impl Iterator<Item = (Uuid, &[i32])> {
         self.0.iter().map(|(topic, partitions)| (*topic, &**partitions))

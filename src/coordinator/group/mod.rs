@@ -1,7 +1,11 @@
-//! A group of either protocol, and what both can be asked.
+//! A group of any type, and what all can be asked.
 
 mod classic;
 mod consumer;
+mod counts;
+mod heartbeats;
+mod metadata_hash;
+mod share;
 
 use crate::protocol::Str;
 
@@ -10,6 +14,7 @@ use super::records::ForeignKind;
 pub use classic::{ClassicGroup, ClassicMember, ClassicProtocol, ClassicState, InitialDelay};
 pub(super) use classic::{Join, refused_join, refused_sync};
 pub use consumer::ConsumerGroup;
+pub use share::{ShareGroup, StateChange, StateErrand, StateReport};
 
 /// A group. Boxed: one that merely commits should stay small.
 #[derive(Debug)]
@@ -18,6 +23,8 @@ pub enum Group {
     Classic(Box<ClassicGroup>),
     /// The coordinator assigns.
     Consumer(Box<ConsumerGroup>),
+    /// Members read partitions together.
+    Share(Box<ShareGroup>),
     /// Of a type that is not coordinated here: its id is taken.
     Foreign(ForeignKind),
 }
@@ -51,7 +58,7 @@ impl Group {
         match self {
             Self::Classic(_) => GroupType::Classic,
             Self::Consumer(_) => GroupType::Consumer,
-            Self::Foreign(ForeignKind::Share) => GroupType::Share,
+            Self::Share(_) | Self::Foreign(ForeignKind::Share) => GroupType::Share,
             Self::Foreign(ForeignKind::Streams) => GroupType::Streams,
         }
     }
@@ -62,6 +69,7 @@ impl Group {
         match self {
             Self::Classic(group) => group.state.name(),
             Self::Consumer(group) => group.state_name(),
+            Self::Share(group) => group.state_name(),
             Self::Foreign(_) => "Unknown",
         }
     }
@@ -72,7 +80,7 @@ impl Group {
         match self {
             Self::Classic(group) => group.protocol_type.clone().unwrap_or_default(),
             Self::Consumer(_) => Str::from_static("consumer"),
-            Self::Foreign(ForeignKind::Share) => Str::from_static("share"),
+            Self::Share(_) | Self::Foreign(ForeignKind::Share) => Str::from_static("share"),
             Self::Foreign(ForeignKind::Streams) => Str::from_static("streams"),
         }
     }
@@ -83,6 +91,7 @@ impl Group {
         match self {
             Self::Classic(group) => group.is_subscribed_to(topic),
             Self::Consumer(group) => group.is_subscribed_to(topic),
+            Self::Share(group) => group.is_subscribed_to(topic),
             Self::Foreign(_) => true,
         }
     }

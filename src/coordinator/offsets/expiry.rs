@@ -44,7 +44,7 @@ impl State {
                 group.state == ClassicState::Empty && group.pending_members.is_empty()
             }
             Some(Group::Consumer(group)) => group.is_empty(),
-            Some(Group::Foreign(_)) | None => false,
+            Some(Group::Share(_) | Group::Foreign(_)) | None => false,
         };
         if is_empty && self.offsets.of_group(group_id).is_none() && !self.offsets.has_pending(group_id) {
             self.forget_group(step, group_id);
@@ -67,7 +67,7 @@ fn retention_of(group: &Group) -> Option<Since> {
     match group {
         Group::Classic(group) => retention_of_classic(group),
         Group::Consumer(_) => Some(Since::Commit),
-        Group::Foreign(_) => None,
+        Group::Share(_) | Group::Foreign(_) => None,
     }
 }
 

@@ -21,7 +21,7 @@ use crate::protocol::messages::offset_fetch_response::{
     OffsetFetchResponseGroup, OffsetFetchResponsePartitions, OffsetFetchResponseTopics,
 };
 use crate::protocol::{ErrorCode, Str};
-use crate::records::{ForeignKind, GroupRecord};
+use crate::records::GroupRecord;
 use crate::state::State;
 use crate::step::Step;
 use crate::types::Uuid;
@@ -81,9 +81,7 @@ impl State {
                 group.check_offset_commit(&request.member_id, instance_id, generation)
             }
             Some(Group::Consumer(group)) => group.check_offset_commit(image, version, request),
-            Some(Group::Foreign(ForeignKind::Share | ForeignKind::Streams)) => {
-                Err(ErrorCode::GroupIdNotFound)
-            }
+            Some(Group::Share(_) | Group::Foreign(_)) => Err(ErrorCode::GroupIdNotFound),
             // Whoever only commits brings a group along.
             None if generation < 0 => Ok(()),
             None if version >= GROUP_NOT_FOUND_FROM => Err(ErrorCode::GroupIdNotFound),
@@ -110,7 +108,7 @@ impl State {
                 true
             }
             Some(Group::Classic(known)) => known.state != ClassicState::Dead,
-            Some(Group::Foreign(_)) | None => false,
+            Some(Group::Share(_) | Group::Foreign(_)) | None => false,
         };
         let Some(asked) = &group.topics else {
             if is_readable {
@@ -215,7 +213,7 @@ impl State {
     fn check_delete(&self, group_id: &Str) -> Result<(), Refusal> {
         match self.groups.get(group_id) {
             _ if !is_group_id(group_id) => Err(ErrorCode::InvalidGroupId.into()),
-            None | Some(Group::Foreign(_)) => Err(ErrorCode::GroupIdNotFound.into()),
+            None | Some(Group::Share(_) | Group::Foreign(_)) => Err(ErrorCode::GroupIdNotFound.into()),
             Some(Group::Classic(group)) => match group.state {
                 ClassicState::Dead => Err(ErrorCode::GroupIdNotFound.into()),
                 ClassicState::Empty => Ok(()),

@@ -6,7 +6,6 @@ use crate::metadata::Image;
 use crate::protocol::ErrorCode;
 use crate::protocol::messages::offset_commit_request::OffsetCommitRequest;
 use crate::protocol::messages::offset_commit_response::OffsetCommitResponse;
-use crate::records::ForeignKind;
 use crate::state::State;
 use crate::step::Step;
 
@@ -65,9 +64,7 @@ impl State {
             Some(Group::Classic(group)) if group.state == ClassicState::Dead => {
                 Err(ErrorCode::CoordinatorNotAvailable)
             }
-            Some(Group::Foreign(ForeignKind::Share | ForeignKind::Streams)) => {
-                Err(ErrorCode::GroupIdNotFound)
-            }
+            Some(Group::Share(_) | Group::Foreign(_)) => Err(ErrorCode::GroupIdNotFound),
             Some(_) if is_anonymous => Ok(()),
             Some(Group::Classic(group)) if generation < 0 && group.state == ClassicState::Empty => Ok(()),
             Some(Group::Classic(group)) => {
@@ -231,7 +228,7 @@ mod tests {
         in_transaction(&mut shard, 3, commit("g", 10));
         in_transaction(&mut shard, 3, commit("h", 10));
         for group in ["g", "h"] {
-            let (_, effects) = handle(&mut shard, 2, Request::DeleteGroups(vec![group.into()]));
+            let (_, effects) = handle(&mut shard, 2, Request::DeleteGroup(group.into()));
             assert_eq!(effects.records.len(), 2, "its offset's tombstone and its own");
         }
         shard.end_transaction(PRODUCER, true);

@@ -1,14 +1,13 @@
 //! Groups as the runtime has them coordinated, in `__consumer_offsets`.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
 use super::shard::{Around, Asked, Effects, Shard, Step};
-use super::{Coordinators, Slot};
+use super::{Coordinators, Slot, share_errands};
 use crate::config::BrokerConfig;
-use crate::coordinator::{self, Answer, LogError, Request, Surroundings, replay};
+use crate::coordinator::{self, Answer, LogError, Request, StateErrand, StateReport, Surroundings, replay};
 use crate::metadata::rights::named;
 use crate::node::Node;
 use crate::record::{Codec, Compression};
@@ -23,8 +22,8 @@ impl Shard for coordinator::Shard {
     type Named = named::Group;
     type Request = Request;
     type Answer = Answer;
-    type News = Infallible;
-    type Errand = Infallible;
+    type News = StateReport;
+    type Errand = StateErrand;
 
     fn all(node: &Node) -> &Arc<Groups> {
         &node.groups
@@ -50,11 +49,11 @@ impl Shard for coordinator::Shard {
             Step::Tick => self.tick(surroundings).unwrap_or_default(),
             Step::Expire => self.expire(surroundings),
             Step::Follow(changes) => self.follow(surroundings, changes),
-            Step::Hear(news) => match news {},
+            Step::Hear(report) => self.hear(surroundings, &report),
         };
         let compression = codec_of(around.config.groups.offsets_topic_codec);
         let batches = effects.batches(around.now.wall_ms, compression, around.record_bytes_max)?;
-        Ok(Effects { batches, answers: effects.answers, errands: Vec::new() })
+        Ok(Effects { batches, answers: effects.answers, errands: effects.errands })
     }
 
     fn next_deadline_ms(&self) -> Option<i64> {
@@ -73,7 +72,11 @@ impl Shard for coordinator::Shard {
         config.groups.offsets_commit_timeout_ms
     }
 
-    fn run(_: &Arc<Node>, _: &Arc<Slot<Self>>, _: Vec<Infallible>) {}
+    fn run(node: &Arc<Node>, slot: &Arc<Slot<Self>>, errands: Vec<StateErrand>) {
+        for errand in errands {
+            tokio::spawn(share_errands::run(Arc::clone(node), Arc::clone(slot), errand));
+        }
+    }
 }
 
 fn codec_of(id: i8) -> Compression {

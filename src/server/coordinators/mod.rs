@@ -10,6 +10,7 @@ mod group_transactions;
 mod groups;
 mod load;
 mod shard;
+mod share_errands;
 mod slot;
 mod topics;
 mod transactions;

@@ -4,7 +4,6 @@
 //! thread that serves no client, and who asks while a page is being made gets that one.
 
 mod census;
-mod ends;
 mod process;
 mod reading;
 mod recent;
@@ -21,25 +20,26 @@ use tokio::task::{JoinHandle, spawn_blocking};
 use crate::certificates::Certificates;
 use crate::config::{BrokerConfig, ListenAddress};
 use crate::controller::{Controller, QuorumDescription};
+use crate::ends;
 use crate::net::listener::{BindError, Listener};
 use crate::node::Node;
 use crate::observe::exposition::CONTENT_TYPE;
 use crate::observe::pages::{Page, Pages, serve};
 use crate::observe::shared::Shared;
+use crate::share_offsets::ShareOffsets;
 use crate::storage::LogDirectories;
 use crate::types::Clock;
 
 pub use census::{Census, Counted};
 pub use request_times::RequestTimes;
 
-use ends::Leaders;
 use reading::{BrokerReading, NodeReading};
 use recent::{Recent, Sums};
 use unread::Unread;
 
 /// How many wait to be accepted.
 const BACKLOG: i32 = 128;
-/// How long a page waits for the controller's thread, which may be waiting for its disk.
+/// How long a page waits for the controller's thread, which may be waiting for its disk, and for share coordinators.
 const PATIENCE: Duration = Duration::from_secs(1);
 
 /// The listener, open from the start of the node until this is dropped.
@@ -68,7 +68,6 @@ struct Desk {
     /// Since 1970.
     started: Duration,
     page: Shared<Page>,
-    leaders: Arc<Leaders>,
     unread: Arc<Unread>,
 }
 
@@ -92,7 +91,6 @@ impl Watched {
             recent: ArcSwapOption::empty(),
             started: Duration::from_millis(clock.now_ms().unsigned_abs()),
             page: Shared::default(),
-            leaders: Arc::default(),
             unread: Arc::default(),
         });
         let serving = tokio::spawn(serve(listener, Arc::clone(&desk), Arc::clone(clock)));
@@ -168,7 +166,12 @@ impl Desk {
                 let mut reading = spawn_blocking(move || BrokerReading::take(&reader, &unread)).await.ok()?;
                 let missing = reading.missing_ends();
                 if !missing.is_empty() {
-                    reading.ends.extend(ends::ask(node, &self.leaders, missing).await);
+                    reading.ends.extend(ends::ask(node, missing).await);
+                }
+                let shared = reading.share_keys();
+                if !shared.is_empty() {
+                    reading.share_offsets =
+                        ShareOffsets::read(node, shared, PATIENCE).await.with_lags(node).await;
                 }
                 Some(reading)
             }

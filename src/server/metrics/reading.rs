@@ -8,17 +8,19 @@ use std::time::Duration;
 
 use super::Subject;
 use super::census::Kind;
-use super::ends::Ends;
 use super::process::Process;
 use super::recent::Rates;
 use super::request_times::Histogram;
 use super::unread::{Found, Place, Unread};
 use crate::controller::QuorumDescription;
 use crate::coordinator::GroupSurvey;
+use crate::coordinator::share::ShareKey;
+use crate::ends::Ends;
 use crate::metadata::Image;
 use crate::node::Node;
 use crate::protocol::Str;
 use crate::replication::{Counts, Partition};
+use crate::share_offsets::ShareOffsets;
 use crate::storage::disk::DiskSpace;
 
 /// A node.
@@ -53,6 +55,7 @@ pub struct BrokerReading {
     pub groups: Vec<GroupSurvey>,
     /// Of all partitions that its groups read, as far as they are known.
     pub ends: Ends,
+    pub share_offsets: ShareOffsets,
     /// Behind the places where its groups are, in partitions that it leads.
     unread: Arc<HashMap<Place, Found>>,
     now_ms: i64,
@@ -176,6 +179,7 @@ impl BrokerReading {
             id: node.id.0,
             groups,
             ends,
+            share_offsets: ShareOffsets::default(),
             unread,
             now_ms: node.clock.now_ms(),
             replicas,
@@ -232,6 +236,19 @@ impl BrokerReading {
         missing.sort_unstable();
         missing.dedup();
         missing
+    }
+
+    /// The partitions of its share groups.
+    #[must_use]
+    pub fn share_keys(&self) -> HashSet<ShareKey> {
+        let keys = self.groups.iter().flat_map(|group| {
+            group.shared.flat().map(|(topic_id, partition)| ShareKey {
+                group: (*group.id).into(),
+                topic_id,
+                partition,
+            })
+        });
+        keys.collect()
     }
 
     /// The partitions that are led here.

@@ -7,6 +7,7 @@
 use super::reading::{BrokerReading, Led, NodeReading, Replica};
 use super::request_times::BOUNDS_MICROS;
 use crate::controller::quorum::RoleName;
+use crate::coordinator::share::ShareKey;
 use crate::observe::exporter;
 use crate::observe::exposition::{Exposition, Kind, Metric, Samples};
 use crate::replication::Passed;
@@ -93,7 +94,8 @@ fn number(count: usize) -> i64 {
     i64::try_from(count).unwrap_or(i64::MAX)
 }
 
-/// What a group has committed in the partitions whose ends are known, with its lag there.
+/// What a group has committed in the partitions whose ends are known, with its lag there. Of a share group it is the
+/// start offset.
 fn lags<'a>(it: &'a BrokerReading, mut tell: impl FnMut(&'a str, &'a str, &[(i32, i64, Option<i64>)])) {
     for group in &it.groups {
         for (topic, partitions) in &group.topics {
@@ -104,6 +106,17 @@ fn lags<'a>(it: &'a BrokerReading, mut tell: impl FnMut(&'a str, &'a str, &[(i32
             let partitions: Vec<_> =
                 partitions.iter().map(|(index, offset)| (*index, *offset, lag(*index, *offset))).collect();
             tell(&group.id, topic, &partitions);
+        }
+        for (topic_id, partitions) in group.shared.iter() {
+            let begun = partitions.iter().filter_map(|&partition| {
+                let key = ShareKey { group: (*group.id).into(), topic_id, partition };
+                let start_offset = it.share_offsets.summary(&key).ok()?.start_offset;
+                (start_offset >= 0).then(|| (partition, start_offset, it.share_offsets.lag(&key)))
+            });
+            let begun: Vec<_> = begun.collect();
+            if let Some(topic) = it.image.topic_by_id(topic_id).filter(|_| !begun.is_empty()) {
+                tell(&group.id, topic.name.as_str(), &begun);
+            }
         }
     }
 }

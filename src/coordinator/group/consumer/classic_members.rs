@@ -4,6 +4,7 @@
 
 use crate::exchange::{Client, Refusal};
 use crate::group::ClassicProtocol;
+use crate::group::heartbeats::{check_room, sorted};
 use crate::protocol::messages::consumer_protocol_subscription::ConsumerProtocolSubscription;
 use crate::protocol::messages::heartbeat_request::HeartbeatRequest;
 use crate::protocol::messages::join_group_request::JoinGroupRequest;
@@ -15,8 +16,8 @@ use crate::state::State;
 use crate::step::Step;
 use crate::timers::Timer;
 
-use super::heartbeat::{Found, check_instance, check_room};
-use super::member::{ClassicMetadata, Member, MemberState, sorted};
+use super::heartbeat::{Found, check_instance};
+use super::member::{ClassicMetadata, Member, MemberState};
 use super::{ConsumerGroup, embedded};
 
 /// From this version of JoinGroup on, a new dynamic member is first told its id.

@@ -8,6 +8,7 @@ use bytes::Bytes;
 
 use crate::assignor::Partitions;
 use crate::exchange::{Answer, Refusal, Token};
+use crate::group::heartbeats::sorted;
 use crate::group::{ClassicGroup, ClassicMember, Group};
 use crate::metadata::Image;
 use crate::protocol::messages::group_metadata_key::GroupMetadataKey;
@@ -21,7 +22,7 @@ use crate::step::Step;
 use crate::timers::Timer;
 
 use super::leaving::cancel_timers;
-use super::member::{ClassicMetadata, Member, sorted};
+use super::member::{ClassicMetadata, Member};
 use super::owned::Owned;
 use super::{ConsumerGroup, embedded, metadata_hash, records};
 

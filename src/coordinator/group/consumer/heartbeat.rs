@@ -6,6 +6,7 @@
 use crate::assignor::Partitions;
 use crate::exchange::{Client, Refusal};
 use crate::group::Group;
+use crate::group::heartbeats::{LEAVE, LENGTH_BYTES_MAX, check_room, sorted, unknown_member};
 use crate::protocol::messages::consumer_group_heartbeat_request::ConsumerGroupHeartbeatRequest;
 use crate::protocol::messages::consumer_group_heartbeat_response::{
     Assignment, ConsumerGroupHeartbeatResponse, TopicPartitions,
@@ -15,14 +16,11 @@ use crate::state::State;
 use crate::step::Step;
 use crate::timers::Timer;
 
-use super::member::{LEAVE, LEAVE_FOR_A_WHILE, Member, MemberState, sorted};
+use super::member::{LEAVE_FOR_A_WHILE, Member, MemberState};
 use super::owned::Owned;
 use super::reconcile::Reconciliation;
 use super::regexes::PatternChange;
 use super::{ConsumerGroup, records, regex};
-
-/// The most that the length of a text takes in a record.
-const LENGTH_BYTES_MAX: usize = 3;
 
 /// A request with what it says that its member owns.
 struct Heartbeat<'a> {
@@ -68,10 +66,7 @@ impl State {
         }
         let topics = request.topic_partitions.as_ref();
         let owned = topics.map(|topics| {
-            let partitions = topics
-                .iter()
-                .flat_map(|topic| topic.partitions.iter().map(move |partition| (topic.topic_id, *partition)));
-            partitions.collect()
+            Partitions::of_topics(topics.iter().map(|topic| (topic.topic_id, &topic.partitions)))
         });
         self.stay(step, client, &Heartbeat { request, owned })
     }
@@ -133,7 +128,7 @@ impl State {
                 let is_member = group.members.contains_key(&request.member_id);
                 check_size(step, group.members.len(), is_member)?;
             }
-            Some(Group::Classic(_) | Group::Foreign(_)) => {
+            Some(Group::Classic(_) | Group::Share(_) | Group::Foreign(_)) => {
                 return Err(not_a_consumer_group(&request.group_id));
             }
         }
@@ -329,9 +324,7 @@ impl ConsumerGroup {
     }
 
     pub(super) fn unknown_member(&self, member_id: &str) -> Refusal {
-        let message =
-            format!("group {} has no member {member_id}: it left, or its session has expired", self.id);
-        Refusal::new(ErrorCode::UnknownMemberId, message)
+        unknown_member(&self.id, member_id)
     }
 }
 
@@ -368,18 +361,6 @@ fn check_size(step: &Step<'_>, size: usize, is_member: bool) -> Result<(), Refus
         return Err(Refusal::new(ErrorCode::GroupMaxSizeReached, message));
     }
     Ok(())
-}
-
-/// What a member says is written down in one record. One that the log cannot take would cost all groups of its
-/// partition their coordinator for a while: it is refused before anything is decided.
-pub(super) fn check_room(step: &Step<'_>, said_bytes: usize) -> Result<(), Refusal> {
-    // The rest is for ids, rack, client and the batch's own.
-    let room = step.record_bytes_max / 4 * 3;
-    if said_bytes <= room {
-        return Ok(());
-    }
-    let message = format!("the member's subscription has {said_bytes} bytes; its record has room for {room}");
-    Err(Refusal::new(ErrorCode::UnknownServerError, message))
 }
 
 /// An older epoch is taken only from a member whose last answer was lost: it says the previous epoch, and owns

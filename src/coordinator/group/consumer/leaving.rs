@@ -154,7 +154,7 @@ impl State {
                 }
             }
             Timer::RegexRefresh => self.refresh_patterns(step, group_id),
-            Timer::Join | Timer::Sync => {}
+            Timer::Join | Timer::Sync | Timer::Errand => {}
         }
     }
 

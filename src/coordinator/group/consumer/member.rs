@@ -12,6 +12,7 @@
 use bytes::Bytes;
 
 use crate::group::ClassicProtocol;
+use crate::group::heartbeats::sorted;
 use crate::protocol::Str;
 use crate::protocol::messages::consumer_group_current_member_assignment_value::ConsumerGroupCurrentMemberAssignmentValue;
 use crate::protocol::messages::consumer_group_member_metadata_value::{
@@ -20,8 +21,6 @@ use crate::protocol::messages::consumer_group_member_metadata_value::{
 
 use super::owned::Owned;
 
-/// In a heartbeat: the member leaves.
-pub(crate) const LEAVE: i32 = -1;
 /// In a heartbeat: the static member leaves and will be back.
 pub(crate) const LEAVE_FOR_A_WHILE: i32 = -2;
 
@@ -207,11 +206,4 @@ impl Member {
             ..ConsumerGroupCurrentMemberAssignmentValue::default()
         }
     }
-}
-
-/// In ascending order, each once.
-pub(super) fn sorted(mut names: Vec<Str>) -> Box<[Str]> {
-    names.sort_unstable();
-    names.dedup();
-    names.into_boxed_slice()
 }

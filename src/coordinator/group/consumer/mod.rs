@@ -24,13 +24,11 @@
 mod classic_members;
 mod commits;
 mod conversion;
-mod counts;
 mod describe;
 mod embedded;
 mod heartbeat;
 mod leaving;
 mod member;
-mod metadata_hash;
 mod owned;
 mod re2;
 mod reconcile;
@@ -41,19 +39,21 @@ mod replay;
 mod target;
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;
 
 use std::collections::{BTreeMap, HashMap};
 
 use crate::assignor::Partitions;
 use crate::config::MemberTimes;
-use crate::metadata::{ConfigResource, ConfigResourceType, Rights};
+use crate::metadata::Rights;
 use crate::protocol::Str;
 use crate::records::GroupRecord;
 use crate::step::Step;
 use crate::types::Uuid;
 
-use counts::{Counts, Topics};
+use super::counts::{Counts, Topics};
+use super::heartbeats::own_settings;
+use super::metadata_hash;
 use member::Member;
 use regex::Resolved;
 
@@ -199,7 +199,6 @@ impl ConsumerGroup {
 
     /// The settings of the group.
     fn settings(&self, step: &Step<'_>) -> MemberTimes {
-        let resource = ConfigResource::new(ConfigResourceType::Group, self.id.as_str());
-        step.settings.consumer_group(&step.image.configs(&resource))
+        step.settings.consumer_group(&own_settings(step, &self.id))
     }
 }

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 
 use crate::assignor::Partitions;
 use crate::group::Group;
+use crate::group::heartbeats::{LEAVE, sorted};
 use crate::protocol::Str;
 use crate::protocol::messages::consumer_group_current_member_assignment_value::ConsumerGroupCurrentMemberAssignmentValue;
 use crate::protocol::messages::consumer_group_member_metadata_value::ConsumerGroupMemberMetadataValue;
@@ -12,7 +13,7 @@ use crate::protocol::messages::consumer_group_target_assignment_member_value::Co
 use crate::records::GroupRecord;
 
 use super::ConsumerGroup;
-use super::member::{LEAVE, Member, sorted};
+use super::member::Member;
 use super::owned::Owned;
 use super::regex::Resolved;
 
@@ -64,10 +65,7 @@ impl ConsumerGroup {
                     group.apply_regex(&key.regular_expression, value.as_ref());
                 }
             }
-            GroupRecord::OffsetCommit(..)
-            | GroupRecord::GroupMetadata(..)
-            | GroupRecord::ForeignGroup { .. }
-            | GroupRecord::Unread { .. } => {}
+            _ => {}
         }
     }
 
@@ -108,9 +106,7 @@ impl ConsumerGroup {
             return;
         };
         let topics = value.topic_partitions.iter();
-        let partitions: Partitions = topics
-            .flat_map(|topic| topic.partitions.iter().map(|partition| (topic.topic_id, *partition)))
-            .collect();
+        let partitions = Partitions::of_topics(topics.map(|topic| (topic.topic_id, &topic.partitions)));
         match self.targets.get_mut(member_id) {
             Some(target) => *target = partitions,
             None => {

@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::rc::Rc;
 
 use crate::assignor::{Assignor, AssignorError, GroupSpec, Partitions, Subscriber};
+use crate::group::heartbeats::until_next_target_ms;
 use crate::protocol::Str;
 use crate::records::GroupRecord;
 use crate::step::Step;
@@ -17,11 +18,8 @@ type Subscription<'a> = (&'a [Str], Option<&'a Str>);
 impl ConsumerGroup {
     /// Whether the group has outgrown its target, and the last target is old enough for another.
     pub(super) fn target_is_due(&self, step: &Step<'_>) -> bool {
-        let interval_ms = i64::from(self.settings(step).assignment_interval_ms);
         self.assignment_epoch < self.group_epoch
-            && (self.assignment_timestamp_ms == 0
-                || interval_ms == 0
-                || step.now.wall_ms >= self.assignment_timestamp_ms + interval_ms)
+            && until_next_target_ms(step, self.settings(step), self.assignment_timestamp_ms) == 0
     }
 
     /// The records of a target for the group as it is.

@@ -55,21 +55,19 @@ pub fn delete(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
     let mut request: DeleteGroupsRequest = call.decode()?;
     let mut seen = HashSet::new();
     request.groups_names.retain(|name| seen.insert(name.clone()));
-    let asked = each(node, &call, Operation::Delete, &request.groups_names, |group_id| {
-        Request::DeleteGroups(vec![group_id])
-    });
+    let asked = each(node, &call, Operation::Delete, &request.groups_names, Request::DeleteGroup);
     Ok(answer_all(call, asked, |outcomes| {
-        let results = outcomes.into_iter().flat_map(|(group_id, outcome)| match outcome {
-            Ok(Answer::DeleteGroups(results)) => results,
+        let results = outcomes.into_iter().map(|(group_id, outcome)| match outcome {
+            Ok(Answer::DeleteGroup(result)) => result,
             outcome => {
                 let error_code = failure(&outcome);
                 let error_message = text(ErrorCode::from_wire(error_code).message());
-                vec![DeletableGroupResult {
+                DeletableGroupResult {
                     group_id,
                     error_code,
                     error_message,
                     ..DeletableGroupResult::default()
-                }]
+                }
             }
         });
         DeleteGroupsResponse { results: results.collect(), ..DeleteGroupsResponse::default() }

@@ -21,6 +21,8 @@ use crate::protocol::messages::consumer_group_heartbeat_response::ConsumerGroupH
 use crate::protocol::{DecodeError, ErrorCode, Str};
 use crate::security::rights::{Operation, ResourceType};
 
+pub(super) const HIDDEN_TOPICS: &str = "The group reads topics that the client is not allowed to describe.";
+
 /// ConsumerGroupHeartbeat, versions 0 and 1.
 ///
 /// # Errors
@@ -63,15 +65,15 @@ fn refused_subscription(rights: &Rights, request: &ConsumerGroupHeartbeatRequest
 }
 
 fn has_hidden_topic(rights: &Rights, group: &DescribedGroup) -> bool {
-    if !rights.are_limited() {
-        return false;
-    }
     let assignments = group.members.iter().flat_map(|member| [&member.assignment, &member.target_assignment]);
-    let names: BTreeSet<&Str> = assignments
-        .flat_map(|assignment| &assignment.topic_partitions)
-        .map(|topic| &topic.topic_name)
-        .collect();
-    names.into_iter().any(|name| rights.topic(Operation::Describe, name).is_err())
+    let topics = assignments.flat_map(|assignment| &assignment.topic_partitions);
+    hides_any(rights, topics.map(|topic| &topic.topic_name))
+}
+
+/// Whether the client may not know of one of these topics.
+pub(super) fn hides_any<'a>(rights: &Rights, names: impl Iterator<Item = &'a Str>) -> bool {
+    let is_hidden = |name: &Str| rights.topic(Operation::Describe, name).is_err();
+    rights.are_limited() && names.collect::<BTreeSet<_>>().into_iter().any(is_hidden)
 }
 
 /// ConsumerGroupDescribe, versions 0 and 1. A group with a topic that the client may not know of is refused as a whole.
@@ -98,8 +100,7 @@ pub fn describe(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
             if has_hidden_topic(&rights, group) {
                 let group_id = std::mem::take(&mut group.group_id);
                 let error_code = ErrorCode::TopicAuthorizationFailed.code();
-                let error_message =
-                    text("The group reads topics that the client is not allowed to describe.");
+                let error_message = text(HIDDEN_TOPICS);
                 *group = DescribedGroup { group_id, error_code, error_message, ..DescribedGroup::default() };
             } else if shows_operations {
                 group.authorized_operations = rights.operations(ResourceType::Group, &group.group_id);

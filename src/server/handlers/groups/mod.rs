@@ -1,9 +1,11 @@
-//! What members of groups ask their coordinator, of both protocols: a file a family of requests.
+//! What members of groups ask their coordinator, of all types: a file a family of requests.
 
 mod admin;
 mod consumer;
 mod membership;
 mod offsets;
+pub mod share;
+pub mod share_offsets;
 mod transactional_offsets;
 
 pub use admin::{delete, describe, list};

@@ -7,4 +7,4 @@ mod conversions;
 mod mistakes;
 mod protocol;
 mod simulation;
-mod world;
+pub(in crate::group) mod world;

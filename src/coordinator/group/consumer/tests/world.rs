@@ -16,25 +16,29 @@ use crate::protocol::messages::partition_record::PartitionRecord;
 use crate::protocol::messages::remove_topic_record::RemoveTopicRecord;
 use crate::protocol::messages::topic_record::TopicRecord;
 use crate::types::{LeaderEpoch, Offset, Uuid};
-use crate::{Answer, Asked, Client, Effects, GroupRecord, Now, Request, Shard, Surroundings, Token};
+use crate::{
+    Answer, Asked, Client, Effects, GroupRecord, Now, Request, Shard, StateErrand, Surroundings, Token,
+};
 
 use super::mistakes::Mistake;
 
 /// The one group of most tests.
-pub(super) const GROUP: Str = Str::from_static("group");
+pub(in crate::group) const GROUP: Str = Str::from_static("group");
 
 type Key = Bytes;
 type Value = Option<Bytes>;
 
-pub(super) struct World {
-    pub(super) shard: Shard,
-    pub(super) image: Arc<Image>,
-    pub(super) settings: GroupSettings,
-    pub(super) now: Now,
+pub(in crate::group) struct World {
+    pub(in crate::group) shard: Shard,
+    pub(in crate::group) image: Arc<Image>,
+    pub(in crate::group) settings: GroupSettings,
+    pub(in crate::group) now: Now,
     /// Batches of records, as they stand in the log.
-    pub(super) log: Vec<(Key, Value)>,
+    pub(in crate::group) log: Vec<(Key, Value)>,
     /// Answers that belong to requests of an earlier call.
-    pub(super) late_answers: Vec<(Token, Answer)>,
+    pub(in crate::group) late_answers: Vec<(Token, Answer)>,
+    /// Errands of share groups that have yet to be run.
+    pub(in crate::group) errands: Vec<StateErrand>,
     /// What its coordinator does wrong.
     pub(super) mistake: Option<Mistake>,
     metadata_offset: i64,
@@ -43,7 +47,7 @@ pub(super) struct World {
 }
 
 impl World {
-    pub(super) fn new() -> Self {
+    pub(in crate::group) fn new() -> Self {
         Self {
             shard: Shard::new(),
             image: Arc::new(Image::default()),
@@ -51,6 +55,7 @@ impl World {
             now: Now { wall_ms: 1_700_000_000_000, timer_ms: 1_000_000 },
             log: Vec::new(),
             late_answers: Vec::new(),
+            errands: Vec::new(),
             mistake: None,
             metadata_offset: 0,
             next_token: 0,
@@ -82,10 +87,16 @@ impl World {
             self.log.pop();
         }
         self.late_answers.extend(effects.answers);
+        self.errands.extend(effects.errands);
+    }
+
+    pub(in crate::group) fn act(&mut self, act: impl FnOnce(&mut Shard, Surroundings<'_>) -> Effects) {
+        let effects = self.call(act);
+        self.append(effects);
     }
 
     /// Asks, and returns the token with the answer, if it came at once.
-    pub(super) fn ask(&mut self, version: i16, request: Request) -> (Token, Option<Answer>) {
+    pub(in crate::group) fn ask(&mut self, version: i16, request: Request) -> (Token, Option<Answer>) {
         self.next_token += 1;
         let token = Token(self.next_token);
         let client = Client { id: "client".into(), host: "/127.0.0.1".into(), ..Client::default() };
@@ -99,7 +110,7 @@ impl World {
         (token, at.map(|at| self.late_answers.swap_remove(at).1))
     }
 
-    pub(super) fn heartbeat(
+    pub(in crate::group) fn heartbeat(
         &mut self,
         request: ConsumerGroupHeartbeatRequest,
     ) -> ConsumerGroupHeartbeatResponse {
@@ -110,7 +121,7 @@ impl World {
     }
 
     /// Lets time pass; what becomes due happens on the way.
-    pub(super) fn pass(&mut self, ms: i64) {
+    pub(in crate::group) fn pass(&mut self, ms: i64) {
         let until = self.now.timer_ms + ms;
         while let Some(due) = self.shard.next_deadline_ms().filter(|due| *due <= until) {
             let step = (due - self.now.timer_ms).max(0);
@@ -125,7 +136,7 @@ impl World {
         self.now.timer_ms = until;
     }
 
-    fn change_metadata(&mut self, records: Vec<MetadataRecord>) {
+    pub(in crate::group) fn change_metadata(&mut self, records: Vec<MetadataRecord>) {
         let before = Arc::clone(&self.image);
         let mut builder = self.image.builder();
         self.metadata_offset += 1;
@@ -140,7 +151,7 @@ impl World {
         }
     }
 
-    pub(super) fn create_topic(&mut self, name: &str, partitions: i32) -> Uuid {
+    pub(in crate::group) fn create_topic(&mut self, name: &str, partitions: i32) -> Uuid {
         self.next_id += 1;
         let topic_id = Uuid(u128::from(self.next_id).to_be_bytes());
         let mut records = vec![TopicRecord { name: name.into(), topic_id, ..Default::default() }.into()];
@@ -149,23 +160,23 @@ impl World {
         topic_id
     }
 
-    pub(super) fn delete_topic(&mut self, name: &str) {
+    pub(in crate::group) fn delete_topic(&mut self, name: &str) {
         let topic_id = self.image.topic(name).unwrap().id;
         self.change_metadata(vec![RemoveTopicRecord { topic_id, ..Default::default() }.into()]);
     }
 
-    pub(super) fn add_partitions(&mut self, name: &str, count: i32) {
+    pub(in crate::group) fn add_partitions(&mut self, name: &str, count: i32) {
         let topic = Arc::clone(self.image.topic(name).unwrap());
         let first = i32::try_from(topic.partitions.len()).unwrap();
         let added = (first..first + count).map(|partition| partition_record(topic.id, partition));
         self.change_metadata(added.collect());
     }
 
-    pub(super) fn group(&self) -> Option<&Group> {
+    pub(in crate::group) fn group(&self) -> Option<&Group> {
         self.shard.group(&GROUP)
     }
 
-    pub(super) fn consumer_group(&self) -> Option<&ConsumerGroup> {
+    pub(in crate::group) fn consumer_group(&self) -> Option<&ConsumerGroup> {
         match self.group() {
             Some(Group::Consumer(group)) => Some(group),
             _ => None,
@@ -173,13 +184,13 @@ impl World {
     }
 
     /// What the log from here on says, as text.
-    pub(super) fn records_since(&self, start: usize) -> Vec<GroupRecord> {
+    pub(in crate::group) fn records_since(&self, start: usize) -> Vec<GroupRecord> {
         let records = self.log[start..].iter();
         records.map(|(key, value)| GroupRecord::decode(Some(key), value.as_ref()).unwrap()).collect()
     }
 
     /// What a shard knows that has loaded these records.
-    pub(super) fn loaded_from<'a>(records: impl Iterator<Item = (&'a Key, &'a Value)>) -> Shard {
+    pub(in crate::group) fn loaded_from<'a>(records: impl Iterator<Item = (&'a Key, &'a Value)>) -> Shard {
         let mut shard = Shard::new();
         for (offset, (key, value)) in (0..).zip(records) {
             shard.replay(Offset(offset), &GroupRecord::decode(Some(key), value.as_ref()).unwrap(), None);
@@ -188,7 +199,7 @@ impl World {
     }
 
     /// The last record of each key, in the order of the log: what compaction leaves, tombstones included.
-    pub(super) fn compacted(&self) -> Vec<(Key, Value)> {
+    pub(in crate::group) fn compacted(&self) -> Vec<(Key, Value)> {
         let last: BTreeMap<&Key, usize> =
             self.log.iter().enumerate().map(|(at, (key, _))| (key, at)).collect();
         let is_last = |(at, (key, _)): &(usize, &(Key, Value))| last[key] == *at;
@@ -196,7 +207,7 @@ impl World {
     }
 
     /// The shard is loaded from its log, be it a compacted one; requests that waited are lost.
-    pub(super) fn reload(&mut self) {
+    pub(in crate::group) fn reload(&mut self) {
         if self.mistake == Some(Mistake::ReplaysOutOfOrder) {
             self.log.chunks_mut(2).for_each(<[_]>::reverse);
         }
@@ -220,7 +231,7 @@ fn partition_record(topic_id: Uuid, partition_id: i32) -> MetadataRecord {
 }
 
 /// Everything about a group that is in records, as text.
-pub(super) fn recorded(group: Option<&Group>) -> String {
+pub(in crate::group) fn recorded(group: Option<&Group>) -> String {
     match group {
         Some(Group::Consumer(group)) => {
             let epochs: BTreeMap<_, _> = group.partition_epochs.iter().collect();

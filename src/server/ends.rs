@@ -1,4 +1,4 @@
-//! The ends of partitions that have no replica here, from their leaders: a group that is coordinated here may read them.
+//! The ends of partitions, from their leaders: what the lags of groups are measured against.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 
 use crate::handlers::list_offsets::LATEST;
+use crate::metadata::rights::Allowed;
 use crate::node::Node;
 use crate::protocol::messages::list_offsets_request::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
@@ -15,7 +16,7 @@ use crate::protocol::messages::list_offsets_response::ListOffsetsResponse;
 use crate::protocol::{ErrorCode, Str};
 use crate::tasks::broker_lane::{BrokerLanes, Gathered};
 
-/// A page does not wait longer for another broker: what it does not say is left out.
+/// Nobody waits longer for another broker: what it does not say is left out.
 const PATIENCE: Duration = Duration::from_secs(2);
 
 /// High watermarks by topic and partition.
@@ -32,7 +33,7 @@ impl Gathered for Question {
     type Key = ();
     type Answer = Ends;
     type Request = ListOffsetsRequest;
-    const PURPOSE: &'static str = "metrics";
+    const PURPOSE: &'static str = "ends";
     const VERSION_MIN: i16 = 1;
 
     fn key(&self) {}
@@ -65,21 +66,25 @@ impl Gathered for Question {
 }
 
 /// Asks the leaders of `partitions`.
-pub async fn ask(node: &Arc<Node>, leaders: &Arc<Leaders>, partitions: Vec<(Str, i32)>) -> Ends {
+pub async fn ask(node: &Arc<Node>, partitions: Vec<(Str, i32)>) -> Ends {
     let image = node.image();
     let mut questions: BTreeMap<i32, BTreeMap<Str, Vec<i32>>> = BTreeMap::new();
+    let mut ends = Ends::new();
     for (topic, index) in partitions {
-        if let Some(partition) = image.partition(&topic, index) {
+        let Some(partition) = image.partition(&topic, index) else { continue };
+        if partition.leader == node.id.0 {
+            let own = node.partition(Allowed::by_broker(&topic), index).ok();
+            ends.extend(own.map(|own| ((topic, index), own.look(|log| log.high_watermark().0))));
+        } else {
             questions.entry(partition.leader).or_default().entry(topic).or_default().push(index);
         }
     }
     let mut asked = JoinSet::new();
     for (leader, question) in questions {
         let Some(broker) = image.broker(leader).filter(|broker| !broker.fenced).cloned() else { continue };
-        let (node, leaders) = (Arc::clone(node), Arc::clone(leaders));
-        asked.spawn(async move { leaders.ask(&node, &broker, Question(question)).await });
+        let node = Arc::clone(node);
+        asked.spawn(async move { node.leaders.ask(&node, &broker, Question(question)).await });
     }
-    let mut ends = Ends::new();
     let mut deadline = node.clock.wait(PATIENCE);
     loop {
         tokio::select! {

@@ -1,0 +1,141 @@
+//! `simple`, the assignor of share groups: every partition has a member, and every member a partition.
+//!
+//! Topics that have the same subscribers are one pool. In a pool of M members and P partitions each partition has
+//! ⌈M / P⌉ members, as in Kafka, and the members have as many partitions each, give or take one. A member keeps what it
+//! has as far as these numbers allow.
+
+use std::collections::BTreeMap;
+
+use super::{Partitions, Subscriber};
+use crate::types::Uuid;
+
+/// Kafka's name.
+pub(crate) const NAME: &str = "simple";
+
+type Partition = (Uuid, i32);
+
+/// What each member should read of the `assignable` partitions, in the order of `members`.
+pub(crate) fn assign(members: &[Subscriber<'_>], assignable: &Partitions) -> Vec<Partitions> {
+    let mut subscribers: BTreeMap<Uuid, Vec<usize>> = BTreeMap::new();
+    for (index, member) in members.iter().enumerate() {
+        member.topics.iter().for_each(|topic| subscribers.entry(*topic).or_default().push(index));
+    }
+    let mut pools: BTreeMap<&[usize], Vec<Partition>> = BTreeMap::new();
+    for (topic, partitions) in assignable.iter() {
+        if let Some(indexes) = subscribers.get(&topic) {
+            pools.entry(indexes).or_default().extend(partitions.iter().map(|partition| (topic, *partition)));
+        }
+    }
+    let mut assigned = vec![Vec::new(); members.len()];
+    for (indexes, partitions) in pools {
+        // What does not come out even goes to those who have least from other pools.
+        let mut indexes = indexes.to_vec();
+        indexes.sort_by_key(|index| assigned[*index].len());
+        let before: Vec<&Partitions> = indexes.iter().map(|index| members[*index].assigned).collect();
+        for (index, hand) in indexes.into_iter().zip(deal(&before, &partitions)) {
+            assigned[index].extend(hand);
+        }
+    }
+    assigned.into_iter().map(Partitions::from_iter).collect()
+}
+
+/// Deals the partitions of one pool out to members that had these `before`.
+fn deal(before: &[&Partitions], partitions: &[Partition]) -> Vec<Vec<Partition>> {
+    let sharing = before.len().div_ceil(partitions.len());
+    let seats = sharing * partitions.len();
+    let (quota, mut spare) = (seats / before.len(), seats % before.len());
+    let mut open = OpenSeats(partitions.iter().map(|partition| (*partition, sharing)).collect());
+    let mut hands = vec![Vec::new(); before.len()];
+    let mut former: Vec<_> = before.iter().map(|partitions| partitions.flat()).collect();
+    for (hand, former) in hands.iter_mut().zip(&mut former) {
+        hand.extend(former.filter(|partition| open.take(*partition)).take(quota));
+    }
+    for (hand, former) in hands.iter_mut().zip(&mut former) {
+        if spare > 0
+            && let Some(partition) = former.find(|partition| open.take(*partition))
+        {
+            hand.push(partition);
+            spare -= 1;
+        }
+    }
+    // Round by round, so that a topic is spread over the members. The last round deals the spare seats.
+    for size in 0..=quota {
+        for hand in hands.iter_mut().filter(|hand| hand.len() == size) {
+            let next = open.0.keys().copied().find(|partition| sharing == 1 || !hand.contains(partition));
+            hand.extend(next.filter(|partition| open.take(*partition)));
+        }
+    }
+    hands
+}
+
+/// How many more members each partition needs.
+struct OpenSeats(BTreeMap<Partition, usize>);
+
+impl OpenSeats {
+    /// Takes a seat at a partition, if one is open.
+    fn take(&mut self, partition: Partition) -> bool {
+        let Some(open) = self.0.get_mut(&partition) else { return false };
+        *open -= 1;
+        if *open == 0 {
+            self.0.remove(&partition);
+        }
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const A: Uuid = Uuid([1; 16]);
+    const B: Uuid = Uuid([2; 16]);
+
+    fn of_a(before: &[Partitions], partitions: i32) -> Vec<Partitions> {
+        let member = |assigned| Subscriber { instance_id: None, topics: [A].into(), assigned };
+        let members: Vec<_> = before.iter().map(member).collect();
+        assign(&members, &(0..partitions).map(|partition| (A, partition)).collect())
+    }
+
+    #[test]
+    fn from_any_size_to_any_other_the_assignment_is_balanced_and_then_stays() {
+        for (partitions, first, then) in
+            (1..10).flat_map(|p| (1..14).flat_map(move |first| (1..14).map(move |then| (p, first, then))))
+        {
+            let case = format!("{partitions} partitions, {first} members, then {then}");
+            let mut before = of_a(&vec![Partitions::default(); first], partitions);
+            before.rotate_left(first / 2);
+            before.resize(then, Partitions::default());
+            let after = of_a(&before, partitions);
+            for partition in 0..partitions {
+                let readers = after.iter().filter(|hand| hand.of(A).contains(&partition)).count();
+                assert_eq!(readers, then.div_ceil(partitions as usize), "{case}");
+            }
+            let sizes = after.iter().map(|hand| hand.of(A).len());
+            let (least, most) = (sizes.clone().min().unwrap(), sizes.max().unwrap());
+            assert!(least >= 1 && most - least <= 1, "{case}");
+            assert_eq!(of_a(&after, partitions), after, "{case}");
+        }
+    }
+
+    #[test]
+    fn only_what_a_new_member_gets_moves() {
+        let mut before = of_a(&vec![Partitions::default(); 3], 13);
+        before.insert(0, Partitions::default());
+        let after = of_a(&before, 13);
+        assert_eq!(after[0].of(A).len(), 3);
+        for (before, after) in before.iter().zip(&after).skip(1) {
+            assert!(after.of(A).iter().all(|partition| before.of(A).contains(partition)));
+        }
+    }
+
+    #[test]
+    fn members_get_only_assignable_partitions_of_their_own_topics() {
+        let stale: Partitions = [(A, 1), (B, 0)].into_iter().collect();
+        let member =
+            |topics: &[Uuid]| Subscriber { instance_id: None, topics: topics.into(), assigned: &stale };
+        let members = [member(&[A]), member(&[A, B]), member(&[B]), member(&[])];
+        let after = assign(&members, &[(A, 0), (A, 2), (B, 0)].into_iter().collect());
+        let after: Vec<Vec<_>> = after.iter().map(|hand| hand.flat().collect()).collect();
+        assert_eq!(after, [vec![(A, 0)], vec![(A, 2), (B, 0)], vec![(B, 0)], vec![]]);
+    }
+}

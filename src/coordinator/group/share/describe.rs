@@ -1,0 +1,58 @@
+//! ShareGroupDescribe (77), version 1: a group as it stands.
+
+use crate::assignor::simple;
+use crate::metadata::Image;
+use crate::protocol::Str;
+use crate::protocol::messages::share_group_describe_response::{
+    Assignment, DescribedGroup, Member as DescribedMember, TopicPartitions,
+};
+use crate::state::State;
+
+use super::Member;
+use super::offsets::check_id;
+
+impl State {
+    /// ShareGroupDescribe, of one group.
+    pub(crate) fn describe_share_group(&mut self, image: &Image, group_id: Str) -> DescribedGroup {
+        match check_id(&group_id).and_then(|()| self.share_group(&group_id)) {
+            Ok(group) => DescribedGroup {
+                group_id,
+                group_state: Str::from_static(group.state_name()),
+                group_epoch: group.group_epoch,
+                assignment_epoch: group.assignment_epoch,
+                assignor_name: Str::from_static(simple::NAME),
+                members: group.members.iter().map(|(id, member)| member.describe(id, image)).collect(),
+                ..Default::default()
+            },
+            Err(refusal) => {
+                let (error_code, error_message) = refusal.fields();
+                DescribedGroup { group_id, error_code, error_message, ..Default::default() }
+            }
+        }
+    }
+}
+
+impl Member {
+    /// Topics that are gone are left out.
+    fn describe(&self, id: &Str, image: &Image) -> DescribedMember {
+        let topics = self.standing.assigned.iter().filter_map(|(topic_id, partitions)| {
+            let topic_name = image.topic_by_id(topic_id)?.name.as_str().into();
+            Some(TopicPartitions {
+                topic_id,
+                topic_name,
+                partitions: partitions.to_vec(),
+                ..Default::default()
+            })
+        });
+        DescribedMember {
+            member_id: id.clone(),
+            rack_id: self.description.rack_id.clone(),
+            member_epoch: self.standing.epoch,
+            client_id: self.description.client_id.clone(),
+            client_host: self.description.client_host.clone(),
+            subscribed_topic_names: self.description.topics.to_vec(),
+            assignment: Assignment { topic_partitions: topics.collect(), ..Default::default() },
+            ..Default::default()
+        }
+    }
+}

@@ -1,0 +1,241 @@
+//! What a share group asks of share coordinators, and what follows from their answers.
+//!
+//! A group has one errand at a time, so that its changes of state cannot overtake each other. Each errand that sets state
+//! has a group epoch of its own as the state epoch: that fences an older errand which arrives late, and the leader of a
+//! partition who still has the older state.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use tracing::warn;
+
+use crate::exchange::{Refusal, Token};
+use crate::protocol::{ErrorCode, Str};
+use crate::state::State;
+use crate::step::Step;
+use crate::timers::Timer;
+use crate::types::Uuid;
+
+use super::ShareGroup;
+use super::offsets::Draft;
+
+/// The start offset that leaves it to `share.auto.offset.reset`.
+const BY_OFFSET_RESET: i64 = -1;
+/// The pause after the first failure; it doubles up to `group.share.initialize.retry.interval.ms`.
+const FIRST_PAUSE_MS: i64 = 100;
+/// How long after an errand's deadline its report is still waited for.
+const REPORT_GRACE_MS: i64 = 1000;
+
+/// Changes by topic id and partition.
+pub(super) type Changes = BTreeMap<(Uuid, i32), StateChange>;
+
+/// What is to become of one partition's state.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StateChange {
+    /// It begins anew at this offset; at -1, where `share.auto.offset.reset` says.
+    Initialize(i64),
+    Delete,
+}
+
+/// What share coordinators are to be asked once the records of a step are committed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StateErrand {
+    pub id: Uuid,
+    pub group_id: Str,
+    pub state_epoch: i32,
+    /// By topic id and partition.
+    pub changes: Changes,
+    /// Nothing is to be sent later, by [`crate::Now::timer_ms`]: the group may have another errand by then.
+    pub deadline_ms: i64,
+}
+
+/// What came of an errand.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StateReport {
+    errand_id: Uuid,
+    group_id: Str,
+    /// By topic id and partition. The other changes were made.
+    pub failures: BTreeMap<(Uuid, i32), ErrorCode>,
+    /// The highest state epoch that fenced a change, or 0.
+    pub fencing_epoch: i32,
+}
+
+impl StateErrand {
+    /// The report as long as no share coordinator has answered: every change has failed.
+    #[must_use]
+    pub fn report(&self) -> StateReport {
+        let failures = self.changes.keys().map(|partition| (*partition, ErrorCode::CoordinatorNotAvailable));
+        StateReport {
+            errand_id: self.id,
+            group_id: self.group_id.clone(),
+            failures: failures.collect(),
+            fencing_epoch: 0,
+        }
+    }
+}
+
+/// An errand whose report has yet to come.
+#[derive(Debug)]
+pub(super) struct Underway {
+    errand: StateErrand,
+    since_ms: i64,
+    /// An administrator's request that waits for it.
+    waiting: Option<(Token, Draft)>,
+}
+
+/// When state is initialised again after a failure.
+#[derive(Debug, Default)]
+pub(super) struct Retry {
+    at_ms: i64,
+    pause_ms: i64,
+}
+
+impl State {
+    /// An errand has ended. The report of one that was given up counts for nothing.
+    pub(crate) fn hear(&mut self, step: &mut Step<'_>, report: &StateReport) {
+        let Ok(group) = self.share_group(&report.group_id) else { return };
+        let Some(underway) = group.underway.take_if(|it| it.errand.id == report.errand_id) else { return };
+        step.timers.cancel(&group.id, Timer::Errand);
+        group.used_epoch = group.used_epoch.max(report.fencing_epoch);
+        let has_changed = group.take_stock(step, &underway, report);
+        if let Some((token, draft)) = underway.waiting {
+            return self.answer_draft(step, token, draft, &report.failures);
+        }
+        group.plan_retry(step, report);
+        if has_changed && !group.members.is_empty() {
+            // Nobody reads these partitions yet: they do not wait for the assignment interval.
+            group.bump_epoch(step);
+            group.assign(step);
+        }
+    }
+}
+
+impl ShareGroup {
+    /// Whether no errand is under way.
+    pub(super) fn check_idle(&self) -> Result<(), Refusal> {
+        if self.underway.is_none() {
+            return Ok(());
+        }
+        let message = format!("the offsets of share group {} are being changed; try again", self.id);
+        Err(Refusal::new(ErrorCode::CoordinatorLoadInProgress, message))
+    }
+
+    /// Whether members may join: an administrator's change needs the group empty to its end.
+    pub(super) fn check_open(&self) -> Result<(), Refusal> {
+        match &self.underway {
+            Some(Underway { waiting: Some(_), .. }) => self.check_idle(),
+            _ => Ok(()),
+        }
+    }
+
+    /// The partitions that members subscribe to and that have no state, if it is time to ask for it.
+    pub(super) fn due_initializations(&self, step: &Step<'_>) -> Changes {
+        let mut changes = Changes::new();
+        if self.underway.is_some() || step.now.timer_ms < self.retry.at_ms {
+            return changes;
+        }
+        for topic in self.topic_names().filter_map(|name| step.image.topic(name)) {
+            let start_offset = match self.inventory.initialized_count(topic.id) {
+                0 => BY_OFFSET_RESET,
+                // The group reads the topic already: it must not miss what a new partition has got meanwhile.
+                count if count < topic.partitions.len() => 0,
+                _ => continue,
+            };
+            let missing =
+                topic.partitions.keys().filter(|index| !self.inventory.is_initialized(topic.id, **index));
+            changes.extend(missing.map(|index| ((topic.id, *index), StateChange::Initialize(start_offset))));
+        }
+        changes
+    }
+
+    /// Asks for state on behalf of the members.
+    pub(super) fn initialize(&mut self, step: &mut Step<'_>, changes: Changes) {
+        if !changes.is_empty() {
+            self.send(step, changes, None);
+        }
+    }
+
+    /// Writes down what is about to change, and sends the errand.
+    pub(super) fn send(&mut self, step: &mut Step<'_>, changes: Changes, waiting: Option<(Token, Draft)>) {
+        let image = step.image;
+        self.change_inventory(step, |inventory| {
+            for (&(topic_id, partition), change) in &changes {
+                match (change, image.topic_by_id(topic_id)) {
+                    (StateChange::Initialize(_), Some(topic)) => {
+                        inventory.begin_initializing(topic, partition)
+                    }
+                    (StateChange::Initialize(_), None) => {}
+                    (StateChange::Delete, _) => inventory.begin_deleting(topic_id),
+                }
+            }
+        });
+        let patience_ms =
+            step.settings.share.initialize_retry_interval_ms.max(step.settings.offsets_commit_timeout_ms);
+        let errand = StateErrand {
+            id: (step.draw_id)(),
+            group_id: self.id.clone(),
+            state_epoch: self.group_epoch,
+            changes,
+            deadline_ms: step.now.timer_ms + patience_ms,
+        };
+        step.timers.set(&self.id, Timer::Errand, errand.deadline_ms + REPORT_GRACE_MS);
+        step.effects.errands.push(errand.clone());
+        self.underway = Some(Underway { errand, since_ms: step.now.timer_ms, waiting });
+    }
+
+    /// The report of an errand that nobody has run, because its records were not committed in time.
+    pub(super) fn report_of_silence(&self) -> Option<StateReport> {
+        self.underway.as_ref().map(|underway| underway.errand.report())
+    }
+
+    /// When it is worth looking again whether partitions have got their state; `None` where none waits for it.
+    pub(super) fn until_state_ms(&self, step: &Step<'_>) -> Option<i64> {
+        match &self.underway {
+            // The longer it takes, the less often members ask.
+            Some(underway) => Some((step.now.timer_ms - underway.since_ms) / 2),
+            None => Some(self.retry.at_ms - step.now.timer_ms).filter(|left_ms| *left_ms > 0),
+        }
+    }
+
+    /// Writes down the changes that were made. Says whether there are any.
+    fn take_stock(&mut self, step: &mut Step<'_>, underway: &Underway, report: &StateReport) -> bool {
+        let failed_topics: BTreeSet<Uuid> = report.failures.keys().map(|(topic_id, _)| *topic_id).collect();
+        let mut has_changed = false;
+        self.change_inventory(step, |inventory| {
+            for (&(topic_id, partition), change) in &underway.errand.changes {
+                // The members' topics count as a whole: else the rest of one would be taken for new partitions.
+                let counts_alone =
+                    underway.waiting.is_some() && !report.failures.contains_key(&(topic_id, partition));
+                let is_whole = !failed_topics.contains(&topic_id);
+                match change {
+                    StateChange::Initialize(_) if is_whole || counts_alone => {
+                        inventory.end_initializing(topic_id, partition)
+                    }
+                    StateChange::Delete if is_whole => inventory.forget(topic_id),
+                    _ => continue,
+                }
+                has_changed = true;
+            }
+        });
+        has_changed
+    }
+
+    fn plan_retry(&mut self, step: &Step<'_>, report: &StateReport) {
+        let Some(((topic_id, partition), code)) = report.failures.first_key_value() else {
+            self.retry = Retry::default();
+            return;
+        };
+        let pause_ms = (self.retry.pause_ms * 2)
+            .max(FIRST_PAUSE_MS)
+            .min(step.settings.share.initialize_retry_interval_ms);
+        self.retry = Retry { at_ms: step.now.timer_ms + pause_ms, pause_ms };
+        if let Some(topic) = step.image.topic_by_id(*topic_id) {
+            warn!(
+                group = self.id.as_str(),
+                topic = topic.name.as_str(),
+                partition,
+                code = code.name(),
+                "cannot initialise a share group's state in __share_group_state; trying again in {pause_ms} ms"
+            );
+        }
+    }
+}

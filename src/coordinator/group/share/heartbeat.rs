@@ -1,0 +1,235 @@
+//! ShareGroupHeartbeat (76), version 1: a member joins (epoch 0), stays, or leaves (-1).
+//!
+//! Everything that can be refused is refused before the first record is written.
+
+use crate::assignor::Partitions;
+use crate::config::MemberTimes;
+use crate::exchange::{Client, Refusal};
+use crate::group::heartbeats::{
+    LEAVE, LENGTH_BYTES_MAX, check_room, sorted, unknown_member, until_next_target_ms,
+};
+use crate::protocol::messages::share_group_heartbeat_request::ShareGroupHeartbeatRequest;
+use crate::protocol::messages::share_group_heartbeat_response::{
+    Assignment, ShareGroupHeartbeatResponse, TopicPartitions,
+};
+use crate::protocol::{ErrorCode, Str};
+use crate::state::State;
+use crate::step::Step;
+use crate::timers::{Timer, TimerKey};
+
+use super::{Description, ShareGroup, Standing, records};
+
+/// No member is told to come back sooner.
+const SHORTEST_INTERVAL_MS: i32 = 10;
+
+impl State {
+    /// ShareGroupHeartbeat, of any group.
+    pub(crate) fn share_group_heartbeat(
+        &mut self,
+        step: &mut Step<'_>,
+        client: &Client,
+        request: &ShareGroupHeartbeatRequest,
+    ) -> ShareGroupHeartbeatResponse {
+        match self.admit(step, request) {
+            Ok(group) if request.member_epoch == LEAVE => {
+                group.remove(step, &request.member_id);
+                let member_id = Some(request.member_id.clone());
+                ShareGroupHeartbeatResponse { member_id, member_epoch: LEAVE, ..Default::default() }
+            }
+            Ok(group) => group.stay(step, client, request),
+            Err(Refusal { code, message }) => ShareGroupHeartbeatResponse {
+                error_code: code.code(),
+                error_message: message,
+                ..Default::default()
+            },
+        }
+    }
+
+    /// The group of a heartbeat, if it takes it.
+    fn admit(
+        &mut self,
+        step: &Step<'_>,
+        request: &ShareGroupHeartbeatRequest,
+    ) -> Result<&mut ShareGroup, Refusal> {
+        check_request(request)?;
+        if let Some(names) = &request.subscribed_topic_names {
+            check_room(step, names.iter().map(|name| name.len() + LENGTH_BYTES_MAX).sum())?;
+            self.check_share_room(step, &request.group_id, names.iter())?;
+        }
+        let group = match request.member_epoch {
+            0 => self.share_group_or_new(&request.group_id)?,
+            _ => self.share_group(&request.group_id)?,
+        };
+        group.check_member(step, &request.member_id, request.member_epoch)?;
+        Ok(group)
+    }
+
+    /// A timer of a share group is due.
+    pub(crate) fn share_group_timer(&mut self, step: &mut Step<'_>, due: &TimerKey) {
+        let Ok(group) = self.share_group(&due.group_id) else { return };
+        match &due.timer {
+            Timer::Session(member_id) if group.members.contains_key(member_id) => {
+                group.remove(step, member_id)
+            }
+            Timer::Errand => {
+                if let Some(report) = group.report_of_silence() {
+                    self.hear(step, &report);
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+impl ShareGroup {
+    /// Its records have been replayed: members are given their time from now on.
+    pub(crate) fn loaded(&mut self, step: &mut Step<'_>) {
+        let times = self.times(step);
+        self.members.keys().for_each(|member_id| self.renew_session(step, times, member_id));
+        self.forget_deleted_topics(step);
+    }
+
+    fn renew_session(&self, step: &mut Step<'_>, times: MemberTimes, member_id: &Str) {
+        let ends_ms = step.now.timer_ms + i64::from(times.session_timeout_ms);
+        step.timers.set(&self.id, Timer::Session(member_id.detached()), ends_ms);
+    }
+
+    fn check_member(&self, step: &Step<'_>, member_id: &Str, epoch: i32) -> Result<(), Refusal> {
+        let max = step.settings.share.max_size;
+        match self.members.get(member_id).map(|member| &member.standing) {
+            Some(known) if [0, LEAVE, known.epoch, known.previous_epoch].contains(&epoch) => Ok(()),
+            Some(known) => {
+                let message = format!(
+                    "member {member_id} is at epoch {}, not at {epoch}; it has to join again with epoch 0",
+                    known.epoch
+                );
+                Err(Refusal::new(ErrorCode::FencedMemberEpoch, message))
+            }
+            None if epoch != LEAVE && self.members.len() >= max => {
+                let message = format!("the group is full: group.share.max.size is {max}");
+                Err(Refusal::new(ErrorCode::GroupMaxSizeReached, message))
+            }
+            None if epoch == 0 => self.check_open(),
+            None => Err(unknown_member(&self.id, member_id)),
+        }
+    }
+
+    fn stay(
+        &mut self,
+        step: &mut Step<'_>,
+        client: &Client,
+        request: &ShareGroupHeartbeatRequest,
+    ) -> ShareGroupHeartbeatResponse {
+        let (member_id, times) = (&request.member_id, self.times(step));
+        let has_resubscribed = self.take_description(step, client, request);
+        let is_outgrown = std::mem::take(&mut self.metadata_is_stale) && self.has_outgrown_epoch(step.image);
+        let initializations = self.due_initializations(step);
+        if has_resubscribed || is_outgrown || !initializations.is_empty() {
+            self.bump_epoch(step);
+        }
+        if self.until_target_ms(step, times) == Some(0) {
+            self.assign(step);
+        }
+        let has_moved = self.reconcile(step, member_id, has_resubscribed);
+        self.initialize(step, initializations);
+        self.renew_session(step, times, member_id);
+
+        let mut response = ShareGroupHeartbeatResponse {
+            member_id: Some(member_id.clone()),
+            heartbeat_interval_ms: self.interval_ms(step, times),
+            ..Default::default()
+        };
+        if let Some(Standing { epoch, assigned, .. }) =
+            self.members.get(member_id).map(|member| &member.standing)
+        {
+            // Who says an older epoch may have lost the answer that had its assignment.
+            let is_told =
+                has_moved || request.member_epoch != *epoch || request.subscribed_topic_names.is_some();
+            response.member_epoch = *epoch;
+            response.assignment = is_told.then(|| wire_assignment(assigned));
+        }
+        response
+    }
+
+    /// Writes down what a member says of itself; what it leaves out stays. Says whether its topics have changed.
+    fn take_description(
+        &mut self,
+        step: &mut Step<'_>,
+        client: &Client,
+        request: &ShareGroupHeartbeatRequest,
+    ) -> bool {
+        let unknown = Description::default();
+        let before = self.members.get(&request.member_id).map_or(&unknown, |member| &member.description);
+        let after = Description {
+            rack_id: request.rack_id.clone().or_else(|| before.rack_id.clone()),
+            client_id: client.id.clone(),
+            client_host: client.host.clone(),
+            topics: request.subscribed_topic_names.clone().map_or_else(|| before.topics.clone(), sorted),
+        };
+        let has_resubscribed = after.topics != before.topics;
+        if after != *before {
+            self.write(step, records::description(&self.id, &request.member_id, Some(&after)));
+        }
+        has_resubscribed
+    }
+
+    /// Gives a member its target, without topics that it has left since. Says whether its partitions have changed.
+    fn reconcile(&mut self, step: &mut Step<'_>, member_id: &Str, has_resubscribed: bool) -> bool {
+        let Some(member) = self.members.get(member_id) else { return false };
+        let (before, epoch) = (&member.standing, self.assignment_epoch);
+        if before.epoch == epoch && !has_resubscribed {
+            return false;
+        }
+        let topics = member.description.topics.iter().filter_map(|name| step.image.topic(name));
+        let target = self.targets.get(member_id);
+        let assigned =
+            Partitions::of_topics(topics.filter_map(|topic| Some((topic.id, target?.of(topic.id)))));
+        let has_moved = assigned != before.assigned;
+        let previous_epoch = if before.epoch == epoch { before.previous_epoch } else { before.epoch };
+        let after = Standing { epoch, previous_epoch, assigned };
+        if after != *before {
+            self.write(step, records::standing(&self.id, member_id, Some(&after)));
+        }
+        has_moved
+    }
+
+    /// How long it is until the next target is made; `None` where the group needs none.
+    fn until_target_ms(&self, step: &Step<'_>, times: MemberTimes) -> Option<i64> {
+        let is_needed = self.assignment_epoch < self.group_epoch;
+        is_needed.then(|| until_next_target_ms(step, times, self.assignment_timestamp_ms))
+    }
+
+    /// Members learn of partitions only by heartbeats: where some are about to come, they are called back for them.
+    fn interval_ms(&self, step: &Step<'_>, times: MemberTimes) -> i32 {
+        let waits_ms = [self.until_target_ms(step, times), self.until_state_ms(step)];
+        let soonest_ms = waits_ms.into_iter().flatten().min().and_then(|ms| i32::try_from(ms).ok());
+        soonest_ms.unwrap_or(i32::MAX).max(SHORTEST_INTERVAL_MS).min(times.heartbeat_interval_ms)
+    }
+
+    fn remove(&mut self, step: &mut Step<'_>, member_id: &Str) {
+        self.write(step, records::standing(&self.id, member_id, None));
+        self.write(step, records::target(&self.id, member_id, None));
+        self.write(step, records::description(&self.id, member_id, None));
+        self.bump_epoch(step);
+        step.timers.cancel(&self.id, Timer::Session(member_id.clone()));
+    }
+}
+
+fn wire_assignment(assigned: &Partitions) -> Assignment {
+    let topic = |topic_id, partitions| TopicPartitions { topic_id, partitions, ..Default::default() };
+    Assignment { topic_partitions: assigned.listed(topic), ..Default::default() }
+}
+
+fn check_request(request: &ShareGroupHeartbeatRequest) -> Result<(), Refusal> {
+    let is_blank = |text: &Str| text.trim().is_empty();
+    let has_no_topics = request.subscribed_topic_names.as_ref().is_none_or(Vec::is_empty);
+    let mistakes = [
+        (is_blank(&request.member_id), "MemberId is empty"),
+        (is_blank(&request.group_id), "GroupId is empty"),
+        (request.rack_id.as_ref().is_some_and(is_blank), "RackId is empty"),
+        (request.member_epoch == 0 && has_no_topics, "a member that joins must send SubscribedTopicNames"),
+        (request.member_epoch < LEAVE, "MemberEpoch must not be below -1"),
+    ];
+    let mistake = mistakes.into_iter().find(|(is_made, _)| *is_made);
+    mistake.map_or(Ok(()), |(_, message)| Err(Refusal::new(ErrorCode::InvalidRequest, message)))
+}

@@ -1,0 +1,81 @@
+//! The records of a share group, as Kafka 4.4 writes them. `None` makes a tombstone.
+
+use crate::assignor::Partitions;
+use crate::protocol::Str;
+use crate::protocol::messages::share_group_current_member_assignment_key::ShareGroupCurrentMemberAssignmentKey;
+use crate::protocol::messages::share_group_current_member_assignment_value::{
+    ShareGroupCurrentMemberAssignmentValue, TopicPartitions,
+};
+use crate::protocol::messages::share_group_member_metadata_key::ShareGroupMemberMetadataKey;
+use crate::protocol::messages::share_group_member_metadata_value::ShareGroupMemberMetadataValue;
+use crate::protocol::messages::share_group_metadata_key::ShareGroupMetadataKey;
+use crate::protocol::messages::share_group_metadata_value::ShareGroupMetadataValue;
+use crate::protocol::messages::share_group_state_partition_metadata_key::ShareGroupStatePartitionMetadataKey;
+use crate::protocol::messages::share_group_target_assignment_member_key::ShareGroupTargetAssignmentMemberKey;
+use crate::protocol::messages::share_group_target_assignment_member_value::{
+    ShareGroupTargetAssignmentMemberValue, TopicPartition,
+};
+use crate::protocol::messages::share_group_target_assignment_metadata_key::ShareGroupTargetAssignmentMetadataKey;
+use crate::protocol::messages::share_group_target_assignment_metadata_value::ShareGroupTargetAssignmentMetadataValue;
+use crate::records::GroupRecord;
+
+use super::{Description, Inventory, Standing};
+
+pub(super) fn epoch(group_id: &Str, epoch_and_hash: Option<(i32, i64)>) -> GroupRecord {
+    let value = epoch_and_hash.map(|(epoch, metadata_hash)| ShareGroupMetadataValue {
+        epoch,
+        metadata_hash,
+        ..Default::default()
+    });
+    (ShareGroupMetadataKey { group_id: group_id.clone() }, value).into()
+}
+
+pub(super) fn description(group_id: &Str, member_id: &Str, description: Option<&Description>) -> GroupRecord {
+    let value = description.map(|description| ShareGroupMemberMetadataValue {
+        rack_id: description.rack_id.clone(),
+        client_id: description.client_id.clone(),
+        client_host: description.client_host.clone(),
+        subscribed_topic_names: description.topics.to_vec(),
+        ..Default::default()
+    });
+    (ShareGroupMemberMetadataKey { group_id: group_id.clone(), member_id: member_id.clone() }, value).into()
+}
+
+pub(super) fn target_epoch(group_id: &Str, epoch_and_time: Option<(i32, i64)>) -> GroupRecord {
+    let value = epoch_and_time.map(|(assignment_epoch, assignment_timestamp)| {
+        ShareGroupTargetAssignmentMetadataValue {
+            assignment_epoch,
+            assignment_timestamp,
+            ..Default::default()
+        }
+    });
+    (ShareGroupTargetAssignmentMetadataKey { group_id: group_id.clone() }, value).into()
+}
+
+pub(super) fn target(group_id: &Str, member_id: &Str, target: Option<&Partitions>) -> GroupRecord {
+    let topic = |topic_id, partitions| TopicPartition { topic_id, partitions, ..Default::default() };
+    let value = target.map(|target| ShareGroupTargetAssignmentMemberValue {
+        topic_partitions: target.listed(topic),
+        ..Default::default()
+    });
+    let (group_id, member_id) = (group_id.clone(), member_id.clone());
+    (ShareGroupTargetAssignmentMemberKey { group_id, member_id }, value).into()
+}
+
+/// Its state is always 0, stable.
+pub(super) fn standing(group_id: &Str, member_id: &Str, standing: Option<&Standing>) -> GroupRecord {
+    let topic = |topic_id, partitions| TopicPartitions { topic_id, partitions, ..Default::default() };
+    let value = standing.map(|standing| ShareGroupCurrentMemberAssignmentValue {
+        member_epoch: standing.epoch,
+        previous_member_epoch: standing.previous_epoch,
+        assigned_partitions: standing.assigned.listed(topic),
+        ..Default::default()
+    });
+    let (group_id, member_id) = (group_id.clone(), member_id.clone());
+    (ShareGroupCurrentMemberAssignmentKey { group_id, member_id }, value).into()
+}
+
+pub(super) fn inventory(group_id: &Str, inventory: Option<&Inventory>) -> GroupRecord {
+    let key = ShareGroupStatePartitionMetadataKey { group_id: group_id.clone() };
+    (key, inventory.map(Inventory::to_value)).into()
+}

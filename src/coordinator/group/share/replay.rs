@@ -1,0 +1,110 @@
+//! Records to state. A compacted log may have them in any order, and tombstones of what is not there.
+
+use crate::assignor::Partitions;
+use crate::group::Group;
+use crate::group::heartbeats::sorted;
+use crate::protocol::Str;
+use crate::protocol::messages::share_group_current_member_assignment_value::ShareGroupCurrentMemberAssignmentValue;
+use crate::protocol::messages::share_group_member_metadata_value::ShareGroupMemberMetadataValue;
+use crate::records::GroupRecord;
+use crate::state::State;
+use crate::step::Step;
+
+use super::{Description, Inventory, ShareGroup, Standing, records};
+
+impl State {
+    /// Makes a record of a share group hold: the first one makes the group, the tombstone of its epoch takes it away.
+    pub(crate) fn apply_to_share_group(&mut self, group_id: &Str, is_tombstone: bool, record: &GroupRecord) {
+        if !is_tombstone && !matches!(self.groups.get(group_id), Some(Group::Share(_))) {
+            let id = group_id.detached();
+            self.groups.insert(id.clone(), Group::Share(Box::new(ShareGroup::new(id))));
+        }
+        let Some(Group::Share(group)) = self.groups.get_mut(group_id) else { return };
+        if matches!(record, GroupRecord::ShareGroupMetadata(_, None)) {
+            self.deleted_share_epoch = self.deleted_share_epoch.max(group.group_epoch);
+            self.groups.remove(group_id);
+        } else {
+            group.apply(record);
+        }
+    }
+}
+
+impl ShareGroup {
+    /// Decides on a record: it holds from now on, and is on its way to the log.
+    pub(super) fn write(&mut self, step: &mut Step<'_>, record: GroupRecord) {
+        self.apply(&record);
+        step.effects.records.push(record);
+    }
+
+    /// Writes the inventory as `change` leaves it, if that is another.
+    pub(super) fn change_inventory(&mut self, step: &mut Step<'_>, change: impl FnOnce(&mut Inventory)) {
+        let mut inventory = self.inventory.clone();
+        change(&mut inventory);
+        if inventory != self.inventory {
+            self.write(step, records::inventory(&self.id, Some(&inventory)));
+        }
+    }
+
+    /// The tombstones of a group without members, in the order that Kafka checks when it loads them.
+    pub(crate) fn tombstones(&self) -> Vec<GroupRecord> {
+        let id = &self.id;
+        vec![records::target_epoch(id, None), records::inventory(id, None), records::epoch(id, None)]
+    }
+
+    fn apply(&mut self, record: &GroupRecord) {
+        match record {
+            GroupRecord::ShareGroupMetadata(_, Some(value)) => {
+                (self.group_epoch, self.metadata_hash) = (value.epoch, value.metadata_hash);
+            }
+            GroupRecord::ShareGroupMemberMetadata(key, value) => {
+                self.apply_description(&key.member_id, value.as_ref())
+            }
+            GroupRecord::ShareGroupTargetAssignmentMetadata(_, value) => {
+                (self.assignment_epoch, self.assignment_timestamp_ms) = value
+                    .as_ref()
+                    .map_or((-1, 0), |value| (value.assignment_epoch, value.assignment_timestamp));
+            }
+            GroupRecord::ShareGroupTargetAssignmentMember(key, None) => {
+                self.targets.remove(&key.member_id);
+            }
+            GroupRecord::ShareGroupTargetAssignmentMember(key, Some(value)) => {
+                let topics = value.topic_partitions.iter().map(|topic| (topic.topic_id, &topic.partitions));
+                self.targets.insert(key.member_id.detached(), Partitions::of_topics(topics));
+            }
+            GroupRecord::ShareGroupCurrentMemberAssignment(key, value) => {
+                self.apply_standing(&key.member_id, value.as_ref());
+            }
+            GroupRecord::ShareGroupStatePartitionMetadata(_, value) => {
+                self.inventory = value.as_ref().map(Inventory::from_value).unwrap_or_default();
+            }
+            _ => {}
+        }
+    }
+
+    fn apply_description(&mut self, member_id: &Str, value: Option<&ShareGroupMemberMetadataValue>) {
+        let mut member = self.members.remove(member_id).unwrap_or_default();
+        member.description.topics.iter().for_each(|topic| self.topics.remove(topic));
+        let Some(value) = value else { return };
+        member.description = Description {
+            rack_id: value.rack_id.as_ref().map(Str::detached),
+            client_id: value.client_id.detached(),
+            client_host: value.client_host.detached(),
+            topics: sorted(value.subscribed_topic_names.iter().map(Str::detached).collect()),
+        };
+        member.description.topics.iter().for_each(|topic| self.topics.add(topic));
+        self.members.insert(member_id.detached(), member);
+    }
+
+    fn apply_standing(&mut self, member_id: &Str, value: Option<&ShareGroupCurrentMemberAssignmentValue>) {
+        if let Some(value) = value {
+            let topics = value.assigned_partitions.iter().map(|topic| (topic.topic_id, &topic.partitions));
+            self.members.entry(member_id.detached()).or_default().standing = Standing {
+                epoch: value.member_epoch,
+                previous_epoch: value.previous_member_epoch,
+                assigned: Partitions::of_topics(topics),
+            };
+        } else if let Some(member) = self.members.get_mut(member_id) {
+            member.standing = Standing::default();
+        }
+    }
+}

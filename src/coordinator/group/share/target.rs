@@ -1,0 +1,69 @@
+//! The group epoch, and who should read what.
+
+use crate::assignor::{Partitions, Subscriber, simple};
+use crate::group::metadata_hash;
+use crate::metadata::Image;
+use crate::shard::TopicChanges;
+use crate::step::Step;
+
+use super::{ShareGroup, records};
+
+impl ShareGroup {
+    /// Topics were made, changed or deleted: the next heartbeat looks at those that members read.
+    pub(crate) fn follow(&mut self, step: &mut Step<'_>, changes: &TopicChanges) {
+        self.metadata_is_stale |= changes.changed.iter().any(|topic| self.is_subscribed_to(topic));
+        if !changes.gone.is_empty() {
+            self.forget_deleted_topics(step);
+        }
+    }
+
+    pub(super) fn forget_deleted_topics(&mut self, step: &mut Step<'_>) {
+        let image = step.image;
+        self.change_inventory(step, |inventory| inventory.forget_deleted(image));
+    }
+
+    /// Whether the topics have changed since the group epoch began. Kafka also leaves logs in which partitions have
+    /// got their state and the epoch has yet to follow.
+    pub(super) fn has_outgrown_epoch(&self, image: &Image) -> bool {
+        let targeted: Partitions = self.targets.values().flat_map(Partitions::flat).collect();
+        let mut topics = self.topic_names().filter_map(|name| image.topic(name));
+        let is_left_out =
+            topics.any(|topic| targeted.of(topic.id).len() != self.inventory.initialized_count(topic.id));
+        is_left_out && self.assignment_epoch == self.group_epoch
+            || metadata_hash::of_group(self.topic_names(), image) != self.metadata_hash
+    }
+
+    pub(super) fn bump_epoch(&mut self, step: &mut Step<'_>) {
+        let epoch = self.group_epoch.max(self.used_epoch).saturating_add(1);
+        let hash = metadata_hash::of_group(self.topic_names(), step.image);
+        self.write(step, records::epoch(&self.id, Some((epoch, hash))));
+        if self.members.is_empty() {
+            // Without a time, so that the next member does not wait for the assignment interval.
+            self.write(step, records::target_epoch(&self.id, Some((epoch, 0))));
+        }
+    }
+
+    /// Makes the target for the group as it is.
+    pub(super) fn assign(&mut self, step: &mut Step<'_>) {
+        let nothing = Partitions::default();
+        let subscribers = self.members.iter().map(|(id, member)| Subscriber {
+            instance_id: None,
+            topics: member
+                .description
+                .topics
+                .iter()
+                .filter_map(|name| Some(step.image.topic(name)?.id))
+                .collect(),
+            assigned: self.targets.get(id).unwrap_or(&nothing),
+        });
+        let targets = simple::assign(&subscribers.collect::<Vec<_>>(), &self.initialized());
+        let changed =
+            self.members.keys().zip(&targets).filter(|(id, target)| self.targets.get(*id) != Some(target));
+        let changed: Vec<_> =
+            changed.map(|(id, target)| records::target(&self.id, id, Some(target))).collect();
+        for record in changed {
+            self.write(step, record);
+        }
+        self.write(step, records::target_epoch(&self.id, Some((self.group_epoch, step.now.wall_ms))));
+    }
+}

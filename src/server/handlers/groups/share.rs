@@ -1,0 +1,147 @@
+//! What the coordinator of a share group decides: ShareGroupHeartbeat (76), ShareGroupDescribe (77),
+//! AlterShareGroupOffsets (91), DeleteShareGroupOffsets (92).
+
+use std::sync::Arc;
+
+use super::consumer::{HIDDEN_TOPICS, hides_any};
+use crate::call::{Call, text};
+use crate::coordinator::{Answer, Request};
+use crate::coordinators::{Asking, Outcome};
+use crate::handlers::coordinated::{answer, answer_all, client_of, failure};
+use crate::metadata::Rights;
+use crate::metadata::rights::{AllowedGroup, Denied};
+use crate::net::Reply;
+use crate::node::Node;
+use crate::protocol::messages::alter_share_group_offsets_request::AlterShareGroupOffsetsRequest;
+use crate::protocol::messages::alter_share_group_offsets_response::AlterShareGroupOffsetsResponse;
+use crate::protocol::messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequest;
+use crate::protocol::messages::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponse;
+use crate::protocol::messages::share_group_describe_request::ShareGroupDescribeRequest;
+use crate::protocol::messages::share_group_describe_response::{DescribedGroup, ShareGroupDescribeResponse};
+use crate::protocol::messages::share_group_heartbeat_request::ShareGroupHeartbeatRequest;
+use crate::protocol::messages::share_group_heartbeat_response::ShareGroupHeartbeatResponse;
+use crate::protocol::{DecodeError, ErrorCode, Str};
+use crate::security::rights::{Operation, ResourceType};
+
+/// ShareGroupHeartbeat, version 1.
+///
+/// # Errors
+/// The request is malformed.
+pub fn heartbeat(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
+    let request: ShareGroupHeartbeatRequest = call.decode()?;
+    let group_id = request.group_id.clone();
+    let allowed = call.rights.group(Operation::Read, &group_id).and_then(|allowed| {
+        let mut names = request.subscribed_topic_names.iter().flatten();
+        names.try_for_each(|name| call.rights.topic(Operation::Describe, name).map(drop)).map(|()| allowed)
+    });
+    let asking = ask(node, &call, allowed, Request::ShareGroupHeartbeat(request));
+    Ok(answer(call, asking, |outcome| match outcome {
+        Ok(Answer::ShareGroupHeartbeat(response)) => response,
+        outcome => {
+            let (error_code, error_message) = refusal(&outcome);
+            ShareGroupHeartbeatResponse { error_code, error_message, ..Default::default() }
+        }
+    }))
+}
+
+/// ShareGroupDescribe, version 1. A group with a topic that the client may not know of is refused as a whole.
+///
+/// # Errors
+/// The request is malformed.
+pub fn describe(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
+    let ShareGroupDescribeRequest { group_ids, include_authorized_operations, .. } = call.decode()?;
+    let asked = group_ids.iter().map(|id| {
+        let allowed = call.rights.group(Operation::Describe, id);
+        (id.detached(), ask(node, &call, allowed, Request::ShareGroupDescribe(id.detached())))
+    });
+    let (asked, rights) = (asked.collect(), call.rights.clone());
+    Ok(answer_all(call, asked, move |outcomes| {
+        let groups = outcomes.into_iter().map(|(group_id, outcome)| {
+            let mut group = described(&rights, group_id, outcome);
+            if include_authorized_operations && group.error_code == 0 {
+                group.authorized_operations = rights.operations(ResourceType::Group, &group.group_id);
+            }
+            group
+        });
+        ShareGroupDescribeResponse { groups: groups.collect(), ..Default::default() }
+    }))
+}
+
+fn described(rights: &Rights, group_id: Str, outcome: Outcome<Answer>) -> DescribedGroup {
+    let (error_code, error_message) = match outcome {
+        Ok(Answer::ShareGroupDescribe(group)) => {
+            let topics = group.members.iter().flat_map(|member| &member.assignment.topic_partitions);
+            if !hides_any(rights, topics.map(|topic| &topic.topic_name)) {
+                return group;
+            }
+            (ErrorCode::TopicAuthorizationFailed.code(), text(HIDDEN_TOPICS))
+        }
+        outcome => refusal(&outcome),
+    };
+    DescribedGroup { group_id, error_code, error_message, ..Default::default() }
+}
+
+/// AlterShareGroupOffsets, version 0. The coordinator asks for the right to each topic.
+///
+/// # Errors
+/// The request is malformed.
+pub fn alter_offsets(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
+    let request: AlterShareGroupOffsetsRequest = call.decode()?;
+    let group_id = request.group_id.clone();
+    let allowed = call.rights.group(Operation::Read, &group_id);
+    let asking = ask(node, &call, allowed, Request::AlterShareGroupOffsets(request));
+    Ok(answer(call, asking, |outcome| match outcome {
+        Ok(Answer::AlterShareGroupOffsets(response)) => response,
+        outcome => {
+            let (error_code, error_message) = refusal(&outcome);
+            AlterShareGroupOffsetsResponse { error_code, error_message, ..Default::default() }
+        }
+    }))
+}
+
+/// DeleteShareGroupOffsets, version 0. The coordinator asks for the right to each topic.
+///
+/// # Errors
+/// The request is malformed.
+pub fn delete_offsets(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
+    let request: DeleteShareGroupOffsetsRequest = call.decode()?;
+    let group_id = request.group_id.clone();
+    let allowed = call.rights.group(Operation::Delete, &group_id);
+    let asking = ask(node, &call, allowed, Request::DeleteShareGroupOffsets(request));
+    Ok(answer(call, asking, |outcome| match outcome {
+        Ok(Answer::DeleteShareGroupOffsets(response)) => response,
+        outcome => {
+            let (error_code, error_message) = refusal(&outcome);
+            DeleteShareGroupOffsetsResponse { error_code, error_message, ..Default::default() }
+        }
+    }))
+}
+
+/// Whether the cluster has share groups switched on.
+pub(super) fn check_served(node: &Node) -> Outcome<()> {
+    if node.image().feature("share.version") > 0 { Ok(()) } else { Err(ErrorCode::UnsupportedVersion) }
+}
+
+fn ask(
+    node: &Arc<Node>,
+    call: &Call,
+    allowed: Result<AllowedGroup<'_>, Denied>,
+    request: Request,
+) -> Asking<Answer> {
+    match check_served(node) {
+        Ok(()) => node.groups.ask(node, allowed, client_of(call), call.version, request),
+        Err(code) => Asking::Now(Err(code)),
+    }
+}
+
+/// ErrorCode and ErrorMessage of what is no answer.
+pub(super) fn refusal<A>(outcome: &Outcome<A>) -> (i16, Option<Str>) {
+    let code = ErrorCode::from_wire(failure(outcome));
+    let message = match code {
+        ErrorCode::UnsupportedVersion => {
+            "share groups are switched off; `klamm cluster set-feature share.version=1 --execute` switches them on"
+        }
+        code => code.message(),
+    };
+    (code.code(), text(message))
+}

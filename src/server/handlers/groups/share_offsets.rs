@@ -1,0 +1,143 @@
+//! DescribeShareGroupOffsets (90). Any broker answers for partitions that are named; only the group's coordinator knows
+//! all of them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::share::{check_served, refusal};
+use crate::call::Call;
+use crate::coordinator::share::{NO_OFFSET, ShareKey};
+use crate::coordinator::{Answer, Client, Request};
+use crate::coordinators::Outcome;
+use crate::metadata::{Rights, Topic};
+use crate::net::Reply;
+use crate::node::Node;
+use crate::protocol::messages::describe_share_group_offsets_request::{
+    DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup as AskedGroup,
+};
+use crate::protocol::messages::describe_share_group_offsets_response::{
+    DescribeShareGroupOffsetsResponse, DescribeShareGroupOffsetsResponseGroup as DescribedGroup,
+    DescribeShareGroupOffsetsResponsePartition as DescribedPartition,
+    DescribeShareGroupOffsetsResponseTopic as DescribedTopic,
+};
+use crate::protocol::{DecodeError, ErrorCode, Str};
+use crate::security::rights::{Operation, ResourceType};
+use crate::share_offsets::ShareOffsets;
+use crate::types::Uuid;
+
+/// From this version on the answer has lags.
+const LAG_FROM: i16 = 1;
+/// How long the share coordinators of one group are waited for.
+const PATIENCE: Duration = Duration::from_secs(15);
+
+/// Partitions of one topic that are to be described.
+struct Wanted {
+    name: Str,
+    /// `None` where it does not exist.
+    topic: Outcome<Option<Arc<Topic>>>,
+    partitions: Vec<i32>,
+}
+
+/// DescribeShareGroupOffsets, versions 0 and 1. A partition that the group has not begun, or that does not exist, has
+/// start offset -1.
+///
+/// # Errors
+/// The request is malformed.
+pub fn describe(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
+    let request: DescribeShareGroupOffsetsRequest = call.decode()?;
+    let (node, rights, version) = (Arc::clone(node), call.rights.clone(), call.version);
+    Ok(Reply::Later(Box::pin(async move {
+        let mut response = DescribeShareGroupOffsetsResponse::default();
+        for asked in request.groups {
+            let mut group = DescribedGroup { group_id: asked.group_id.clone(), ..Default::default() };
+            match wanted(&node, &rights, asked).await {
+                Ok(wanted) => group.topics = describe_topics(&node, &group.group_id, &wanted, version).await,
+                refused => (group.error_code, group.error_message) = refusal(&refused),
+            }
+            response.groups.push(group);
+        }
+        call.answer(&response)
+    })))
+}
+
+/// What the request names, else all that the group has and the client may know of.
+async fn wanted(node: &Arc<Node>, rights: &Rights, asked: AskedGroup) -> Outcome<Vec<Wanted>> {
+    check_served(node)?;
+    let allowed = rights.group(Operation::Describe, &asked.group_id)?;
+    let image = node.image();
+    if let Some(topics) = asked.topics {
+        let named = topics.into_iter().map(|asked| {
+            let allowed = rights.topic(Operation::Describe, &asked.topic_name).map_err(ErrorCode::from);
+            let topic = allowed.map(|allowed| image.topic(allowed.name()).cloned());
+            Wanted { name: asked.topic_name, topic, partitions: asked.partitions }
+        });
+        return Ok(named.collect());
+    }
+    let request = Request::SharePartitions(asked.group_id.clone());
+    let asking = node.groups.ask(node, Ok(allowed), Client::default(), 0, request);
+    let Answer::SharePartitions(all) = asking.outcome().await? else {
+        return Err(ErrorCode::UnknownServerError);
+    };
+    let seen = all.iter().filter_map(|(topic_id, partitions)| {
+        let topic = image.topic_by_id(topic_id)?;
+        rights.has(Operation::Describe, (ResourceType::Topic, topic.name.as_str())).then(|| Wanted {
+            name: topic.name.as_str().into(),
+            topic: Ok(Some(Arc::clone(topic))),
+            partitions: partitions.to_vec(),
+        })
+    });
+    Ok(seen.collect())
+}
+
+async fn describe_topics(
+    node: &Arc<Node>,
+    group_id: &str,
+    wanted: &[Wanted],
+    version: i16,
+) -> Vec<DescribedTopic> {
+    let group: Arc<str> = group_id.into();
+    let keys = wanted
+        .iter()
+        .flat_map(|it| it.partitions.iter().filter_map(|index| it.key(&group, *index)))
+        .collect();
+    let mut offsets = ShareOffsets::read(node, keys, PATIENCE).await;
+    if version >= LAG_FROM {
+        offsets = offsets.with_lags(node).await;
+    }
+    let topics = wanted.iter().map(|wanted| DescribedTopic {
+        topic_name: wanted.name.clone(),
+        topic_id: wanted.known().map_or(Uuid::ZERO, |topic| topic.id),
+        partitions: wanted.partitions.iter().map(|index| wanted.describe(&group, *index, &offsets)).collect(),
+        ..Default::default()
+    });
+    topics.collect()
+}
+
+impl Wanted {
+    fn known(&self) -> Option<&Topic> {
+        self.topic.as_ref().ok()?.as_deref()
+    }
+
+    fn key(&self, group: &Arc<str>, partition: i32) -> Option<ShareKey> {
+        let topic = self.known().filter(|topic| topic.partitions.contains_key(&partition))?;
+        Some(ShareKey { group: Arc::clone(group), topic_id: topic.id, partition })
+    }
+
+    fn describe(&self, group: &Arc<str>, partition_index: i32, offsets: &ShareOffsets) -> DescribedPartition {
+        let mut described =
+            DescribedPartition { partition_index, start_offset: NO_OFFSET, ..Default::default() };
+        if self.topic.is_err() {
+            (described.error_code, described.error_message) = refusal(&self.topic);
+        }
+        let Some(key) = self.key(group, partition_index) else { return described };
+        match offsets.summary(&key) {
+            Ok(summary) => {
+                (described.start_offset, described.leader_epoch) =
+                    (summary.start_offset, summary.leader_epoch)
+            }
+            failed => (described.error_code, described.error_message) = refusal(&failed),
+        }
+        described.lag = offsets.lag(&key).unwrap_or(-1);
+        described
+    }
+}
