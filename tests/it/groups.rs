@@ -37,7 +37,7 @@ async fn broker() -> TestBroker {
     TestBroker::with(1, &[("group.initial.rebalance.delay.ms", "0")]).await
 }
 
-async fn ready(broker: &TestBroker) -> Client {
+pub async fn ready(broker: &TestBroker) -> Client {
     let mut client = broker.connect();
     let keys = vec![Str::from("g")];
     let request = FindCoordinatorRequest { coordinator_keys: keys, ..FindCoordinatorRequest::default() };
@@ -46,7 +46,7 @@ async fn ready(broker: &TestBroker) -> Client {
     client
 }
 
-fn join(group: &str, member: &str) -> JoinGroupRequest {
+pub fn join(group: &str, member: &str) -> JoinGroupRequest {
     JoinGroupRequest {
         group_id: Str::from(group),
         member_id: Str::from(member),
@@ -110,7 +110,7 @@ async fn member(client: &mut Client, group: &str) -> JoinGroupResponse {
     joined
 }
 
-fn commit(group: &str, partition: i32, offset: i64) -> OffsetCommitRequest {
+pub fn commit(group: &str, partition: i32, offset: i64) -> OffsetCommitRequest {
     commit_as(group, &JoinGroupResponse::default(), partition, offset, "")
 }
 

@@ -60,6 +60,7 @@ mod rights;
 mod saved_files;
 mod serving;
 mod settings_in_force;
+mod share_groups;
 mod snapshots;
 mod storage;
 mod tidy;

@@ -38,7 +38,7 @@ fn get(address: &str, path: &str) -> (String, String) {
     (head.split_whitespace().nth(1).unwrap().to_owned(), body.to_owned())
 }
 
-fn page(address: &str) -> String {
+pub fn page(address: &str) -> String {
     let (status, page) = get(address, "/metrics");
     assert_eq!(status, "200");
     page

@@ -10,6 +10,7 @@ pub mod nodes;
 mod places;
 mod replicas;
 mod roles;
+mod share_groups;
 mod strangers;
 mod transactions;
 

@@ -15,6 +15,7 @@ use klamm::protocol::messages::alter_client_quotas_request as quotas;
 use klamm::protocol::messages::alter_configs_request as alter;
 use klamm::protocol::messages::alter_partition_reassignments_request::AlterPartitionReassignmentsRequest;
 use klamm::protocol::messages::alter_replica_log_dirs_request as replica_dirs;
+use klamm::protocol::messages::alter_share_group_offsets_request::AlterShareGroupOffsetsRequest;
 use klamm::protocol::messages::alter_user_scram_credentials_request as users;
 use klamm::protocol::messages::api_versions_request::ApiVersionsRequest;
 use klamm::protocol::messages::consumer_group_describe_request::ConsumerGroupDescribeRequest;
@@ -26,6 +27,7 @@ use klamm::protocol::messages::create_topics_request::{CreatableTopic, CreateTop
 use klamm::protocol::messages::delete_acls_request::{DeleteAclsFilter, DeleteAclsRequest};
 use klamm::protocol::messages::delete_groups_request::DeleteGroupsRequest;
 use klamm::protocol::messages::delete_records_request as records;
+use klamm::protocol::messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequest;
 use klamm::protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
 use klamm::protocol::messages::describe_acls_request::DescribeAclsRequest;
 use klamm::protocol::messages::describe_client_quotas_request::DescribeClientQuotasRequest;
@@ -34,6 +36,7 @@ use klamm::protocol::messages::describe_groups_request::DescribeGroupsRequest;
 use klamm::protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
 use klamm::protocol::messages::describe_producers_request as producers;
 use klamm::protocol::messages::describe_quorum_request::DescribeQuorumRequest;
+use klamm::protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequest;
 use klamm::protocol::messages::describe_topic_partitions_request as pages;
 use klamm::protocol::messages::describe_transactions_request::DescribeTransactionsRequest;
 use klamm::protocol::messages::describe_user_scram_credentials_request::DescribeUserScramCredentialsRequest;
@@ -56,6 +59,8 @@ use klamm::protocol::messages::offset_fetch_request as committed;
 use klamm::protocol::messages::offset_for_leader_epoch_request as epochs;
 use klamm::protocol::messages::produce_request::{ProduceRequest, TopicProduceData};
 use klamm::protocol::messages::remove_raft_voter_request::RemoveRaftVoterRequest;
+use klamm::protocol::messages::share_group_describe_request::ShareGroupDescribeRequest;
+use klamm::protocol::messages::share_group_heartbeat_request::ShareGroupHeartbeatRequest;
 use klamm::protocol::messages::sync_group_request::SyncGroupRequest;
 use klamm::protocol::messages::txn_offset_commit_request as txn;
 use klamm::protocol::messages::unregister_broker_request::UnregisterBrokerRequest;
@@ -71,6 +76,7 @@ use klamm::security::rights::ResourceType::{self, Cluster, Group, Topic, Transac
 
 use super::{Right, allow, connect, find, guarded, transactional};
 use crate::harness::{Client, batch, name_of, produce_request};
+use crate::share_groups;
 
 const CLUSTER: &str = "kafka-cluster";
 
@@ -308,6 +314,18 @@ fn rows() -> Vec<Row> {
             subscribed_topic_names: Some(vec!["t".into()]), }
             => |it| it.error_code, [(Group, "h", Read), (Topic, "t", Describe)];
         ConsumerGroupDescribeRequest 0 "" { group_ids: vec!["h".into()], } => |it| it.groups[0].error_code, [(Group, "h", Describe)];
+        ShareGroupHeartbeatRequest 1 "" { group_id: "s".into(), member_epoch: 5, member_id: "m".into(),
+            subscribed_topic_names: Some(vec!["t".into()]), }
+            => |it| it.error_code, [(Group, "s", Read), (Topic, "t", Describe)];
+        ShareGroupDescribeRequest 1 "" { group_ids: vec!["s".into()], } => |it| it.groups[0].error_code, [(Group, "s", Describe)];
+        DescribeShareGroupOffsetsRequest 1 "" { groups: share_groups::offsets("s", Some("t")).groups, }
+            => |it| it.groups[0].topics.first().map_or(it.groups[0].error_code, |topic| topic.partitions[0].error_code),
+            [(Group, "s", Describe), (Topic, "t", Describe)];
+        AlterShareGroupOffsetsRequest 0 "" { group_id: "s".into(), topics: share_groups::alter("s", "t", &[0]).topics, }
+            => |it| it.responses.first().map_or(it.error_code, |topic| topic.partitions[0].error_code),
+            [(Group, "s", Read), (Topic, "t", Read)];
+        DeleteShareGroupOffsetsRequest 0 "" { group_id: "s".into(), topics: share_groups::delete_offsets("s", "t").topics, }
+            => |it| it.responses.first().map_or(it.error_code, |topic| topic.error_code), [(Group, "s", Delete), (Topic, "t", Read)];
         ListConfigResourcesRequest 1 "" {} => |it| it.error_code, [(Cluster, CLUSTER, DescribeConfigs)];
         Page 0 "" { topics: vec![pages::TopicRequest { name: "t".into(), ..Default::default() }], response_partition_limit: 9, }
             => |it| it.topics[0].error_code, [(Topic, "t", Describe)];
@@ -387,6 +405,7 @@ async fn every_api_is_served_to_whoever_has_its_rights_and_refused_to_all_others
     root.create_topic("doomed", 1, &[]).await;
     find(&mut root, 0, "g").await;
     find(&mut root, 1, "x").await;
+    root.ask(0, &share_groups::alter("s", "t", &[0])).await;
     let rows = rows();
     let versions = ApiVersionsRequest {
         client_software_name: "test".into(),

@@ -21,7 +21,8 @@ use klamm::security::rights::ResourceType::{Cluster, Group, Topic, Transactional
 use klamm::types::Uuid;
 
 use super::{allow, connect, find, guarded, transactional};
-use crate::harness::{Client, TestBroker, batch, produce_request};
+use crate::harness::{Client, TestBroker, batch, name_of, produce_request};
+use crate::share_groups;
 
 const DENIED: ErrorCode = ErrorCode::TopicAuthorizationFailed;
 /// What answers have for operations that nobody asked for.
@@ -274,4 +275,20 @@ async fn cve_2018_1288_a_consumer_cannot_fetch_as_a_replica() {
     let as_replica = FetchRequest { replica_id: 1, ..as_consumer.clone() };
     assert_eq!(anna.ask(12, &as_consumer).await.responses[0].partitions[0].error_code, 0);
     assert_eq!(anna.ask(12, &as_replica).await.responses[0].partitions[0].error_code, DENIED.code());
+}
+
+#[tokio::test]
+async fn a_share_group_shows_no_topic_that_the_client_may_not_describe() {
+    let broker = guarded(&[("offsets.topic.num.partitions", "1")]).await;
+    let mut root = connect(&broker, "root");
+    root.create_topic("secret", 1, &[]).await;
+    find(&mut root, 0, "g").await;
+    share_groups::assigned(|| connect(&broker, "root"), "g", "secret").await;
+    allow(&broker, [("anna".to_owned(), (Group, "g", Describe))]).await;
+    let mut anna = connect(&broker, "anna");
+    let group = anna.ask(1, &share_groups::describe("g")).await.groups.remove(0);
+    assert_eq!((name_of(group.error_code), group.members.len()), ("TOPIC_AUTHORIZATION_FAILED", 0));
+    let all = share_groups::offsets("g", None);
+    assert_eq!(root.ask(1, &all).await.groups[0].topics.len(), 1);
+    assert_eq!(share_groups::starts_and_lags(&anna.ask(1, &all).await), []);
 }
