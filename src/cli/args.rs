@@ -261,7 +261,7 @@ impl Connection {
     }
 
     /// Connects to the cluster that is meant, or to a broker inside this process on the directory.
-    async fn open(&self, output: &mut Output) -> anyhow::Result<(Cluster, Option<Embedded>)> {
+    pub(crate) async fn open(&self, output: &mut Output) -> anyhow::Result<(Cluster, Option<Embedded>)> {
         let Target::Dir(dir) = self.target()? else { return Ok((self.cluster(output).await?, None)) };
         let config = self.client_config(output)?;
         let embedded = Embedded::start(&dir).await?;

@@ -63,6 +63,7 @@ pub mod topics;
 pub mod transactions;
 pub mod users;
 pub mod verify;
+pub mod work;
 
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -108,6 +109,7 @@ enum Command {
     Produce(Box<produce::Args>),
     Consume(Box<consume::Args>),
     Pipe(Box<pipe::Args>),
+    Work(Box<work::Args>),
     DumpSegment(dump_segment::Args),
     Verify(verify::Args),
     Audit(audit::Args),
@@ -139,6 +141,7 @@ impl Command {
             Self::Produce(args) => produce::run(&args, output),
             Self::Consume(args) => consume::run(&args, output),
             Self::Pipe(args) => pipe::run(&args, output),
+            Self::Work(args) => work::run(&args, output),
             Self::DumpSegment(args) => dump_segment::run(args, output),
             Self::Verify(args) => verify::run(&args, output),
             Self::Audit(args) => audit::run(&args, output),

@@ -17,6 +17,12 @@ pub struct Partitions {
 }
 
 impl Partitions {
+    /// Whether it means all partitions of its topic.
+    #[must_use]
+    pub fn is_whole(&self) -> bool {
+        self.ranges.is_empty()
+    }
+
     /// Whether it means this partition.
     #[must_use]
     pub fn names(&self, topic: &str, partition: i32) -> bool {

@@ -18,6 +18,7 @@ const SCRIPTS: &[(&str, &str, &[&str])] = &[
     ("configs", "", &["configs"]),
     ("console-consumer", "", &["consume"]),
     ("console-producer", "", &["produce"]),
+    ("console-share-consumer", "", &["work"]),
     ("consumer-groups", "--delete", &["groups", "delete", "--execute"]),
     ("consumer-groups", "--delete-offsets", &["groups", "delete-offsets", "--execute"]),
     ("consumer-groups", "", &["groups"]),
@@ -38,6 +39,12 @@ const SCRIPTS: &[(&str, &str, &[&str])] = &[
     ("producer-perf-test", "", &["bench", "produce"]),
     ("reassign-partitions", "", &["reassign"]),
     ("server-start", "", &["serve"]),
+    ("share-consumer-perf-test", "", &["bench", "share"]),
+    ("share-groups", "--list", &["groups", "list", "--type=share"]),
+    ("share-groups", "--reset-offsets", &["groups", "reset", "--share"]),
+    ("share-groups", "--delete", &["groups", "delete", "--execute"]),
+    ("share-groups", "--delete-offsets", &["groups", "delete-offsets", "--execute"]),
+    ("share-groups", "", &["groups"]),
     ("topics", "--delete", &["topics", "delete", "--execute"]),
     ("topics", "", &["topics"]),
     ("transactions", "abort", &["transactions", "abort", "--execute"]),
@@ -67,6 +74,7 @@ pub(super) fn by_name(line: Vec<OsString>) -> Vec<OsString> {
     }
     match script.as_str() {
         "producer-perf-test" => rest = with_properties(rest),
+        "console-share-consumer" => rest = with_printer(rest),
         // It is the directory's id; elsewhere a directory.
         "metadata-quorum" => {
             rest.iter_mut().filter(|word| *word == "-d").for_each(|word| *word = "--directory".into());
@@ -86,6 +94,20 @@ fn script(program: &OsStr) -> Option<String> {
     let name = Path::new(program).file_name()?.to_str()?;
     let name = name.strip_suffix(".sh").unwrap_or(name).strip_prefix("kafka-")?;
     Some(name.to_owned())
+}
+
+/// The script's default group, and a command that prints each record and answers as `--reject` or `--release` say.
+fn with_printer(mut rest: Vec<OsString>) -> Vec<OsString> {
+    let has = |flag: &str| rest.iter().any(|word| word.to_string_lossy().split('=').next() == Some(flag));
+    let group = (!has("--group")).then_some("--group=console-share-consumer");
+    let command: &[&str] = match (has("--reject"), has("--release")) {
+        (true, _) => &["--", "sh", "-c", "cat; exit 2"],
+        (_, true) => &["--retry-after=0s", "--", "sh", "-c", "cat; exit 1"],
+        _ => &["--", "cat"],
+    };
+    rest.retain(|word| word != "--reject" && word != "--release");
+    rest.extend(group.iter().chain(&["--batch=500"]).chain(command).map(OsString::from));
+    rest
 }
 
 /// Each property as a flag of its own: one flag of the script has several.

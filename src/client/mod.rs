@@ -6,6 +6,7 @@
 //! - [`Consumer`]: records from partitions, in order, to an exact end.
 //! - [`Position`]: how far a group is behind, in records and in time.
 //! - [`Membership`]: which partitions are a group member's now, by either of Kafka's group protocols.
+//! - [`ShareConsumer`]: records from a share group, locked until they are accepted, released or rejected.
 //! - [`ClientConfig`]: `-X key=value` by Kafka's Java names and librdkafka's synonyms.
 //!
 //! The client promises: a call ends (every wait has a deadline), an answer is never taken for another
@@ -39,6 +40,7 @@ mod properties;
 #[allow(dead_code, reason = "not every crate scripts all that it can answer")]
 mod scripted;
 mod security;
+mod share;
 mod topic_changes;
 pub mod transaction_versions;
 
@@ -64,6 +66,9 @@ pub use partitioner::{Partitioner, murmur2};
 pub use producer::{
     AppendError, Delivered, Delivery, DeliveryCause, DeliveryError, NewRecord, Producer, Tags, TopicHandle,
     TransactionError,
+};
+pub use share::{
+    Acknowledge, AcquireMode, Acquired, ShareConsumer, ShareEvent, ShareOffset, ShareOffsets, Span,
 };
 pub use topic_changes::TopicChange;
 

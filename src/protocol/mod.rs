@@ -12,6 +12,7 @@ pub mod apis;
 pub mod codec;
 pub mod errors;
 pub mod frame;
+pub mod in_flight;
 pub mod messages;
 pub mod schema;
 mod text;

@@ -97,10 +97,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Report> {
     }
     for index in 0..connections {
         let at = index % places.len();
-        let pace = args.rate.map(|rate| {
-            let interval = Duration::from_secs_f64(connections as f64 / rate as f64);
-            Pace { interval, phase: interval.mul_f64(index as f64 / connections as f64) }
-        });
+        let pace = args.rate.map(|rate| Pace::of(index, connections, rate));
         lanes.push(Box::new(Sender::prepare(
             args,
             &places[at],
@@ -117,6 +114,30 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Report> {
     let mut report = drive("latency", &args.shared, duration, lanes, output)?;
     report.connections = connections;
     Ok(report)
+}
+
+/// A sender for each partition: together `rate` single records a second, each with its time since `origin` in front.
+pub(super) fn stamping_senders(
+    shared: &Shared,
+    places: &[Place],
+    (rate, record_size): (usize, ByteSize),
+    origin: Instant,
+) -> anyhow::Result<Vec<Box<dyn Lane>>> {
+    let record_size = ByteSize(record_size.0.max(STAMPED_VALUE_BYTES_MIN));
+    let args = Args {
+        shared: shared.clone(),
+        rate: Some(rate),
+        end_to_end: true,
+        batch: 1,
+        record_size,
+        acks: -1,
+        idempotent: false,
+    };
+    let sender = |(index, place)| {
+        let pace = Pace::of(index, places.len(), rate);
+        Ok(Box::new(Sender::prepare(&args, place, Some(pace), Arc::default(), origin)?) as Box<dyn Lane>)
+    };
+    places.iter().enumerate().map(sender).collect()
 }
 
 /// What writers tell the reader of their partition.
@@ -136,6 +157,14 @@ struct Pace {
     interval: Duration,
     /// So that the lanes do not send at the same instants.
     phase: Duration,
+}
+
+impl Pace {
+    /// Of one of so many lanes that send at `rate` together.
+    fn of(index: usize, lanes: usize, rate: usize) -> Self {
+        let interval = Duration::from_secs_f64(lanes as f64 / rate as f64);
+        Self { interval, phase: interval.mul_f64(index as f64 / lanes as f64) }
+    }
 }
 
 /// One connection that sends on schedule, or when it is answered.

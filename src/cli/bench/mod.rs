@@ -2,7 +2,7 @@
 //! thread drives one blocking socket, and what is sent again is patched in place: so that the broker is what
 //! is measured, and any Kafka can be measured alike.
 //!
-//! `run.rs` drives prepared lanes and takes the time; `produce.rs`, `consume.rs`, `latency.rs`, `transactions.rs`
+//! `run.rs` drives prepared lanes and takes the time; `produce.rs`, `consume.rs`, `latency.rs`, `transactions.rs`, `share.rs`
 //! and `connect.rs` are the lanes; `wire.rs` is the socket, `template.rs` the request encoded beforehand, `report.rs` what is printed.
 
 mod connect;
@@ -13,6 +13,7 @@ mod produce;
 mod report;
 mod run;
 mod setup;
+mod share;
 mod template;
 mod transactions;
 mod wire;
@@ -42,6 +43,7 @@ Examples:
   klamm bench consume events --repeat --duration 10s --json
   klamm bench latency events --rate 1000 --end-to-end
   klamm bench transactions events -c 16
+  klamm bench share events -c 16
   klamm bench connect events -c 8 -F client.properties")]
 pub struct Args {
     #[command(subcommand)]
@@ -54,6 +56,7 @@ enum Bench {
     Consume(consume::Args),
     Latency(latency::Args),
     Transactions(transactions::Args),
+    Share(share::Args),
     Connect(connect::Args),
 }
 
@@ -145,6 +148,7 @@ impl Bench {
             Self::Consume(args) => &mut args.shared,
             Self::Latency(args) => &mut args.shared,
             Self::Transactions(args) => &mut args.shared,
+            Self::Share(args) => &mut args.shared,
             Self::Connect(args) => &mut args.shared,
         }
     }
@@ -155,6 +159,7 @@ impl Bench {
             Self::Consume(args) => consume::run(args, output),
             Self::Latency(args) => latency::run(args, output),
             Self::Transactions(args) => transactions::run(args, output),
+            Self::Share(args) => share::run(args, output),
             Self::Connect(args) => connect::run(args, output),
         }
     }

@@ -114,7 +114,7 @@ impl Latencies {
 /// Everything a run says.
 #[derive(Debug, Clone, Serialize)]
 pub struct Report {
-    /// `produce`, `consume`, `latency`, `transactions` or `connect`.
+    /// `produce`, `consume`, `latency`, `transactions`, `share` or `connect`.
     pub bench: &'static str,
     pub topics: Vec<String>,
     pub connections: usize,
@@ -177,7 +177,11 @@ impl Report {
             output.line(format_args!("opened      {requests} connections, {:.2} s", self.seconds))?;
             output.line(format_args!("throughput  {requests_per_second} connections/s"))?;
         } else {
-            let verb = if self.bench == "consume" { "read" } else { "sent" };
+            let verb = match self.bench {
+                "consume" => "read",
+                "share" if self.end_to_end_us.is_none() => "accepted",
+                _ => "sent",
+            };
             let unit = if self.bench == "transactions" { "transactions" } else { "requests" };
             output.line(format_args!(
                 "{verb:<12}{} records in {requests} {unit}, {:.1} MB, {:.2} s",

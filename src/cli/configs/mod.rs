@@ -4,6 +4,7 @@
 //! API of their own: `klamm quotas` has the requests.
 
 mod entity;
+pub(crate) mod needed;
 
 use std::collections::BTreeMap;
 

@@ -13,6 +13,8 @@ use crate::protocol::messages::consumer_group_describe_response as consumer;
 use crate::protocol::messages::describe_groups_request::DescribeGroupsRequest;
 use crate::protocol::messages::describe_groups_response as classic;
 use crate::protocol::messages::list_groups_request::ListGroupsRequest;
+use crate::protocol::messages::share_group_describe_request::ShareGroupDescribeRequest;
+use crate::protocol::messages::share_group_describe_response as share;
 use crate::types::BrokerId;
 
 use super::view::{GroupView, Listed, MemberView};
@@ -97,9 +99,17 @@ where
 pub(crate) async fn describe(cluster: &Cluster, name: &str) -> Result<Option<GroupView>, ClientError> {
     let group = Group::new(cluster, name);
     match describe_consumer(&group).await {
-        Err(error) if is_other_type(&error) => describe_classic(&group).await,
-        outcome => outcome.map(Some),
+        Err(error) if is_other_type(&error) => {}
+        outcome => return outcome.map(Some),
     }
+    let classic = describe_classic(&group).await;
+    if classic.as_ref().map_or_else(is_other_type, Option::is_none) {
+        match describe_share(&group).await {
+            Err(error) if is_other_type(&error) => {}
+            outcome => return outcome.map(Some),
+        }
+    }
+    classic
 }
 
 /// Whether the group is of another type, or the broker knows only one.
@@ -150,6 +160,38 @@ fn consumer_member(member: &consumer::Member) -> MemberView {
         regex: member.subscribed_topic_regex.as_deref().filter(|regex| !regex.is_empty()).map(str::to_owned),
         target: (assignment != target).then_some(target),
         assignment,
+    }
+}
+
+async fn describe_share(group: &Group) -> Result<GroupView, ClientError> {
+    let request = |_| ShareGroupDescribeRequest { group_ids: vec![group.id().into()], ..Default::default() };
+    let response =
+        group.ask(request, i16::MAX, |all| all.groups.first().map_or(0, |one| one.error_code)).await?;
+    let found = response.groups.first().ok_or_else(|| unanswered(group))?;
+    BrokerError::check(found.error_code, || about(group), found.error_message.as_deref())?;
+    Ok(GroupView {
+        group: group.id().to_owned(),
+        kind: "share",
+        state: found.group_state.to_string(),
+        assignor: found.assignor_name.to_string(),
+        coordinator: Some(group.coordinator().await?.0),
+        epoch: Some(found.group_epoch),
+        assignment_epoch: Some(found.assignment_epoch),
+        members: found.members.iter().map(share_member).collect(),
+    })
+}
+
+fn share_member(member: &share::Member) -> MemberView {
+    let assigned = member.assignment.topic_partitions.iter();
+    MemberView {
+        member: member.member_id.to_string(),
+        client: member.client_id.to_string(),
+        host: member.client_host.to_string(),
+        rack: member.rack_id.as_ref().map(ToString::to_string),
+        epoch: Some(member.member_epoch),
+        topics: member.subscribed_topic_names.iter().map(ToString::to_string).collect(),
+        assignment: assigned.map(|topic| (topic.topic_name.to_string(), topic.partitions.clone())).collect(),
+        ..Default::default()
     }
 }
 

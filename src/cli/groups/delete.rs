@@ -85,7 +85,7 @@ pub(super) fn groups(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<E
                     failed = true;
                     continue;
                 }
-                let (committed, _) = source.committed(&view.group, output).await?;
+                let (committed, _) = source.committed(view, output).await?;
                 is_any = true;
                 match args.json {
                     true => output.json(&json!({
@@ -133,7 +133,7 @@ fn is_in_use(view: &GroupView, output: &mut Output) -> bool {
     view.is_active()
 }
 
-async fn delete_group(cluster: &Cluster, name: &str) -> anyhow::Result<()> {
+pub(crate) async fn delete_group(cluster: &Cluster, name: &str) -> anyhow::Result<()> {
     let group = Group::new(cluster, name);
     let request = |_| DeleteGroupsRequest { groups_names: vec![name.into()], ..Default::default() };
     let first_code =
@@ -152,7 +152,7 @@ pub(super) fn offsets(args: &DeleteOffsetsArgs, output: &mut Output) -> anyhow::
     if !args.execute {
         return block_on(0, async {
             let source = Source::open(&args.connection, output).await?;
-            let meant = meant(args, &source, output).await?;
+            let (_, meant) = meant(args, &source, output).await?;
             for (partition, committed) in &meant {
                 match args.json {
                     true => output.json(&row(&args.group, partition, committed.offset, false))?,
@@ -168,8 +168,11 @@ pub(super) fn offsets(args: &DeleteOffsetsArgs, output: &mut Output) -> anyhow::
     }
     args.connection.for_changing(output, async |cluster, output| {
         let group = Group::new(&cluster, &args.group);
-        let meant = meant(args, &Source::Cluster(cluster), output).await?;
-        let outcomes = delete_offsets(&group, &meant).await?;
+        let (view, meant) = meant(args, &Source::Cluster(cluster), output).await?;
+        let outcomes = match view.is_share() {
+            true => delete_share_offsets(&group, &meant).await?,
+            false => delete_offsets(&group, &meant).await?,
+        };
         let mut failed = false;
         for (partition, committed) in &meant {
             let key = (partition.topic.to_string(), partition.partition);
@@ -212,11 +215,19 @@ async fn meant(
     args: &DeleteOffsetsArgs,
     source: &Source,
     output: &mut Output,
-) -> anyhow::Result<BTreeMap<TopicPartition, Committed>> {
-    if source.describe(&args.group).await?.is_none() {
+) -> anyhow::Result<(GroupView, BTreeMap<TopicPartition, Committed>)> {
+    let Some(view) = source.describe(&args.group).await? else {
         bail!("group {} does not exist", args.group);
+    };
+    if view.is_share()
+        && let Some(some) = args.partitions.iter().find(|named| !named.is_whole())
+    {
+        bail!("a share group forgets whole topics only: name {} without partitions", some.topic);
     }
-    let (mut committed, _) = source.committed(&args.group, output).await?;
+    if view.is_share() && is_in_use(&view, output) {
+        return Err(Exit::Failed.into());
+    }
+    let (mut committed, _) = source.committed(&view, output).await?;
     let is_named = |partition: &TopicPartition| {
         args.partitions.iter().any(|named| named.names(partition.topic.as_str(), partition.partition))
     };
@@ -224,7 +235,19 @@ async fn meant(
     if committed.is_empty() {
         bail!("group {} has committed nothing there", args.group);
     }
-    Ok(committed)
+    Ok((view, committed))
+}
+
+async fn delete_share_offsets(
+    group: &Group,
+    meant: &BTreeMap<TopicPartition, Committed>,
+) -> anyhow::Result<BTreeMap<(String, i32), ErrorCode>> {
+    let (partitions, mut outcomes) = (meant.keys().collect::<Vec<_>>(), BTreeMap::new());
+    for own in partitions.chunk_by(|a, b| a.topic == b.topic) {
+        let code = group.delete_share_offsets(own[0].topic.as_str()).await?;
+        outcomes.extend(own.iter().map(|one| ((one.topic.to_string(), one.partition), code)));
+    }
+    Ok(outcomes)
 }
 
 async fn delete_offsets(

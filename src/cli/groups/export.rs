@@ -44,7 +44,7 @@ pub(super) fn run(args: &ExportArgs, output: &mut Output) -> anyhow::Result<Exit
         let source = Source::open(&args.connection, output).await?;
         let (views, mut failed) = views(&source, named, output).await?;
         for view in &views {
-            let (committed, some_failed) = source.committed(&view.group, output).await?;
+            let (committed, some_failed) = source.committed(view, output).await?;
             failed |= some_failed;
             for (partition, committed) in &committed {
                 let (topic, number) = (partition.topic.as_str(), partition.partition);

@@ -24,6 +24,9 @@ without committed offsets and without assigned partitions is unknown: - in table
 it as too large. Records of open transactions count too, although readers of committed records wait for their end: a \
 transaction that holds a group back for longer than a second is named.
 
+Of a share group, CURRENT is its start offset, before which all records are finished, and LAG counts the records behind \
+it that are not, delayed ones included.
+
 BEHIND is the lag in time: how long the oldest record that the group has not read yet has been waiting, by its \
 timestamp. To find it klamm reads that record, and needs the right to read the topic; without it the time is unknown.
 
@@ -124,12 +127,14 @@ async fn look(args: &LagArgs, source: &Source, now_ms: i64, output: &mut Output)
     for one in &all {
         totals.entry(&one.group).or_default().add(one);
     }
+    let by_group = all.chunk_by(|a, b| a.group == b.group).map(|rows| (rows[0].group.as_str(), rows));
+    let by_group: BTreeMap<&str, &[Progress]> = by_group.collect();
     if args.groups.is_empty() && !args.topic.is_empty() {
         // Of all groups those are meant that have something to do with these topics.
-        totals.retain(|group, _| all.iter().any(|one| one.group == *group));
+        totals.retain(|group, _| by_group.contains_key(group));
     }
     print(args, &all, &totals, now_ms, output)?;
-    let is_above = judge(args, &all, &totals, failed, output);
+    let is_above = judge(args, &by_group, &totals, failed, output);
     // What could not be asked may be anything: that is a failure before it is a condition.
     Ok(if failed {
         Exit::Failed
@@ -202,14 +207,14 @@ impl Total {
 /// something failed, what is not known has been said.
 fn judge(
     args: &LagArgs,
-    all: &[Progress],
+    by_group: &BTreeMap<&str, &[Progress]>,
     totals: &Totals<'_>,
     has_failed: bool,
     output: &mut Output,
 ) -> bool {
     let mut is_above = false;
     for (group, total) in totals {
-        let of_group = || all.iter().filter(|one| one.group == *group);
+        let of_group = || by_group.get(group).copied().unwrap_or_default().iter();
         let lost = of_group().find(|one| one.lag.is_none() && (one.member.is_some() || one.end.is_some()));
         let why = match (total.records, lost) {
             (_, Some(Progress { topic, partition, current: Some(current), end: Some(end), .. })) => format!(

@@ -1,9 +1,10 @@
-//! `klamm groups`: consumer groups, who is in them, how far they are, and moving or forgetting their offsets.
+//! `klamm groups`: consumer groups and share groups, who is in them, how far they are, and moving or forgetting their offsets.
 
 mod ask;
 mod delete;
 mod export;
 mod held;
+mod in_flight;
 mod lag;
 mod plan;
 mod reset;
@@ -15,13 +16,14 @@ mod view;
 use clap::Subcommand;
 
 pub(crate) use ask::describe;
+pub(crate) use delete::delete_group;
 pub use plan::parse_file as read_offsets;
 pub(crate) use view::MemberView;
 
 use crate::exit::Exit;
 use crate::output::Output;
 
-/// List and describe consumer groups, watch their lag, move and delete their offsets.
+/// List and describe consumer and share groups, watch their lag, move and delete their offsets.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:

@@ -25,6 +25,9 @@ Stop all members of the group first: they would overwrite the offsets. An offset
 nearest one in the log. A file with the offsets of one group can be used for another group; of a file with several \
 groups, only the lines of the named group count. Leader epochs in a file are ignored.
 
+A share group begins anew at these offsets: it forgets which records behind them are finished, and how often they were \
+delivered.
+
 Examples:
   klamm groups reset billing orders --to earliest            # shows what it would change
   klamm groups reset billing orders:0,2-4 --to 1000 --execute
@@ -43,6 +46,10 @@ pub(super) struct ResetArgs {
     /// All partitions that the group has committed offsets for
     #[arg(long, conflicts_with_all = ["partitions", "from_file"])]
     all_topics: bool,
+
+    /// Create a share group, for 'klamm work', where the group does not exist
+    #[arg(long)]
+    share: bool,
 
     #[command(flatten)]
     to: To,
@@ -165,7 +172,8 @@ pub(super) fn run(args: &ResetArgs, output: &mut Output) -> anyhow::Result<Exit>
     if !args.execute {
         return block_on(0, async {
             let source = Source::open(&args.connection, output).await?;
-            let (changes, failed) = plan(args, &wish, &source, output).await?;
+            let view = idle_group(args, &source, output).await?;
+            let (changes, failed) = plan(args, &wish, view.as_ref(), &source, output).await?;
             show(args, &changes, output)?;
             if !changes.is_empty() {
                 output.say("nothing was changed: add --execute to commit these offsets");
@@ -176,26 +184,43 @@ pub(super) fn run(args: &ResetArgs, output: &mut Output) -> anyhow::Result<Exit>
     args.connection.for_changing(output, async |cluster, output| {
         let group = Group::new(&cluster, &args.group);
         let source = Source::Cluster(cluster);
-        let (changes, failed) = plan(args, &wish, &source, output).await?;
-        let (done, refused) = commit(&group, changes, output).await?;
+        let view = idle_group(args, &source, output).await?;
+        let (changes, failed) = plan(args, &wish, view.as_ref(), &source, output).await?;
+        let is_share = view.map_or(args.share, |view| view.is_share());
+        let (done, refused) = commit(&group, is_share, changes, output).await?;
         show(args, &done, output)?;
         Ok(Exit::failed_if(failed || refused))
     })
+}
+
+/// The group, if it exists; an error where it cannot be reset.
+async fn idle_group(
+    args: &ResetArgs,
+    source: &Source,
+    output: &mut Output,
+) -> anyhow::Result<Option<GroupView>> {
+    let view = source.describe(&args.group).await?;
+    match &view {
+        Some(view) if view.is_active() => bail!(refusal(view)),
+        Some(view) if args.share && !view.is_share() => bail!("group {} is no share group", view.group),
+        Some(_) => {}
+        None => output.say(format_args!("group {} does not exist yet", args.group)),
+    }
+    Ok(view)
 }
 
 /// What would change. What cannot be is said, and the second value is true.
 async fn plan(
     args: &ResetArgs,
     wish: &Wish,
+    view: Option<&GroupView>,
     source: &Source,
     output: &mut Output,
 ) -> anyhow::Result<(Vec<Change>, bool)> {
-    match source.describe(&args.group).await? {
-        Some(view) if view.is_active() => bail!(refusal(&view)),
-        Some(_) => {}
-        None => output.say(format_args!("group {} does not exist yet", args.group)),
-    }
-    let (committed, mut failed) = source.committed(&args.group, output).await?;
+    let (committed, mut failed) = match view {
+        Some(view) => source.committed(view, output).await?,
+        None => Default::default(),
+    };
     let (partitions, complete) = scope(args, wish, &committed, source, output).await?;
     failed |= !complete;
     let (bounds, some_failed) = source.bounds(&partitions, output).await?;
@@ -304,6 +329,7 @@ fn wanted(
 /// Commits; what was refused is said.
 async fn commit(
     group: &Group,
+    is_share: bool,
     changes: Vec<Change>,
     output: &mut Output,
 ) -> anyhow::Result<(Vec<Change>, bool)> {
@@ -315,7 +341,13 @@ async fn commit(
         // records were taken back, or wait for a leader that does not come.
         offsets.insert(partition, Committed { offset: change.offset, leader_epoch: -1, metadata });
     }
-    let outcomes = group.commit(&Identity::default(), &offsets, &BTreeMap::new()).await?;
+    let outcomes = if is_share {
+        let starts: Vec<_> =
+            offsets.into_iter().map(|(partition, start)| (partition, start.offset)).collect();
+        group.alter_share_offsets(&starts).await?
+    } else {
+        group.commit(&Identity::default(), &offsets, &BTreeMap::new()).await?
+    };
     let mut refused = false;
     let mut done = Vec::new();
     for change in changes {

@@ -5,6 +5,7 @@ use crate::exit::{Exit, block_on, usage};
 use crate::output::{Output, Table};
 use crate::partitions::in_words;
 
+use super::in_flight;
 use super::lag::progress_table;
 use super::source::Source;
 use super::view::{GroupView, Listed, MemberView};
@@ -50,6 +51,10 @@ pub(super) struct ListArgs {
 /// Describe groups: state, members and lag.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
+Of a share group it also shows the records that were delivered and are not finished: who has each locked and for how \
+much longer, and how often it was delivered; and how many records are delayed. Only klamm's brokers tell that, \
+while the group has members. A directory (-d) has the deliveries, but no locks.
+
 Examples:
   klamm groups describe billing
   klamm groups describe billing --json -b kafka1:9092
@@ -183,9 +188,15 @@ pub(super) fn describe(args: &DescribeArgs, output: &mut Output) -> anyhow::Resu
         let (progress, some_failed) = source.progress(&views, output).await?;
         failed |= some_failed;
         for (index, (view, progress)) in views.iter().zip(progress).enumerate() {
+            let unfinished = source.in_flight(view).await.inspect_err(|error| output.error(error));
+            failed |= unfinished.is_err();
+            let unfinished = unfinished.unwrap_or_default();
             if args.json {
                 let mut object = serde_json::to_value(view)?;
                 object["offsets"] = serde_json::to_value(&progress)?;
+                if view.is_share() {
+                    object["in_flight"] = in_flight::to_json(&unfinished);
+                }
                 output.json(&object)?;
                 continue;
             }
@@ -195,6 +206,7 @@ pub(super) fn describe(args: &DescribeArgs, output: &mut Output) -> anyhow::Resu
             output.line(headline(view))?;
             output.table(&member_table(std::slice::from_ref(view)))?;
             output.table(&progress_table(&progress, false))?;
+            in_flight::print(view, &unfinished, output)?;
         }
         Ok(Exit::failed_if(failed))
     })

@@ -4,11 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::args::{Connection, Target};
-use crate::client::{ClientError, Cluster, Committed, CommittedOffsets, Group, Position, Topics};
+use crate::client::{
+    ClientError, Cluster, Committed, CommittedOffsets, Group, Position, ShareOffsets, Topics,
+};
 use crate::consume::unread;
 use crate::directory::Directory;
 use crate::output::Output;
 use crate::protocol::ErrorCode;
+use crate::protocol::in_flight::InFlight;
 use crate::queries::{EARLIEST, LATEST, Offsets, offsets_at, trouble_with};
 use crate::types::{TopicName, TopicPartition};
 
@@ -27,6 +30,31 @@ pub(super) enum Source {
 
 /// Where logs begin and end. What is gone is not in it.
 pub(super) type Bounds = BTreeMap<TopicPartition, (i64, i64)>;
+
+/// Where a group stands.
+#[derive(Default)]
+struct Standing {
+    /// Of a share group, its start offsets.
+    committed: CommittedOffsets,
+    /// Of a share group, all its partitions with their lag: records behind the start offset may be finished.
+    lags: BTreeMap<TopicPartition, Option<i64>>,
+}
+
+impl Standing {
+    fn of_share_group(offsets: ShareOffsets) -> Self {
+        let mut standing = Self::default();
+        for (partition, found) in offsets {
+            standing.lags.insert(partition.clone(), found.ok().and_then(|found| found.lag));
+            if let Some(start) = found.map(|found| found.start).transpose() {
+                standing.committed.insert(
+                    partition,
+                    start.map(|offset| Committed { offset, leader_epoch: -1, ..Default::default() }),
+                );
+            }
+        }
+        standing
+    }
+}
 
 impl Source {
     pub(super) async fn open(connection: &Connection, output: &mut Output) -> anyhow::Result<Self> {
@@ -56,9 +84,11 @@ impl Source {
             return (names.collect(), false);
         }
         let (listed, failed) = self.list(output).await;
-        let ours = listed.into_iter().filter(|group| matches!(group.kind.as_str(), "classic" | "consumer"));
+        let ours = listed
+            .into_iter()
+            .filter(|group| matches!(group.kind.as_str(), "classic" | "consumer" | "share"));
         // Connect's workers and their like form groups too; they commit nothing there.
-        let ours = ours.filter(|group| matches!(group.protocol_type.as_str(), "" | "consumer"));
+        let ours = ours.filter(|group| matches!(group.protocol_type.as_str(), "" | "consumer" | "share"));
         (ours.map(|group| group.group).collect(), failed)
     }
 
@@ -83,35 +113,59 @@ impl Source {
         }
     }
 
-    /// What a group has committed. Partitions whose offset cannot be read are said and left out.
+    /// What a group has committed, or where a share group starts. Partitions whose offset cannot be read are said and left out.
     pub(super) async fn committed(
         &self,
-        name: &str,
+        group: &GroupView,
         output: &mut Output,
     ) -> anyhow::Result<(BTreeMap<TopicPartition, Committed>, bool)> {
-        let mut all = self.committed_by_all(std::slice::from_ref(&name)).await;
-        let found = all.pop().unwrap_or_else(|| Ok(CommittedOffsets::new()))?;
-        Ok(readable(name, found, output))
+        let found = self.standings(std::slice::from_ref(group)).await.pop().transpose()?;
+        Ok(readable(&group.group, found.unwrap_or_default().committed, output))
     }
 
-    async fn committed_by_all(&self, names: &[&str]) -> Vec<Result<CommittedOffsets, ClientError>> {
+    async fn standings(&self, groups: &[GroupView]) -> Vec<Result<Standing, ClientError>> {
         match self {
             Self::Cluster(cluster) => {
-                let committed = |name: &str| {
-                    let group = Group::new(cluster, name);
-                    async move { group.committed(None, false).await }
+                let standing = |view: &GroupView| {
+                    let (group, is_share) = (Group::new(cluster, &view.group), view.is_share());
+                    async move {
+                        Ok(match is_share {
+                            true => Standing::of_share_group(group.share_offsets().await?),
+                            false => Standing {
+                                committed: group.committed(None, false).await?,
+                                ..Default::default()
+                            },
+                        })
+                    }
                 };
-                ask::each(names.iter().copied(), committed).await
+                ask::each(groups, standing).await
             }
             Self::Directory(stored) => {
-                let of = |name: &&str| {
-                    let offsets = stored.groups.get(*name).map(|group| group.offsets.clone());
-                    let offsets = offsets.unwrap_or_default().into_iter();
-                    Ok(offsets.map(|(partition, committed)| (partition, Ok(committed))).collect())
+                let of = |view: &GroupView| {
+                    let Some(group) = stored.groups.get(&view.group) else { return Standing::default() };
+                    if view.is_share() {
+                        return Standing::of_share_group(group.share_offsets.clone());
+                    }
+                    let offsets =
+                        group.offsets.iter().map(|(partition, one)| (partition.clone(), Ok(one.clone())));
+                    Standing { committed: offsets.collect(), ..Default::default() }
                 };
-                names.iter().map(of).collect()
+                groups.iter().map(of).map(Ok).collect()
             }
         }
+    }
+
+    /// What a share group has begun and not finished, in the order of partitions.
+    pub(super) async fn in_flight(&self, group: &GroupView) -> Result<Vec<InFlight>, ClientError> {
+        let mut all = match self {
+            _ if !group.is_share() => Vec::new(),
+            Self::Cluster(cluster) => Group::new(cluster, &group.group).in_flight().await?,
+            Self::Directory(stored) => {
+                stored.groups.get(&group.group).map(|own| own.in_flight.clone()).unwrap_or_default()
+            }
+        };
+        all.sort_unstable_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
+        Ok(all)
     }
 
     /// Where `partitions` begin and end; those that are gone are left out, others that fail are said.
@@ -224,24 +278,22 @@ impl Source {
         groups: &[GroupView],
         output: &mut Output,
     ) -> anyhow::Result<(Vec<Vec<Progress>>, bool)> {
-        let names: Vec<&str> = groups.iter().map(|group| group.group.as_str()).collect();
         let (mut of_groups, mut failed) = (Vec::new(), false);
-        for (group, found) in groups.iter().zip(self.committed_by_all(&names).await) {
-            let (committed, some_failed) = match found {
-                Ok(found) => readable(&group.group, found, output),
-                Err(error) => {
-                    output.error(error);
-                    (BTreeMap::new(), true)
-                }
-            };
+        for (group, found) in groups.iter().zip(self.standings(groups).await) {
+            failed |= found.is_err();
+            let Standing { committed, lags } =
+                found.inspect_err(|error| output.error(error)).unwrap_or_default();
+            let (committed, some_failed) = readable(&group.group, committed, output);
             failed |= some_failed;
-            of_groups.push((group, partitions_of(group, &committed), committed));
+            let mut partitions = partitions_of(group, &committed);
+            partitions.extend(lags.keys().cloned());
+            of_groups.push((group, partitions, committed, lags));
         }
         let all: BTreeSet<&TopicPartition> =
-            of_groups.iter().flat_map(|(_, partitions, _)| partitions).collect();
+            of_groups.iter().flat_map(|(_, partitions, ..)| partitions).collect();
         let all: Vec<TopicPartition> = all.into_iter().cloned().collect();
         let (mut bounds, some_failed) = self.bounds(&all, output).await?;
-        let committed = of_groups.iter().flat_map(|(_, _, committed)| committed);
+        let committed = of_groups.iter().flat_map(|(_, _, committed, _)| committed);
         let beyond = committed.filter(|(partition, committed)| {
             bounds.get(partition).is_some_and(|(_, end)| committed.offset > *end)
         });
@@ -249,10 +301,16 @@ impl Source {
         for (partition, end) in self.last_ends(&beyond).await {
             bounds.entry(partition).and_modify(|(_, known)| *known = end.max(*known));
         }
-        let progress = of_groups.iter().map(|(group, partitions, committed)| {
+        let progress = of_groups.iter().map(|(group, partitions, committed, lags)| {
             let of = |partition| Progress {
                 is_unanswered: some_failed && !bounds.contains_key(partition),
-                ..progress_of(group, partition, committed.get(partition), &bounds)
+                ..progress_of(
+                    group,
+                    partition,
+                    committed.get(partition),
+                    lags.get(partition).copied().flatten(),
+                    &bounds,
+                )
             };
             partitions.iter().map(of).collect()
         });
@@ -316,7 +374,8 @@ fn partitions_of(
 fn position_of(one: &Progress) -> Option<Position> {
     Some(Position {
         partition: TopicPartition::new(TopicName::new(&one.topic).ok()?, one.partition),
-        committed: one.current,
+        // A share group's start offset may lag behind its last acknowledgement.
+        committed: if one.lag == Some(0) { one.end } else { one.current },
         start: one.start?,
         end: one.end?,
     })
@@ -326,6 +385,7 @@ fn progress_of(
     group: &GroupView,
     partition: &TopicPartition,
     committed: Option<&Committed>,
+    share_lag: Option<i64>,
     bounds: &Bounds,
 ) -> Progress {
     let current = committed.map(|committed| committed.offset);
@@ -343,7 +403,7 @@ fn progress_of(
         current,
         start: position.as_ref().map(|position| position.start),
         end: position.as_ref().map(|position| position.end),
-        lag: position.as_ref().and_then(Position::lag),
+        lag: position.as_ref().and_then(Position::lag).map(|lag| lag.min(share_lag.unwrap_or(lag))),
         is_unanswered: false,
         metadata: committed.map(|committed| committed.metadata.clone()).filter(|words| !words.is_empty()),
         transaction: None,

@@ -8,9 +8,10 @@ use std::collections::{BTreeMap, HashMap};
 use anyhow::Context as _;
 use bytes::Bytes;
 
-use crate::client::{Committed, read_assignment, read_subscribed_topics};
+use crate::client::{Committed, ShareOffsets, read_assignment, read_subscribed_topics};
 use crate::coordinator::{ForeignKind, GroupRecord};
 use crate::directory::Directory;
+use crate::protocol::in_flight::InFlight;
 use crate::protocol::messages::group_metadata_value::{GroupMetadataValue, MemberMetadata};
 use crate::record::{ControlKey, ControlType, InflateLimits, Scratch, batches};
 use crate::types::{TopicName, TopicPartition};
@@ -25,6 +26,8 @@ const READ_BYTES: usize = 1 << 20;
 #[derive(Debug, Default)]
 pub(super) struct StoredGroup {
     pub(super) offsets: BTreeMap<TopicPartition, Committed>,
+    pub(super) share_offsets: ShareOffsets,
+    pub(super) in_flight: Vec<InFlight>,
     classic: Option<GroupMetadataValue>,
     /// The epoch of a group of type `consumer`.
     epoch: Option<i32>,

@@ -67,13 +67,13 @@ pub(super) struct Progress {
     pub(super) group: String,
     pub(super) topic: String,
     pub(super) partition: i32,
-    /// What is committed.
+    /// What is committed; of a share group, its start offset.
     pub(super) current: Option<i64>,
     /// The log's first offset; unknown where the partition is gone.
     pub(super) start: Option<i64>,
     /// The log's end.
     pub(super) end: Option<i64>,
-    /// What is there and not committed. Where nothing is committed, all that is there.
+    /// What is there and not committed. Where nothing is committed, all that is there. Of a share group, what is not finished.
     pub(super) lag: Option<i64>,
     /// Something failed, and the log's bounds may be unknown for that reason alone.
     #[serde(skip)]
@@ -102,7 +102,11 @@ impl GroupView {
         !(self.state.eq_ignore_ascii_case("Empty") || self.state.eq_ignore_ascii_case("Dead"))
     }
 
-    /// Who has a partition.
+    pub(super) fn is_share(&self) -> bool {
+        self.kind == "share"
+    }
+
+    /// Who has a partition; in a share group, the first of those who have.
     pub(super) fn member_of(&self, partition: &TopicPartition) -> Option<&MemberView> {
         let has = |member: &&MemberView| {
             let of_topic = member.assignment.get(partition.topic.as_str());

@@ -95,6 +95,8 @@ struct Progress<'a> {
     partition: String,
     committed: Option<i64>,
     end: Option<i64>,
+    /// A share group may have finished records behind its start offset.
+    unfinished: Option<i64>,
     /// How long the next record has waited.
     age: Option<Duration>,
 }
@@ -103,7 +105,7 @@ impl Progress<'_> {
     /// Offsets between the partition's end and what is committed. Beyond the end nobody knows.
     fn lag(&self) -> Option<i64> {
         let committed = self.committed?;
-        self.end.map(|end| end - committed).filter(|lag| *lag >= 0)
+        self.unfinished.or(self.end.map(|end| end - committed)).filter(|lag| *lag >= 0)
     }
 }
 
@@ -169,13 +171,18 @@ fn progress(survey: &Survey) -> Vec<Progress<'_>> {
             all.extend(topic.partitions.iter().map(|one| {
                 let partition = TopicPartition::new(name.clone(), one.partition);
                 let committed = group.committed.get(&partition).copied();
+                let unfinished = group.lags.get(&partition).copied();
                 Progress {
                     group: &group.name,
                     topic: &topic.name,
                     partition: one.partition.to_string(),
                     committed,
                     end: survey.bounds.get(&partition).map(|(_, end)| *end),
-                    age: committed.and_then(|at| survey.ages.get(&(partition, at)).copied()),
+                    unfinished,
+                    age: match unfinished {
+                        Some(0) => Some(Duration::ZERO),
+                        _ => committed.and_then(|at| survey.ages.get(&(partition, at)).copied()),
+                    },
                 }
             }));
         }
@@ -228,6 +235,7 @@ mod tests {
             name: "g".to_owned(),
             members: Some(2),
             committed: [(place(0), 7), (place(2), 3)].into(),
+            lags: BTreeMap::new(),
         };
         let survey = Survey {
             topics: vec![Arc::new(topic)],

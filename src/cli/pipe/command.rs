@@ -24,32 +24,32 @@ const WAITING_MAX: usize = 16;
 const GRACE: Duration = Duration::from_secs(2);
 
 /// What a command is told about its input, besides the input.
-pub(super) type Variables = [(&'static str, String)];
+pub(crate) type Variables = [(&'static str, String)];
 
 /// What comes of a command.
 #[derive(Debug)]
-pub(super) enum Said {
+pub(crate) enum Said {
     Output(Vec<u8>),
     /// It has ended, and its output is complete.
     Ended(io::Result<ExitStatus>),
 }
 
 /// A command that runs. Dropped, it is killed.
-pub(super) struct Running {
+pub(crate) struct Running {
     said: mpsc::Receiver<Said>,
     group: Pid,
     has_ended: bool,
 }
 
 impl Running {
-    pub(super) fn start(words: &[OsString], input: Vec<u8>, variables: &Variables) -> io::Result<Self> {
-        let Some((program, arguments)) = words.split_first() else {
-            return Err(io::Error::new(io::ErrorKind::InvalidInput, "there is no command"));
-        };
-        let mut command = Command::new(program);
-        command.args(arguments).envs(variables.iter().map(|(name, value)| (name, value)));
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).process_group(0);
-        let mut child = command.spawn()?;
+    pub(crate) fn start(words: &[OsString], input: Vec<u8>, variables: &Variables) -> io::Result<Self> {
+        let variables = variables.iter().map(|(name, value)| (name, value));
+        Self::spawn(command(words)?.envs(variables).stdout(Stdio::piped()), input)
+    }
+
+    /// Starts `command`; its output comes here only where that is a pipe.
+    pub(crate) fn spawn(command: &mut Command, input: Vec<u8>) -> io::Result<Self> {
+        let mut child = command.stdin(Stdio::piped()).process_group(0).spawn()?;
         let group = Pid::from_raw(i32::try_from(child.id()).map_err(io::Error::other)?);
         let (tell, said) = mpsc::channel(WAITING_MAX);
         if let Some(stdin) = child.stdin.take() {
@@ -60,7 +60,7 @@ impl Running {
     }
 
     /// What comes next; nothing follows [`Said::Ended`].
-    pub(super) async fn next(&mut self) -> Said {
+    pub(crate) async fn next(&mut self) -> Said {
         let said = self.said.recv().await;
         let said = said.unwrap_or_else(|| Said::Ended(Err(io::Error::other("nobody waits for it any more"))));
         self.has_ended |= matches!(said, Said::Ended(_));
@@ -68,7 +68,7 @@ impl Running {
     }
 
     /// Asks it to end, and sees to it.
-    pub(super) async fn stop(mut self, clock: &Arc<dyn Clock>) {
+    pub(crate) async fn stop(mut self, clock: &Arc<dyn Clock>) {
         self.signal(Signal::SIGTERM);
         let deadline = clock.elapsed() + GRACE;
         while !self.has_ended {
@@ -92,6 +92,16 @@ impl Drop for Running {
             self.signal(Signal::SIGKILL);
         }
     }
+}
+
+/// A program with its arguments.
+pub(crate) fn command(words: &[OsString]) -> io::Result<Command> {
+    let Some((program, arguments)) = words.split_first() else {
+        return Err(io::Error::new(io::ErrorKind::InvalidInput, "there is no command"));
+    };
+    let mut command = Command::new(program);
+    command.args(arguments);
+    Ok(command)
 }
 
 /// A command need not read its input to the end: whether it is content, its exit code says.
@@ -119,7 +129,7 @@ fn listen(mut child: Child, tell: &mpsc::Sender<Said>) {
 }
 
 /// How a command ended, for people; `None` where it is content.
-pub(super) fn complaint(status: ExitStatus) -> Option<String> {
+pub(crate) fn complaint(status: ExitStatus) -> Option<String> {
     match (status.code(), status.signal()) {
         (Some(0), _) => None,
         (Some(code), _) => Some(format!("ended with exit code {code}")),

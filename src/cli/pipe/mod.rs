@@ -1,6 +1,6 @@
 //! `klamm pipe`: any program as a step between two topics, exactly once.
 
-mod command;
+pub(crate) mod command;
 mod shares;
 mod starts;
 mod work;
@@ -244,7 +244,16 @@ fn check_verbs(format: &str, flag: &str) -> anyhow::Result<()> {
 
 /// What the command reads.
 fn look(args: &Args) -> anyhow::Result<Look> {
-    match format_of(args, args.stdin.as_ref(), "stdin") {
+    look_of(format_of(args, args.stdin.as_ref(), "stdin"), &args.delimiter, args.key_delimiter.as_deref())
+}
+
+/// Records by a format string, given with the name of its flag; else by delimiters.
+pub(crate) fn look_of(
+    format: Option<(&str, &str)>,
+    delimiter: &str,
+    key_delimiter: Option<&str>,
+) -> anyhow::Result<Look> {
+    match format {
         Some((JSON, _)) => Ok(Look::Json),
         Some((format, flag)) => {
             check_verbs(format, flag)?;
@@ -252,7 +261,7 @@ fn look(args: &Args) -> anyhow::Result<Look> {
             Ok(Look::Format(compiled.map_err(|error| usage(format!("'--{flag}': {error}")))?))
         }
         None => {
-            let (delimiter, key_delimiter) = delimiters(args)?;
+            let (delimiter, key_delimiter) = delimiters(delimiter, key_delimiter)?;
             Ok(Look::Format(OutputFormat::delimited(&delimiter, key_delimiter.as_deref(), false)))
         }
     }
@@ -268,7 +277,7 @@ fn splitter(args: &Args) -> anyhow::Result<Splitter> {
             Ok(Splitter::Format(compiled.map_err(|error| usage(format!("'--{flag}': {error}")))?))
         }
         None => {
-            let (delimiter, key_delimiter) = delimiters(args)?;
+            let (delimiter, key_delimiter) = delimiters(&args.delimiter, args.key_delimiter.as_deref())?;
             Ok(match delimiter.is_empty() {
                 true => Splitter::Whole { key_delimiter, empty_is_null: args.null },
                 false => {
@@ -280,9 +289,9 @@ fn splitter(args: &Args) -> anyhow::Result<Splitter> {
     }
 }
 
-fn delimiters(args: &Args) -> anyhow::Result<(Vec<u8>, Option<Vec<u8>>)> {
-    let delimiter = unescape(&args.delimiter).map_err(|error| usage(format!("'--delimiter': {error}")))?;
-    match args.key_delimiter.as_deref().map(unescape) {
+fn delimiters(delimiter: &str, key_delimiter: Option<&str>) -> anyhow::Result<(Vec<u8>, Option<Vec<u8>>)> {
+    let delimiter = unescape(delimiter).map_err(|error| usage(format!("'--delimiter': {error}")))?;
+    match key_delimiter.map(unescape) {
         Some(Ok(empty)) if empty.is_empty() => Err(usage("'--key-delimiter' is empty")),
         Some(Ok(key_delimiter)) => Ok((delimiter, Some(key_delimiter))),
         Some(Err(error)) => Err(usage(format!("'--key-delimiter': {error}"))),

@@ -20,11 +20,12 @@ use crate::exit::{Exit, Signals};
 use crate::format::InputRecord;
 use crate::format::input::{Resume, Splitter, Take};
 use crate::output::Output;
-use crate::record::HeaderRef;
+use crate::record::{HeaderRef, NOT_BEFORE_HEADER};
 use crate::schemas::Encoder;
 use crate::types::Clock;
 
 use super::bell::Bell;
+use super::delay::{Due, prepare_topic};
 use super::report::Reporter;
 use super::source::{Source, Wake};
 use super::transaction::{Commits, Open};
@@ -56,6 +57,7 @@ pub(super) struct Fixed {
     pub(super) partition: Option<i32>,
     pub(super) headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,
     pub(super) timestamp_ms: Option<i64>,
+    pub(super) due: Option<Due>,
     pub(super) keeps_partition: bool,
 }
 
@@ -142,6 +144,9 @@ impl Feed {
         tally: Option<Arc<Mutex<Tally>>>,
         output: &mut Output,
     ) -> anyhow::Result<Exit> {
+        if let (Some(_), Some(topic)) = (self.fixed.due, &self.topic) {
+            runtime.block_on(prepare_topic(&cluster, topic, output))?;
+        }
         let _inside = runtime.enter();
         let clock = Arc::clone(&cluster.options().clock);
         let (linger, record_max) = (options.linger, options.request_bytes_max + OVERHEAD_BYTES);
@@ -366,6 +371,13 @@ impl Run<'_> {
                 .extend(record.headers.iter().map(|h| HeaderRef { key: &h.key, value: h.value.as_deref() }));
             let given = fixed.headers.iter();
             headers.extend(given.map(|(key, value)| HeaderRef { key, value: value.as_deref() }));
+        }
+        let due = fixed.due.map(|due| due.header(self.now_ms));
+        if let Some(due) = &due {
+            // A record that is sent again may bring its old time along.
+            let key: &[u8] = NOT_BEFORE_HEADER.as_ref();
+            headers.retain(|header| header.key != key);
+            headers.push(HeaderRef { key, value: Some(due.as_bytes()) });
         }
         match self.producer.append(topic, new, &headers, self.tag) {
             Ok(()) => {

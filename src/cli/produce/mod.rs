@@ -4,6 +4,7 @@
 //! exit code is 0 only if every record was acknowledged (with `-d`: synced to disk).
 
 mod bell;
+mod delay;
 mod feed;
 mod report;
 mod source;
@@ -23,8 +24,9 @@ use crate::format::{JSON, has_no_verb};
 use crate::output::Output;
 use crate::record::Codec;
 use crate::schemas::{Encoder, RegistryArgs};
-use crate::types::{Clock, SystemClock, TopicName, parse_time};
+use crate::types::{Clock, SystemClock, TopicName, parse_duration, parse_time};
 
+use delay::Due;
 use feed::{Feed, Fixed};
 use transaction::{Commits, Every};
 
@@ -48,6 +50,7 @@ Examples:
   klamm produce orders monday.txt --transactional-id import       # all of the file, or nothing of it
   tail -F app.log | klamm produce logs --transactional-id app --commit-every 5s
   klamm produce orders orders.jsonl --schema orders-value
+  echo 42 | klamm produce reminders --delay 10m                   # for 'klamm work'
   journalctl -f | klamm produce logs -d /var/lib/klamm")]
 pub struct Args {
     /// The topic; '-' or nothing: each record's own (--json, or %t in -f)
@@ -88,6 +91,15 @@ pub struct Args {
     /// The timestamp of every record that has none of its own: ISO 8601, epoch milliseconds, -15m
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     timestamp: Option<String>,
+
+    /// Let share groups ('klamm work') get each record no sooner than so long from now; other consumers see it at once. The
+    /// topic needs klamm.delivery.delay.enable=true, and gets it if it is new
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    delay: Option<Duration>,
+
+    /// The same until a time: ISO 8601 (UTC unless it says otherwise), epoch milliseconds, +2h
+    #[arg(long, value_name = "TIME", conflicts_with = "delay")]
+    at: Option<String>,
 
     /// An empty key or value is null
     #[arg(short = 'Z', long)]
@@ -282,12 +294,15 @@ fn feed(args: &Args) -> anyhow::Result<Feed> {
         return Err(usage("'--keep-partition': records name their partition only with --json, or %p in -f"));
     }
     let now_ms = SystemClock::new().now_ms();
-    let timestamp_ms = match &args.timestamp {
-        Some(text) => {
-            Some(parse_time(text, now_ms).map_err(|error| usage(format!("'--timestamp': {error}")))?)
-        }
-        None => None,
+    let time = |text: &Option<String>, flag: &str| {
+        let parsed = text.as_ref().map(|text| parse_time(text, now_ms)).transpose();
+        parsed.map_err(|error| usage(format!("'--{flag}': {error}")))
     };
+    let timestamp_ms = time(&args.timestamp, "timestamp")?;
+    let due = args.delay.map(Due::After).or(time(&args.at, "at")?.map(Due::AtMs));
+    if due.is_some() && topic.is_none() {
+        return Err(usage("'--delay' and '--at' are for one topic: name it"));
+    }
     Ok(Feed {
         splitter: splitter(args)?,
         files: args.files.clone(),
@@ -301,6 +316,7 @@ fn feed(args: &Args) -> anyhow::Result<Feed> {
             partition: args.partition,
             headers: args.headers.iter().map(|text| header(text)).collect::<anyhow::Result<_>>()?,
             timestamp_ms,
+            due,
             keeps_partition: args.keep_partition,
         },
         is_report: args.report,

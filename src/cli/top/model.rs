@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::client::{ClusterMetadata, PartitionMetadata, Position, TopicMetadata};
+use crate::client::{ClusterMetadata, PartitionMetadata, Position, ShareOffsets, TopicMetadata};
 use crate::groups::MemberView;
 use crate::protocol::ErrorCode;
 use crate::protocol::messages::list_groups_response::ListedGroup;
@@ -137,6 +137,8 @@ pub struct Group {
     pub coordinator: Option<BrokerId>,
     /// Whether it is of a kind that commits offsets.
     pub has_offsets: bool,
+    /// A share group has start offsets instead.
+    pub is_share: bool,
     /// When its offsets were heard last.
     pub heard: Option<Duration>,
     pub partitions: BTreeMap<TopicPartition, Place>,
@@ -462,6 +464,7 @@ impl Model {
             // Connect's workers and their like form groups too; they commit nothing there.
             group.has_offsets = matches!(kind.as_str(), "" | "classic" | "consumer")
                 && matches!(&*one.protocol_type, "" | "consumer");
+            group.is_share = kind == "share";
             groups.insert(one.group_id.to_string(), group);
         }
         self.groups = groups;
@@ -488,6 +491,21 @@ impl Model {
             group.partitions.insert(partition.clone(), place);
         }
         group.heard = Some(at);
+    }
+
+    /// Takes where a share group starts, and how much behind that it has not finished.
+    pub fn hear_share_offsets(&mut self, at: Duration, name: &str, offsets: &ShareOffsets) {
+        let starts =
+            offsets.iter().filter_map(|(partition, found)| Some((partition.clone(), found.ok()?.start?)));
+        self.hear_committed(at, name, &starts.collect::<Vec<_>>());
+        for (partition, place) in
+            self.groups.get_mut(name).into_iter().flat_map(|group| &mut group.partitions)
+        {
+            place.lag = offsets.get(partition).and_then(|found| found.ok()?.lag).or(place.lag);
+            if place.lag == Some(0) {
+                place.behind = Some(0.0);
+            }
+        }
     }
 
     /// Where groups have something to read, at most so often: in these groups, or where none are named, in all.

@@ -422,11 +422,17 @@ impl Watch {
         if answer.error_code != 0 {
             return Ok(());
         }
-        let chosen = {
+        let (shares, chosen): (Vec<Str>, Vec<Str>) = {
             let mut model = self.model.lock();
             model.hear_groups(id, &answer.groups);
-            choose(&model, id, &self.wish.lock().groups)
+            let is_share = |name: &Str| model.groups.get(&**name).is_some_and(|group| group.is_share);
+            choose(&model, id, &self.wish.lock().groups).into_iter().partition(is_share)
         };
+        for (name, found) in self.cluster.share_offsets_in(id, &shares).await? {
+            if let Ok(found) = found {
+                self.model.lock().hear_share_offsets(self.clock.elapsed(), &name, &found);
+            }
+        }
         let committed = self.cluster.committed_in(id, &chosen).await?;
         let (now, mut model) = (self.clock.elapsed(), self.model.lock());
         for (name, found) in committed {
@@ -442,8 +448,10 @@ impl Watch {
 
 /// The groups that are asked about now: those on the screen, and of the others those that were not for longest.
 fn choose(model: &Model, coordinator: BrokerId, shown: &[String]) -> Vec<Str> {
-    let ours =
-        model.groups.iter().filter(|(_, group)| group.coordinator == Some(coordinator) && group.has_offsets);
+    let ours = model
+        .groups
+        .iter()
+        .filter(|(_, group)| group.coordinator == Some(coordinator) && (group.has_offsets || group.is_share));
     let (mut chosen, mut others): (Vec<_>, Vec<_>) = ours.partition(|(name, _)| shown.contains(name));
     let unheard = others.iter().filter(|(_, group)| group.heard.is_none()).count().min(GROUPS_AT_FIRST);
     others.sort_by_key(|(_, group)| group.heard);

@@ -8,11 +8,13 @@ use crate::protocol::messages::describe_groups_request::DescribeGroupsRequest;
 use crate::protocol::messages::list_groups_request::ListGroupsRequest;
 use crate::protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestGroup};
 use crate::protocol::messages::offset_fetch_response::OffsetFetchResponse;
+use crate::protocol::messages::share_group_describe_request::ShareGroupDescribeRequest;
 use crate::protocol::{ErrorCode, Str};
 use crate::types::{BrokerId, TopicPartition};
 
 use super::super::cluster::{Cluster, Lane};
 use super::super::error::{BrokerError, ClientError};
+use super::super::share::ShareOffsets;
 use super::group::{CommittedOffsets, FETCH_ALL_FROM, FETCH_SEVERAL_FROM, NAMES_UP_TO, committed_of};
 
 /// So many groups are in one request.
@@ -24,8 +26,10 @@ pub struct CoordinatedGroup {
     pub name: String,
     /// How many members it has, where the coordinator told.
     pub members: Option<usize>,
-    /// What it has committed.
+    /// What it has committed; of a share group, its start offsets.
     pub committed: BTreeMap<TopicPartition, i64>,
+    /// Of a share group: how many offsets from there on are not finished.
+    pub lags: BTreeMap<TopicPartition, i64>,
 }
 
 /// The groups of one coordinator, and what could not be found out of some.
@@ -35,9 +39,28 @@ pub struct Coordinated {
     pub troubles: Vec<ClientError>,
 }
 
+impl CoordinatedGroup {
+    /// Takes what is known; the error is that of the last partition of which nothing is.
+    fn take_share_offsets(&mut self, offsets: ShareOffsets) -> Result<(), BrokerError> {
+        let mut outcome = Ok(());
+        for (partition, found) in offsets {
+            match found {
+                Ok(found) => {
+                    self.lags.extend(found.lag.map(|lag| (partition.clone(), lag)));
+                    self.committed.extend(found.start.map(|start| (partition, start)));
+                }
+                Err(code) => {
+                    outcome =
+                        BrokerError::check(code.code(), || format!("group {}, {partition}", self.name), None)
+                }
+            }
+        }
+        outcome
+    }
+}
+
 impl Cluster {
-    /// The groups that `broker` coordinates, of those that are `wanted` by their names. Share groups commit nothing, and
-    /// are left out.
+    /// The groups that `broker` coordinates, of those that are `wanted` by their names.
     ///
     /// # Errors
     /// Where it does not say which groups it has.
@@ -56,11 +79,9 @@ impl Cluster {
             // Brokers before 3.8 have no other type.
             let kind = if group.group_type.is_empty() { "classic" } else { &group.group_type };
             let kind = kind.to_lowercase();
-            if kind != "share" {
-                let name = group.group_id.to_string();
-                found.insert(name.clone(), CoordinatedGroup { name, ..Default::default() });
-                by_kind.entry(kind).or_default().push(group.group_id);
-            }
+            let name = group.group_id.to_string();
+            found.insert(name.clone(), CoordinatedGroup { name, ..Default::default() });
+            by_kind.entry(kind).or_default().push(group.group_id);
         }
         let (connection, mut troubles) = (self.connection(broker, Lane::Requests).await?, Vec::new());
         for (kind, names) in &by_kind {
@@ -75,6 +96,13 @@ impl Cluster {
                     Err(error) => troubles.push(error),
                 }
             }
+        }
+        for (name, offsets) in
+            self.share_offsets_in(broker, &by_kind.remove("share").unwrap_or_default()).await?
+        {
+            let Some(group) = found.get_mut(&name) else { continue };
+            troubles
+                .extend(offsets.and_then(|offsets| group.take_share_offsets(offsets)).err().map(Into::into));
         }
         let names: Vec<Str> = by_kind.into_values().flatten().collect();
         for (name, committed) in self.committed_in(broker, &names).await? {
@@ -169,6 +197,14 @@ async fn count_members(connection: &Connection, kind: &str, names: &[Str]) -> Re
         }
         "consumer" => {
             let request = ConsumerGroupDescribeRequest { group_ids: names.to_vec(), ..Default::default() };
+            let groups = connection.call(&request).await?.groups;
+            let count = groups.iter().map(|group| {
+                counted(&group.group_id, group.error_code, group.error_message.as_ref(), group.members.len())
+            });
+            Ok(count.collect())
+        }
+        "share" => {
+            let request = ShareGroupDescribeRequest { group_ids: names.to_vec(), ..Default::default() };
             let groups = connection.call(&request).await?.groups;
             let count = groups.iter().map(|group| {
                 counted(&group.group_id, group.error_code, group.error_message.as_ref(), group.members.len())

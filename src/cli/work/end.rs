@@ -1,0 +1,46 @@
+//! `-e`: whether the group has finished the records that were there at the start.
+//!
+//! An empty fetch does not show that: the partition may be another member's, or its leader still loading. The group's
+//! offsets do.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::client::{ClientError, Group, ShareOffset};
+use crate::protocol::in_flight::InFlight;
+use crate::types::TopicPartition;
+
+/// Between two looks at the offsets.
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// Partitions that are not known to be finished, each with its lag, if the cluster tells it.
+pub(super) type Open = Vec<(TopicPartition, Option<i64>)>;
+
+/// Looks after a pause; brokers that are away get the time of one call.
+pub(super) async fn look(group: Group, ends: BTreeMap<TopicPartition, i64>) -> Result<Open, ClientError> {
+    let (clock, options) = (group.cluster().clock(), group.cluster().options());
+    let deadline = clock.elapsed() + options.api_timeout;
+    let offsets = loop {
+        clock.wait(PAUSE).await;
+        match group.share_offsets().await {
+            Err(error) if error.is_retriable() && clock.elapsed() < deadline => {}
+            offsets => break offsets?,
+        }
+    };
+    let in_flight = group.in_flight().await.unwrap_or_default();
+    let mut open = Open::new();
+    for (partition, end) in ends {
+        let offset = match offsets.get(&partition) {
+            Some(Ok(offset)) => *offset,
+            // Nothing may be done yet.
+            _ => ShareOffset { start: None, lag: Some(end) },
+        };
+        let is_own =
+            |one: &&InFlight| *one.topic == *partition.topic.as_str() && one.partition == partition.partition;
+        let delayed = in_flight.iter().find(is_own).map_or(0, |one| one.delayed);
+        if offset.start.is_none_or(|start| start < end) && offset.lag.is_none_or(|lag| lag > delayed) {
+            open.push((partition, offset.lag));
+        }
+    }
+    Ok(open)
+}

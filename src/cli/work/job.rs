@@ -1,0 +1,129 @@
+//! One run of the command: whether it can be started at all, and what it is told of its records.
+
+use std::ffi::{OsStr, OsString};
+use std::fs::File;
+use std::io::{self, Read as _};
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::{Path, PathBuf};
+
+use anyhow::bail;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use nix::unistd::{AccessFlags, access};
+
+use crate::client::Span;
+use crate::pipe::command::{Running, command};
+use crate::record::RecordRef;
+
+use super::Args;
+
+/// Key and headers get so much of an environment. Linux starts no program that has a variable above 128 KiB.
+const ENVIRONMENT_BYTES_MAX: usize = 64 << 10;
+const KEY: &str = "KLAMM_KEY";
+const HEADER: &str = "KLAMM_HEADER_";
+const OMITTED: &str = "KLAMM_OMITTED";
+/// So much of a script the kernel reads to find its interpreter.
+const HEAD_BYTES: usize = 256;
+
+/// A record that is locked for this worker.
+pub(super) struct Delivery {
+    pub(super) span: Span,
+    pub(super) count: i16,
+    pub(super) timestamp_ms: i64,
+    /// What the command reads.
+    pub(super) input: Vec<u8>,
+    pub(super) key_and_headers: Vec<(String, String)>,
+}
+
+/// Starts the command, and gives it the input of `records`.
+pub(super) fn start(args: &Args, records: &mut [Delivery]) -> io::Result<Running> {
+    let mut command = command(&args.command)?;
+    // A worker that a job has started must not pass that job's record on.
+    for (name, _) in std::env::vars_os() {
+        let own = name.to_string_lossy();
+        if own.starts_with(HEADER) || [KEY, OMITTED].contains(&own.trim_end_matches("_BASE64")) {
+            command.env_remove(name);
+        }
+    }
+    if let Some(first) = records.first() {
+        command.envs([
+            ("KLAMM_GROUP", args.group.clone()),
+            ("KLAMM_TOPIC", args.topic.clone()),
+            ("KLAMM_PARTITION", first.span.partition.1.to_string()),
+            ("KLAMM_OFFSET", first.span.first.to_string()),
+            ("KLAMM_TIMESTAMP", first.timestamp_ms.to_string()),
+            ("KLAMM_DELIVERY_COUNT", first.count.to_string()),
+            ("KLAMM_RECORDS", records.len().to_string()),
+        ]);
+        command.envs(first.key_and_headers.iter().cloned());
+    }
+    let inputs: Vec<Vec<u8>> = records.iter_mut().map(|record| std::mem::take(&mut record.input)).collect();
+    Running::spawn(&mut command, inputs.concat())
+}
+
+/// A record's key and headers as variables, such that no record can keep the command from starting.
+pub(super) fn key_and_headers(record: &RecordRef<'_>) -> Vec<(String, String)> {
+    let letter =
+        |byte: &u8| if byte.is_ascii_alphanumeric() { char::from(byte.to_ascii_uppercase()) } else { '_' };
+    let name = |key: &[u8]| HEADER.chars().chain(key.iter().map(letter)).collect::<String>();
+    let headers = record.headers.iter().map(|header| (name(header.key), header.value));
+    let (mut variables, mut room, mut omitted) = (Vec::new(), ENVIRONMENT_BYTES_MAX, 0);
+    for (name, value) in std::iter::once((KEY.to_owned(), record.key)).chain(headers) {
+        let Some(value) = value else { continue };
+        let (name, value) = match str::from_utf8(value) {
+            Ok(text) if !text.contains('\0') => (name, text.to_owned()),
+            _ => (name + "_BASE64", STANDARD.encode(value)),
+        };
+        match room.checked_sub(name.len() + value.len()) {
+            Some(left) => {
+                room = left;
+                variables.push((name, value));
+            }
+            None => omitted += 1,
+        }
+    }
+    if omitted > 0 {
+        variables.push((OMITTED.to_owned(), omitted.to_string()));
+    }
+    variables
+}
+
+/// Looks for what would keep the program from starting. To find it out with a record in hand costs that record one of
+/// its deliveries, each time that a supervisor starts the worker again.
+pub(super) fn check_program(words: &[OsString]) -> anyhow::Result<()> {
+    let Some(program) = words.first() else { return Ok(()) };
+    let (name, is_path) = (program.display(), program.as_bytes().contains(&b'/'));
+    let places: Vec<PathBuf> = match std::env::var_os("PATH") {
+        _ if is_path => vec![program.into()],
+        Some(path) => std::env::split_paths(&path).map(|folder| folder.join(program)).collect(),
+        None => return Ok(()),
+    };
+    let Some(found) = places.iter().find(|place| is_executable(place)) else {
+        match places.iter().find(|place| place.is_file()) {
+            Some(file) => {
+                bail!("{name} cannot be started: 'chmod +x {}' makes it executable", file.display())
+            }
+            None => {
+                bail!("{name} cannot be started: there is no such program; a shell's line needs sh -c '…'")
+            }
+        }
+    };
+    let mut head = [0; HEAD_BYTES];
+    // A program need not be readable.
+    let Ok(length) = File::open(found).and_then(|mut file| file.read(&mut head)) else { return Ok(()) };
+    let head = &head[..length];
+    if let Some(line) = head.strip_prefix(b"#!") {
+        let word = line.split(|byte| b" \t\n".contains(byte)).find(|word| !word.is_empty());
+        let interpreter = Path::new(OsStr::from_bytes(word.unwrap_or_default()));
+        if !is_executable(interpreter) {
+            bail!("{name} cannot be started: its first line names {interpreter:?}, which is no program");
+        }
+    } else if !head.contains(&0) {
+        bail!("{name} cannot be started: a script needs a first line such as #!/bin/sh");
+    }
+    Ok(())
+}
+
+fn is_executable(path: &Path) -> bool {
+    path.is_file() && access(path, AccessFlags::X_OK).is_ok()
+}

@@ -1,0 +1,138 @@
+//! What one answer has locked of one partition.
+//!
+//! The batches may hold records that others have, and need not follow each other. A locked offset may have no record:
+//! compaction has removed it, or it is the marker of a transaction.
+
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+use crate::protocol::messages::share_fetch_response::PartitionData;
+use crate::record::{BatchError, BatchHeader, RecordRef, batches};
+use crate::{Fetched, Reading};
+
+use super::locks::{Acknowledge, PartitionId, Span};
+
+/// Batches, and the offsets in them that are locked for this member.
+#[derive(Debug)]
+pub struct Acquired {
+    pub fetched: Fetched,
+    /// In the order of offsets, each with its delivery count.
+    pub spans: Vec<(Span, i16)>,
+}
+
+/// Takes a record with its own span and its delivery count.
+pub(super) type Each<'a> = &'a mut dyn FnMut(&BatchHeader, &RecordRef<'_>, Span, i16);
+
+impl Acquired {
+    /// `None` where nothing is locked.
+    pub(super) fn new(topic: Arc<str>, partition: PartitionId, answer: &PartitionData) -> Option<Self> {
+        let sound = answer.acquired_records.iter().filter(|one| one.first_offset <= one.last_offset);
+        let mut spans: Vec<_> = sound
+            .map(|one| {
+                (Span { partition, first: one.first_offset, last: one.last_offset }, one.delivery_count)
+            })
+            .collect();
+        spans.sort_unstable();
+        let fetched = Fetched {
+            topic,
+            partition: partition.1,
+            from: spans.first()?.0.first,
+            end: spans.last()?.0.last.saturating_add(1),
+            batches: answer
+                .records
+                .as_ref()
+                .and_then(|records| records.inline())
+                .cloned()
+                .unwrap_or_default(),
+            log_start: -1,
+            last_stable: -1,
+            high_watermark: -1,
+            // The leader locks no aborted record for a group that reads committed ones.
+            aborted: Vec::new(),
+        };
+        Some(Self { fetched, spans })
+    }
+
+    /// Lends the locked records to `each`; returns what is to be said of the offsets that have none.
+    pub(super) fn read(
+        &self,
+        reading: &mut Reading,
+        each: Each<'_>,
+    ) -> Result<Vec<(Span, Acknowledge)>, (i64, BatchError)> {
+        let (whole, end) = self.whole_batches()?;
+        let (mut unread, mut missing) = (self.spans.iter().copied().peekable(), Vec::new());
+        let _ = whole.read(reading, |batch, record| {
+            let offset = record.offset.0;
+            while let Some((span, _)) = unread.next_if(|(span, _)| span.last < offset) {
+                missing.push(span);
+            }
+            if let Some((span, count)) = unread.peek_mut().filter(|(span, _)| span.first <= offset) {
+                if span.first < offset {
+                    missing.push(Span { last: offset - 1, ..*span });
+                }
+                each(batch, record, Span { first: offset, last: offset, ..*span }, *count);
+                span.first = offset + 1;
+            }
+            Ok::<_, (i64, BatchError)>(ControlFlow::Continue(()))
+        })?;
+        missing.extend(unread.map(|(span, _)| span));
+        missing.retain(|span| span.first <= span.last);
+        // Behind the last whole batch nothing shows that an offset has no record.
+        let verdict =
+            |span: Span| (span, if span.last < end { Acknowledge::Gap } else { Acknowledge::Release });
+        Ok(missing.into_iter().map(verdict).collect())
+    }
+
+    /// The batches without a cut one at their end, checked, and the offset behind them.
+    fn whole_batches(&self) -> Result<(Fetched, i64), (i64, BatchError)> {
+        let (mut size, mut end) = (0, self.fetched.from);
+        for batch in batches(&self.fetched.batches) {
+            match batch.and_then(|batch| batch.check_crc().map(|()| batch)) {
+                Ok(batch) => (size, end) = (size + batch.bytes.len(), batch.header.next_offset().0),
+                Err(BatchError::Truncated { .. }) => break,
+                Err(error) => return Err((end, error)),
+            }
+        }
+        Ok((Fetched { batches: self.fetched.batches.slice(..size), ..self.fetched.clone() }, end))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::Records;
+    use crate::protocol::messages::share_fetch_response::AcquiredRecords;
+    use crate::record::{BatchBuilder, Compression};
+    use crate::types::{LeaderEpoch, Offset};
+
+    #[test]
+    fn only_locked_records_are_read_and_only_offsets_that_have_none_are_gaps() {
+        let batch = |first| {
+            let mut builder = BatchBuilder::new(Compression::NONE).at(Offset(first), LeaderEpoch(0));
+            for _ in 0..4 {
+                builder.append(1, None, None, []);
+            }
+            builder.build().unwrap()
+        };
+        let locked = [(1, 1, 2), (3, 10, 1), (12, 12, 3), (20, 21, 1)].map(
+            |(first_offset, last_offset, delivery_count)| AcquiredRecords {
+                first_offset,
+                last_offset,
+                delivery_count,
+                ..Default::default()
+            },
+        );
+        let answer = PartitionData {
+            records: Some(Records::Inline([batch(0), batch(10), batch(20).slice(..70)].concat().into())),
+            acquired_records: locked.into(),
+            ..Default::default()
+        };
+        let (acquired, mut read) =
+            (Acquired::new("t".into(), PartitionId::default(), &answer).unwrap(), Vec::new());
+        let rest =
+            acquired.read(&mut Reading::default(), &mut |_, _, span, count| read.push((span.first, count)));
+        assert_eq!(read, [(1, 2), (3, 1), (10, 1), (12, 3)]);
+        let rest: Vec<_> = rest.unwrap().iter().map(|(span, said)| (span.first, span.last, *said)).collect();
+        assert_eq!(rest, [(4, 9, Acknowledge::Gap), (20, 21, Acknowledge::Release)]);
+    }
+}

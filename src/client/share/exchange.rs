@@ -1,0 +1,157 @@
+//! One request of a share session and its answer: ShareFetch where records are wanted, else ShareAcknowledge; versions
+//! 1 and 2.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use crate::protocol::Str;
+use crate::protocol::messages::share_acknowledge_request::{self as acknowledge, ShareAcknowledgeRequest};
+use crate::protocol::messages::share_fetch_request::{self as fetch, ShareFetchRequest};
+use crate::protocol::messages::share_fetch_response::PartitionData;
+use crate::types::BrokerId;
+use crate::{BrokerError, ClientError, Cluster, Lane};
+
+use super::locks::{Acknowledge, PartitionId, Span};
+
+/// The first version that renews locks and limits records exactly.
+const RENEWS_FROM: i16 = 2;
+/// The epochs that open and close a session.
+pub(super) const OPEN: i32 = 0;
+pub(super) const CLOSE: i32 = -1;
+
+/// What a leader is told and asked.
+pub(super) struct Exchange {
+    pub(super) leader: BrokerId,
+    pub(super) group: Str,
+    pub(super) member: Str,
+    pub(super) epoch: i32,
+    /// In the order of partitions and offsets. With a fetch: no renewals, and only of its partitions.
+    pub(super) acknowledgements: Vec<(Span, Acknowledge)>,
+    pub(super) fetch: Option<Fetch>,
+}
+
+/// The records that are asked for.
+pub(super) struct Fetch {
+    pub(super) partitions: BTreeSet<PartitionId>,
+    pub(super) forgotten: Vec<PartitionId>,
+    pub(super) records_max: usize,
+    pub(super) is_exact: bool,
+    pub(super) bytes_max: i32,
+    pub(super) wait: Duration,
+}
+
+/// Either answer, in the form of ShareFetch's.
+pub(super) struct Answer {
+    /// How long locks last; `None` where the leader renews none.
+    pub(super) lock: Option<Duration>,
+    pub(super) partitions: BTreeMap<PartitionId, PartitionData>,
+}
+
+impl Exchange {
+    /// Asks the leader. An error is the whole session's.
+    pub(super) async fn send(&self, cluster: &Cluster) -> Result<Answer, ClientError> {
+        let connection = cluster.connection(self.leader, Lane::Fetch).await?;
+        let (to, timeout) = ((self.leader, &connection), cluster.options().request_timeout);
+        let version = connection.version_of::<ShareFetchRequest>(i16::MAX)?;
+        let mut partitions = BTreeMap::new();
+        let (code, message, lock_ms) = if let Some(fetch) = &self.fetch {
+            let pending = connection.start(&self.share_fetch(fetch), version, timeout + fetch.wait)?;
+            let answer = cluster.answer(to, pending.answer()).await?;
+            for topic in answer.responses {
+                for one in topic.partitions {
+                    partitions.insert((topic.topic_id, one.partition_index), one);
+                }
+            }
+            (answer.error_code, answer.error_message, answer.acquisition_lock_timeout_ms)
+        } else {
+            let pending = connection.start(&self.share_acknowledge(), version, timeout)?;
+            let answer = cluster.answer(to, pending.answer()).await?;
+            for topic in answer.responses {
+                for one in topic.partitions {
+                    let data = PartitionData {
+                        acknowledge_error_code: one.error_code,
+                        acknowledge_error_message: one.error_message,
+                        ..Default::default()
+                    };
+                    partitions.insert((topic.topic_id, one.partition_index), data);
+                }
+            }
+            (answer.error_code, answer.error_message, answer.acquisition_lock_timeout_ms)
+        };
+        BrokerError::check(
+            code,
+            || format!("group {} at broker {}", self.group, self.leader),
+            message.as_deref(),
+        )?;
+        let lock = Duration::from_millis(lock_ms.try_into().unwrap_or(0));
+        Ok(Answer { lock: (version >= RENEWS_FROM).then_some(lock), partitions })
+    }
+
+    fn share_fetch(&self, wanted: &Fetch) -> ShareFetchRequest {
+        let batch = |(span, said): &(Span, Acknowledge)| fetch::AcknowledgementBatch {
+            first_offset: span.first,
+            last_offset: span.last,
+            acknowledge_types: vec![*said as i8],
+            ..Default::default()
+        };
+        let partition = |id: &PartitionId| {
+            let own = self.acknowledgements.iter().filter(|(span, _)| span.partition == *id);
+            let acknowledgement_batches = own.map(batch).collect();
+            fetch::FetchPartition { partition_index: id.1, acknowledgement_batches, ..Default::default() }
+        };
+        let ids: Vec<PartitionId> = wanted.partitions.iter().copied().collect();
+        let topics = ids.chunk_by(|a, b| a.0 == b.0).map(|ids| fetch::FetchTopic {
+            topic_id: ids[0].0,
+            partitions: ids.iter().map(partition).collect(),
+            ..Default::default()
+        });
+        let forgotten = wanted.forgotten.chunk_by(|a, b| a.0 == b.0).map(|ids| fetch::ForgottenTopic {
+            topic_id: ids[0].0,
+            partitions: ids.iter().map(|id| id.1).collect(),
+            ..Default::default()
+        });
+        let max_records = wanted.records_max.try_into().unwrap_or(i32::MAX);
+        ShareFetchRequest {
+            group_id: Some(self.group.clone()),
+            member_id: Some(self.member.clone()),
+            share_session_epoch: self.epoch,
+            max_wait_ms: wanted.wait.as_millis().try_into().unwrap_or(i32::MAX),
+            min_bytes: 1,
+            max_bytes: wanted.bytes_max,
+            max_records,
+            batch_size: max_records,
+            share_acquire_mode: wanted.is_exact.into(),
+            topics: topics.collect(),
+            forgotten_topics_data: forgotten.collect(),
+            ..Default::default()
+        }
+    }
+
+    fn share_acknowledge(&self) -> ShareAcknowledgeRequest {
+        let batch = |(span, said): &(Span, Acknowledge)| acknowledge::AcknowledgementBatch {
+            first_offset: span.first,
+            last_offset: span.last,
+            acknowledge_types: vec![*said as i8],
+            ..Default::default()
+        };
+        let partition = |own: &[(Span, Acknowledge)]| acknowledge::AcknowledgePartition {
+            partition_index: own[0].0.partition.1,
+            acknowledgement_batches: own.iter().map(batch).collect(),
+            ..Default::default()
+        };
+        let topics = self.acknowledgements.chunk_by(|(a, _), (b, _)| a.partition.0 == b.partition.0);
+        let topics = topics.map(|own| acknowledge::AcknowledgeTopic {
+            topic_id: own[0].0.partition.0,
+            partitions: own.chunk_by(|(a, _), (b, _)| a.partition == b.partition).map(partition).collect(),
+            ..Default::default()
+        });
+        ShareAcknowledgeRequest {
+            group_id: Some(self.group.clone()),
+            member_id: Some(self.member.clone()),
+            share_session_epoch: self.epoch,
+            is_renew_ack: self.acknowledgements.iter().any(|(_, said)| *said == Acknowledge::Renew),
+            topics: topics.collect(),
+            ..Default::default()
+        }
+    }
+}

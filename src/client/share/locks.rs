@@ -1,0 +1,216 @@
+//! The records that a member has acquired, and what it owes their leaders: a verdict, or until then renewals.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::types::{BrokerId, Uuid};
+
+/// A topic's id and a partition's number.
+pub type PartitionId = (Uuid, i32);
+
+/// Offsets of one partition, `last` included.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Span {
+    pub partition: PartitionId,
+    pub first: i64,
+    pub last: i64,
+}
+
+/// What a member says of a record, with Kafka's numbers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Acknowledge {
+    /// The offset has no record.
+    Gap = 0,
+    Accept = 1,
+    /// The record is to be delivered again.
+    Release = 2,
+    /// The record is not to be delivered again: a dead letter.
+    Reject = 3,
+    /// The member is still at work on it. The consumer says this by itself.
+    Renew = 4,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Lock {
+    last: i64,
+    leader: BrokerId,
+    /// [`Acknowledge::Renew`] until there is a verdict.
+    owed: Acknowledge,
+    /// From when on the leader is to hear it.
+    due: Duration,
+    /// It was in a request that the leader refused, perhaps for the sake of another lock.
+    is_suspect: bool,
+}
+
+/// Locks by partition and first offset. No two overlap.
+#[derive(Debug, Default)]
+pub(super) struct Locks(BTreeMap<(PartitionId, i64), Lock>);
+
+impl Span {
+    /// How many offsets these are.
+    #[must_use]
+    pub fn count(&self) -> u64 {
+        self.last.abs_diff(self.first).saturating_add(1)
+    }
+}
+
+impl Locks {
+    /// Takes a new lock, which replaces any older one of these offsets.
+    pub(super) fn acquire(&mut self, span: Span, leader: BrokerId, renew_at: Duration) {
+        self.retain(span, &mut |_| false);
+        let lock =
+            Lock { last: span.last, leader, owed: Acknowledge::Renew, due: renew_at, is_suspect: false };
+        self.0.insert((span.partition, span.first), lock);
+    }
+
+    /// Notes a verdict; false where none of the offsets is locked any more.
+    pub(super) fn decide(&mut self, span: Span, verdict: Acknowledge) -> bool {
+        let mut is_locked = false;
+        self.retain(span, &mut |lock| {
+            (lock.owed, lock.due, is_locked) = (verdict, Duration::ZERO, true);
+            true
+        });
+        is_locked
+    }
+
+    /// Releases whatever has no verdict.
+    pub(super) fn release_rest(&mut self) {
+        for lock in self.0.values_mut().filter(|lock| lock.owed == Acknowledge::Renew) {
+            (lock.owed, lock.due) = (Acknowledge::Release, Duration::ZERO);
+        }
+    }
+
+    /// What the next request to `leader` says, in the order of offsets. A leader takes a partition's acknowledgements
+    /// all or none, so that a suspect one goes alone.
+    pub(super) fn due(&self, leader: BrokerId, now: Duration) -> Vec<(Span, Acknowledge)> {
+        let mut due = Vec::new();
+        for (&(partition, first), lock) in &self.0 {
+            if lock.leader == leader && lock.due <= now {
+                let one = (Span { partition, first, last: lock.last }, lock.owed);
+                if lock.is_suspect {
+                    return vec![one];
+                }
+                due.push(one);
+            }
+        }
+        due
+    }
+
+    /// Whether a verdict for `leader` may come at any moment.
+    pub(super) fn is_at_work(&self, leader: BrokerId) -> bool {
+        self.0.values().any(|lock| lock.leader == leader && lock.owed == Acknowledge::Renew)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Says `said` again at `due`, unless a verdict has replaced it meanwhile.
+    pub(super) fn repeat(&mut self, (span, said): (Span, Acknowledge), due: Duration, is_suspect: bool) {
+        self.retain(span, &mut |lock| {
+            lock.is_suspect = is_suspect;
+            if lock.owed == said {
+                lock.due = due;
+            }
+            true
+        });
+    }
+
+    /// Forgets the locks that `leader` gave for these offsets.
+    pub(super) fn remove(&mut self, span: Span, leader: BrokerId) {
+        self.retain(span, &mut |lock| lock.leader != leader);
+    }
+
+    /// Forgets all locks of `leader`; returns how many records were accepted or rejected in vain.
+    pub(super) fn lose(&mut self, leader: BrokerId) -> u64 {
+        let mut in_vain = 0;
+        self.0.retain(|&(partition, first), lock| {
+            if lock.leader == leader && matches!(lock.owed, Acknowledge::Accept | Acknowledge::Reject) {
+                in_vain += Span { partition, first, last: lock.last }.count();
+            }
+            lock.leader != leader
+        });
+        in_vain
+    }
+
+    /// Shows `keep` the locks of exactly these offsets.
+    fn retain(&mut self, span: Span, keep: &mut dyn FnMut(&mut Lock) -> bool) {
+        self.split(span.partition, span.first);
+        self.split(span.partition, span.last.saturating_add(1));
+        let within = self.0.range_mut((span.partition, span.first)..=(span.partition, span.last));
+        let gone: Vec<_> = within.filter_map(|(key, lock)| (!keep(lock)).then_some(*key)).collect();
+        for key in gone {
+            self.0.remove(&key);
+        }
+    }
+
+    /// Lets a lock begin at `offset`, where one reaches across it.
+    fn split(&mut self, partition: PartitionId, offset: i64) {
+        let before = self.0.range_mut((partition, i64::MIN)..(partition, offset)).next_back();
+        if let Some((_, lock)) = before.filter(|(_, lock)| lock.last >= offset) {
+            let rest = *lock;
+            lock.last = offset - 1;
+            self.0.insert((partition, offset), rest);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Acknowledge::{Accept, Renew};
+    use super::*;
+
+    const LEADER: BrokerId = BrokerId(1);
+    const NOW: Duration = Duration::ZERO;
+    const LATER: Duration = Duration::from_secs(10);
+
+    fn span(first: i64, last: i64) -> Span {
+        Span { partition: PartitionId::default(), first, last }
+    }
+
+    fn ten() -> Locks {
+        let mut locks = Locks::default();
+        locks.acquire(span(0, 9), LEADER, LATER);
+        locks
+    }
+
+    #[test]
+    fn a_verdict_is_due_at_once_and_its_neighbours_are_renewed_later() {
+        let mut locks = ten();
+        assert!(locks.decide(span(4, 4), Accept) && !locks.decide(span(10, 10), Accept));
+        assert_eq!(locks.due(LEADER, NOW), [(span(4, 4), Accept)]);
+        assert_eq!(
+            locks.due(LEADER, LATER),
+            [(span(0, 3), Renew), (span(4, 4), Accept), (span(5, 9), Renew)]
+        );
+    }
+
+    #[test]
+    fn the_answer_to_a_renewal_puts_off_no_verdict() {
+        let mut locks = ten();
+        locks.decide(span(4, 4), Accept);
+        locks.repeat((span(0, 9), Renew), LATER * 2, false);
+        assert_eq!(locks.due(LEADER, LATER), [(span(4, 4), Accept)]);
+    }
+
+    #[test]
+    fn what_was_refused_together_is_said_again_alone() {
+        let mut locks = ten();
+        for offset in [2, 5] {
+            locks.decide(span(offset, offset), Accept);
+            locks.repeat((span(offset, offset), Accept), NOW, true);
+        }
+        assert_eq!(locks.due(LEADER, LATER), [(span(2, 2), Accept)]);
+        locks.remove(span(2, 2), LEADER);
+        assert_eq!(locks.due(LEADER, LATER), [(span(5, 5), Accept)]);
+    }
+
+    #[test]
+    fn a_lock_of_the_new_leader_outlives_the_old_leader() {
+        let mut locks = ten();
+        locks.acquire(span(8, 11), BrokerId(2), LATER);
+        locks.decide(span(0, 11), Accept);
+        assert_eq!(locks.lose(LEADER), 8);
+        assert_eq!(locks.due(BrokerId(2), NOW), [(span(8, 11), Accept)]);
+    }
+}

@@ -1,0 +1,64 @@
+//! A member's heartbeats, and the partitions that their answers assign to it.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use crate::protocol::messages::share_group_heartbeat_request::ShareGroupHeartbeatRequest;
+use crate::protocol::messages::share_group_heartbeat_response::ShareGroupHeartbeatResponse;
+use crate::protocol::{ErrorCode, Str};
+use crate::{BrokerError, ClientError, Group};
+
+use super::locks::PartitionId;
+
+/// The epochs with which a member joins and leaves.
+pub(super) const JOIN: i32 = 0;
+pub(super) const LEAVE: i32 = -1;
+/// A member without partitions asks early, each time so much later: its first ones come within moments of its joining.
+const EAGER: Duration = Duration::from_millis(20);
+
+/// One member, as its coordinator has last answered it.
+#[derive(Clone)]
+pub(super) struct Member {
+    pub(super) group: Group,
+    pub(super) id: Str,
+    pub(super) rack: Option<Str>,
+    pub(super) topics: Vec<Str>,
+    pub(super) epoch: i32,
+    pub(super) assigned: BTreeSet<PartitionId>,
+    /// Until the next heartbeat.
+    pub(super) pause: Duration,
+}
+
+impl Member {
+    /// The member after one heartbeat. Each has the whole subscription, so that no answer that is lost matters.
+    pub(super) async fn beat(mut self) -> Result<Self, ClientError> {
+        let request = |_| ShareGroupHeartbeatRequest {
+            group_id: self.group.id().into(),
+            member_id: self.id.clone(),
+            member_epoch: self.epoch,
+            rack_id: self.rack.clone(),
+            subscribed_topic_names: Some(self.topics.clone()),
+            ..Default::default()
+        };
+        let code = |answer: &ShareGroupHeartbeatResponse| answer.error_code;
+        let answer = self.group.ask(request, i16::MAX, code).await?;
+        let is_forgotten = matches!(
+            ErrorCode::from_wire(answer.error_code),
+            ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch | ErrorCode::GroupIdNotFound
+        );
+        if is_forgotten && self.epoch != JOIN {
+            return Ok(Self { epoch: JOIN, assigned: BTreeSet::new(), pause: Duration::ZERO, ..self });
+        }
+        let about = || format!("group {}", self.group.id());
+        BrokerError::check(answer.error_code, about, answer.error_message.as_deref())?;
+        if let Some(assignment) = &answer.assignment {
+            self.assigned.clear();
+            for topic in &assignment.topic_partitions {
+                self.assigned.extend(topic.partitions.iter().map(|&number| (topic.topic_id, number)));
+            }
+        }
+        let interval = Duration::from_millis(answer.heartbeat_interval_ms.try_into().unwrap_or(0)).max(EAGER);
+        let pause = if self.assigned.is_empty() { interval.min(self.pause + EAGER) } else { interval };
+        Ok(Self { epoch: answer.member_epoch, pause, ..self })
+    }
+}

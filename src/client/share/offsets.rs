@@ -1,0 +1,170 @@
+//! Where a share group stands in its partitions: described, altered, deleted; and what its leaders have in flight.
+
+use std::collections::BTreeMap;
+
+use crate::protocol::in_flight::{self, InFlight};
+use crate::protocol::messages::alter_share_group_offsets_request::{
+    AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
+};
+use crate::protocol::messages::delete_share_group_offsets_request::{
+    DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequestTopic,
+};
+use crate::protocol::messages::describe_share_group_offsets_request::{
+    DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
+};
+use crate::protocol::messages::describe_share_group_offsets_response::{
+    DescribeShareGroupOffsetsResponse, DescribeShareGroupOffsetsResponseGroup,
+};
+use crate::protocol::{ErrorCode, Str};
+use crate::types::{BrokerId, TopicName, TopicPartition};
+use crate::{BrokerError, ClientError, Cluster, Group};
+
+/// A share group in one partition. Nothing is known before the leader has first written the group's state.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct ShareOffset {
+    /// All records before it are finished.
+    pub start: Option<i64>,
+    /// How many offsets from there on are not. Apache Kafka tells it from 4.2 on.
+    pub lag: Option<i64>,
+}
+
+/// A share group in all its partitions.
+pub type ShareOffsets = BTreeMap<TopicPartition, Result<ShareOffset, ErrorCode>>;
+
+impl Group {
+    /// Where the share group stands.
+    ///
+    /// # Errors
+    /// Where the coordinator refuses, or does not answer.
+    pub async fn share_offsets(&self) -> Result<ShareOffsets, ClientError> {
+        let code = |answer: &DescribeShareGroupOffsetsResponse| {
+            answer.groups.first().map_or(0, |one| one.error_code)
+        };
+        let answer = self.ask(|_| describe(&[self.id().into()]), i16::MAX, code).await?;
+        Ok(answer.groups.first().map(offsets_of).transpose()?.unwrap_or_default())
+    }
+
+    /// Lets a share group without members begin anew at these offsets, which are in order; creates it if need be.
+    ///
+    /// # Errors
+    /// Where the coordinator refuses the whole, or does not answer.
+    pub async fn alter_share_offsets(
+        &self,
+        starts: &[(TopicPartition, i64)],
+    ) -> Result<BTreeMap<TopicPartition, ErrorCode>, ClientError> {
+        let partition = |(one, start): &(TopicPartition, i64)| AlterShareGroupOffsetsRequestPartition {
+            partition_index: one.partition,
+            start_offset: *start,
+            ..Default::default()
+        };
+        let topic = |own: &[(TopicPartition, i64)]| AlterShareGroupOffsetsRequestTopic {
+            topic_name: own[0].0.topic.as_str().into(),
+            partitions: own.iter().map(partition).collect(),
+            ..Default::default()
+        };
+        let request = |_| AlterShareGroupOffsetsRequest {
+            group_id: self.id().into(),
+            topics: starts.chunk_by(|(a, _), (b, _)| a.topic == b.topic).map(topic).collect(),
+            ..Default::default()
+        };
+        let answer = self.ask(request, i16::MAX, |answer| answer.error_code).await?;
+        BrokerError::check(
+            answer.error_code,
+            || format!("group {}", self.id()),
+            answer.error_message.as_deref(),
+        )?;
+        let mut outcomes = BTreeMap::new();
+        for topic in &answer.responses {
+            for one in &topic.partitions {
+                let code = ErrorCode::from_wire(one.error_code);
+                outcomes.extend(named(&topic.topic_name, one.partition_index).map(|one| (one, code)));
+            }
+        }
+        Ok(outcomes)
+    }
+
+    /// Lets a share group without members forget a topic.
+    ///
+    /// # Errors
+    /// Where the coordinator refuses the group, or does not answer.
+    pub async fn delete_share_offsets(&self, topic: &str) -> Result<ErrorCode, ClientError> {
+        let request = |_| DeleteShareGroupOffsetsRequest {
+            group_id: self.id().into(),
+            topics: vec![DeleteShareGroupOffsetsRequestTopic {
+                topic_name: topic.into(),
+                ..Default::default()
+            }],
+            ..Default::default()
+        };
+        let answer = self.ask(request, i16::MAX, |answer| answer.error_code).await?;
+        BrokerError::check(
+            answer.error_code,
+            || format!("group {}", self.id()),
+            answer.error_message.as_deref(),
+        )?;
+        Ok(ErrorCode::from_wire(answer.responses.first().map_or(0, |topic| topic.error_code)))
+    }
+
+    /// What the brokers have in flight for the share group, in the partitions that they lead. Apache Kafka tells nothing.
+    ///
+    /// # Errors
+    /// Where one does not answer.
+    pub async fn in_flight(&self) -> Result<Vec<InFlight>, ClientError> {
+        let (request, mut all) = (in_flight::request(self.id()), Vec::new());
+        for &broker in self.cluster().latest().brokers.keys() {
+            let answer = self.cluster().send(broker, &request).await?;
+            all.extend(answer.groups.iter().flat_map(|group| in_flight::decode(&group.unknown_tags)));
+        }
+        Ok(all)
+    }
+}
+
+impl Cluster {
+    /// Where each of these share groups stands, as `coordinator` says, who has them all; or why it does not say.
+    ///
+    /// # Errors
+    /// Where it does not answer.
+    pub async fn share_offsets_in(
+        &self,
+        coordinator: BrokerId,
+        names: &[Str],
+    ) -> Result<Vec<(String, Result<ShareOffsets, BrokerError>)>, ClientError> {
+        if names.is_empty() {
+            return Ok(Vec::new());
+        }
+        let answer = self.send(coordinator, &describe(names)).await?;
+        Ok(answer.groups.iter().map(|group| (group.group_id.to_string(), offsets_of(group))).collect())
+    }
+}
+
+fn describe(names: &[Str]) -> DescribeShareGroupOffsetsRequest {
+    let group = |name: &Str| DescribeShareGroupOffsetsRequestGroup {
+        group_id: name.clone(),
+        topics: None,
+        ..Default::default()
+    };
+    DescribeShareGroupOffsetsRequest { groups: names.iter().map(group).collect(), ..Default::default() }
+}
+
+fn offsets_of(group: &DescribeShareGroupOffsetsResponseGroup) -> Result<ShareOffsets, BrokerError> {
+    BrokerError::check(
+        group.error_code,
+        || format!("group {}", group.group_id),
+        group.error_message.as_deref(),
+    )?;
+    let (known, mut offsets) = (|number: i64| (number >= 0).then_some(number), ShareOffsets::new());
+    for topic in &group.topics {
+        for one in &topic.partitions {
+            let found = match ErrorCode::from_wire(one.error_code) {
+                ErrorCode::None => Ok(ShareOffset { start: known(one.start_offset), lag: known(one.lag) }),
+                code => Err(code),
+            };
+            offsets.extend(named(&topic.topic_name, one.partition_index).map(|one| (one, found)));
+        }
+    }
+    Ok(offsets)
+}
+
+fn named(topic: &str, partition: i32) -> Option<TopicPartition> {
+    Some(TopicPartition::new(TopicName::new(topic).ok()?, partition))
+}

@@ -1,0 +1,221 @@
+//! The sessions with the leaders: which is asked for how many records, and what its answer means.
+//!
+//! With a limit on records the leaders share the room that the caller has, and take turns where it is too small for
+//! all. A leader that has no records then must not sit on room that another one could fill: it answers at once and is
+//! asked seldom while others have records, and waits one [`TICK`] while none has.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use crate::protocol::ErrorCode;
+use crate::types::BrokerId;
+use crate::{BrokerError, ClientError};
+
+use super::exchange::{Answer, Exchange, Fetch, OPEN};
+use super::locks::{Acknowledge, PartitionId, Span};
+use super::{AcquireMode, Acquired, Done, ShareConsumer, ShareEvent, TICK, has_moved};
+
+/// A lock is renewed so often within its duration.
+const RENEWALS: u32 = 3;
+
+/// What the consumer knows of one leader.
+#[derive(Debug, Default)]
+pub(super) struct Session {
+    /// Of the next request.
+    pub(super) epoch: i32,
+    /// The assigned partitions that the broker leads, and those that it has in the session.
+    pub(super) led: BTreeSet<PartitionId>,
+    known: BTreeSet<PartitionId>,
+    /// How many records the request asks for that is under way.
+    pub(super) asked: Option<usize>,
+    /// When the last fetch ended, and whether it brought records.
+    fetched_at: Duration,
+    has_records: bool,
+    /// Fetches that have failed in a row.
+    failures: u32,
+}
+
+impl ShareConsumer {
+    /// Starts a request in every session that has none under way and something to say or to ask.
+    pub(super) fn ask_leaders(&mut self, wanted: usize, now: Duration) {
+        let is_exact = self.mode == AcquireMode::RecordLimit;
+        let leading = || self.sessions.values().filter(|session| !session.led.is_empty());
+        let take_turns = is_exact && leading().count() > 1;
+        let is_hurried = take_turns && leading().any(|session| session.has_records);
+        let mut room =
+            wanted.saturating_sub(self.sessions.values().filter_map(|session| session.asked).sum());
+        let ready = self.ready(is_hurried, now);
+        let mut fetching = ready.iter().filter(|(.., may_fetch)| *may_fetch).count();
+        for (_, leader, may_fetch) in ready {
+            let Some(session) = self.sessions.get_mut(&leader) else { continue };
+            let due = self.locks.due(leader, now);
+            // A fetch carries no renewal, and would fetch from every partition that it names.
+            let rides = |(span, said): &(Span, _)| {
+                *said != Acknowledge::Renew && session.led.contains(&span.partition)
+            };
+            let records_max = match may_fetch && due.iter().all(rides) {
+                true if is_exact => room.div_ceil(fetching),
+                true => wanted,
+                false => 0,
+            };
+            (room, fetching) = (room.saturating_sub(records_max), fetching - usize::from(may_fetch));
+            let fetch = (records_max > 0).then(|| Fetch {
+                partitions: session.led.clone(),
+                forgotten: session.known.difference(&session.led).copied().collect(),
+                records_max,
+                is_exact,
+                bytes_max: self.options.fetch_bytes_max,
+                wait: match is_hurried {
+                    true => Duration::ZERO,
+                    false if take_turns || self.locks.is_at_work(leader) => TICK,
+                    false => self.options.fetch_wait_max,
+                },
+            });
+            if fetch.is_some() || !due.is_empty() {
+                session.asked = Some(records_max);
+                let epoch = session.epoch;
+                self.start(leader, epoch, due, fetch);
+            }
+        }
+    }
+
+    /// The leaders that owe no answer, by the time of their last fetch, and whether they may be asked for records.
+    fn ready(&self, is_hurried: bool, now: Duration) -> BTreeSet<(Duration, BrokerId, bool)> {
+        let mut ready = BTreeSet::new();
+        for (&leader, session) in self.sessions.iter().filter(|(_, session)| session.asked.is_none()) {
+            let rest = match session.failures {
+                0 if is_hurried && !session.has_records => TICK,
+                0 => Duration::ZERO,
+                failures => self.member.group.cluster().options().backoff.after(failures),
+            };
+            ready.insert((
+                session.fetched_at,
+                leader,
+                !session.led.is_empty() && now >= session.fetched_at + rest,
+            ));
+        }
+        ready
+    }
+
+    pub(super) fn start(
+        &mut self,
+        leader: BrokerId,
+        epoch: i32,
+        acknowledgements: Vec<(Span, Acknowledge)>,
+        fetch: Option<Fetch>,
+    ) {
+        let (group, member) = (self.member.group.id().into(), self.member.id.clone());
+        let exchange = Exchange { leader, group, member, epoch, acknowledgements, fetch };
+        let cluster = self.member.group.cluster().clone();
+        self.running.spawn(async move {
+            let answer = exchange.send(&cluster).await;
+            Done::Exchange(exchange, answer)
+        });
+    }
+
+    pub(super) fn hear_leader(&mut self, exchange: &Exchange, answer: &Answer) -> Result<(), ClientError> {
+        let now = self.clock.elapsed();
+        let renew_at = answer.lock.map_or(Duration::MAX, |lock| now + TICK.max(lock / RENEWALS));
+        // First, since a record that the request has released may be in the answer again.
+        self.hear_acknowledgements(exchange, answer, renew_at);
+        let (mut acquired, mut errors) = (Vec::new(), Vec::new());
+        for (&partition, data) in &answer.partitions {
+            let about = || self.name_of(partition);
+            errors.extend(BrokerError::check(data.error_code, about, data.error_message.as_deref()).err());
+            let topic = self.names.get(&partition.0).cloned().unwrap_or_default();
+            acquired.extend(Acquired::new(topic, partition, data));
+        }
+        let session = self.sessions.entry(exchange.leader).or_default();
+        (session.asked, session.epoch) = (None, exchange.epoch.checked_add(1).unwrap_or(1));
+        if let Some(fetch) = &exchange.fetch {
+            session.known.clone_from(&fetch.partitions);
+            (session.fetched_at, session.has_records) = (now, !acquired.is_empty());
+            session.failures =
+                if session.has_records || errors.is_empty() { 0 } else { session.failures + 1 };
+        }
+        if !acquired.is_empty() {
+            for (span, _) in acquired.iter().flat_map(|one| &one.spans) {
+                self.locks.acquire(*span, exchange.leader, renew_at);
+            }
+            if errors.is_empty() && self.sessions.values().all(|one| one.failures == 0 || one.led.is_empty())
+            {
+                self.told.clear();
+            }
+            self.events.push_back(ShareEvent::Acquired(acquired));
+        }
+        errors.into_iter().try_for_each(|error| self.bear(error.into()))
+    }
+
+    fn hear_acknowledgements(&mut self, exchange: &Exchange, answer: &Answer, renew_at: Duration) {
+        let now = self.clock.elapsed();
+        for &(span, said) in &exchange.acknowledgements {
+            let data = answer.partitions.get(&span.partition);
+            let code = ErrorCode::from_wire(data.map_or(0, |data| data.acknowledge_error_code));
+            match code {
+                ErrorCode::None if said == Acknowledge::Renew => {
+                    self.locks.repeat((span, said), renew_at, false)
+                }
+                ErrorCode::None => self.locks.remove(span, exchange.leader),
+                ErrorCode::InvalidRecordState if exchange.acknowledgements.len() > 1 => {
+                    self.locks.repeat((span, said), now, true);
+                }
+                code if code.is_retriable() && !has_moved(code) => {
+                    self.locks.repeat((span, said), now + TICK, false)
+                }
+                code => {
+                    self.is_stale |= has_moved(code);
+                    match said {
+                        // The group may only forbid renewals: the verdict is still worth a try.
+                        Acknowledge::Renew => self.locks.repeat((span, said), Duration::MAX, true),
+                        _ => self.locks.remove(span, exchange.leader),
+                    }
+                    let message =
+                        data.and_then(|data| data.acknowledge_error_message.as_deref()).map(str::to_owned);
+                    self.say_in_vain(
+                        (span, said),
+                        &BrokerError { code, about: String::new(), message }.to_string(),
+                    );
+                }
+            }
+        }
+    }
+
+    /// A leader releases the records of a session whose connection has closed.
+    pub(super) fn lose_session(&mut self, leader: BrokerId, error: ClientError) -> Result<(), ClientError> {
+        let session = self.sessions.entry(leader).or_default();
+        *session = Session {
+            epoch: OPEN,
+            led: std::mem::take(&mut session.led),
+            fetched_at: self.clock.elapsed(),
+            failures: session.failures + 1,
+            ..Default::default()
+        };
+        self.lose_locks(leader);
+        self.bear(error)
+    }
+
+    pub(super) fn lose_locks(&mut self, leader: BrokerId) {
+        let in_vain = self.locks.lose(leader);
+        if in_vain > 0 {
+            let why = format!(
+                "broker {leader} has not answered for {in_vain} finished record(s): they may come again"
+            );
+            self.events.push_back(ShareEvent::Unconfirmed(why));
+        }
+    }
+
+    /// Tells of an acknowledgement that does not count. Records that were to be released come again anyway.
+    pub(super) fn say_in_vain(&mut self, (span, said): (Span, Acknowledge), why: &str) {
+        let to = if span.last > span.first { format!(" to {}", span.last) } else { String::new() };
+        let place = format!("{}, offset {}{to}", self.name_of(span.partition), span.first);
+        self.events.push_back(match said {
+            Acknowledge::Gap | Acknowledge::Release => return,
+            Acknowledge::Renew => ShareEvent::Trouble(format!("{place}: the lock is not renewed: {why}")),
+            _ => ShareEvent::Unconfirmed(format!("{place}: finished, but it may come again: {why}")),
+        });
+    }
+
+    fn name_of(&self, (id, number): PartitionId) -> String {
+        format!("{}-{number}", self.names.get(&id).map_or("", |name| name))
+    }
+}
