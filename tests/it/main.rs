@@ -72,3 +72,4 @@ mod transactional_partitions;
 mod transcripts;
 mod verify;
 mod verify_directories;
+mod work_command;

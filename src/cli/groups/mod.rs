@@ -11,6 +11,7 @@ mod reset;
 mod show;
 mod source;
 mod stored;
+mod stored_shares;
 mod view;
 
 use clap::Subcommand;

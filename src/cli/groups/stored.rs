@@ -14,22 +14,25 @@ use crate::directory::Directory;
 use crate::protocol::in_flight::InFlight;
 use crate::protocol::messages::group_metadata_value::{GroupMetadataValue, MemberMetadata};
 use crate::record::{ControlKey, ControlType, InflateLimits, Scratch, batches};
-use crate::types::{TopicName, TopicPartition};
+use crate::types::{TopicName, TopicPartition, Uuid};
 
 use super::view::{GroupView, Listed, MemberView};
 
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 /// So much is read at once.
-const READ_BYTES: usize = 1 << 20;
+pub(super) const READ_BYTES: usize = 1 << 20;
 
 /// One group's state.
 #[derive(Debug, Default)]
 pub(super) struct StoredGroup {
     pub(super) offsets: BTreeMap<TopicPartition, Committed>,
+    is_share: bool,
+    /// The partitions in which a share group has state.
+    pub(super) shared: Vec<(Uuid, i32)>,
     pub(super) share_offsets: ShareOffsets,
     pub(super) in_flight: Vec<InFlight>,
     classic: Option<GroupMetadataValue>,
-    /// The epoch of a group of type `consumer`.
+    /// The epoch of a group of type `consumer` or `share`.
     epoch: Option<i32>,
     assignment_epoch: Option<i32>,
     members: BTreeMap<String, MemberView>,
@@ -54,6 +57,7 @@ impl Stored {
             stored.read_partition(&partition).with_context(|| partition.to_string())?;
         }
         stored.groups.retain(|_, group| !group.is_nothing());
+        super::stored_shares::add(&mut stored)?;
         Ok(stored)
     }
 
@@ -155,6 +159,43 @@ impl Stored {
             GroupRecord::ForeignGroup { kind, group_id, exists } => {
                 self.group(&group_id).foreign = exists.then_some(kind);
             }
+            record => self.apply_share(record),
+        }
+    }
+
+    fn apply_share(&mut self, record: GroupRecord) {
+        match record {
+            GroupRecord::ShareGroupMetadata(key, value) => {
+                let group = self.group(&key.group_id);
+                (group.is_share, group.epoch) = (value.is_some(), value.map(|value| value.epoch));
+            }
+            GroupRecord::ShareGroupTargetAssignmentMetadata(key, value) => {
+                self.group(&key.group_id).assignment_epoch = value.map(|value| value.assignment_epoch);
+            }
+            GroupRecord::ShareGroupMemberMetadata(key, None) => {
+                self.group(&key.group_id).members.remove(&*key.member_id);
+            }
+            GroupRecord::ShareGroupMemberMetadata(key, Some(value)) => {
+                let member = self.group(&key.group_id).members.entry(key.member_id.to_string()).or_default();
+                member.member = key.member_id.to_string();
+                (member.client, member.host) = (value.client_id.to_string(), value.client_host.to_string());
+                member.rack = value.rack_id.as_ref().map(ToString::to_string);
+                member.topics = value.subscribed_topic_names.iter().map(ToString::to_string).collect();
+            }
+            GroupRecord::ShareGroupCurrentMemberAssignment(key, Some(value)) => {
+                let assigned = value.assigned_partitions.into_iter();
+                let named =
+                    assigned.filter_map(|one| Some((self.name_of(one.topic_id)?, one.partitions))).collect();
+                if let Some(member) = self.group(&key.group_id).members.get_mut(&*key.member_id) {
+                    (member.epoch, member.assignment) = (Some(value.member_epoch), named);
+                }
+            }
+            GroupRecord::ShareGroupStatePartitionMetadata(key, value) => {
+                let topics = value.iter().flat_map(|value| &value.initialized_topics);
+                let shared =
+                    topics.flat_map(|one| one.partitions.iter().map(|&number| (one.topic_id, number)));
+                self.group(&key.group_id).shared = shared.collect();
+            }
             _ => {}
         }
     }
@@ -163,7 +204,7 @@ impl Stored {
         self.groups.entry(name.to_owned()).or_default()
     }
 
-    fn name_of(&self, id: crate::types::Uuid) -> Option<String> {
+    fn name_of(&self, id: Uuid) -> Option<String> {
         let topics = self.directory.image()?.topics();
         topics.iter().find(|topic| topic.id == id).map(|topic| topic.name.to_string())
     }
@@ -213,8 +254,8 @@ impl StoredGroup {
 
     fn kind(&self) -> &'static str {
         match self.foreign {
-            Some(ForeignKind::Share) => "share",
-            Some(ForeignKind::Streams) => "streams",
+            Some(_) => "streams",
+            None if self.is_share => "share",
             None if self.epoch.is_some() => "consumer",
             None => "classic",
         }

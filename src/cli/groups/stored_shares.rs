@@ -1,0 +1,68 @@
+//! How far share groups are, as a directory's `__share_group_state` has it. Locks are not written down.
+
+use anyhow::Context as _;
+
+use crate::client::ShareOffset;
+use crate::coordinator::share::state::{Shard, replay};
+use crate::coordinator::share::{Progress, ShareKey};
+use crate::directory::Directory;
+use crate::protocol::in_flight::{InFlight, Unfinished};
+use crate::queries::LATEST;
+use crate::types::{TopicName, TopicPartition};
+
+use super::stored::{READ_BYTES, Stored};
+
+const STATE_TOPIC: &str = "__share_group_state";
+
+/// Adds to the share groups what the partitions of the topic have that are here.
+pub(super) fn add(stored: &mut Stored) -> anyhow::Result<()> {
+    let Stored { directory, groups } = stored;
+    let mut shard = Shard::default();
+    for number in directory.partitions_of(STATE_TOPIC).unwrap_or_default() {
+        let partition = TopicPartition::new(TopicName::new(STATE_TOPIC)?, number);
+        read(directory, &partition, &mut shard).with_context(|| partition.to_string())?;
+    }
+    for (name, group) in groups {
+        for &(topic_id, number) in &group.shared {
+            let state = shard.state(&ShareKey { group: name.as_str().into(), topic_id, partition: number });
+            let topic = directory.image().and_then(|image| image.topic_by_id(topic_id));
+            let (Some(state), Some(topic)) = (state, topic) else { continue };
+            let (partition, progress) = (TopicPartition::new(topic.name.clone(), number), &state.progress);
+            let start = (progress.start_offset >= 0).then_some(progress.start_offset);
+            let end = directory.offset_at(&partition, LATEST).ok().and_then(|found| found.offset);
+            let finished = i64::from(progress.complete_count.max(0));
+            let lag = start.zip(end).map(|(start, end)| (end.0 - start - finished).max(0));
+            group.in_flight.push(in_flight(&partition, progress));
+            group.share_offsets.insert(partition, Ok(ShareOffset { start, lag }));
+        }
+    }
+    Ok(())
+}
+
+fn read(directory: &Directory, partition: &TopicPartition, shard: &mut Shard) -> anyhow::Result<()> {
+    let Some(log) = directory.log(partition)? else { return Ok(()) };
+    let (start, end) = (log.log_start_offset()?, directory.end_offset(partition, &log)?);
+    let mut cursor = log.cursor(start);
+    while let Some(bytes) = cursor.read(READ_BYTES, end)? {
+        replay(shard, &bytes, start)?;
+    }
+    Ok(())
+}
+
+fn in_flight(partition: &TopicPartition, progress: &Progress) -> InFlight {
+    let records =
+        progress.batches.iter().filter(|batch| !batch.state.is_finished()).map(|batch| Unfinished {
+            first: batch.first,
+            last: batch.last,
+            state: batch.state as i8,
+            delivery_count: batch.delivery_count,
+            ..Default::default()
+        });
+    InFlight {
+        topic: partition.topic.as_str().into(),
+        partition: partition.partition,
+        delayed: 0,
+        next_due_ms: -1,
+        records: records.collect(),
+    }
+}

@@ -1,0 +1,237 @@
+//! `work`, `produce --delay`, and what the other commands show of share groups, against a running broker.
+
+use std::fs::{self, File, Permissions};
+use std::io::{BufRead, BufReader, Read, Write};
+use std::os::unix::fs::PermissionsExt;
+use std::process::{Child, Command, Stdio};
+
+use nix::sys::signal::{Signal, kill};
+use nix::sys::stat::Mode;
+use nix::unistd::{Pid, mkfifo};
+use serde_json::{Value, json};
+
+use crate::serving::{Said, Serving, klamm, run};
+
+/// Prints a record with its delivery count, and leaves the record in `$job`.
+const TELL: &str = r#"read job; echo "$job $KLAMM_DELIVERY_COUNT""#;
+
+/// A broker with these jobs in topic `t`.
+fn queue(jobs: &str, flags: &[&str]) -> Serving {
+    let broker = Serving::start(&[
+        "--set=offsets.topic.num.partitions=1",
+        "--set=share.coordinator.state.topic.num.partitions=1",
+        "--set=group.share.min.record.lock.duration.ms=1000",
+    ]);
+    produce(&broker, jobs, flags).well();
+    broker
+}
+
+fn produce(broker: &Serving, jobs: &str, flags: &[&str]) -> Said {
+    let file = broker.dir().join("jobs");
+    fs::write(&file, jobs).unwrap();
+    broker.ask(&[&["produce", "t", file.to_str().unwrap()], flags].concat())
+}
+
+fn worker(broker: &Serving, flags: &[&str], words: &[&str]) -> Command {
+    let mut command = klamm();
+    command.args(["work", "t", "-g", "g", "-b", broker.address()]).args(flags).arg("--").args(words);
+    command.current_dir(broker.dir());
+    command
+}
+
+fn work(broker: &Serving, flags: &[&str], script: &str) -> Said {
+    run(&mut worker(broker, flags, &["sh", "-c", script]))
+}
+
+fn lag(broker: &Serving) -> Value {
+    broker.ask(&["groups", "lag", "--total", "--json"]).json()[0]["lag"].take()
+}
+
+/// A worker whose commands each wait for a line from `gate`.
+struct Held {
+    child: Child,
+    gate: File,
+}
+
+impl Held {
+    /// Returns when `jobs` commands run.
+    fn start(broker: &Serving, jobs: usize) -> Self {
+        let path = broker.dir().join("gate");
+        mkfifo(&path, Mode::S_IRWXU).unwrap();
+        let gate = File::options().read(true).write(true).open(path).unwrap();
+        let mut command =
+            worker(broker, &["-j", &jobs.to_string()], &["sh", "-c", "exec < gate; echo; read line"]);
+        let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        child.stdout.as_mut().unwrap().read_exact(&mut vec![0; jobs]).unwrap();
+        Self { child, gate }
+    }
+
+    /// Returns what the worker says to it.
+    fn interrupt(&mut self) -> String {
+        kill(Pid::from_raw(self.child.id() as i32), Signal::SIGINT).unwrap();
+        let mut line = String::new();
+        BufReader::new(self.child.stderr.as_mut().unwrap()).read_line(&mut line).unwrap();
+        line
+    }
+}
+
+impl Drop for Held {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+#[test]
+fn jobs_that_came_before_the_group_are_done_once_and_none_is_fetched_ahead() {
+    // The markers of transactions are gaps between the jobs.
+    let broker = queue("a\nb\nc\nd\ne\n", &["--transactional-id", "x", "--commit-every", "2"]);
+    assert_eq!(work(&broker, &["-c", "3"], TELL).well(), "a 1\nb 1\nc 1\n");
+    assert_eq!(work(&broker, &["-e"], TELL).well(), "d 1\ne 1\n");
+    assert_eq!((work(&broker, &["-e"], TELL).well(), lag(&broker)), (String::new(), json!(0)));
+}
+
+#[test]
+fn exit_codes_confirm_reject_and_give_back() {
+    let broker = queue("0\n2\n1\n", &[]);
+    let said =
+        work(&broker, &["-e", "--retry-after=0s", "--dead-letters=dlq.t"], &format!("{TELL}; exit $job"));
+    assert!(said.err.contains("t-0, offset 1, delivery 1: sh ended with exit code 2; rejected"), "{said:?}");
+    assert!(said.err.contains("t-0, offset 2, delivery 5: sh ended with exit code 1; given up"), "{said:?}");
+    assert_eq!(said.well(), "0 1\n2 1\n1 1\n1 2\n1 3\n1 4\n1 5\n");
+    assert_eq!(broker.ask(&["consume", "dlq.t", "-e"]).well(), "2\n1\n");
+    assert!(work(&broker, &["--dead-letters=failed"], TELL).failed(1).contains("such as dlq.failed"));
+}
+
+#[test]
+fn a_record_that_waits_for_another_try_stays_locked_and_holds_nothing_up() {
+    let broker = queue("a\nb\n", &[]);
+    broker.ask(&["configs", "set", "group:g", "share.record.lock.duration.ms=2000"]).well();
+    let script = format!("{TELL}; [ $job$KLAMM_DELIVERY_COUNT != a1 ]");
+    assert_eq!(work(&broker, &["-e", "--retry-after=3s"], &script).well(), "a 1\nb 1\na 2\n");
+}
+
+#[test]
+fn keys_and_headers_of_any_kind_let_the_command_start() {
+    let plain = json!({"key": "k", "value": "", "headers": [{"key": "trace-id", "value": "7"}]});
+    let odd = json!({"key": "\0", "value": "", "headers": [{"key": "a=b", "value": "c"}, {"key": "big", "value": "x".repeat(200_000)}]});
+    let broker = queue(&format!("{plain}\n{odd}\n"), &["--json"]);
+    let script = "echo $KLAMM_OFFSET $(env | grep -E '^KLAMM_(KEY|HEADER|OMITTED)' | sort)";
+    assert_eq!(
+        run(worker(&broker, &["-c", "2"], &["sh", "-c", script]).env("KLAMM_KEY", "inherited")).well(),
+        "0 KLAMM_HEADER_TRACE_ID=7 KLAMM_KEY=k\n1 KLAMM_HEADER_A_B=c KLAMM_KEY_BASE64=AA== KLAMM_OMITTED=1\n"
+    );
+}
+
+#[test]
+fn a_command_that_cannot_be_started_leaves_the_queue_alone() {
+    let broker = queue("a\nb\n", &[]);
+    for (text, mode, why) in [
+        ("#!/bin/sh\n", 0o644, "chmod +x"),
+        ("#!/bin/sh\r\n", 0o755, "is no program"),
+        ("true\n", 0o755, "needs a first line"),
+    ] {
+        fs::write(broker.dir().join("job"), text).unwrap();
+        fs::set_permissions(broker.dir().join("job"), Permissions::from_mode(mode)).unwrap();
+        assert!(run(&mut worker(&broker, &[], &["./job"])).failed(1).contains(why), "{why}");
+    }
+    // What a shell cannot start shows only with a record in hand.
+    assert!(work(&broker, &[], "./missing").failed(1).contains("exit code 127"));
+    assert_eq!(work(&broker, &["-e"], TELL).well(), "a 2\nb 1\n");
+}
+
+#[test]
+fn an_interrupt_lets_what_runs_end_and_starts_nothing() {
+    let broker = queue("a\nb\nc\n", &[]);
+    let mut held = Held::start(&broker, 2);
+    assert!(held.interrupt().starts_with("waiting for 2 command"));
+    held.gate.write_all(b"\n\n").unwrap();
+    assert_eq!(held.child.wait().unwrap().code(), Some(130));
+    assert_eq!(work(&broker, &["-e"], TELL).well(), "c 1\n");
+}
+
+#[test]
+fn a_second_interrupt_ends_what_runs_and_gives_it_back() {
+    let broker = queue("a\n", &[]);
+    let mut held = Held::start(&broker, 1);
+    held.interrupt();
+    held.interrupt();
+    assert_eq!(held.child.wait().unwrap().code(), Some(130));
+    assert_eq!(work(&broker, &["-e"], TELL).well(), "a 2\n");
+}
+
+#[test]
+fn describe_shows_who_has_what_locked_and_what_is_delayed() {
+    let broker = queue("later\n", &["--at", "2100-01-01"]);
+    produce(&broker, "now\n", &[]).well();
+    let _held = Held::start(&broker, 1);
+    let group = &broker.ask(&["groups", "describe", "g", "--json"]).json()[0];
+    let locked = &group["in_flight"][0]["records"][0];
+    assert_eq!(
+        json!([group["type"], locked["first"], locked["state"], locked["delivery_count"], locked["member"]]),
+        json!(["share", 1, "acquired", 1, group["members"][0]["member"]])
+    );
+    let text = broker.ask(&["groups", "describe", "g"]).well();
+    assert!(text.ends_with("t-0: 1 delayed, the next until 2100-01-01T00:00:00Z\n"), "{text}");
+    assert!(broker.ask(&["groups", "reset", "g", "t", "--to=earliest"]).failed(1).contains("is in use"));
+}
+
+#[test]
+fn delayed_records_come_when_they_are_due_and_only_to_a_topic_that_delays() {
+    let broker = queue("later\n", &["--delay", "1h"]);
+    produce(&broker, "soon\n", &["--delay", "200ms"]).well();
+    assert_eq!(work(&broker, &["-c", "1"], TELL).well(), "soon 1\n");
+    let said = work(&broker, &["-e"], TELL);
+    assert_eq!((said.code, &*said.out, &*said.err), (Some(0), "", ""));
+    broker.ask(&["configs", "unset", "topic:t", "klamm.delivery.delay.enable"]).well();
+    assert!(produce(&broker, "x\n", &["--delay", "1h"]).failed(1).contains("'klamm configs set topic:t"));
+}
+
+#[test]
+fn every_command_counts_as_lag_only_what_is_not_finished() {
+    let broker = queue("1\n0\n0\n0\n", &[]);
+    work(&broker, &["-c", "3", "--retry-after=1h"], "exit $(cat)").well();
+    assert_eq!(lag(&broker), 2);
+    let stored = &broker.read(&["groups", "describe", "g", "--json"]).json()[0];
+    let tried = &stored["in_flight"][0]["records"][0]["delivery_count"];
+    assert_eq!(json!([stored["type"], stored["offsets"][0]["lag"], tried]), json!(["share", 2, 1]));
+    assert_eq!(broker.ask(&["top", "--json", "-c", "1"]).json()[0]["groups"][0]["lag"], 2.0);
+    let page = broker.ask(&["metrics"]).well();
+    assert!(page.contains("kafka_consumergroup_lag_sum{consumergroup=\"g\",topic=\"t\"} 2\n"), "{page}");
+}
+
+#[test]
+fn a_share_group_is_made_reset_and_deleted() {
+    let broker = queue("a\nb\nc\n", &[]);
+    broker.ask(&["groups", "reset", "g", "t", "--share", "--to=2", "--execute"]).well();
+    assert_eq!(work(&broker, &["-e"], TELL).well(), "c 1\n");
+    broker.ask(&["groups", "reset", "g", "--all-topics", "--shift-by=-2", "--execute"]).well();
+    assert_eq!(broker.ask(&["groups", "export", "g", "--csv"]).well(), "t,0,1\n");
+    assert_eq!(work(&broker, &["-e"], TELL).well(), "b 1\nc 1\n");
+    assert!(broker.ask(&["groups", "delete-offsets", "g", "t:0"]).failed(1).contains("whole topics"));
+    broker.ask(&["groups", "delete-offsets", "g", "t", "--execute"]).well();
+    assert_eq!(broker.ask(&["groups", "export", "g"]).well(), "");
+    broker.ask(&["groups", "delete", "g", "--execute"]).well();
+    broker.ask(&["groups", "reset", "g", "t", "--to=0", "--execute"]).well();
+    assert!(work(&broker, &["-e"], TELL).failed(1).contains("is a consumer group"));
+}
+
+#[test]
+fn a_directory_is_worked_off_in_batches_without_a_server() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join("jobs"), "a\nb\nc\n").unwrap();
+    let there = |words: &[&str]| run(klamm().current_dir(&dir).env("KLAMM_DIR", "log").args(words)).well();
+    there(&["produce", "t", "jobs"]);
+    let line = ["work", "t", "-g", "g", "-e", "--batch=2", "--", "sh", "-c", "echo $KLAMM_RECORDS $(cat)"];
+    assert_eq!(there(&line), "2 a b\n1 c\n");
+    assert_eq!(there(&line), "");
+}
+
+#[test]
+fn the_benchmark_accepts_every_record_and_leaves_no_group() {
+    let broker = queue(&"job\n".repeat(100), &[]);
+    let report =
+        broker.ask(&["bench", "share", "t", "-c", "2", "--max-records=7", "--record-limit", "--json"]);
+    assert_eq!(report.json()[0]["records"], 100);
+    assert_eq!(broker.ask(&["groups", "list", "--json"]).well(), "");
+}
