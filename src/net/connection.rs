@@ -230,6 +230,7 @@ impl<S: Service> Connection<S> {
             Poll::Ready(0) => {
                 // A peer that only closed its sending side still gets what it asked for.
                 self.ending = Some(Closed::ByPeer);
+                self.service.hang_up(&mut self.session);
                 Ok(Poll::Ready(()))
             }
             Poll::Ready(count) => {

@@ -163,6 +163,9 @@ pub trait Service: Send + Sync + 'static {
     /// that order happens before it returns.
     fn call(self: &Arc<Self>, session: &mut Self::Session, frame: Bytes) -> Reply;
 
+    /// The peer sends no more, and is probably gone. Its answers that wait are still sent.
+    fn hang_up(&self, _: &mut Self::Session) {}
+
     /// Whether [`Service::spent`] has to be told.
     fn limits_time(&self) -> bool {
         false

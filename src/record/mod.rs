@@ -39,6 +39,7 @@ mod builder;
 mod compression;
 mod control;
 mod error;
+mod excerpt;
 mod header;
 mod legacy;
 mod not_before;
@@ -55,6 +56,7 @@ pub use compression::{
 };
 pub use control::{CONTROL_KEY_VERSION, ControlKey, ControlType, EndMarker};
 pub use error::{BatchError, RecordFault};
+pub use excerpt::{Excerpt, Landmarks};
 pub use header::{
     BATCH_HEADER_SIZE, BatchFrame, BatchHeader, FRAME_SIZE, LOG_OVERHEAD, MAGIC, NO_SEQUENCE, NO_TIMESTAMP,
     TimestampType, advance_sequence, assign_offsets,

@@ -166,7 +166,7 @@ impl Charge {
         let charge = |quota, amount| self.quotas.charge(limits, &self.client, quota, amount);
         let bytes_ms = match key {
             ApiKey::Produce => charge(Quota::ProducerByteRate, self.request_bytes as f64),
-            ApiKey::Fetch => charge(Quota::ConsumerByteRate, answer_bytes as f64),
+            ApiKey::Fetch | ApiKey::ShareFetch => charge(Quota::ConsumerByteRate, answer_bytes as f64),
             _ => 0,
         };
         // As in Kafka, nobody is held back for longer than one sample because of processor time.

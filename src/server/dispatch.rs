@@ -11,7 +11,7 @@ use super::handlers::decided::AsksController;
 use super::handlers::{
     acls, api_versions, client_quotas, cluster, configs, delete_records, describe_topics, fetch,
     find_coordinator, groups, leader_epochs, list_offsets, log_dirs, markers, metadata, produce, producers,
-    sasl, telemetry, tokens, transactions, users,
+    sasl, share_records, telemetry, tokens, transactions, users,
 };
 use super::node::Node;
 use super::quorum;
@@ -121,6 +121,8 @@ pub(crate) static APIS: ApiTable<Node> = ApiTable::new(&[
     named(ApiKey::DescribeTopicPartitions, |node, _, call| describe_topics::handle(node, &call)),
     named(ApiKey::ShareGroupHeartbeat, |node, _, call| groups::share::heartbeat(node, call)),
     named(ApiKey::ShareGroupDescribe, |node, _, call| groups::share::describe(node, call)),
+    named(ApiKey::ShareFetch, share_records::fetch),
+    named(ApiKey::ShareAcknowledge, |node, _, call| share_records::acknowledge(node, call)),
     needs::<AddRaftVoterRequest, _>(Operation::Alter, |node, _, call| {
         quorum::add(&call.controller(&node.controller), &node.cluster_id, call)
     }),
@@ -149,6 +151,10 @@ impl Service for Node {
             None => APIS.answer(self, session, frame),
             Some(times) => times.measure(frame, |frame| APIS.answer(self, session, frame)),
         }
+    }
+
+    fn hang_up(&self, session: &mut Session) {
+        session.shares = None;
     }
 
     fn limits_time(&self) -> bool {

@@ -45,6 +45,7 @@ mod login;
 mod lone_controller;
 mod metrics;
 mod node;
+mod own_producer;
 mod own_tls;
 mod own_topics;
 mod own_users;

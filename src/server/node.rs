@@ -15,6 +15,7 @@ use super::login::Logins;
 use super::metrics::{Census, RequestTimes};
 use super::producer_ids::ProducerIds;
 use super::said_once::SaidOnce;
+use super::share::Shares;
 use super::tasks::flusher::Flusher;
 use super::tasks::isr::IsrQueue;
 use super::tasks::marker_sender::MarkerSender;
@@ -51,6 +52,8 @@ pub struct Node {
     pub directories: Arc<LogDirectories>,
     /// The fetch sessions.
     pub sessions: SessionCache,
+    /// The share sessions, and the share partitions that this broker leads.
+    pub(super) shares: Shares,
     /// What clients are held to.
     pub quotas: Arc<ClientQuotas>,
     /// Group commit.

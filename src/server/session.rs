@@ -10,6 +10,7 @@ use super::intake::Intake;
 use super::lifeline::Lifeline;
 use super::login::Login;
 use super::metrics::{Census, Counted};
+use super::share::ShareConnection;
 use crate::net::{Peer, Stranger};
 
 /// One connection, as its requests see it.
@@ -25,6 +26,8 @@ pub struct Session {
     pub lifeline: Option<Lifeline>,
     /// Whom its requests are charged to, where clients come in.
     pub account: Option<Account>,
+    /// Keeps the share sessions alive that it has opened.
+    pub(crate) shares: Option<Arc<ShareConnection>>,
     /// Its place among the connections, where clients come in.
     counted: Option<Counted>,
 }
@@ -39,6 +42,7 @@ impl Session {
             intake: Intake::default(),
             lifeline: None,
             account: None,
+            shares: None,
             counted: None,
         }
     }

@@ -27,6 +27,7 @@ use super::quorum::cluster;
 use super::quorum::door::{Door, DoorRuntime};
 use super::running_node::{Part, Ready, RunningNode, Serving};
 use super::said_once::SaidOnce;
+use super::share::Shares;
 use super::tasks::fetcher_sources::NodeSources;
 use super::tasks::flusher::{Flusher, OnFailure};
 use super::tasks::isr::{self, AskController, IsrQueue};
@@ -523,6 +524,7 @@ fn assemble(
     Ok(Arc::new(Node {
         id: BrokerId(node_id),
         cluster_id,
+        shares: Shares::default(),
         sessions: SessionCache::new(config.fetch_session_slots_max, random::seed()),
         leader_throttle: Throttle::new(config.quota_windows.replication),
         census: Arc::default(),
@@ -580,6 +582,7 @@ async fn follow(node: Arc<Node>, quotas: ConnectionQuotas) {
                 quotas.set_address_rates(AddressRates::of(image.client_quotas()));
             }
             worker.partitions.apply(image, config);
+            worker.shares.follow();
             worker.groups.follow(&worker);
             worker.transactions.follow(&worker);
         });

@@ -27,6 +27,7 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use thiserror::Error;
 
 pub use super::disk_stats::{DiskStats, FileKind, KindStats};
+pub use super::region::Region;
 
 /// How a file is opened. All may read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -209,44 +210,10 @@ impl fmt::Debug for Mapped {
     }
 }
 
-/// Bytes of a log that a reader may send or copy, without any lock, for as long as it keeps this.
-#[derive(Debug, Clone)]
-pub enum Region {
-    /// A range of a file, for `sendfile`.
-    File {
-        /// The open file.
-        file: Arc<fs::File>,
-        /// Where the range begins.
-        position: u64,
-        /// Its length.
-        len: usize,
-    },
-    /// The bytes themselves.
-    Bytes(Bytes),
-}
+/// An open file that readers keep for as long as they send from it.
+pub type SharedFile = Arc<fs::File>;
 
 impl Region {
-    /// No bytes.
-    #[must_use]
-    pub const fn empty() -> Self {
-        Self::Bytes(Bytes::new())
-    }
-
-    /// How many bytes.
-    #[must_use]
-    pub fn len(&self) -> usize {
-        match self {
-            Self::File { len, .. } => *len,
-            Self::Bytes(bytes) => bytes.len(),
-        }
-    }
-
-    /// Whether there are none.
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.len() == 0
-    }
-
     /// Copies the bytes into memory.
     ///
     /// # Errors

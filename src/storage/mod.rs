@@ -34,6 +34,7 @@ pub mod producer_snapshot;
 mod producer_state;
 pub mod reader;
 mod recovery;
+mod region;
 mod room;
 mod scan;
 mod segment;

@@ -61,6 +61,7 @@ mod saved_files;
 mod serving;
 mod settings_in_force;
 mod share_groups;
+mod share_records;
 mod snapshots;
 mod storage;
 mod tidy;

@@ -245,7 +245,7 @@ pub async fn run<S: Shard>(node: Arc<Node>) {
 }
 
 /// Both clocks.
-fn now_of(node: &Node) -> Now {
+pub fn now_of(node: &Node) -> Now {
     let timer_ms = node.clock.elapsed_ms();
     Now { wall_ms: node.clock.now_ms(), timer_ms }
 }

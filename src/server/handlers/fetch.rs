@@ -278,7 +278,8 @@ impl Fetch {
             if told {
                 let mut data = partition_data(item.partition, read, &mut regions);
                 if call.version >= HINTS_FROM && data.error_code != 0 {
-                    data.current_leader = hint(node, &mut hints, &item, data.error_code).into();
+                    data.current_leader =
+                        hints.look_up_by_id(node, (item.topic.id, item.partition), data.error_code).into();
                 }
                 push(&mut response.responses, item.topic, data);
             }
@@ -318,15 +319,6 @@ fn read_for_replica(
         node.isr.enqueue(partition);
     }
     Ok(outcome)
-}
-
-/// Who leads instead; topics are named by id in all versions that say so.
-fn hint(node: &Node, hints: &mut LeaderHints, item: &FetchItem, error_code: i16) -> LeaderHint {
-    let image = node.image();
-    match image.topic_by_id(item.topic.id) {
-        Some(topic) => hints.look_up(node, (topic.name.as_str(), item.partition), error_code),
-        None => LeaderHint::NONE,
-    }
 }
 
 impl From<LeaderHint> for LeaderIdAndEpoch {

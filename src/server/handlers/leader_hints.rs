@@ -6,6 +6,7 @@ use crate::call::Call;
 use crate::metadata::BrokerEndpoint;
 use crate::node::Node;
 use crate::protocol::{ErrorCode, Str};
+use crate::types::Uuid;
 
 /// A leader and its epoch; -1 each where nothing is known.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,6 +40,14 @@ impl LeaderHints {
             self.named.insert(partition.leader);
         }
         LeaderHint { leader: partition.leader, epoch: partition.leader_epoch }
+    }
+
+    /// The same for a topic that is named by its id.
+    pub fn look_up_by_id(&mut self, node: &Node, (id, index): (Uuid, i32), error_code: i16) -> LeaderHint {
+        match node.image().topic_by_id(id) {
+            Some(topic) => self.look_up(node, (topic.name.as_str(), index), error_code),
+            None => LeaderHint::NONE,
+        }
     }
 
     /// Where the leaders that were named are reached, each as `make` says it.

@@ -25,6 +25,7 @@ pub(crate) mod partition_state;
 pub(crate) mod produce;
 pub(crate) mod producers;
 pub(crate) mod sasl;
+pub(crate) mod share_records;
 pub(crate) mod telemetry;
 pub(crate) mod tokens;
 pub(crate) mod topics;

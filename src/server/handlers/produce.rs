@@ -8,6 +8,7 @@
 //! The first batch of a transaction waits for the transaction's coordinator (`verification`), and keeps its place in
 //! the order of its connection meanwhile.
 
+mod objections;
 mod schemas;
 mod verification;
 
@@ -213,7 +214,9 @@ impl Job {
                     Err(error) => return refused(partition, error.into()),
                 },
             };
-            if let Some(failure) = schemas::check(node, partition, &bytes, scratch) {
+            let objection = schemas::check(node, partition, &bytes, scratch);
+            if let Some(failure) = objection.or_else(|| objections::check_delays(partition, &bytes, scratch))
+            {
                 return refused(partition, failure);
             }
             let opening = verification::opening(self.call.version, &walked.header);

@@ -61,6 +61,8 @@ use klamm::protocol::messages::produce_request::{ProduceRequest, TopicProduceDat
 use klamm::protocol::messages::remove_raft_voter_request::RemoveRaftVoterRequest;
 use klamm::protocol::messages::share_group_describe_request::ShareGroupDescribeRequest;
 use klamm::protocol::messages::share_group_heartbeat_request::ShareGroupHeartbeatRequest;
+use klamm::protocol::messages::share_acknowledge_request::ShareAcknowledgeRequest;
+use klamm::protocol::messages::share_fetch_request::ShareFetchRequest;
 use klamm::protocol::messages::sync_group_request::SyncGroupRequest;
 use klamm::protocol::messages::txn_offset_commit_request as txn;
 use klamm::protocol::messages::unregister_broker_request::UnregisterBrokerRequest;
@@ -205,6 +207,10 @@ fn rows() -> Vec<Row> {
             => |it| it.responses[0].partitions[0].error_code, [(Topic, "t", Read)];
         FetchRequest 12 "as a replica" { replica_id: 5, topics: fetched(), }
             => |it| it.responses[0].partitions[0].error_code, [(Cluster, CLUSTER, ClusterAction)] as TopicAuthorizationFailed;
+        ShareFetchRequest 2 "" { group_id: Some("h".into()), member_id: Some("m".into()), }
+            => |it| it.error_code, [(Group, "h", Read)];
+        ShareAcknowledgeRequest 2 "" { group_id: Some("h".into()), member_id: Some("m".into()), }
+            => |it| it.error_code, [(Group, "h", Read)];
         Offsets 7 "" { topics: vec![offsets::ListOffsetsTopic { name: "t".into(),
             partitions: vec![offsets::ListOffsetsPartition { timestamp: -1, ..Default::default() }], ..Default::default() }], }
             => |it| it.topics[0].partitions[0].error_code, [(Topic, "t", Describe)];

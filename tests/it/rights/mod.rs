@@ -5,6 +5,7 @@ mod audit_log;
 mod envelopes;
 mod matrix;
 mod seen;
+mod share_records;
 
 use bytes::Bytes;
 use klamm::config::STANDARD_AUTHORIZER;

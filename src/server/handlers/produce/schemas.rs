@@ -3,7 +3,7 @@
 use crate::error_map::Failure;
 use crate::node::Node;
 use crate::protocol::ErrorCode;
-use crate::record::{BatchRef, InflateLimits, RECORD_ERRORS_MAX, RecordError, RecordRef, Scratch};
+use crate::record::{RecordRef, Scratch};
 use crate::replication::Partition;
 use crate::schema_check::NamedSchema;
 
@@ -41,21 +41,5 @@ pub(super) fn check(
             },
         )
     };
-    let mut record_errors = Vec::new();
-    // The batch was walked: it can be read.
-    let mut records = BatchRef::first(batch).ok()?.records(&InflateLimits::default(), scratch).ok()?;
-    let mut index = 0;
-    while let Some(Ok(record)) = records.next() {
-        if record_errors.len() < RECORD_ERRORS_MAX
-            && let Some(message) = objection(&record)
-        {
-            record_errors.push(RecordError { index, message });
-        }
-        index += 1;
-    }
-    if record_errors.is_empty() {
-        return None;
-    }
-    let message = "records do not name a schema of their topic";
-    Some(Failure { record_errors, ..Failure::new(ErrorCode::InvalidRecord, message) })
+    super::objections::check(batch, scratch, &"records do not name a schema of their topic", &objection)
 }

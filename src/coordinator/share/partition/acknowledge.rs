@@ -1,0 +1,153 @@
+//! What members say of the records that they hold. All that one request says of a partition counts, or none of it.
+
+use thiserror::Error;
+
+use super::window::{Cause, State};
+use super::{SharePartition, Terms};
+use crate::protocol::ErrorCode;
+use crate::share::DeliveryState;
+
+/// Kafka's acknowledge types.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Verdict {
+    /// The log has no record there.
+    Gap,
+    Accept,
+    Release,
+    Reject,
+    /// The member is still at work.
+    Renew,
+}
+
+/// One verdict on a range of offsets.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Acknowledgement {
+    pub first: i64,
+    pub last: i64,
+    pub verdict: Verdict,
+}
+
+/// Why acknowledgements do not count.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Error)]
+pub enum AcknowledgeError {
+    #[error("the acknowledgement from offset {0} on is out of order, or ends before it begins")]
+    OutOfOrder(i64),
+    #[error("the acknowledgement from offset {0} on needs one type, or one for each offset")]
+    CountOfTypes(i64),
+    #[error("this request may not have the acknowledge type {0}")]
+    Type(i8),
+    #[error("offset {0} has not been handed out")]
+    BeyondEnd(i64),
+    #[error("the member does not hold offset {0}: its lock has expired, or the record is acknowledged already")]
+    NotHeld(i64),
+    #[error("the group does not allow renewals: see share.renew.acknowledge.enable")]
+    NoRenewal,
+}
+
+impl AcknowledgeError {
+    /// What Kafka answers.
+    #[must_use]
+    pub fn code(self) -> ErrorCode {
+        match self {
+            Self::OutOfOrder(_) | Self::CountOfTypes(_) | Self::Type(_) | Self::BeyondEnd(_) => ErrorCode::InvalidRequest,
+            Self::NotHeld(_) | Self::NoRenewal => ErrorCode::InvalidRecordState,
+        }
+    }
+}
+
+impl Acknowledgement {
+    /// Reads a partition's batches as requests have them: first offset, last offset and types.
+    ///
+    /// # Errors
+    /// They are malformed, or renew although the request does not say so.
+    pub fn parse<'a>(
+        batches: impl Iterator<Item = (i64, i64, &'a [i8])>,
+        may_renew: bool,
+    ) -> Result<Vec<Self>, AcknowledgeError> {
+        let mut parsed: Vec<Self> = Vec::new();
+        for (first, last, types) in batches {
+            if first > last || first <= parsed.last().map_or(-1, |before| before.last) {
+                return Err(AcknowledgeError::OutOfOrder(first));
+            }
+            if types.len() != 1 && types.len() as i64 - 1 != last - first {
+                return Err(AcknowledgeError::CountOfTypes(first));
+            }
+            let mut before = first - 1;
+            for same in types.chunk_by(i8::eq) {
+                let verdict = match same[0] {
+                    0 => Verdict::Gap,
+                    1 => Verdict::Accept,
+                    2 => Verdict::Release,
+                    3 => Verdict::Reject,
+                    4 if may_renew => Verdict::Renew,
+                    other => return Err(AcknowledgeError::Type(other)),
+                };
+                let last = if types.len() == 1 { last } else { before + same.len() as i64 };
+                if parsed.len() >= RANGES_MAX {
+                    return Err(AcknowledgeError::BeyondEnd(last));
+                }
+                parsed.push(Self { first: before + 1, last, verdict });
+                before = last;
+            }
+        }
+        Ok(parsed)
+    }
+}
+
+/// More ranges than any member can hold records: a byte of a request would become 24.
+const RANGES_MAX: usize = 1 << 16;
+
+impl SharePartition {
+    /// Takes what a member says, in the order of offsets. What lies below the start offset is passed over, as in Kafka.
+    ///
+    /// # Errors
+    /// The member does not hold all of these records; nothing has changed then.
+    pub fn acknowledge(
+        &mut self,
+        member: &str,
+        acknowledgements: &[Acknowledgement],
+        terms: Terms<'_>,
+    ) -> Result<(), AcknowledgeError> {
+        let start = self.start_offset();
+        for said in acknowledgements.iter().filter(|said| said.last >= start) {
+            self.check(member, Acknowledgement { first: said.first.max(start), ..*said }, terms)?;
+        }
+        for said in acknowledgements {
+            for mut run in self.window.take(said.first, said.last) {
+                match said.verdict {
+                    Verdict::Gap => self.finish(&run, DeliveryState::Archived),
+                    Verdict::Accept => self.finish(&run, DeliveryState::Acknowledged),
+                    Verdict::Release => self.release(run, terms),
+                    Verdict::Reject => self.give_up(run, Cause::Rejected, terms),
+                    Verdict::Renew => {
+                        if let State::Acquired(lock) = &mut run.state {
+                            lock.until_ms = terms.lock_end_ms();
+                        }
+                        self.window.put(run);
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn check(&self, member: &str, said: Acknowledgement, terms: Terms<'_>) -> Result<(), AcknowledgeError> {
+        if said.verdict == Verdict::Renew && !terms.settings.allows_renewal {
+            return Err(AcknowledgeError::NoRenewal);
+        }
+        if said.last >= self.end {
+            let has_any = self.window.count() > 0;
+            return Err(if has_any { AcknowledgeError::BeyondEnd(said.last) } else { AcknowledgeError::NotHeld(said.first) });
+        }
+        // Offsets without records are finished before anybody gets them; a member may call them gaps all the same.
+        let needs_all = said.verdict != Verdict::Gap;
+        let mut next = said.first;
+        for run in self.window.within(said.first, said.last) {
+            if !run.is_held_by(member) || (needs_all && run.first > next) {
+                return Err(AcknowledgeError::NotHeld(next));
+            }
+            next = run.last + 1;
+        }
+        if needs_all && next <= said.last { Err(AcknowledgeError::NotHeld(next)) } else { Ok(()) }
+    }
+}

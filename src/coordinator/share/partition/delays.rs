@@ -1,0 +1,136 @@
+//! The records of a share partition that wait for their time: 16 bytes of memory each, and none of stored state.
+//!
+//! They are released strictly in the order of time and offset. So the log and one [`DelayMark`] say which they are: of
+//! the records from `first_waiting` to `scanned_to`, those that come after the one that was released last. A new leader
+//! reads that part of the log again, and releases nothing until it has.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BinaryHeap};
+use std::ops::Range;
+
+use crate::share::DelayMark;
+
+/// A record that names its earliest time, in the order in which such records are released.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct Timed {
+    pub not_before_ms: i64,
+    pub offset: i64,
+}
+
+const BEFORE_ALL: Timed = Timed { not_before_ms: i64::MIN, offset: i64::MIN };
+
+#[derive(Debug, Default)]
+pub(super) struct Delays {
+    waiting: BinaryHeap<Reverse<Timed>>,
+    /// The same records as a bit each, in words by `offset / 64`: the lowest holds the start offset back.
+    offsets: BTreeMap<i64, u64>,
+    /// The last that was released since nothing waited.
+    released: Option<Timed>,
+    /// What a new leader has yet to read again.
+    unread: Range<i64>,
+    /// How many records are thought to wait there.
+    unread_count: usize,
+}
+
+impl Delays {
+    pub fn resume(mark: &DelayMark, count: usize) -> Self {
+        Self {
+            released: Some(Timed { not_before_ms: mark.released_ms, offset: mark.released_offset }),
+            unread: mark.first_waiting..mark.scanned_to,
+            unread_count: count,
+            ..Self::default()
+        }
+    }
+
+    /// The mark that stands for the offsets below `scanned_to`.
+    pub fn mark(&self, scanned_to: i64) -> DelayMark {
+        let first_waiting = self.first_offset().unwrap_or(scanned_to);
+        let Timed { not_before_ms: released_ms, offset: released_offset } = self.released.unwrap_or(BEFORE_ALL);
+        DelayMark { first_waiting, scanned_to, released_ms, released_offset }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.waiting.is_empty() && self.unread.is_empty()
+    }
+
+    pub fn count(&self) -> usize {
+        self.waiting.len() + if self.unread.is_empty() { 0 } else { self.unread_count }
+    }
+
+    /// The lowest offset that may wait.
+    pub fn first_offset(&self) -> Option<i64> {
+        let known = self.offsets.first_key_value().map(|(word, bits)| word * 64 + i64::from(bits.trailing_zeros()));
+        known.into_iter().chain(self.next_unread()).min()
+    }
+
+    pub fn next_due_ms(&self) -> Option<i64> {
+        self.waiting.peek().filter(|_| self.unread.is_empty()).map(|first| first.0.not_before_ms)
+    }
+
+    /// Has a new record wait, if it has to. While others wait, one that is due takes its turn among them.
+    pub fn hold(&mut self, record: Timed, now_ms: i64) -> bool {
+        if self.is_empty() {
+            self.released = None;
+            if record.not_before_ms <= now_ms {
+                return false;
+            }
+        }
+        self.add(record)
+    }
+
+    /// The offset of the next record, if its time has come.
+    pub fn release(&mut self, now_ms: i64) -> Option<i64> {
+        self.next_due_ms().filter(|due_ms| *due_ms <= now_ms)?;
+        let Reverse(record) = self.waiting.pop()?;
+        if self.waiting.len() < self.waiting.capacity() / 4 {
+            self.waiting.shrink_to(2 * self.waiting.len());
+        }
+        clear(&mut self.offsets, record.offset);
+        self.released = Some(record);
+        Some(record.offset)
+    }
+
+    pub fn next_unread(&self) -> Option<i64> {
+        self.unread.clone().next()
+    }
+
+    /// The log has been read again up to `next`, and had these records.
+    pub fn recall(&mut self, records: &[Timed], next: i64) {
+        for record in records {
+            if self.unread.contains(&record.offset) && self.add(*record) {
+                self.unread_count = self.unread_count.saturating_sub(1);
+            }
+        }
+        self.unread.start = next;
+    }
+
+    /// Forgets the records that the log has deleted; `true` where there may have been any.
+    pub fn forget_below(&mut self, offset: i64) -> bool {
+        if self.first_offset().is_none_or(|first| first >= offset) {
+            return false;
+        }
+        self.unread.start = self.unread.start.max(offset);
+        for Reverse(record) in self.waiting.iter().filter(|record| record.0.offset < offset) {
+            clear(&mut self.offsets, record.offset);
+        }
+        self.waiting.retain(|record| record.0.offset >= offset);
+        true
+    }
+
+    fn add(&mut self, record: Timed) -> bool {
+        let waits = Some(record) > self.released;
+        if waits {
+            self.waiting.push(Reverse(record));
+            *self.offsets.entry(record.offset / 64).or_default() |= 1 << (record.offset % 64);
+        }
+        waits
+    }
+}
+
+fn clear(offsets: &mut BTreeMap<i64, u64>, offset: i64) {
+    let bits = offsets.entry(offset / 64).or_default();
+    *bits &= !(1 << (offset % 64));
+    if *bits == 0 {
+        offsets.remove(&(offset / 64));
+    }
+}

@@ -1,0 +1,206 @@
+//! A share partition: what one share group has done with the records of one partition. The partition's leader holds it.
+//!
+//! ```text
+//!            acquire               accept
+//! available ─────────► acquired ───────────► acknowledged
+//!     ▲                  │  │      reject, or the last delivery failed
+//!     └──────────────────┘  └──────────────► (archiving, until its dead letter is written ►) archived
+//!   release, lock expires, session ends
+//! ```
+//!
+//! Below `end`, a record is unfinished (`window`), waits for its time (`delays`), or is finished and forgotten. Changes
+//! count here at once; a member is told so when the share coordinator has them (`progress`). Locks are not stored: under
+//! a new leader what was acquired is available again.
+
+mod acknowledge;
+mod acquire;
+mod delays;
+mod progress;
+#[cfg(test)]
+mod tests;
+mod window;
+
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use super::{DeliveryState, StateBatch};
+use crate::config::DeliverySettings;
+use crate::step::Now;
+pub use acknowledge::{AcknowledgeError, Acknowledgement, Verdict};
+use acquire::Ahead;
+pub use delays::Timed;
+pub use acquire::{Acquired, Acquisition, LogBatch, ShareLog, Wanted};
+use delays::Delays;
+use progress::Unwritten;
+pub use window::Cause;
+use window::{Run, State, Window};
+
+/// What a step of a share partition goes by.
+#[derive(Clone, Copy)]
+pub struct Terms<'a> {
+    pub now: Now,
+    pub settings: &'a DeliverySettings,
+    /// The topic has `klamm.delivery.delay.enable`.
+    pub delays: bool,
+}
+
+impl Terms<'_> {
+    /// When a lock that begins now expires, by the timer's clock.
+#[must_use]
+    pub fn lock_end_ms(self) -> i64 {
+        self.now.timer_ms + i64::from(self.settings.lock_duration_ms)
+    }
+
+    /// Records up to this time are due: all of them, once the topic delays no more.
+    fn due_until_ms(self) -> i64 {
+        if self.delays { self.now.wall_ms } else { i64::MAX }
+    }
+}
+
+/// See the module.
+#[derive(Debug)]
+pub struct SharePartition {
+    state_epoch: i32,
+    /// The first offset that has not been looked at.
+    end: i64,
+    window: Window,
+    delays: Delays,
+    /// The topic has had delays: the state may have a mark.
+    has_delayed: bool,
+    ahead: Ahead,
+    unwritten: Unwritten,
+}
+
+/// Records whose dead letters are to be written.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct DeadLetters {
+    pub offsets: RangeInclusive<i64>,
+    pub delivery_count: i16,
+    pub cause: Cause,
+}
+
+/// What is not finished, for people to look at.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct InFlight {
+    pub records: Vec<Unfinished>,
+    /// How many records wait for their time.
+    pub delayed: usize,
+    /// When the first of them is due, by the wall clock.
+    pub next_due_ms: Option<i64>,
+}
+
+/// Records that are in the same state.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Unfinished {
+    pub first: i64,
+    pub last: i64,
+    pub state: DeliveryState,
+    pub delivery_count: i16,
+    /// Who has acquired them.
+    pub member: Option<Arc<str>>,
+    /// 0 without a lock.
+    pub lock_left_ms: i64,
+}
+
+impl SharePartition {
+    /// The share-partition start offset: all below it is finished.
+    #[must_use]
+    pub fn start_offset(&self) -> i64 {
+        let unfinished = self.window.runs().next().map(|run| run.first);
+        unfinished.into_iter().chain(self.delays.first_offset()).fold(self.end, i64::min)
+    }
+
+    /// Where the next acquisition begins, delayed records aside.
+    #[must_use]
+    pub fn next_offset(&self) -> i64 {
+        self.window.available_from(0).next().map_or(self.end, |run| run.first)
+    }
+
+    /// When the first lock expires, by the timer's clock.
+    #[must_use]
+    pub fn next_expiry_ms(&self) -> Option<i64> {
+        self.window.runs().filter_map(|run| Some(run.lock()?.until_ms)).min()
+    }
+
+    /// Takes back the records whose locks have expired; `true` where there were any.
+    pub fn expire_locks(&mut self, terms: Terms<'_>) -> bool {
+        let expired = self.window.take_where(|run| run.lock().is_some_and(|lock| lock.until_ms <= terms.now.timer_ms));
+        let has_any = !expired.is_empty();
+        expired.into_iter().for_each(|run| self.release(run, terms));
+        has_any
+    }
+
+    /// Takes back all that a member holds, because its session has ended.
+    pub fn release_member(&mut self, member: &str, terms: Terms<'_>) {
+        for run in self.window.take_where(|run| run.is_held_by(member)) {
+            self.release(run, terms);
+        }
+    }
+
+    /// The records that the share coordinator knows to be on their way to the dead letters. Ask between two writes.
+    #[must_use]
+    pub fn dead_letters(&self) -> Vec<DeadLetters> {
+        let letters = self.window.runs().filter_map(|run| match run.state {
+            State::Archiving(cause) if run.is_written => {
+                Some(DeadLetters { offsets: run.first..=run.last, delivery_count: run.delivery_count, cause })
+            }
+            _ => None,
+        });
+        letters.collect()
+    }
+
+    /// The dead letters of these records are written, or never will be.
+    pub fn archive(&mut self, offsets: &RangeInclusive<i64>) {
+        for run in self.window.take(*offsets.start(), *offsets.end()) {
+            match run.state {
+                State::Archiving(_) => self.finish(&run, DeliveryState::Archived),
+                _ => self.window.put(run),
+            }
+        }
+    }
+
+    /// What is locked, has been tried, or waits.
+    #[must_use]
+    pub fn in_flight(&self, now: Now) -> InFlight {
+        let records = self.window.runs().filter(|run| run.delivery_count > 0).map(|run| Unfinished {
+            first: run.first,
+            last: run.last,
+            state: match run.state {
+                State::Available => DeliveryState::Available,
+                State::Acquired(_) => DeliveryState::Acquired,
+                State::Archiving(_) => DeliveryState::Archiving,
+            },
+            delivery_count: run.delivery_count,
+            member: run.lock().map(|lock| Arc::clone(&lock.member)),
+            lock_left_ms: run.lock().map_or(0, |lock| (lock.until_ms - now.timer_ms).max(0)),
+        });
+        InFlight { records: records.collect(), delayed: self.delays.count(), next_due_ms: self.delays.next_due_ms() }
+    }
+
+    fn release(&mut self, run: Run, terms: Terms<'_>) {
+        if run.delivery_count >= terms.settings.delivery_count_limit {
+            self.give_up(run, Cause::DeliveryLimit, terms);
+        } else {
+            self.change(run, State::Available);
+        }
+    }
+
+    fn give_up(&mut self, run: Run, cause: Cause, terms: Terms<'_>) {
+        match terms.settings.dead_letter_topic {
+            Some(_) => self.change(run, State::Archiving(cause)),
+            None => self.finish(&run, DeliveryState::Archived),
+        }
+    }
+
+    fn change(&mut self, mut run: Run, state: State) {
+        (run.state, run.is_written) = (state, false);
+        self.window.put(run);
+        self.want_write();
+    }
+
+    fn finish(&mut self, run: &Run, state: DeliveryState) {
+        let Run { first, last, delivery_count, .. } = *run;
+        self.unwritten.finished.push(StateBatch { first, last, state, delivery_count });
+        self.want_write();
+    }
+}

@@ -1,0 +1,163 @@
+use std::collections::BTreeMap;
+
+use super::*;
+use crate::config::GroupSettings;
+use crate::share::Progress;
+
+/// Batches of ten records.
+#[derive(Default)]
+struct TestLog {
+    start: i64,
+    end: i64,
+    times: BTreeMap<i64, i64>,
+}
+
+impl ShareLog for TestLog {
+    fn start_offset(&self) -> i64 {
+        self.start
+    }
+
+    fn batch(&mut self, offset: i64) -> Option<LogBatch> {
+        let first = offset / 10 * 10;
+        (offset < self.end).then_some(LogBatch { first, last: first + 9, size: 100, is_void: false })
+    }
+
+    fn times(&mut self, batch: LogBatch) -> Option<Vec<Timed>> {
+        let times = self.times.range(batch.first..=batch.last);
+        Some(times.map(|(&offset, &not_before_ms)| Timed { not_before_ms, offset }).collect())
+    }
+
+    fn send(&mut self, _: LogBatch, _: &[Acquired]) -> bool {
+        true
+    }
+}
+
+struct Leader {
+    share: SharePartition,
+    log: TestLog,
+    settings: DeliverySettings,
+    now: Now,
+    delays: bool,
+}
+
+impl Leader {
+    fn of(end: i64, times: impl IntoIterator<Item = (i64, i64)>) -> Self {
+        let settings = GroupSettings::default().share.delivery(&BTreeMap::new());
+        let stored = Progress { state_epoch: 1, start_offset: 0, complete_count: 0, batches: Vec::new(), delay: None };
+        let log = TestLog { start: 0, end, times: times.into_iter().collect() };
+        let share = SharePartition::resume(&stored, &settings);
+        Self { share, delays: !log.times.is_empty(), log, settings, now: Now { wall_ms: 0, timer_ms: 0 } }
+    }
+
+    fn acquire(&mut self, member: &str, records_max: i64) -> Vec<(i64, i64, i16)> {
+        let terms = Terms { now: self.now, settings: &self.settings, delays: self.delays };
+        self.share.expire_locks(terms);
+        let wanted = Wanted { member: &member.into(), records_max, batch_size: records_max, is_strict: true };
+        loop {
+            let got = self.share.acquire(&mut self.log, wanted, terms);
+            if !got.records.is_empty() || got.again_after_ms != Some(0) {
+                return got.records.iter().map(|it| (it.first, it.last, it.delivery_count)).collect();
+            }
+        }
+    }
+
+    fn say(&mut self, member: &str, (first, last): (i64, i64), verdict: Verdict) -> Result<(), AcknowledgeError> {
+        let terms = Terms { now: self.now, settings: &self.settings, delays: self.delays };
+        self.share.acknowledge(member, &[Acknowledgement { first, last, verdict }], terms)
+    }
+
+    /// Accepts all that is handed out now, and says how many records that were.
+    fn drain(&mut self) -> i64 {
+        let mut count = 0;
+        while let acquired @ [_, ..] = &self.acquire("a", 500)[..] {
+            for &(first, last, _) in acquired {
+                self.say("a", (first, last), Verdict::Accept).unwrap();
+                count += last - first + 1;
+            }
+            self.write();
+        }
+        count
+    }
+
+    fn write(&mut self) -> Progress {
+        self.share.want_write();
+        let progress = self.share.begin_write().unwrap();
+        self.share.end_write(true);
+        progress
+    }
+}
+
+#[test]
+fn a_lock_expires_unless_it_is_renewed_and_its_member_is_refused_then() {
+    let mut leader = Leader::of(10, []);
+    assert_eq!(leader.acquire("a", 10), [(0, 9, 1)]);
+    leader.now.timer_ms = 29_999;
+    assert_eq!(leader.acquire("b", 10), []);
+    leader.say("a", (0, 3), Verdict::Renew).unwrap();
+    leader.now.timer_ms = 30_000;
+    assert_eq!(leader.acquire("b", 10), [(4, 9, 2)]);
+    assert_eq!(leader.say("a", (0, 9), Verdict::Accept), Err(AcknowledgeError::NotHeld(4)));
+    leader.say("a", (0, 3), Verdict::Accept).unwrap();
+    assert_eq!(leader.share.start_offset(), 4);
+}
+
+#[test]
+fn one_unfinished_record_holds_the_window_at_the_limit_of_locks() {
+    let mut leader = Leader::of(5000, []);
+    assert_eq!(leader.acquire("slow", 1), [(0, 0, 1)]);
+    assert_eq!((leader.drain(), leader.write().complete_count), (1999, 1999));
+    leader.say("slow", (0, 0), Verdict::Reject).unwrap();
+    assert_eq!(leader.drain(), 3000);
+}
+
+#[test]
+fn a_record_that_kills_its_consumers_takes_no_others_with_it() {
+    let mut leader = Leader::of(10, []);
+    leader.settings.dead_letter_topic = Some("dlq.jobs".to_owned());
+    while let [(first, last, _), ..] = leader.acquire("a", 10)[..] {
+        let verdict = if (first..=last).contains(&6) { Verdict::Release } else { Verdict::Accept };
+        leader.say("a", (first, last), verdict).unwrap();
+    }
+    assert_eq!(leader.share.dead_letters(), [], "not before the share coordinator knows");
+    assert_eq!(leader.write().start_offset, 6);
+    let letters = DeadLetters { offsets: 6..=6, delivery_count: 5, cause: Cause::DeliveryLimit };
+    assert_eq!(leader.share.dead_letters(), [letters]);
+    leader.share.archive(&(6..=6));
+    assert_eq!(leader.write().start_offset, 10);
+}
+
+#[test]
+fn delayed_records_hold_no_others_up_and_need_no_stored_batches() {
+    let mut leader = Leader::of(10_000, (0..10_000).step_by(2).map(|offset| (offset, 10_000 - offset)));
+    assert_eq!(leader.drain(), 5000);
+    leader.now.wall_ms = 2000;
+    assert_eq!(leader.drain(), 1000);
+    let stored = leader.write();
+    assert_eq!((stored.start_offset, stored.complete_count, stored.batches.len()), (0, 6000, 0));
+
+    leader.share = SharePartition::resume(&stored, &leader.settings);
+    assert_eq!((leader.drain(), leader.share.in_flight(leader.now).delayed), (0, 4000));
+    leader.now.wall_ms = 10_000;
+    assert_eq!(leader.drain(), 4000);
+    let stored = leader.write();
+    assert_eq!((stored.start_offset, stored.delay), (10_000, None), "the state is Kafka's own again");
+}
+
+#[test]
+fn waiting_records_go_with_the_log_start_and_come_out_when_the_topic_delays_no_more() {
+    let mut leader = Leader::of(30, (0..30).map(|offset| (offset, i64::MAX)));
+    assert_eq!(leader.drain(), 0);
+    leader.log.start = 15;
+    assert_eq!((leader.drain(), leader.write().start_offset), (0, 15));
+    leader.delays = false;
+    assert_eq!(leader.acquire("a", 100), [(15, 29, 1)]);
+}
+
+#[test]
+fn acknowledgements_at_the_ends_of_the_numbers_are_read_or_refused() {
+    let parse = |first, last, types: &[i8]| Acknowledgement::parse([(first, last, types)].into_iter(), false);
+    assert_eq!(parse(i64::MAX - 1, i64::MAX, &[1, 2]).unwrap().len(), 2);
+    assert_eq!(parse(i64::MIN, i64::MAX, &[1]), Err(AcknowledgeError::OutOfOrder(i64::MIN)));
+    assert_eq!(parse(0, i64::MAX, &[]), Err(AcknowledgeError::CountOfTypes(0)));
+    assert_eq!(parse(0, 0, &[4]), Err(AcknowledgeError::Type(4)));
+}

@@ -1,0 +1,135 @@
+//! The unfinished records of a share partition, as runs of offsets that are in the same state.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// Why a group gave a record up.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Cause {
+    Rejected,
+    DeliveryLimit,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct Lock {
+    pub member: Arc<str>,
+    /// By the timer's clock.
+    pub until_ms: i64,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) enum State {
+    Available,
+    Acquired(Lock),
+    Archiving(Cause),
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Run {
+    pub first: i64,
+    pub last: i64,
+    pub state: State,
+    /// With the delivery that is under way.
+    pub delivery_count: i16,
+    /// A write has told the share coordinator all that it keeps of the run.
+    pub is_written: bool,
+}
+
+impl Run {
+    /// Records that nobody has had yet.
+    pub fn fresh(first: i64, last: i64) -> Self {
+        Self { first, last, state: State::Available, delivery_count: 0, is_written: false }
+    }
+
+    pub fn count(&self) -> i64 {
+        self.last - self.first + 1
+    }
+
+    pub fn lock(&self) -> Option<&Lock> {
+        if let State::Acquired(lock) = &self.state { Some(lock) } else { None }
+    }
+
+    pub fn is_held_by(&self, member: &str) -> bool {
+        self.lock().is_some_and(|lock| &*lock.member == member)
+    }
+
+    fn is_continued_by(&self, next: &Self) -> bool {
+        self.last + 1 == next.first
+            && (&self.state, self.delivery_count, self.is_written) == (&next.state, next.delivery_count, next.is_written)
+    }
+}
+
+/// Runs that do not overlap.
+#[derive(Debug, Default)]
+pub(super) struct Window {
+    /// By their last offsets, so that the run of an offset is the first at or behind it.
+    runs: BTreeMap<i64, Run>,
+    count: i64,
+}
+
+impl Window {
+    /// How many records it has.
+    pub fn count(&self) -> i64 {
+        self.count
+    }
+
+    pub fn runs(&self) -> impl Iterator<Item = &Run> {
+        self.runs.values()
+    }
+
+    pub fn runs_mut(&mut self) -> impl Iterator<Item = &mut Run> {
+        self.runs.values_mut()
+    }
+
+    /// The runs that have any of these offsets.
+    pub fn within(&self, first: i64, last: i64) -> impl Iterator<Item = &Run> {
+        self.runs.range(first..).map(|(_, run)| run).take_while(move |run| run.first <= last)
+    }
+
+    pub fn available_from(&self, offset: i64) -> impl Iterator<Item = &Run> {
+        self.within(offset, i64::MAX).filter(|run| run.state == State::Available)
+    }
+
+    /// Adds a run whose offsets it does not have.
+    pub fn put(&mut self, mut run: Run) {
+        self.count += run.count();
+        let before = run.first - 1;
+        if let Some(joined) = self.runs.get(&before).filter(|before| before.is_continued_by(&run)) {
+            run.first = joined.first;
+            self.runs.remove(&before);
+        }
+        self.runs.insert(run.last, run);
+    }
+
+    /// Removes just these offsets.
+    pub fn take(&mut self, first: i64, last: i64) -> Vec<Run> {
+        if first > last {
+            return Vec::new();
+        }
+        self.cut_behind(first - 1);
+        self.cut_behind(last);
+        let keys: Vec<i64> = self.within(first, last).map(|run| run.last).collect();
+        self.remove(&keys)
+    }
+
+    pub fn take_where(&mut self, is_chosen: impl Fn(&Run) -> bool) -> Vec<Run> {
+        let keys: Vec<i64> = self.runs().filter(|run| is_chosen(run)).map(|run| run.last).collect();
+        self.remove(&keys)
+    }
+
+    fn remove(&mut self, keys: &[i64]) -> Vec<Run> {
+        let runs: Vec<Run> = keys.iter().filter_map(|key| self.runs.remove(key)).collect();
+        self.count -= runs.iter().map(Run::count).sum::<i64>();
+        runs
+    }
+
+    fn cut_behind(&mut self, offset: i64) {
+        if let Some((_, run)) = self.runs.range_mut(offset..).next()
+            && (run.first..run.last).contains(&offset)
+        {
+            let front = Run { last: offset, ..run.clone() };
+            run.first = offset + 1;
+            self.runs.insert(offset, front);
+        }
+    }
+}

@@ -1,0 +1,98 @@
+//! ShareAcknowledge (79), versions 1 and 2.
+
+use std::sync::Arc;
+
+use super::{Outcomes, Said, code_and_message, hint, identify, settle};
+use crate::call::Call;
+use crate::coordinator::share::Acknowledgement;
+use crate::error_map::Failure;
+use crate::handlers::leader_hints::LeaderHints;
+use crate::net::Reply;
+use crate::node::Node;
+use crate::protocol::messages::share_acknowledge_request::ShareAcknowledgeRequest;
+use crate::protocol::messages::share_acknowledge_response::{
+    LeaderIdAndEpoch, NodeEndpoint, PartitionData, ShareAcknowledgeResponse, ShareAcknowledgeTopicResponse,
+};
+use crate::protocol::{DecodeError, ErrorCode};
+use crate::share::{OPENING_EPOCH, Turn};
+
+/// Takes acknowledgements, and answers when they are safe.
+///
+/// # Errors
+/// The request is malformed.
+pub fn acknowledge(node: &Arc<Node>, mut call: Call) -> Result<Reply, DecodeError> {
+    let request: ShareAcknowledgeRequest = call.decode()?;
+    let turn = match begin(node, &call, &request) {
+        Ok(turn) => turn,
+        Err(failure) => {
+            let (error_code, error_message) = code_and_message(Some(failure));
+            return Ok(call.reply(&ShareAcknowledgeResponse {
+                error_code,
+                error_message,
+                ..Default::default()
+            }));
+        }
+    };
+    let settled = settle(node, &call, (&turn, request.share_session_epoch), said_in(&request));
+    call.forget_frame();
+    let node = Arc::clone(node);
+    Ok(Reply::Later(Box::pin(async move {
+        let outcomes = settled.await;
+        call.answer(&response(&node, &call, &turn, outcomes))
+    })))
+}
+
+fn begin(node: &Node, call: &Call, request: &ShareAcknowledgeRequest) -> Result<Turn, Failure> {
+    let who = identify(node, call, request.group_id.as_deref(), request.member_id.as_deref())?;
+    if request.share_session_epoch == OPENING_EPOCH {
+        return Err(Failure::new(ErrorCode::InvalidShareSessionEpoch, "only a ShareFetch opens a session"));
+    }
+    node.shares.turn(node, who, request.share_session_epoch)
+}
+
+fn said_in(request: &ShareAcknowledgeRequest) -> Vec<Said> {
+    let mut said = Vec::new();
+    for topic in &request.topics {
+        said.extend(topic.partitions.iter().map(|partition| {
+            let batches = partition.acknowledgement_batches.iter();
+            let batches = batches.map(|it| (it.first_offset, it.last_offset, &it.acknowledge_types[..]));
+            (
+                (topic.topic_id, partition.partition_index),
+                Acknowledgement::parse(batches, request.is_renew_ack),
+            )
+        }));
+    }
+    said
+}
+
+fn response(node: &Node, call: &Call, turn: &Turn, outcomes: Outcomes) -> ShareAcknowledgeResponse {
+    let mut responses: Vec<ShareAcknowledgeTopicResponse> = Vec::new();
+    let mut hints = LeaderHints::default();
+    for (id @ (topic_id, partition_index), outcome) in outcomes {
+        let (error_code, error_message) = code_and_message(outcome.err());
+        let hint = hint(node, &mut hints, id, &[error_code]);
+        let current_leader =
+            LeaderIdAndEpoch { leader_id: hint.leader, leader_epoch: hint.epoch, ..Default::default() };
+        let data = PartitionData {
+            partition_index,
+            error_code,
+            error_message,
+            current_leader,
+            ..Default::default()
+        };
+        match responses.last_mut() {
+            Some(last) if last.topic_id == topic_id => last.partitions.push(data),
+            _ => responses.push(ShareAcknowledgeTopicResponse {
+                topic_id,
+                partitions: vec![data],
+                ..Default::default()
+            }),
+        }
+    }
+    let node_endpoints = hints.endpoints(node, call, |node_id, endpoint, rack| {
+        let (host, port) = (endpoint.host.as_str().into(), endpoint.port.into());
+        NodeEndpoint { node_id, host, port, rack, ..Default::default() }
+    });
+    let acquisition_lock_timeout_ms = turn.settings.lock_duration_ms;
+    ShareAcknowledgeResponse { acquisition_lock_timeout_ms, responses, node_endpoints, ..Default::default() }
+}

@@ -1,0 +1,295 @@
+//! ShareFetch (78), versions 1 and 2: acknowledges, then locks records for the member.
+//!
+//! It waits up to `max_wait_ms` for records that are new, given back or due; nothing polls. Each request begins with another
+//! of the session's partitions, so that a full one starves no others.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use super::{Outcomes, Said, code_and_message, find, hint, identify, invalid, settle};
+use crate::call::Call;
+use crate::client_quotas::Charge;
+use crate::coordinator::share::{Acknowledgement, Acquired, Wanted};
+use crate::error_map::Failure;
+use crate::handlers::leader_hints::LeaderHints;
+use crate::net::{Answer, Reply};
+use crate::node::Node;
+use crate::protocol::messages::share_fetch_request::ShareFetchRequest;
+use crate::protocol::messages::share_fetch_response::{
+    AcquiredRecords, LeaderIdAndEpoch, NodeEndpoint, PartitionData, ShareFetchResponse,
+    ShareFetchableTopicResponse,
+};
+use crate::protocol::{DecodeError, ErrorCode, Records};
+use crate::replication::Waiter;
+use crate::session::Session;
+use crate::share::{CLOSING_EPOCH, OPENING_EPOCH, PartitionId, Room, ShareSlot, Turn};
+use crate::storage::Region;
+
+/// The acquire mode in which a member takes no more than `max_records` (KIP-1206).
+const RECORD_LIMIT: i8 = 1;
+
+/// Takes acknowledgements, and answers with records.
+///
+/// # Errors
+/// The request is malformed.
+pub fn fetch(node: &Arc<Node>, session: &mut Session, mut call: Call) -> Result<Reply, DecodeError> {
+    let request: ShareFetchRequest = call.decode()?;
+    call.forget_frame();
+    let node = Arc::clone(node);
+    let deadline =
+        node.clock.elapsed() + Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
+    let said = said_in(&request);
+    let mut fetch = match Fetch::begin(&node, session, &call, &request, !said.is_empty()) {
+        Ok(fetch) => fetch,
+        Err(failure) => return Ok(Reply::Later(Box::pin(refuse(node, call, failure, deadline)))),
+    };
+    let settled = settle(&node, &call, (&fetch.turn, request.share_session_epoch), said);
+    Ok(Reply::Later(Box::pin(async move {
+        let acknowledged = settled.await;
+        fetch.wait_for_records(&node, deadline).await;
+        fetch.answer(&node, &call, acknowledged)
+    })))
+}
+
+async fn refuse(node: Arc<Node>, call: Call, failure: Failure, deadline: Duration) -> Answer {
+    if failure.code == ErrorCode::ShareSessionLimitReached {
+        // Clients ask again at once.
+        tokio::select! {
+            () = node.clock.wait_until(deadline) => {}
+            () = node.stopping() => {}
+        }
+    }
+    let (error_code, error_message) = code_and_message(Some(failure));
+    call.answer(&ShareFetchResponse { error_code, error_message, ..Default::default() })
+}
+
+fn said_in(request: &ShareFetchRequest) -> Vec<Said> {
+    let mut said = Vec::new();
+    for topic in &request.topics {
+        for partition in topic.partitions.iter().filter(|it| !it.acknowledgement_batches.is_empty()) {
+            let batches = partition.acknowledgement_batches.iter();
+            let batches = batches.map(|it| (it.first_offset, it.last_offset, &it.acknowledge_types[..]));
+            said.push((
+                (topic.topic_id, partition.partition_index),
+                Acknowledgement::parse(batches, request.is_renew_ack),
+            ));
+        }
+    }
+    said
+}
+
+/// One request whose partitions have been looked up.
+struct Fetch {
+    turn: Turn,
+    /// Those that may have records, in the order in which they are asked.
+    slots: Vec<(PartitionId, Arc<ShareSlot>)>,
+    /// Those that the answer names.
+    parts: BTreeMap<PartitionId, Part>,
+    room: Room,
+    min_bytes: usize,
+    records_max: i64,
+    batch_size: i64,
+    is_strict: bool,
+}
+
+#[derive(Default)]
+struct Part {
+    acquired: Vec<Acquired>,
+    batches: Option<Region>,
+    failure: Option<Failure>,
+    acknowledge_failure: Option<Failure>,
+}
+
+impl Fetch {
+    fn begin(
+        node: &Arc<Node>,
+        session: &mut Session,
+        call: &Call,
+        request: &ShareFetchRequest,
+        acknowledges: bool,
+    ) -> Result<Self, Failure> {
+        let who = identify(node, call, request.group_id.as_deref(), request.member_id.as_deref())?;
+        let limits = [request.max_wait_ms, request.min_bytes, request.max_bytes, request.max_records];
+        if request.is_renew_ack && limits != [0; 4] {
+            return Err(invalid(
+                "a request that renews fetches nothing: its wait, bytes and records have to be 0",
+            ));
+        }
+        let epoch = request.share_session_epoch;
+        if epoch == OPENING_EPOCH {
+            if acknowledges {
+                return Err(invalid("the request that opens a session cannot acknowledge"));
+            }
+            node.shares.open(node, who, &mut session.shares)?;
+        }
+        let quota_bytes = call.charge.as_ref().map_or(usize::MAX, Charge::fetch_bytes_max);
+        let bytes = usize::try_from(request.max_bytes).unwrap_or(0);
+        let bytes = bytes.min(node.config().fetch_max_bytes as usize).min(quota_bytes);
+        let mut fetch = Self {
+            turn: node.shares.turn(node, who, epoch)?,
+            slots: Vec::new(),
+            parts: BTreeMap::new(),
+            room: Room { bytes, is_empty: true },
+            min_bytes: usize::try_from(request.min_bytes).unwrap_or(0).min(bytes),
+            records_max: request.max_records.into(),
+            batch_size: request.batch_size.into(),
+            is_strict: request.share_acquire_mode == RECORD_LIMIT,
+        };
+        if epoch != CLOSING_EPOCH {
+            fetch.find_partitions(node, call, request)?;
+        }
+        Ok(fetch)
+    }
+
+    fn find_partitions(
+        &mut self,
+        node: &Arc<Node>,
+        call: &Call,
+        request: &ShareFetchRequest,
+    ) -> Result<(), Failure> {
+        let (mut added, mut forgotten) = (Vec::new(), Vec::new());
+        for topic in &request.topics {
+            added
+                .extend(topic.partitions.iter().map(|partition| (topic.topic_id, partition.partition_index)));
+        }
+        for topic in &request.forgotten_topics_data {
+            forgotten.extend(topic.partitions.iter().map(|index| (topic.topic_id, *index)));
+        }
+        let all = node.shares.update(&self.turn, &added, &forgotten)?;
+        if request.is_renew_ack {
+            return Ok(());
+        }
+        let named = added.into_iter().filter(|id| all.binary_search(id).is_ok());
+        self.parts.extend(named.map(|id| (id, Part::default())));
+        for id in all {
+            match find(node, call, &self.turn, id) {
+                Ok(slot) => self.slots.push((id, slot)),
+                Err(failure) => self.parts.entry(id).or_default().failure = Some(failure),
+            }
+        }
+        // Not by the epoch: a member that acknowledges in requests of their own fetches in every second one.
+        let first = self.turn.fetches.checked_rem(self.slots.len()).unwrap_or(0);
+        self.slots.rotate_left(first);
+        Ok(())
+    }
+
+    async fn wait_for_records(&mut self, node: &Node, deadline: Duration) {
+        let mut waiter = None;
+        while !self.slots.is_empty() && self.records_max > 0 {
+            let now = node.clock.elapsed();
+            let is_last = now >= deadline;
+            let again_after = if is_last || self.has_min_bytes(node) { self.acquire(node) } else { None };
+            if is_last || !self.room.is_empty || self.slots.is_empty() {
+                return;
+            }
+            if again_after == Some(Duration::ZERO) {
+                tokio::task::yield_now().await;
+                continue;
+            }
+            let Some(registered) = waiter.take() else {
+                // It is registered first and the partitions are asked again, so that no change falls between the two.
+                let waiter = waiter.insert(Waiter::new(1));
+                self.slots.iter().for_each(|(_, slot)| slot.wait_for_records(waiter));
+                continue;
+            };
+            let until = again_after.map_or(deadline, |after| deadline.min(now.saturating_add(after)));
+            tokio::select! {
+                biased;
+                () = self.turn.over() => return,
+                () = registered => {}
+                () = node.clock.wait_until(until) => {}
+                () = node.stopping() => return,
+            }
+        }
+    }
+
+    fn has_min_bytes(&self, node: &Node) -> bool {
+        let ahead = self.slots.iter().map(|(_, slot)| slot.bytes_ahead(node, &self.turn, self.min_bytes));
+        self.min_bytes <= 1 || ahead.fold(0, usize::saturating_add) >= self.min_bytes
+    }
+
+    /// Asks each partition once. Says after how long one may have more without anybody's doing.
+    fn acquire(&mut self, node: &Node) -> Option<Duration> {
+        let (member, batch_size, is_strict) = (&self.turn.member, self.batch_size, self.is_strict);
+        let mut again_after_ms = None;
+        self.slots.retain(|(id, slot)| {
+            if self.records_max <= 0 {
+                return true;
+            }
+            let wanted = Wanted { member, records_max: self.records_max, batch_size, is_strict };
+            match slot.acquire(node, &self.turn, wanted, self.room) {
+                Ok((acquisition, _)) if acquisition.records.is_empty() => {
+                    again_after_ms = again_after_ms.into_iter().chain(acquisition.again_after_ms).min();
+                }
+                Ok((acquisition, batches)) => {
+                    self.records_max -= acquisition.records.iter().map(Acquired::count).sum::<i64>();
+                    self.room = self.room.after(&batches);
+                    let part = self.parts.entry(*id).or_default();
+                    (part.acquired, part.batches) = (acquisition.records, Some(batches));
+                }
+                Err(failure) => {
+                    self.parts.entry(*id).or_default().failure = Some(failure);
+                    return false;
+                }
+            }
+            true
+        });
+        again_after_ms.map(|after_ms| Duration::from_millis(after_ms.unsigned_abs()))
+    }
+
+    fn answer(mut self, node: &Node, call: &Call, acknowledged: Outcomes) -> Answer {
+        for (id, outcome) in acknowledged {
+            self.parts.entry(id).or_default().acknowledge_failure = outcome.err();
+        }
+        let mut responses: Vec<ShareFetchableTopicResponse> = Vec::new();
+        let (mut regions, mut hints) = (Vec::new(), LeaderHints::default());
+        for (id @ (topic_id, index), part) in self.parts {
+            let mut data = part.into_data(index, &mut regions);
+            let hint = hint(node, &mut hints, id, &[data.error_code, data.acknowledge_error_code]);
+            data.current_leader =
+                LeaderIdAndEpoch { leader_id: hint.leader, leader_epoch: hint.epoch, ..Default::default() };
+            match responses.last_mut() {
+                Some(last) if last.topic_id == topic_id => last.partitions.push(data),
+                _ => responses.push(ShareFetchableTopicResponse {
+                    topic_id,
+                    partitions: vec![data],
+                    ..Default::default()
+                }),
+            }
+        }
+        let node_endpoints = hints.endpoints(node, call, |node_id, endpoint, rack| {
+            let (host, port) = (endpoint.host.as_str().into(), endpoint.port.into());
+            NodeEndpoint { node_id, host, port, rack, ..Default::default() }
+        });
+        let acquisition_lock_timeout_ms = self.turn.settings.lock_duration_ms;
+        let response = ShareFetchResponse {
+            acquisition_lock_timeout_ms,
+            responses,
+            node_endpoints,
+            ..Default::default()
+        };
+        call.answer_in_version(call.version, &response, regions)
+    }
+}
+
+impl Part {
+    fn into_data(self, partition_index: i32, regions: &mut Vec<Region>) -> PartitionData {
+        let mut data = PartitionData { partition_index, ..Default::default() };
+        (data.error_code, data.error_message) = code_and_message(self.failure);
+        (data.acknowledge_error_code, data.acknowledge_error_message) =
+            code_and_message(self.acknowledge_failure);
+        data.acquired_records.extend(self.acquired.iter().map(|records| AcquiredRecords {
+            first_offset: records.first,
+            last_offset: records.last,
+            delivery_count: records.delivery_count,
+            ..Default::default()
+        }));
+        let records = self.batches.as_ref().map(|batches| Records::Outside { len: batches.len() });
+        data.records = records.unwrap_or(Records::Inline(Bytes::new())).into();
+        regions.extend(self.batches);
+        data
+    }
+}

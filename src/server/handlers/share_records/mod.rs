@@ -1,0 +1,118 @@
+//! ShareFetch (78) and ShareAcknowledge (79): members of share groups get records, and say what became of them.
+//!
+//! Both are requests of a share session, and both carry acknowledgements. These count in the order of arrival, and are
+//! answered when the share coordinator has them.
+
+mod acknowledge;
+mod fetch;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::leader_hints::{LeaderHint, LeaderHints};
+use crate::call::Call;
+use crate::coordinator::share::{AcknowledgeError, Acknowledgement};
+use crate::error_map::Failure;
+use crate::metadata::rights::AllowedGroup;
+use crate::node::Node;
+use crate::protocol::{ErrorCode, Str};
+use crate::security::rights::Operation;
+use crate::share::{CLOSING_EPOCH, PartitionId, Receipt, ShareSlot, Turn};
+pub use acknowledge::acknowledge;
+pub use fetch::fetch;
+
+/// The length of a UUID as text.
+const MEMBER_ID_MAX: usize = 36;
+
+/// What a request says of one partition's records.
+type Said = (PartitionId, Result<Vec<Acknowledgement>, AcknowledgeError>);
+
+/// What came of it, by partition.
+type Outcomes = BTreeMap<PartitionId, Result<(), Failure>>;
+
+/// The group and the member that a request is of.
+fn identify<'a>(
+    node: &Node,
+    call: &Call,
+    group: Option<&'a str>,
+    member: Option<&'a str>,
+) -> Result<(AllowedGroup<'a>, &'a str), Failure> {
+    if node.image().feature("share.version") == 0 {
+        let message =
+            "the cluster has no share groups; turn them on with `klamm cluster set-feature share.version=2`";
+        return Err(Failure::new(ErrorCode::UnsupportedVersion, message));
+    }
+    let group =
+        group.filter(|group| !group.is_empty()).ok_or_else(|| invalid("the request names no group"))?;
+    let group = call.rights.group(Operation::Read, group)?;
+    let member = member.filter(|member| (1..=MEMBER_ID_MAX).contains(&member.len()));
+    Ok((group, member.ok_or_else(|| invalid("a member id has 1 to 36 characters"))?))
+}
+
+fn invalid(message: &str) -> Failure {
+    Failure::new(ErrorCode::InvalidRequest, message)
+}
+
+/// The group's share of a partition that the client may read.
+fn find(
+    node: &Arc<Node>,
+    call: &Call,
+    turn: &Turn,
+    (topic_id, index): PartitionId,
+) -> Result<Arc<ShareSlot>, Failure> {
+    let image = node.image();
+    let topic = image.topic_by_id(topic_id).ok_or(ErrorCode::UnknownTopicId)?;
+    // The code alone: who may not read a topic does not learn its name.
+    let topic = call.rights.topic(Operation::Read, topic.name.as_str()).map_err(ErrorCode::from)?;
+    let partition = node.partition(topic, index)?;
+    if partition.topic_id() != topic_id {
+        return Err(ErrorCode::NotLeaderOrFollower.into());
+    }
+    Ok(node.shares.slot(node, turn, &partition)?)
+}
+
+/// Takes a request's acknowledgements now, and ends the session where the epoch says so. The future resolves when they are
+/// safe.
+fn settle(
+    node: &Arc<Node>,
+    call: &Call,
+    (turn, epoch): (&Turn, i32),
+    said: Vec<Said>,
+) -> impl Future<Output = Outcomes> + Send + use<> {
+    let take = |(id, said): Said| -> Result<Receipt, Failure> {
+        let said = said.map_err(|error| Failure::new(error.code(), error.to_string()))?;
+        let slot = find(node, call, turn, id)?;
+        if said.is_empty() { Ok(Receipt::default()) } else { slot.acknowledge(node, turn, &said) }
+    };
+    let receipts: Vec<_> = said.into_iter().map(|said| (said.0, take(said))).collect();
+    let closing = (epoch == CLOSING_EPOCH).then(|| node.shares.close(node, turn));
+    async move {
+        let mut outcomes = Outcomes::new();
+        for (id, receipt) in receipts {
+            let outcome = async { receipt?.outcome().await }.await;
+            // A partition may stand in a request twice.
+            if outcomes.get(&id).is_none_or(Result::is_ok) {
+                outcomes.insert(id, outcome);
+            }
+        }
+        if let Some(closing) = closing {
+            closing.await;
+        }
+        outcomes
+    }
+}
+
+/// A failure, or none, as answers carry it.
+fn code_and_message(failure: Option<Failure>) -> (i16, Option<Str>) {
+    failure.map_or((0, None), |Failure { code, message, .. }| {
+        (code.code(), Some(message.map_or_else(|| code.message().into(), Str::from)))
+    })
+}
+
+/// Who leads instead, where one of these codes says that this broker does not. Kafka leaves zeros where all is well.
+fn hint(node: &Node, hints: &mut LeaderHints, id: PartitionId, codes: &[i16]) -> LeaderHint {
+    match codes.iter().find(|code| **code == ErrorCode::NotLeaderOrFollower.code()) {
+        Some(code) => hints.look_up_by_id(node, id, *code),
+        None => LeaderHint { leader: 0, epoch: 0 },
+    }
+}

@@ -1,0 +1,135 @@
+//! The broker as a producer to topics of users: of its audit log and of dead letters. It writes with acks=all.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use crate::acknowledgement::until_safe;
+use crate::error_map::{self, Failure};
+use crate::metadata::rights::Allowed;
+use crate::node::Node;
+use crate::protocol::messages::create_topics_request::{
+    CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
+};
+use crate::protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
+use crate::protocol::messages::produce_response::ProduceResponse;
+use crate::protocol::{ErrorCode, Records, Str};
+use crate::record::{Rewrite, Scratch, rewrite, walk};
+use crate::replication::Acks;
+use crate::tasks::broker_lane::{BrokerLanes, Gathered};
+use crate::types::Uuid;
+
+/// See the module.
+#[derive(Default)]
+pub struct OwnProducer {
+    others: BrokerLanes<Batch>,
+}
+
+impl OwnProducer {
+    /// Writes a batch to a partition, whoever leads it.
+    ///
+    /// # Errors
+    /// What a producer would be told.
+    pub async fn write(&self, node: &Node, topic: &str, index: i32, records: Bytes) -> Result<(), ErrorCode> {
+        let image = node.image();
+        let found = image.topic(topic).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        let leader = found.partitions.get(&index).ok_or(ErrorCode::UnknownTopicOrPartition)?.leader;
+        if leader == node.id.0 {
+            return write_here(node, topic, index, records).await.map_err(|failure| failure.code);
+        }
+        let broker = image.broker(leader).ok_or(ErrorCode::LeaderNotAvailable)?;
+        let batch = Batch { topic: topic.into(), topic_id: found.id, index, records };
+        let code = self.others.ask(node, broker, batch).await?;
+        if code == ErrorCode::None { Ok(()) } else { Err(code) }
+    }
+}
+
+async fn write_here(node: &Node, topic: &str, index: i32, mut records: Bytes) -> Result<(), Failure> {
+    let partition = node.partition(Allowed::by_broker(topic), index)?;
+    // The topic's rules hold as they would on another broker.
+    let rules = partition.walk_rules(node.clock.now_ms());
+    let walked = walk(&records, &rules, &mut Scratch::default())?;
+    if !matches!(walked.rewrite, Rewrite::None) {
+        records = rewrite(&records, &walked, &rules, &mut Scratch::default())?.into();
+    }
+    let accepted = partition.append(&records, Acks::All, -1, rules.now_ms).map_err(|error| {
+        node.note_failure(&partition, &error);
+        error_map::of_partition(&error)
+    })?;
+    let timeout_ms = u64::try_from(node.config().request_timeout_ms).unwrap_or(0);
+    let deadline = node.clock.elapsed() + Duration::from_millis(timeout_ms);
+    until_safe(node, &partition, &accepted.durability, deadline).await
+}
+
+/// Makes a topic with these settings, and with the cluster's defaults for all else.
+///
+/// # Errors
+/// The controller refuses.
+pub async fn make_topic(node: &Node, topic: &str, settings: &[(&str, &str)]) -> Result<(), ErrorCode> {
+    let setting = |&(name, value): &(&str, &str)| CreatableTopicConfig {
+        name: name.into(),
+        value: Some(value.into()),
+        ..CreatableTopicConfig::default()
+    };
+    let topic = CreatableTopic {
+        name: topic.into(),
+        configs: settings.iter().map(setting).collect(),
+        num_partitions: -1,
+        replication_factor: -1,
+        ..CreatableTopic::default()
+    };
+    let request = CreateTopicsRequest { topics: vec![topic], ..CreateTopicsRequest::default() };
+    let answer = node.controller.create_topics(request).await;
+    let codes = answer.topics.iter().map(|topic| ErrorCode::from_wire(topic.error_code));
+    match codes.into_iter().find(|code| !matches!(code, ErrorCode::None | ErrorCode::TopicAlreadyExists)) {
+        Some(code) => Err(code),
+        None => {
+            node.partitions_made().await;
+            Ok(())
+        }
+    }
+}
+
+/// A batch for another broker.
+struct Batch {
+    topic: Str,
+    topic_id: Uuid,
+    index: i32,
+    records: Bytes,
+}
+
+impl Gathered for Batch {
+    type Key = ();
+    type Answer = ErrorCode;
+    type Request = ProduceRequest;
+    const PURPOSE: &'static str = "producer";
+    const VERSION_MIN: i16 = 3;
+
+    /// Each request has one.
+    fn key(&self) {}
+
+    fn request(batches: Vec<Self>) -> ProduceRequest {
+        let topic_data = batches.into_iter().map(|batch| TopicProduceData {
+            name: batch.topic,
+            topic_id: batch.topic_id,
+            partition_data: vec![PartitionProduceData {
+                index: batch.index,
+                records: Some(Records::Inline(batch.records)),
+                ..PartitionProduceData::default()
+            }],
+            ..TopicProduceData::default()
+        });
+        ProduceRequest {
+            acks: -1,
+            timeout_ms: 30_000,
+            topic_data: topic_data.collect(),
+            ..ProduceRequest::default()
+        }
+    }
+
+    fn answers(response: ProduceResponse) -> Result<HashMap<(), ErrorCode>, ErrorCode> {
+        let partitions = response.responses.into_iter().flat_map(|topic| topic.partition_responses);
+        Ok(partitions.map(|partition| ((), ErrorCode::from_wire(partition.error_code))).collect())
+    }
+}

@@ -1,0 +1,152 @@
+//! Dead letters (KIP-1191): a record in another topic for each one that a share group gives up, with Kafka's headers.
+//!
+//! A letter is written at least once, however long its topic is out of reach. Where the topic may not take letters, the
+//! records are archived without, as in Kafka, and the log says why.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tracing::error;
+
+use super::reader::{Reader, Room};
+use super::slot::ShareSlot;
+use crate::config::{DEAD_LETTERS_ENABLE, TopicConfig};
+use crate::coordinator::share::{Cause, DeadLetters, ShareLog as _};
+use crate::error_map::Failure;
+use crate::metadata::ConfigResource;
+use crate::node::Node;
+use crate::own_producer::make_topic;
+use crate::protocol::ErrorCode;
+use crate::record::{BATCH_HEADER_SIZE, BatchBuilder, Compression, HeaderRef, Record};
+
+/// The pause after a failure that may pass.
+const RETRY: Duration = Duration::from_millis(500);
+/// What a header takes besides its name and value, at most.
+const HEADER_OVERHEAD: usize = 4;
+
+/// Writes the letters; `false`, after a pause, where that has to be tried again.
+pub(super) async fn write(node: &Node, slot: &ShareSlot, letters: &[DeadLetters]) -> bool {
+    let settings = node.delivery_settings(&slot.key.group);
+    let Some(topic) = &settings.dead_letter_topic else { return true };
+    let written = async { Post::open(node, slot, topic).await?.write(letters, settings.copies_dead_letters).await };
+    let Err(failure) = written.await else { return true };
+    let may_pass = failure.code.is_retriable();
+    if node.shares.said.is_new((&slot.key, topic, &failure.message, failure.code.code())) {
+        let then = if may_pass { "klamm tries again" } else { "records are archived without them" };
+        error!(
+            group = &*slot.key.group,
+            partition = %slot.partition.id(),
+            topic,
+            "cannot write dead letters: {failure}; {then}, and this is logged once"
+        );
+    }
+    if may_pass {
+        node.clock.wait(RETRY).await;
+    }
+    !may_pass
+}
+
+/// The letters of one share partition on their way.
+struct Post<'a> {
+    node: &'a Node,
+    slot: &'a ShareSlot,
+    topic: &'a str,
+    index: i32,
+    batch_bytes_max: usize,
+    batch: BatchBuilder,
+}
+
+impl<'a> Post<'a> {
+    async fn open(node: &'a Node, slot: &'a ShareSlot, topic: &'a str) -> Result<Self, Failure> {
+        let config = node.config();
+        let refuse = |why: String| Err(Failure::new(ErrorCode::InvalidConfig, why));
+        let prefix = &config.groups.share.dead_letter_prefix;
+        if topic.starts_with("__") || !topic.starts_with(prefix) {
+            return refuse(format!("the topic's name has to begin with {prefix:?} (errors.deadletterqueue.topic.name.prefix)"));
+        }
+        if node.image().topic(topic).is_none() {
+            if !config.groups.share.creates_dead_letter_topics {
+                return refuse(format!("there is no such topic; create it with {DEAD_LETTERS_ENABLE}=true"));
+            }
+            make_topic(node, topic, &[(DEAD_LETTERS_ENABLE, "true"), ("message.timestamp.type", "CreateTime")]).await?;
+        }
+        let image = node.image();
+        let partitions = image.topic(topic).and_then(|topic| i32::try_from(topic.partitions.len()).ok());
+        let index = partitions.and_then(|count| slot.key.partition.checked_rem(count));
+        let index = index.ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        let settings = TopicConfig::resolve(&config, &image.configs(&ConfigResource::topic(topic)));
+        if !settings.takes_dead_letters {
+            return refuse(format!("the topic needs {DEAD_LETTERS_ENABLE}=true"));
+        }
+        let batch_bytes_max = settings.max_message_bytes.min(settings.segment_bytes) as usize;
+        Ok(Self { node, slot, topic, index, batch_bytes_max, batch: BatchBuilder::new(Compression::NONE) })
+    }
+
+    async fn write(mut self, all: &[DeadLetters], copies: bool) -> Result<(), Failure> {
+        for letters in all {
+            let (mut originals, mut read_to) = (BTreeMap::new(), -1);
+            for offset in letters.offsets.clone() {
+                if copies && offset > read_to {
+                    (originals, read_to) = self.originals(offset, *letters.offsets.end())?;
+                }
+                self.add(letters, offset, originals.remove(&offset)).await?;
+            }
+        }
+        self.send().await
+    }
+
+    /// The records from `first` to `last` as far as one batch has them, and how far that is.
+    fn originals(&self, first: i64, last: i64) -> Result<(BTreeMap<i64, Record>, i64), Failure> {
+        // A new leader sees them when its followers have fetched.
+        if self.slot.with_log(self.node, |log| Ok((log.high_watermark().0..log.log_end_offset().0).contains(&first)))? {
+            return Err(ErrorCode::OffsetNotAvailable.into());
+        }
+        let mut reader = Reader::new(self.node, self.slot, false, Room::NONE)?;
+        let mut records = BTreeMap::new();
+        let Some(batch) = reader.batch(first).filter(|batch| batch.first <= last) else { return Ok((records, last)) };
+        // What is deleted or damaged gets a letter of headers alone.
+        let _ = reader.read_records(batch, (first.max(batch.first), last.min(batch.last)), &mut |record| {
+            if (first..=last).contains(&record.offset.0) {
+                records.insert(record.offset.0, record.to_record());
+            }
+        });
+        Ok((records, batch.last))
+    }
+
+    async fn add(&mut self, letters: &DeadLetters, offset: i64, original: Option<Record>) -> Result<(), Failure> {
+        let headers = headers(self.slot, letters, offset);
+        let header_bytes: usize = headers.iter().map(|(key, value)| key.len() + value.len() + HEADER_OVERHEAD).sum();
+        let size = |(key, value)| BatchBuilder::record_size_max(key, value) + header_bytes;
+        let content = original.as_ref().map(|record| (record.key.as_deref(), record.value.as_deref()));
+        let content = content.filter(|content| BATCH_HEADER_SIZE + size(*content) <= self.batch_bytes_max);
+        let (key, value) = content.unwrap_or_default();
+        if !self.batch.is_empty() && self.batch.size_estimate() + size((key, value)) > self.batch_bytes_max {
+            self.send().await?;
+        }
+        let headers = headers.iter().map(|(key, value)| HeaderRef { key: key.as_bytes(), value: Some(value.as_bytes()) });
+        self.batch.append(self.node.clock.now_ms(), key, value, headers);
+        Ok(())
+    }
+
+    async fn send(&mut self) -> Result<(), Failure> {
+        let batch = self.batch.build().map_err(|_| ErrorCode::UnknownServerError)?;
+        self.batch.clear();
+        Ok(self.node.shares.producer.write(self.node, self.topic, self.index, batch).await?)
+    }
+}
+
+/// Applications tell causes apart by these values, which are Kafka's.
+fn headers(slot: &ShareSlot, letters: &DeadLetters, offset: i64) -> [(&'static str, String); 6] {
+    let cause = match letters.cause {
+        Cause::Rejected => "Offset rejected by client.",
+        Cause::DeliveryLimit => "Offset delivery count exceeded the threshold.",
+    };
+    [
+        ("__dlq.errors.topic", slot.partition.id().topic.to_string()),
+        ("__dlq.errors.partition", slot.key.partition.to_string()),
+        ("__dlq.errors.offset", offset.to_string()),
+        ("__dlq.errors.group", slot.key.group.to_string()),
+        ("__dlq.errors.delivery.count", letters.delivery_count.to_string()),
+        ("__dlq.errors.message", cause.to_owned()),
+    ]
+}

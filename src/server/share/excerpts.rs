@@ -1,0 +1,106 @@
+//! Large batches that members take a few records at a time. Each is read, checked and inflated once, so that a record costs
+//! the same in a batch of any size.
+
+use std::collections::{HashMap, VecDeque};
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use crate::record::{
+    BATCH_HEADER_SIZE, BatchHeader, BatchRef, Codec, Excerpt, InflateLimits, Landmarks, Scratch, inflate_to_vec,
+};
+use crate::replication::Partition;
+use crate::storage::Region;
+use crate::types::Uuid;
+
+/// What all batches together may keep in memory. Only compressed ones need more than a hundredth of their size.
+const KEPT_BYTES_MAX: usize = 64 << 20;
+const INFLATED_MAX: InflateLimits = InflateLimits { floor_bytes: 32 << 20, ratio: 1 };
+/// A batch up to this size is sent whole.
+const SMALL_BYTES: usize = 8 << 10;
+
+/// Topic, partition, base offset and CRC: compaction puts another batch at the same offset.
+type Key = (Uuid, i32, i64, u32);
+
+/// See the module.
+#[derive(Default)]
+pub(super) struct Excerpts(Mutex<Kept>);
+
+#[derive(Default)]
+struct Kept {
+    by_key: HashMap<Key, Arc<Opened>>,
+    oldest_first: VecDeque<Key>,
+    bytes: usize,
+}
+
+struct Opened {
+    landmarks: Landmarks,
+    /// The records of a compressed batch; others are read from the log.
+    inflated: Option<Box<[u8]>>,
+}
+
+impl Excerpts {
+    /// A batch with just these offsets. `None` where the whole batch is cheaper, or is damaged: its reader will say so.
+    pub fn cut(
+        &self,
+        partition: &Partition,
+        (header, batch): (&BatchHeader, &Region),
+        offsets: &[RangeInclusive<i64>],
+    ) -> Option<Region> {
+        let wanted: i64 = offsets.iter().map(|offsets| offsets.end() - offsets.start() + 1).sum();
+        if batch.len() <= SMALL_BYTES || 4 * wanted > header.last_offset_delta.into() {
+            return None;
+        }
+        let base = header.base_offset.0;
+        let opened = self.opened((partition.topic_id(), partition.id().partition, base, header.crc), batch)?;
+        let mut excerpt = Excerpt::of(header);
+        for offsets in offsets {
+            let deltas = i32::try_from(offsets.start() - base).ok()?..=i32::try_from(offsets.end() - base).ok()?;
+            let around = opened.landmarks.around(&deltas);
+            match &opened.inflated {
+                Some(records) => excerpt.add(records.get(around)?, &deltas),
+                None => excerpt.add(&batch.part(BATCH_HEADER_SIZE + around.start, around.len()).read().ok()?, &deltas),
+            }
+        }
+        Some(Region::Bytes(excerpt.build().into()))
+    }
+
+    /// Gives all memory back.
+    pub fn clear(&self) {
+        *self.0.lock() = Kept::default();
+    }
+
+    fn opened(&self, key: Key, batch: &Region) -> Option<Arc<Opened>> {
+        if let Some(known) = self.0.lock().by_key.get(&key) {
+            return Some(Arc::clone(known));
+        }
+        let opened = Arc::new(Opened::new(&batch.read().ok()?)?);
+        let kept = &mut *self.0.lock();
+        if kept.by_key.insert(key, Arc::clone(&opened)).is_none() {
+            kept.oldest_first.push_back(key);
+            kept.bytes += opened.size();
+        }
+        while kept.bytes > KEPT_BYTES_MAX {
+            kept.bytes -= kept.by_key.remove(&kept.oldest_first.pop_front()?)?.size();
+        }
+        Some(opened)
+    }
+}
+
+impl Opened {
+    fn new(bytes: &[u8]) -> Option<Self> {
+        let batch = BatchRef::first(bytes).ok()?;
+        // An excerpt has a CRC of its own, which must not vouch for damaged records.
+        batch.check_crc().ok()?;
+        let inflated: Option<Box<[u8]>> = match batch.header.codec().ok()? {
+            Codec::None => None,
+            codec => Some(inflate_to_vec(codec, batch.payload(), &INFLATED_MAX, &mut Scratch::default()).ok()?.into()),
+        };
+        Some(Self { landmarks: Landmarks::of(inflated.as_deref().unwrap_or(batch.payload()))?, inflated })
+    }
+
+    fn size(&self) -> usize {
+        4 * size_of::<(Key, Self)>() + self.landmarks.size() + self.inflated.as_ref().map_or(0, |records| records.len())
+    }
+}

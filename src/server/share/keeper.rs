@@ -1,0 +1,197 @@
+//! The task of a share partition: it reads the state, writes changes, expires locks, and has dead letters written.
+//!
+//! One write is under way at a time, and the next has all that was acknowledged meanwhile. A write that fails is repeated for
+//! as long as this broker leads.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tracing::warn;
+
+use super::slot::ShareSlot;
+use super::{dead_letters, persister};
+use crate::config::ShareOffsetReset;
+use crate::coordinator::share::SharePartition;
+use crate::error_map::Failure;
+use crate::node::Node;
+use crate::protocol::ErrorCode;
+
+/// The pause before the share coordinator is asked again.
+const RETRY: Duration = Duration::from_millis(200);
+
+/// Runs until the slot is of no more use.
+pub(super) async fn run(node: Arc<Node>, slot: Arc<ShareSlot>) {
+    let keeper = Keeper { node, slot };
+    let Keeper { node, slot } = &keeper;
+    let end = tokio::select! {
+        biased;
+        kept = keeper.keep() => kept.err(),
+        () = node.stopping() => None,
+    };
+    node.shares.forget(slot);
+    let mut held = slot.held.lock();
+    (held.share, held.end) = (None, Some(end.unwrap_or_else(|| ErrorCode::NotLeaderOrFollower.into())));
+    held.receipts.clear();
+    drop(held);
+    slot.waiters.notify_all();
+}
+
+struct Keeper {
+    node: Arc<Node>,
+    slot: Arc<ShareSlot>,
+}
+
+impl Keeper {
+    async fn keep(&self) -> Result<(), Failure> {
+        let Self { node, slot } = self;
+        while slot.is_in_office() && !self.is_retired() {
+            self.expire_locks();
+            self.begin_dead_letters();
+            let is_write_due = slot.held.lock().share.as_ref().map(SharePartition::is_write_due);
+            let outcome = match is_write_due {
+                None => self.load().await,
+                Some(true) => self.write().await,
+                Some(false) => {
+                    self.rest().await;
+                    continue;
+                }
+            };
+            slot.waiters.notify_all();
+            match outcome {
+                Err(failure) if failure.code == ErrorCode::CoordinatorNotAvailable => node.clock.wait(RETRY).await,
+                outcome => outcome?,
+            }
+        }
+        Ok(())
+    }
+
+    fn is_retired(&self) -> bool {
+        let may_be_unused = self.slot.held.lock().may_be_unused;
+        may_be_unused && self.node.shares.retire(&self.slot)
+    }
+
+    async fn load(&self) -> Result<(), Failure> {
+        let Self { node, slot } = self;
+        let mut stored = persister::read(node, &slot.key, slot.epoch.0).await.map_err(for_members)?;
+        let settings = node.delivery_settings(&slot.key.group);
+        let is_new = stored.start_offset < 0;
+        if is_new {
+            stored.start_offset = self.first_offset(settings.offset_reset)?;
+        }
+        let log_end = slot.with_log(node, |log| Ok(log.log_end_offset().0))?;
+        if stored.start_offset > log_end {
+            warn!(
+                group = &*slot.key.group,
+                partition = %slot.partition.id(),
+                "the share group starts at offset {}, behind the log's end at {log_end}, and gets no records below that; \
+                 `klamm groups reset` moves it",
+                stored.start_offset
+            );
+        }
+        let mut share = SharePartition::resume(&stored, &settings);
+        if is_new {
+            // "Latest" must mean the same offset to the next leader.
+            share.want_write();
+        }
+        let mut held = slot.held.lock();
+        (held.share, held.is_confirmed) = (Some(share), !is_new);
+        Ok(())
+    }
+
+    fn first_offset(&self, reset: ShareOffsetReset) -> Result<i64, Failure> {
+        self.slot.with_log(&self.node, |log| {
+            let end = log.high_watermark();
+            let first = match reset {
+                ShareOffsetReset::Earliest => log.log_start_offset(),
+                ShareOffsetReset::Latest => end,
+                ShareOffsetReset::ByDuration(age_ms) => {
+                    let found = log.offset_for_timestamp(self.node.clock.now_ms().saturating_sub(age_ms).max(0))?;
+                    found.map_or(end, |found| found.offset.min(end))
+                }
+            };
+            Ok(first.0)
+        })
+    }
+
+    async fn write(&self) -> Result<(), Failure> {
+        let Self { node, slot } = self;
+        let (progress, receipts) = {
+            let mut held = slot.held.lock();
+            let Some(progress) = held.share.as_mut().and_then(SharePartition::begin_write) else { return Ok(()) };
+            (progress, std::mem::take(&mut held.receipts))
+        };
+        let outcome = persister::write(node, &slot.key, slot.epoch.0, progress).await;
+        let mut held = slot.held.lock();
+        held.is_confirmed = outcome.is_ok();
+        if let Some(share) = &mut held.share {
+            share.end_write(outcome.is_ok());
+        }
+        let is_reset = outcome == Err(ErrorCode::FencedStateEpoch);
+        if is_reset {
+            held.share = None;
+            held.receipts.clear();
+        }
+        drop(held);
+        for receipt in receipts {
+            // Its member may be gone.
+            let _ = receipt.send(outcome.map_err(for_members));
+        }
+        if is_reset { Ok(()) } else { outcome.map_err(for_members) }
+    }
+
+    fn expire_locks(&self) {
+        let Self { node, slot } = self;
+        let held = &mut *slot.held.lock();
+        let Some(share) = &mut held.share else { return };
+        let now_ms = node.clock.elapsed_ms();
+        if share.next_expiry_ms().is_some_and(|due_ms| due_ms <= now_ms) {
+            share.expire_locks(slot.terms(node, &node.delivery_settings(&slot.key.group)));
+        }
+        // An earlier time stays, so that not every acquisition has to wake this task.
+        held.expiry_ms = held.expiry_ms.filter(|due_ms| *due_ms > now_ms).into_iter().chain(share.next_expiry_ms()).min();
+    }
+
+    /// In a task of their own: acknowledgements do not wait for another topic.
+    fn begin_dead_letters(&self) {
+        let mut held = self.slot.held.lock();
+        let letters = held.share.as_ref().map(SharePartition::dead_letters).unwrap_or_default();
+        if letters.is_empty() || std::mem::replace(&mut held.is_writing_dead_letters, true) {
+            return;
+        }
+        let (node, slot) = (Arc::clone(&self.node), Arc::clone(&self.slot));
+        tokio::spawn(async move {
+            let is_done = dead_letters::write(&node, &slot, &letters).await;
+            let mut held = slot.held.lock();
+            held.is_writing_dead_letters = false;
+            if let Some(share) = held.share.as_mut().filter(|_| is_done) {
+                letters.iter().for_each(|letters| share.archive(&letters.offsets));
+            }
+            slot.work.notify_one();
+        });
+    }
+
+    async fn rest(&self) {
+        let expiry_ms = self.slot.held.lock().expiry_ms;
+        let Some(expiry_ms) = expiry_ms else { return self.slot.work.notified().await };
+        tokio::select! {
+            biased;
+            () = self.slot.work.notified() => {}
+            () = self.node.clock.wait_until(Duration::from_millis(expiry_ms.unsigned_abs())) => {}
+        }
+    }
+}
+
+/// What members are told of the share coordinator's refusal, in the codes that they know.
+fn for_members(code: ErrorCode) -> Failure {
+    let known = match code {
+        ErrorCode::FencedLeaderEpoch | ErrorCode::FencedStateEpoch => ErrorCode::NotLeaderOrFollower,
+        ErrorCode::GroupIdNotFound | ErrorCode::UnknownTopicOrPartition => code,
+        ErrorCode::InvalidRequest => {
+            let message = "the group has no state for the partition; fetch what a heartbeat has assigned";
+            return Failure::new(ErrorCode::UnknownServerError, message);
+        }
+        code if code.is_retriable() => ErrorCode::CoordinatorNotAvailable,
+        _ => ErrorCode::UnknownServerError,
+    };
+    Failure::new(known, format!("the share coordinator answered {}", code.name()))
+}

@@ -1,0 +1,252 @@
+//! A partition's log as a share group sees it, for the length of one acquisition.
+//!
+//! Only the headers of batches are read, unless the topic delays records. Batches that follow each other in a segment leave
+//! as one range of its file.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::ops::RangeInclusive;
+
+use bytes::Bytes;
+
+use super::slot::ShareSlot;
+use crate::coordinator::share::{Acquired, LogBatch, ShareLog, Timed};
+use crate::error_map::Failure;
+use crate::node::Node;
+use crate::protocol::ErrorCode;
+use crate::record::{BATCH_HEADER_SIZE, BatchError, BatchHeader, BatchRef, InflateLimits, RecordRef, Scratch};
+use crate::storage::{AbortedTransaction, Region};
+use crate::types::Offset;
+
+/// How much of a segment the log is asked for at a time.
+const STRETCH_BYTES: usize = 4 << 20;
+/// Behind a batch of up to this size, the headers of many are read at once.
+const SMALL_BATCH_BYTES: usize = 2 << 10;
+const HEADERS_AT_ONCE: usize = 32;
+
+/// How many bytes of records an answer still takes.
+#[derive(Clone, Copy, Debug)]
+pub struct Room {
+    pub bytes: usize,
+    /// It has none yet, and takes one batch of any size.
+    pub is_empty: bool,
+}
+
+impl Room {
+    /// Of a reader that fills no answer.
+    pub(super) const NONE: Self = Self { bytes: 0, is_empty: false };
+
+    /// What is left beside these batches.
+    pub fn after(self, batches: &Region) -> Self {
+        Self { bytes: self.bytes.saturating_sub(batches.len()), is_empty: false }
+    }
+}
+
+/// See the module.
+pub(super) struct Reader<'a> {
+    node: &'a Node,
+    slot: &'a ShareSlot,
+    reads_committed: bool,
+    room: Room,
+    start_offset: i64,
+    /// The group sees nothing from here on.
+    end_offset: i64,
+    stretch: Option<Stretch>,
+    /// The batches that have been found, by their last offsets.
+    found: BTreeMap<i64, Found>,
+    sent: Vec<Region>,
+    failure: Option<Failure>,
+    scratch: Scratch,
+}
+
+struct Found {
+    batch: LogBatch,
+    header: BatchHeader,
+    region: Region,
+}
+
+/// Batches that follow each other in a segment.
+struct Stretch {
+    rest: Region,
+    /// The offset behind the batch before `rest`, and that batch's size.
+    next_offset: i64,
+    size_before: usize,
+    /// The first bytes of `rest`, as far as they have been read.
+    front: Bytes,
+    aborted: Vec<AbortedTransaction>,
+}
+
+impl<'a> Reader<'a> {
+    pub fn new(node: &'a Node, slot: &'a ShareSlot, reads_committed: bool, room: Room) -> Result<Self, Failure> {
+        let (start_offset, end_offset) = slot.with_log(node, |log| {
+            let end = if reads_committed { log.last_stable_offset() } else { log.high_watermark() };
+            Ok((log.log_start_offset().0, end.0))
+        })?;
+        Ok(Self {
+            node,
+            slot,
+            reads_committed,
+            room,
+            start_offset,
+            end_offset,
+            stretch: None,
+            found: BTreeMap::new(),
+            sent: Vec::new(),
+            failure: None,
+            scratch: Scratch::default(),
+        })
+    }
+
+    /// All that was sent. A failure is told only where there is nothing else: it comes again with the next fetch.
+    pub fn finish(mut self) -> Result<Region, Failure> {
+        if self.sent.len() > 1 {
+            let pieces: io::Result<Vec<Bytes>> = self.sent.iter().map(Region::read).collect();
+            return Ok(Region::Bytes(pieces.map_err(|error| unreadable(&error))?.concat().into()));
+        }
+        match (self.sent.pop(), self.failure) {
+            (None, Some(failure)) => Err(failure),
+            (sent, _) => Ok(sent.unwrap_or(Region::empty())),
+        }
+    }
+
+    /// How many bytes there are from `offset` on, up to `bytes_max` and the end of a segment.
+    pub fn bytes_from(&self, offset: i64, bytes_max: usize) -> Result<usize, Failure> {
+        Ok(self.stretch_from(offset, bytes_max)?.rest.len())
+    }
+
+    /// Shows `look` the records of a batch that has been found, at least those from `first` to `last`.
+    pub fn read_records(
+        &mut self,
+        batch: LogBatch,
+        (first, last): (i64, i64),
+        look: &mut dyn FnMut(&RecordRef<'_>),
+    ) -> Result<(), Failure> {
+        let region = self.cut(batch, &[first..=last]).unwrap_or(Region::empty());
+        let bytes = region.read().map_err(|error| unreadable(&error))?;
+        let mut read = || {
+            let batch = BatchRef::first(&bytes)?;
+            batch.check_crc()?;
+            let mut records = batch.records(&InflateLimits::default(), &mut self.scratch)?;
+            while let Some(record) = records.next() {
+                look(&record?);
+            }
+            Ok(())
+        };
+        read().map_err(|error| damaged(batch.first, &error))
+    }
+
+    fn cut(&self, batch: LogBatch, offsets: &[RangeInclusive<i64>]) -> Option<Region> {
+        let Found { header, region, .. } = self.found.get(&batch.last)?;
+        let excerpt = self.node.shares.excerpts.cut(&self.slot.partition, (header, region), offsets);
+        excerpt.or_else(|| Some(region.clone()))
+    }
+
+    fn find(&mut self, offset: i64) -> Result<Option<Found>, Failure> {
+        if let Some(stretch) = self.stretch.as_mut().filter(|stretch| stretch.next_offset == offset)
+            && let Some(found) = stretch.next_batch()?
+        {
+            return Ok(Some(found));
+        }
+        let stretch = self.stretch_from(offset, STRETCH_BYTES)?;
+        self.stretch.insert(stretch).next_batch()
+    }
+
+    fn stretch_from(&self, offset: i64, bytes_max: usize) -> Result<Stretch, Failure> {
+        self.slot.with_log(self.node, |log| {
+            let from = Offset(offset.min(self.end_offset)).max(log.log_start_offset());
+            let slice = log.read(from, Offset(self.end_offset), bytes_max, true)?;
+            let aborted = match self.reads_committed {
+                true => log.aborted_transactions(from, slice.upper_bound)?,
+                false => Vec::new(),
+            };
+            Ok(Stretch { rest: slice.region, next_offset: offset, size_before: 0, front: Bytes::new(), aborted })
+        })
+    }
+
+    fn unless_failed<T>(&mut self, outcome: Result<T, Failure>) -> Option<T> {
+        outcome.map_err(|failure| self.failure = Some(failure)).ok()
+    }
+}
+
+impl ShareLog for Reader<'_> {
+    fn start_offset(&self) -> i64 {
+        self.start_offset
+    }
+
+    fn batch(&mut self, offset: i64) -> Option<LogBatch> {
+        if offset >= self.end_offset {
+            return None;
+        }
+        if let Some((_, known)) = self.found.range(offset..).next().filter(|(_, known)| known.batch.first <= offset) {
+            return Some(known.batch);
+        }
+        let found = self.find(offset);
+        let found = self.unless_failed(found)??;
+        Some(self.found.entry(found.batch.last).or_insert(found).batch)
+    }
+
+    fn times(&mut self, batch: LogBatch) -> Option<Vec<Timed>> {
+        let mut times = Vec::new();
+        // A header that names no time came before the topic asked for delays.
+        let read = self.read_records(batch, (batch.first, batch.last), &mut |record| {
+            if let Ok(Some(not_before_ms)) = record.not_before_ms() {
+                times.push(Timed { not_before_ms, offset: record.offset.0 });
+            }
+        });
+        match read {
+            // It is handed out, and its consumer rejects it: else it would stop the partition for good.
+            Err(failure) if failure.code == ErrorCode::CorruptMessage => Some(times),
+            read => self.unless_failed(read.map(|()| times)),
+        }
+    }
+
+    fn send(&mut self, batch: LogBatch, records: &[Acquired]) -> bool {
+        let offsets: Vec<_> = records.iter().map(|records| records.first..=records.last).collect();
+        let fits = |region: &Region| self.room.is_empty || region.len() <= self.room.bytes;
+        let Some(region) = self.cut(batch, &offsets).filter(fits) else { return false };
+        self.room = self.room.after(&region);
+        if !self.sent.last_mut().is_some_and(|last| last.extend(&region)) {
+            self.sent.push(region);
+        }
+        true
+    }
+}
+
+impl Stretch {
+    /// `None` where no whole batch is left.
+    fn next_batch(&mut self) -> Result<Option<Found>, Failure> {
+        if self.rest.len() < BATCH_HEADER_SIZE {
+            return Ok(None);
+        }
+        if self.front.len() < BATCH_HEADER_SIZE {
+            let ahead = if self.size_before <= SMALL_BATCH_BYTES { HEADERS_AT_ONCE * self.size_before } else { 0 };
+            self.front = self.rest.part(0, ahead + BATCH_HEADER_SIZE).read().map_err(|error| unreadable(&error))?;
+        }
+        let header = BatchHeader::parse(&self.front).map_err(|error| damaged(self.next_offset, &error))?;
+        let (first, last, size) = (header.base_offset.0, header.last_offset().0, header.size());
+        if size > self.rest.len() || last < self.next_offset.max(first) {
+            return Ok(None);
+        }
+        let region = self.rest.part(0, size);
+        self.rest = self.rest.part(size, usize::MAX);
+        self.front = self.front.slice(size.min(self.front.len())..);
+        (self.next_offset, self.size_before) = (last + 1, size);
+        let is_void = header.is_control() || header.record_count == 0 || self.is_aborted(&header);
+        Ok(Some(Found { batch: LogBatch { first, last, size, is_void }, header, region }))
+    }
+
+    fn is_aborted(&self, header: &BatchHeader) -> bool {
+        // They are in the order of their markers.
+        let later = &self.aborted[self.aborted.partition_point(|aborted| aborted.last_offset < header.base_offset)..];
+        let own = || later.iter().find(|aborted| aborted.producer_id == header.producer_id);
+        header.is_transactional() && own().is_some_and(|aborted| aborted.first_offset <= header.base_offset)
+    }
+}
+
+fn unreadable(error: &io::Error) -> Failure {
+    Failure::new(ErrorCode::KafkaStorageError, format!("the broker cannot read the segment: {error}"))
+}
+
+fn damaged(offset: i64, error: &BatchError) -> Failure {
+    Failure::new(ErrorCode::CorruptMessage, format!("the batch at offset {offset} is damaged: {error}"))
+}

@@ -1,0 +1,295 @@
+//! The share sessions of this broker, and the share partitions that they use.
+//!
+//! A session is one member's list of partitions and the epoch of its next request. It ends with its last request or with the
+//! connection that opened it, and the member's records are available again at once. A group without a session here keeps
+//! nothing in memory.
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::watch;
+
+use super::excerpts::Excerpts;
+use super::keeper;
+use super::slot::ShareSlot;
+use crate::config::DeliverySettings;
+use crate::coordinator::share::{InFlight, ShareKey};
+use crate::coordinators::now_of;
+use crate::error_map::Failure;
+use crate::metadata::rights::AllowedGroup;
+use crate::metadata::{ConfigResource, ConfigResourceType};
+use crate::node::Node;
+use crate::own_producer::OwnProducer;
+use crate::protocol::ErrorCode;
+use crate::replication::Partition;
+use crate::said_once::SaidOnce;
+use crate::types::Uuid;
+
+/// The epoch of the request that opens a session.
+pub const OPENING_EPOCH: i32 = 0;
+/// The epoch of the request that ends it.
+pub const CLOSING_EPOCH: i32 = -1;
+/// More partitions than a broker leads.
+const PARTITIONS_MAX: usize = 200_000;
+/// How long the last answer of a session waits for what its end has caused.
+const CLOSING_PATIENCE: Duration = Duration::from_secs(1);
+/// From this level of `share.version` on there are dead letters.
+const DEAD_LETTERS_FROM: i16 = 2;
+
+/// A topic's id and the index of a partition.
+pub type PartitionId = (Uuid, i32);
+
+/// See the module.
+#[derive(Default)]
+pub struct Shares {
+    groups: Mutex<HashMap<Arc<str>, Group>>,
+    pub(super) excerpts: Excerpts,
+    /// Of dead letters.
+    pub(super) producer: OwnProducer,
+    pub(super) said: SaidOnce,
+}
+
+#[derive(Default)]
+struct Group {
+    sessions: HashMap<Arc<str>, ShareSession>,
+    slots: HashMap<PartitionId, Arc<ShareSlot>>,
+}
+
+struct ShareSession {
+    next_epoch: i32,
+    fetches: usize,
+    partitions: BTreeSet<PartitionId>,
+    connection: Weak<ShareConnection>,
+    /// Changes with each request.
+    turns: watch::Sender<()>,
+}
+
+/// What a connection holds once it has opened a session. Dropping it ends its sessions.
+#[derive(Debug)]
+pub struct ShareConnection(Weak<Node>);
+
+/// One request of a session.
+pub struct Turn {
+    pub group: Arc<str>,
+    pub member: Arc<str>,
+    pub settings: DeliverySettings,
+    /// How many fetches the session had before.
+    pub fetches: usize,
+    turns: watch::Receiver<()>,
+}
+
+impl Turn {
+    /// Whether the session has ended, or has a newer request.
+    pub fn is_over(&self) -> bool {
+        self.turns.has_changed().unwrap_or(true)
+    }
+
+    /// Resolves when it is over.
+    pub async fn over(&self) {
+        // An error is the session's end.
+        let _ = self.turns.clone().changed().await;
+    }
+}
+
+impl Node {
+    /// How a share group's records are handed out now.
+    pub(super) fn delivery_settings(&self, group: &str) -> DeliverySettings {
+        let image = self.image();
+        let own = image.configs(&ConfigResource::new(ConfigResourceType::Group, group));
+        let mut settings = self.config().groups.share.delivery(&own);
+        settings.dead_letter_topic.take_if(|_| image.feature("share.version") < DEAD_LETTERS_FROM);
+        settings
+    }
+}
+
+impl Shares {
+    /// Opens a session without partitions, in place of one that the member has. The member keeps its records.
+    ///
+    /// # Errors
+    /// The broker has all the sessions that it may have.
+    pub fn open(
+        &self,
+        node: &Arc<Node>,
+        (group, member): (AllowedGroup<'_>, &str),
+        connection: &mut Option<Arc<ShareConnection>>,
+    ) -> Result<(), Failure> {
+        let mut groups = self.groups.lock();
+        let is_new = groups.get(group.name()).is_none_or(|group| !group.sessions.contains_key(member));
+        let max = node.config().groups.share.sessions_max;
+        if is_new && groups.values().map(|group| group.sessions.len()).sum::<usize>() >= max {
+            let message = format!("the broker has {max} share sessions; raise group.share.max.share.sessions");
+            return Err(Failure::new(ErrorCode::ShareSessionLimitReached, message));
+        }
+        let connection = connection.get_or_insert_with(|| Arc::new(ShareConnection(Arc::downgrade(node))));
+        let session = ShareSession {
+            next_epoch: OPENING_EPOCH, fetches: 0,
+            partitions: BTreeSet::new(),
+            connection: Arc::downgrade(connection),
+            turns: watch::Sender::new(()),
+        };
+        groups.entry(group.name().into()).or_default().sessions.insert(member.into(), session);
+        Ok(())
+    }
+
+    /// Begins the next request of a session.
+    ///
+    /// # Errors
+    /// There is no such session, or it expects another epoch.
+    pub fn turn(&self, node: &Node, (group, member): (AllowedGroup<'_>, &str), epoch: i32) -> Result<Turn, Failure> {
+        let settings = node.delivery_settings(group.name());
+        let mut groups = self.groups.lock();
+        let session = session_of(&mut groups, group.name(), member)?;
+        if epoch != CLOSING_EPOCH && epoch != session.next_epoch {
+            let message = format!("the session expects epoch {}, not {epoch}", session.next_epoch);
+            return Err(Failure::new(ErrorCode::InvalidShareSessionEpoch, message));
+        }
+        session.next_epoch = session.next_epoch.checked_add(1).unwrap_or(1);
+        session.turns.send_replace(());
+        Ok(Turn { group: group.name().into(), member: member.into(), settings, fetches: session.fetches, turns: session.turns.subscribe() })
+    }
+
+    /// Changes the partitions of a session for a fetch, and gives all that it has then.
+    ///
+    /// # Errors
+    /// The session has ended, or would have too many.
+    pub fn update(&self, turn: &Turn, added: &[PartitionId], forgotten: &[PartitionId]) -> Result<Vec<PartitionId>, Failure> {
+        let mut groups = self.groups.lock();
+        let ShareSession { partitions, fetches, .. } = session_of(&mut groups, &turn.group, &turn.member)?;
+*fetches = fetches.wrapping_add(1);
+        let new: Vec<_> = added.iter().filter(|id| !partitions.contains(id)).copied().collect();
+        if partitions.len() + new.len() > PARTITIONS_MAX {
+            return Err(Failure::new(ErrorCode::InvalidRequest, format!("a session has at most {PARTITIONS_MAX} partitions")));
+        }
+        partitions.extend(&new);
+        for id in forgotten {
+            partitions.remove(id);
+        }
+        let all = partitions.iter().copied().collect();
+        new.iter().filter_map(|id| groups.get(&turn.group)?.slots.get(id)).for_each(|slot| slot.doubt());
+        Ok(all)
+    }
+
+    /// Ends a session now. The future resolves when what that has changed is written, or soon anyway.
+    pub fn close(&self, node: &Arc<Node>, turn: &Turn) -> impl Future<Output = ()> + Send + use<> {
+        let mut groups = self.groups.lock();
+        let mut slots = Vec::new();
+        if let Some(group) = groups.get_mut(&turn.group) {
+            group.end_session(node, &turn.member, &turn.settings);
+            slots.extend(group.slots.values().cloned());
+        }
+        self.sweep(&mut groups);
+        let clock = Arc::clone(&node.clock);
+        async move {
+            tokio::select! {
+                () = async { for slot in slots { slot.settled().await; } } => {}
+                () = clock.wait(CLOSING_PATIENCE) => {}
+            }
+        }
+    }
+
+    /// The group's share of a partition; it is loaded in the background where it is new.
+    ///
+    /// # Errors
+    /// This broker does not lead the partition, or the session has ended.
+    pub fn slot(&self, node: &Arc<Node>, turn: &Turn, partition: &Arc<Partition>) -> Result<Arc<ShareSlot>, ErrorCode> {
+        let (topic_id, index) = (partition.topic_id(), partition.id().partition);
+        let mut groups = self.groups.lock();
+        let group = groups.get_mut(&turn.group).filter(|group| !group.sessions.is_empty());
+        let slots = &mut group.ok_or(ErrorCode::NotLeaderOrFollower)?.slots;
+        if let Some(slot) = slots.get(&(topic_id, index)).filter(|slot| slot.is_in_office()) {
+            return Ok(Arc::clone(slot));
+        }
+        let epoch = partition.leader_epoch();
+        if !partition.is_leader() {
+            return Err(ErrorCode::NotLeaderOrFollower);
+        }
+        let key = ShareKey { group: Arc::clone(&turn.group), topic_id, partition: index };
+        let slot = Arc::new(ShareSlot::new(key, Arc::clone(partition), epoch));
+        if let Some(replaced) = slots.insert((topic_id, index), Arc::clone(&slot)) {
+            replaced.work.notify_one();
+        }
+        tokio::spawn(keeper::run(Arc::clone(node), Arc::clone(&slot)));
+        Ok(slot)
+    }
+
+    /// Ends the share partitions that this broker leads no longer.
+    pub fn follow(&self) {
+        let groups = self.groups.lock();
+        let slots = groups.values().flat_map(|group| group.slots.values());
+        slots.filter(|slot| !slot.is_in_office()).for_each(|slot| slot.work.notify_one());
+    }
+
+    /// What is unfinished in those partitions of a group that members fetch from here.
+    pub fn in_flight(&self, node: &Node, group: &str) -> Vec<(ShareKey, InFlight)> {
+        let slots: Vec<_> = self.groups.lock().get(group).into_iter().flat_map(|it| it.slots.values().cloned()).collect();
+        let look = |slot: &Arc<ShareSlot>| Some((slot.key.clone(), slot.held.lock().share.as_ref()?.in_flight(now_of(node))));
+        slots.iter().filter_map(look).collect()
+    }
+
+    /// Forgets a slot if it has written everything and its group has no session here.
+    pub(super) fn retire(&self, slot: &Arc<ShareSlot>) -> bool {
+        let mut groups = self.groups.lock();
+        let is_unused = groups.get(&slot.key.group).is_none_or(|group| group.sessions.is_empty());
+        slot.held.lock().may_be_unused = is_unused;
+        let is_retired = is_unused && slot.is_settled();
+        if is_retired {
+            self.remove(&mut groups, slot);
+        }
+        is_retired
+    }
+
+    pub(super) fn forget(&self, slot: &Arc<ShareSlot>) {
+        self.remove(&mut self.groups.lock(), slot);
+    }
+
+    fn remove(&self, groups: &mut HashMap<Arc<str>, Group>, slot: &Arc<ShareSlot>) {
+        let id = (slot.key.topic_id, slot.key.partition);
+        if let Some(group) = groups.get_mut(&slot.key.group)
+            && group.slots.get(&id).is_some_and(|known| Arc::ptr_eq(known, slot))
+        {
+            group.slots.remove(&id);
+            if group.slots.is_empty() {
+                self.sweep(groups);
+            }
+        }
+    }
+
+    fn sweep(&self, groups: &mut HashMap<Arc<str>, Group>) {
+        groups.retain(|_, group| !group.sessions.is_empty() || !group.slots.is_empty());
+        if groups.is_empty() {
+            self.excerpts.clear();
+        }
+    }
+}
+
+impl Group {
+    fn end_session(&mut self, node: &Node, member: &str, settings: &DeliverySettings) {
+        self.sessions.remove(member);
+        self.slots.values().for_each(|slot| slot.release(node, member, settings));
+    }
+}
+
+impl Drop for ShareConnection {
+    fn drop(&mut self) {
+        // A broker that stops costs no record a delivery.
+        let Some(node) = self.0.upgrade().filter(|node| !*node.stopping.borrow()) else { return };
+        let mut groups = node.shares.groups.lock();
+        for (id, group) in groups.iter_mut() {
+            let orphans = group.sessions.iter().filter(|(_, session)| session.connection.strong_count() == 0);
+            for member in orphans.map(|(member, _)| Arc::clone(member)).collect::<Vec<_>>() {
+                group.end_session(&node, &member, &node.delivery_settings(id));
+            }
+        }
+        node.shares.sweep(&mut groups);
+    }
+}
+
+fn session_of<'a>(
+    groups: &'a mut HashMap<Arc<str>, Group>,
+    group: &str,
+    member: &str,
+) -> Result<&'a mut ShareSession, ErrorCode> {
+    groups.get_mut(group).and_then(|group| group.sessions.get_mut(member)).ok_or(ErrorCode::ShareSessionNotFound)
+}

@@ -1,0 +1,194 @@
+//! A share partition that runs: its lock, and the requests that wait for records or for a write. `keeper` is its task.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use tokio::sync::{Notify, oneshot};
+
+use super::reader::{Reader, Room};
+use super::sessions::Turn;
+use crate::config::DeliverySettings;
+use crate::coordinator::share::{Acknowledgement, Acquisition, ShareKey, SharePartition, Terms, Wanted};
+use crate::coordinators::now_of;
+use crate::error_map::Failure;
+use crate::node::Node;
+use crate::protocol::ErrorCode;
+use crate::replication::waiters::Waiters;
+use crate::replication::{Partition, PartitionError, Waiter};
+use crate::storage::{Log, Region};
+use crate::types::LeaderEpoch;
+
+/// One group's share of a partition, for one leader epoch.
+pub struct ShareSlot {
+    pub(super) key: ShareKey,
+    pub(super) partition: Arc<Partition>,
+    pub(super) epoch: LeaderEpoch,
+    pub(super) held: Mutex<Held>,
+    /// Wakes the keeper.
+    pub(super) work: Notify,
+    /// They look again after each change but an acquisition.
+    pub(super) waiters: Waiters,
+}
+
+#[derive(Default)]
+pub(super) struct Held {
+    /// `None` while it is read from the share coordinator, and after the end.
+    pub share: Option<SharePartition>,
+    /// Why the slot serves no more.
+    pub end: Option<Failure>,
+    /// The share coordinator has taken the last write, and no member has come since. Else nothing is handed out.
+    pub is_confirmed: bool,
+    /// Who waits for the next write that begins.
+    pub receipts: Vec<oneshot::Sender<Result<(), Failure>>>,
+    /// When the keeper looks at the locks next, by the timer's clock.
+    pub expiry_ms: Option<i64>,
+    pub is_writing_dead_letters: bool,
+    /// The group's last session on this broker may have ended.
+    pub may_be_unused: bool,
+}
+
+/// Says when acknowledgements are safe.
+#[derive(Default)]
+pub struct Receipt(Option<oneshot::Receiver<Result<(), Failure>>>);
+
+impl Receipt {
+    /// Waits for the share coordinator.
+    ///
+    /// # Errors
+    /// They may or may not count.
+    pub async fn outcome(self) -> Result<(), Failure> {
+        match self.0 {
+            None => Ok(()),
+            Some(write) => write.await.unwrap_or_else(|_| Err(ErrorCode::NotLeaderOrFollower.into())),
+        }
+    }
+}
+
+impl ShareSlot {
+    pub(super) fn new(key: ShareKey, partition: Arc<Partition>, epoch: LeaderEpoch) -> Self {
+        Self { key, partition, epoch, held: Mutex::default(), work: Notify::new(), waiters: Waiters::default() }
+    }
+
+    /// Locks records for the member whose turn it is, and gives their batches.
+    ///
+    /// # Errors
+    /// The slot has ended, or the log cannot be read.
+    pub fn acquire(&self, node: &Node, turn: &Turn, wanted: Wanted<'_>, room: Room) -> Result<(Acquisition, Region), Failure> {
+        let mut guard = self.held.lock();
+        let held = &mut *guard;
+        held.end.clone().map_or(Ok(()), Err)?;
+        // Under the lock, so that a session that has ended and given its records back gets no new ones.
+        let Some(share) = held.share.as_mut().filter(|_| held.is_confirmed && !turn.is_over()) else {
+            return Ok((Acquisition::default(), Region::empty()));
+        };
+        let mut reader = Reader::new(node, self, turn.settings.reads_committed, room)?;
+        let terms = self.terms(node, &turn.settings);
+        let acquisition = share.acquire(&mut reader, wanted, terms);
+        let is_first_lock = !acquisition.records.is_empty() && held.expiry_ms.is_none_or(|due_ms| terms.lock_end_ms() < due_ms);
+        if is_first_lock || share.is_write_due() {
+            self.work.notify_one();
+        }
+        drop(guard);
+        let records = reader.finish()?;
+        if !records.is_empty() {
+            self.partition.traffic().fetched(records.len());
+        }
+        Ok((acquisition, records))
+    }
+
+    /// About how many bytes of records there are to acquire.
+    pub fn bytes_ahead(&self, node: &Node, turn: &Turn, bytes_max: usize) -> usize {
+        let Some(next) = self.held.lock().share.as_ref().map(SharePartition::next_offset) else { return 0 };
+        let reader = Reader::new(node, self, turn.settings.reads_committed, Room::NONE);
+        reader.and_then(|reader| reader.bytes_from(next, bytes_max)).unwrap_or(usize::MAX)
+    }
+
+    /// Takes what a member says of its records.
+    ///
+    /// # Errors
+    /// None of it counts.
+    pub fn acknowledge(&self, node: &Node, turn: &Turn, said: &[Acknowledgement]) -> Result<Receipt, Failure> {
+        let mut held = self.held.lock();
+        held.end.clone().map_or(Ok(()), Err)?;
+        let lost = || Failure::new(ErrorCode::InvalidRecordState, "the partition's locks went with its last leader");
+        let share = held.share.as_mut().ok_or_else(lost)?;
+        let outcome = share.acknowledge(&turn.member, said, self.terms(node, &turn.settings));
+        outcome.map_err(|error| Failure::new(error.code(), error.to_string()))?;
+        if share.is_written() {
+            return Ok(Receipt::default());
+        }
+        share.want_write();
+        let (sender, receipt) = oneshot::channel();
+        held.receipts.push(sender);
+        self.work.notify_one();
+        Ok(Receipt(Some(receipt)))
+    }
+
+    /// Has the share coordinator confirm the state before more is handed out. A member is new here, and while the group
+    /// had none, its offsets may have been changed.
+    pub(super) fn doubt(&self) {
+        let held = &mut *self.held.lock();
+        if let Some(share) = &mut held.share {
+            share.want_write();
+            held.is_confirmed = false;
+            self.work.notify_one();
+        }
+    }
+
+    /// Takes back what a member holds.
+    pub(super) fn release(&self, node: &Node, member: &str, settings: &DeliverySettings) {
+        let mut held = self.held.lock();
+        if let Some(share) = &mut held.share {
+            share.release_member(member, self.terms(node, settings));
+        }
+        held.may_be_unused = true;
+        self.work.notify_one();
+    }
+
+    /// `waiter` is told when there may be more to acquire.
+    pub fn wait_for_records(&self, waiter: &Waiter) {
+        self.partition.wait_for_bytes(waiter);
+        self.waiters.wait_for_bytes(waiter);
+    }
+
+    /// Resolves when all changes and dead letters are written.
+    pub(super) async fn settled(&self) {
+        loop {
+            let waiter = Waiter::new(1);
+            self.waiters.wait_for_bytes(&waiter);
+            if self.is_settled() {
+                return;
+            }
+            waiter.await;
+        }
+    }
+
+    pub(super) fn is_settled(&self) -> bool {
+        self.held.lock().share.as_ref().is_none_or(|share| share.is_written() && share.dead_letters().is_empty())
+    }
+
+    /// Whether this broker still leads the partition in the slot's epoch.
+    pub(super) fn is_in_office(&self) -> bool {
+        self.partition.leader_epoch() == self.epoch && self.partition.check_online().is_ok()
+    }
+
+    pub(super) fn terms<'a>(&self, node: &Node, settings: &'a DeliverySettings) -> Terms<'a> {
+        Terms { now: now_of(node), settings, delays: self.partition.config().delays_delivery }
+    }
+
+    pub(super) fn with_log<T>(&self, node: &Node, ask: impl FnOnce(&Log) -> Result<T, PartitionError>) -> Result<T, Failure> {
+        let outcome = self.partition.with_log(self.epoch.0, |log| {
+            let outcome = ask(log);
+            log.spare_files();
+            outcome
+        });
+        outcome.map_err(|error| match error {
+            // Share consumers know no leader epochs.
+            PartitionError::FencedLeaderEpoch { .. } => ErrorCode::NotLeaderOrFollower.into(),
+            error => {
+                node.note_failure(&self.partition, &error);
+                error.into()
+            }
+        })
+    }
+}
