@@ -4,6 +4,7 @@ mod admin;
 mod consumer;
 mod membership;
 mod offsets;
+mod in_flight;
 pub mod share;
 pub mod share_offsets;
 mod transactional_offsets;

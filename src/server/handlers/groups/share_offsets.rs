@@ -20,7 +20,7 @@ use crate::protocol::messages::describe_share_group_offsets_response::{
     DescribeShareGroupOffsetsResponsePartition as DescribedPartition,
     DescribeShareGroupOffsetsResponseTopic as DescribedTopic,
 };
-use crate::protocol::{DecodeError, ErrorCode, Str};
+use crate::protocol::{DecodeError, ErrorCode, Str, in_flight};
 use crate::security::rights::{Operation, ResourceType};
 use crate::share_offsets::ShareOffsets;
 use crate::types::Uuid;
@@ -45,6 +45,9 @@ struct Wanted {
 /// The request is malformed.
 pub fn describe(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
     let request: DescribeShareGroupOffsetsRequest = call.decode()?;
+if in_flight::is_asked(&request) {
+return Ok(call.reply(&super::in_flight::answer(node, &call.rights, &request)));
+}
     let (node, rights, version) = (Arc::clone(node), call.rights.clone(), call.version);
     Ok(Reply::Later(Box::pin(async move {
         let mut response = DescribeShareGroupOffsetsResponse::default();

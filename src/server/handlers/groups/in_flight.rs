@@ -1,0 +1,56 @@
+//! DescribeShareGroupOffsets with klamm's own tag (`protocol/in_flight`): what this broker has in flight for share
+//! groups, in the partitions that it leads. It takes the same rights as the request without the tag.
+
+use std::collections::HashSet;
+
+use crate::metadata::Rights;
+use crate::node::Node;
+use crate::protocol::ErrorCode;
+use crate::protocol::in_flight::{InFlight, Unfinished, encode};
+use crate::protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequest;
+use crate::protocol::messages::describe_share_group_offsets_response::{
+    DescribeShareGroupOffsetsResponse, DescribeShareGroupOffsetsResponseGroup as DescribedGroup,
+};
+use crate::security::rights::{Operation, ResourceType};
+
+/// Each group once, however often it is named: a small request must not make a huge answer.
+pub(super) fn answer(
+    node: &Node,
+    rights: &Rights,
+    request: &DescribeShareGroupOffsetsRequest,
+) -> DescribeShareGroupOffsetsResponse {
+    let mut seen = HashSet::new();
+    let groups = request.groups.iter().filter(|asked| seen.insert(&*asked.group_id)).map(|asked| {
+        let mut group = DescribedGroup { group_id: asked.group_id.clone(), ..Default::default() };
+        match rights.group(Operation::Describe, &asked.group_id) {
+            Ok(allowed) => group.unknown_tags = encode(&partitions(node, rights, allowed.name())),
+            Err(denied) => group.error_code = ErrorCode::from(denied).code(),
+        }
+        group
+    });
+    DescribeShareGroupOffsetsResponse { groups: groups.collect(), ..Default::default() }
+}
+
+/// Those of the group's partitions that the client may know of.
+fn partitions(node: &Node, rights: &Rights, group: &str) -> Vec<InFlight> {
+    let image = node.image();
+    let seen = node.shares.in_flight(node, group).into_iter().filter_map(|(key, own)| {
+        let topic = image.topic_by_id(key.topic_id)?.name.as_str();
+        let records = own.records.iter().map(|one| Unfinished {
+            first: one.first,
+            last: one.last,
+            state: one.state as i8,
+            delivery_count: one.delivery_count,
+            member: one.member.as_deref().map(Into::into),
+            lock_left_ms: one.lock_left_ms,
+        });
+        rights.has(Operation::Describe, (ResourceType::Topic, topic)).then(|| InFlight {
+            topic: topic.into(),
+            partition: key.partition,
+            delayed: own.delayed.try_into().unwrap_or(i64::MAX),
+            next_due_ms: own.next_due_ms.unwrap_or(-1),
+            records: records.collect(),
+        })
+    });
+    seen.collect()
+}
