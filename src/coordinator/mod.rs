@@ -20,6 +20,7 @@
 //! | `log` | records to batches, batches to a shard |
 //! | `partition` | which partition a group lives in |
 //! | `transactions` | the coordinator of transactions, of the same shape |
+//! | `share` | what share groups know of records, and the coordinator that keeps it |
 
 use klamm_config as config;
 use klamm_metadata as metadata;
@@ -38,6 +39,7 @@ mod offsets;
 mod partition;
 mod records;
 mod shard;
+pub mod share;
 mod state;
 mod step;
 mod timers;

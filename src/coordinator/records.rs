@@ -196,11 +196,11 @@ impl GroupRecord {
 }
 
 /// The two bytes that keys and values start with.
-fn lead(bytes: &[u8]) -> Option<i16> {
+pub(crate) fn lead(bytes: &[u8]) -> Option<i16> {
     bytes.first_chunk::<2>().map(|lead| i16::from_be_bytes(*lead))
 }
 
-fn read<M: Message>(bytes: &Bytes, version: i16) -> Result<M, DecodeError> {
+pub(crate) fn read<M: Message>(bytes: &Bytes, version: i16) -> Result<M, DecodeError> {
     M::decode(&mut Decoder::new(bytes.slice(2..)), version)
 }
 
@@ -210,7 +210,7 @@ fn read_value<M: Message>(value: Option<&Bytes>) -> Result<Option<M>, RecordErro
     Ok(Some(read(value, version)?))
 }
 
-fn write<M: Message>(lead: i16, message: &M, version: i16) -> Result<Bytes, EncodeError> {
+pub(crate) fn write<M: Message>(lead: i16, message: &M, version: i16) -> Result<Bytes, EncodeError> {
     let mut encoder = Encoder::new();
     message.encode(&mut encoder, version)?;
     let body = encoder.into_bytes();

@@ -6,17 +6,19 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::api_table::{ApiTable, anyone, decided, named, needs};
+use super::api_table::{ApiTable, Row, anyone, decided, named, needs};
 use super::handlers::decided::AsksController;
 use super::handlers::{
     acls, api_versions, client_quotas, cluster, configs, delete_records, describe_topics, fetch,
     find_coordinator, groups, leader_epochs, list_offsets, log_dirs, markers, metadata, produce, producers,
-    sasl, share_records, telemetry, tokens, transactions, users,
+    sasl, share_records, share_states, telemetry, tokens, transactions, users,
 };
 use super::node::Node;
 use super::quorum;
+use super::refusals::Refusable;
 use super::session::Session;
 use crate::controller::Controller;
+use crate::coordinator::share::state::StateApi;
 use crate::net::{Peer, Reply, Service, Stranger};
 use crate::protocol::ApiKey;
 use crate::protocol::messages::add_raft_voter_request::AddRaftVoterRequest;
@@ -29,6 +31,7 @@ use crate::protocol::messages::create_delegation_token_request::CreateDelegation
 use crate::protocol::messages::create_partitions_request::CreatePartitionsRequest;
 use crate::protocol::messages::create_topics_request::CreateTopicsRequest;
 use crate::protocol::messages::delete_acls_request::DeleteAclsRequest;
+use crate::protocol::messages::delete_share_group_state_request::DeleteShareGroupStateRequest;
 use crate::protocol::messages::delete_topics_request::DeleteTopicsRequest;
 use crate::protocol::messages::describe_acls_request::DescribeAclsRequest;
 use crate::protocol::messages::describe_client_quotas_request::DescribeClientQuotasRequest;
@@ -37,13 +40,17 @@ use crate::protocol::messages::describe_quorum_request::DescribeQuorumRequest;
 use crate::protocol::messages::describe_user_scram_credentials_request::DescribeUserScramCredentialsRequest;
 use crate::protocol::messages::elect_leaders_request::ElectLeadersRequest;
 use crate::protocol::messages::expire_delegation_token_request::ExpireDelegationTokenRequest;
+use crate::protocol::messages::initialize_share_group_state_request::InitializeShareGroupStateRequest;
 use crate::protocol::messages::list_config_resources_request::ListConfigResourcesRequest;
 use crate::protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsRequest;
+use crate::protocol::messages::read_share_group_state_request::ReadShareGroupStateRequest;
+use crate::protocol::messages::read_share_group_state_summary_request::ReadShareGroupStateSummaryRequest;
 use crate::protocol::messages::remove_raft_voter_request::RemoveRaftVoterRequest;
 use crate::protocol::messages::renew_delegation_token_request::RenewDelegationTokenRequest;
 use crate::protocol::messages::unregister_broker_request::UnregisterBrokerRequest;
 use crate::protocol::messages::unregister_controller_request::UnregisterControllerRequest;
 use crate::protocol::messages::update_features_request::UpdateFeaturesRequest;
+use crate::protocol::messages::write_share_group_state_request::WriteShareGroupStateRequest;
 use crate::security::rights::{Authorizer, Operation};
 
 /// What a broker serves.
@@ -129,11 +136,21 @@ pub(crate) static APIS: ApiTable<Node> = ApiTable::new(&[
     needs::<RemoveRaftVoterRequest, _>(Operation::Alter, |node, _, call| {
         quorum::remove(&call.controller(&node.controller), &node.cluster_id, call)
     }),
+    share_state::<InitializeShareGroupStateRequest>(),
+    share_state::<ReadShareGroupStateRequest>(),
+    share_state::<WriteShareGroupStateRequest>(),
+    share_state::<DeleteShareGroupStateRequest>(),
+    share_state::<ReadShareGroupStateSummaryRequest>(),
     named(ApiKey::DescribeShareGroupOffsets, |node, _, call| groups::share_offsets::describe(node, call)),
     named(ApiKey::AlterShareGroupOffsets, |node, _, call| groups::share::alter_offsets(node, call)),
     named(ApiKey::DeleteShareGroupOffsets, |node, _, call| groups::share::delete_offsets(node, call)),
     decided::<UnregisterControllerRequest, _>(),
 ]);
+
+/// An API of the share coordinator, which only brokers may ask.
+const fn share_state<A: StateApi + Refusable>() -> Row<Node> {
+    needs::<A, _>(Operation::ClusterAction, |node, _, call| share_states::handle::<A>(node, call))
+}
 
 impl Service for Node {
     type Session = Session;

@@ -56,6 +56,7 @@ mod running_node;
 mod said_once;
 mod schema_check;
 mod session;
+mod share;
 mod share_offsets;
 mod start;
 mod tasks;

@@ -10,12 +10,12 @@ use tracing::error;
 
 use super::certificates::{Calls, Certificates};
 use super::client_quotas::ClientQuotas;
-use super::coordinators::{Groups, Transactions};
+use super::coordinators::{Groups, ShareStates, Transactions};
 use super::login::Logins;
 use super::metrics::{Census, RequestTimes};
 use super::producer_ids::ProducerIds;
-use super::said_once::SaidOnce;
 use super::share::Shares;
+use super::share::persister::Persister;
 use super::tasks::flusher::Flusher;
 use super::tasks::isr::IsrQueue;
 use super::tasks::marker_sender::MarkerSender;
@@ -62,6 +62,10 @@ pub struct Node {
     pub groups: Arc<Groups>,
     /// The coordinators of transactions.
     pub transactions: Arc<Transactions>,
+    /// The share coordinators.
+    pub share_states: Arc<ShareStates>,
+    /// The way to the share coordinators of all brokers.
+    pub persister: Persister,
     /// Tells partitions how transactions ended.
     pub markers: MarkerSender,
     /// Moves between directories.
@@ -87,8 +91,6 @@ pub struct Node {
     pub(super) request_times: Option<Arc<RequestTimes>>,
     /// What clients push of their metrics.
     pub(super) telemetry: Telemetry,
-    /// Who was refused what is not served.
-    pub(super) refused: SaidOnce,
     pub(super) config: ArcSwap<BrokerConfig>,
     pub(super) stopping: watch::Sender<bool>,
     /// Whether the cluster has opened this broker to clients; a lone one is never asked.

@@ -2,6 +2,7 @@
 
 use super::call::{Call, text};
 use crate::controller::quorum::wire::{begin, end, fetch, snapshot, vote};
+use crate::coordinator::share::state::{Refusal, StateApi};
 use crate::metadata::rights::Denied;
 use crate::net::Reply;
 use crate::protocol::messages::add_raft_voter_request::AddRaftVoterRequest;
@@ -10,6 +11,7 @@ use crate::protocol::messages::alter_replica_log_dirs_response::{
     AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult, AlterReplicaLogDirsResponse,
 };
 use crate::protocol::messages::begin_quorum_epoch_request::BeginQuorumEpochRequest;
+use crate::protocol::messages::delete_share_group_state_request::DeleteShareGroupStateRequest;
 use crate::protocol::messages::describe_acls_request::DescribeAclsRequest;
 use crate::protocol::messages::describe_client_quotas_request::DescribeClientQuotasRequest;
 use crate::protocol::messages::describe_cluster_request::DescribeClusterRequest;
@@ -20,10 +22,14 @@ use crate::protocol::messages::end_quorum_epoch_request::EndQuorumEpochRequest;
 use crate::protocol::messages::envelope_request::EnvelopeRequest;
 use crate::protocol::messages::fetch_request::FetchRequest;
 use crate::protocol::messages::fetch_snapshot_request::FetchSnapshotRequest;
+use crate::protocol::messages::initialize_share_group_state_request::InitializeShareGroupStateRequest;
 use crate::protocol::messages::list_config_resources_request::ListConfigResourcesRequest;
+use crate::protocol::messages::read_share_group_state_request::ReadShareGroupStateRequest;
+use crate::protocol::messages::read_share_group_state_summary_request::ReadShareGroupStateSummaryRequest;
 use crate::protocol::messages::remove_raft_voter_request::RemoveRaftVoterRequest;
 use crate::protocol::messages::update_raft_voter_request::UpdateRaftVoterRequest;
 use crate::protocol::messages::vote_request::VoteRequest;
+use crate::protocol::messages::write_share_group_state_request::WriteShareGroupStateRequest;
 use crate::protocol::{DecodeError, ErrorCode, Request};
 
 /// A request that can be refused as a whole.
@@ -79,6 +85,26 @@ macro_rules! by_quorum {
             }
         }
     )*};
+}
+
+/// Answers of the share coordinator, which have a code for each partition.
+macro_rules! by_share_partition {
+    ($($request:ty,)*) => {$(
+        impl Refusable for $request {
+            fn refused(&self, denied: &Denied) -> Self::Response {
+                let refusal = Refusal::Code(code(denied));
+                Self::answering(self.asked().into_iter().map(|(place, _)| (place, Err(refusal))).collect())
+            }
+        }
+    )*};
+}
+
+by_share_partition! {
+    DeleteShareGroupStateRequest,
+    InitializeShareGroupStateRequest,
+    ReadShareGroupStateRequest,
+    ReadShareGroupStateSummaryRequest,
+    WriteShareGroupStateRequest,
 }
 
 by_code! {

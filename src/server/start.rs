@@ -26,8 +26,8 @@ use super::quorum::QuorumService;
 use super::quorum::cluster;
 use super::quorum::door::{Door, DoorRuntime};
 use super::running_node::{Part, Ready, RunningNode, Serving};
-use super::said_once::SaidOnce;
 use super::share::Shares;
+use super::share::persister::Persister;
 use super::tasks::fetcher_sources::NodeSources;
 use super::tasks::flusher::{Flusher, OnFailure};
 use super::tasks::isr::{self, AskController, IsrQueue};
@@ -40,6 +40,7 @@ use super::telemetry::Telemetry;
 use crate::config::{AdvertisedListener, BrokerConfig, ListenAddress, consequence_for_topics};
 use crate::controller::{Claimant, Controller, ControllerError, ControllerOptions, mark_incarnation};
 use crate::coordinator::Shard as GroupShard;
+use crate::coordinator::share::state::Shard as ShareShard;
 use crate::coordinator::transactions::Shard as TransactionShard;
 use crate::metadata::BrokerEndpoint;
 use crate::metadata::rights::authorizer_of;
@@ -213,12 +214,14 @@ impl RunningNode {
         let mut tasks = vec![
             tokio::spawn(coordinators::run::<GroupShard>(Arc::clone(&node))),
             tokio::spawn(coordinators::run::<TransactionShard>(Arc::clone(&node))),
+            tokio::spawn(coordinators::run::<ShareShard>(Arc::clone(&node))),
             tokio::spawn(Arc::clone(&node.certificates).watch(Arc::clone(&node.clock))),
             tokio::spawn(node.controller.clone().remove_expired_tokens()),
             tokio::spawn(Arc::clone(&node.logins).keep_keys()),
         ];
         node.groups.follow(&node);
         node.transactions.follow(&node);
+        node.share_states.follow(&node);
         let mut workers = vec![
             tokio::spawn(follow(Arc::clone(&node), quotas)),
             tokio::spawn(housekeeping::run(Arc::clone(&node))),
@@ -540,6 +543,8 @@ fn assemble(
         flusher,
         groups: Arc::default(),
         transactions: Arc::default(),
+        share_states: Arc::default(),
+        persister: Persister::default(),
         markers: MarkerSender::default(),
         mover: Mover::default(),
         isr,
@@ -550,7 +555,6 @@ fn assemble(
         schemas: OnceLock::new(),
         logins,
         authorizer,
-        refused: SaidOnce::default(),
         stopping: watch::Sender::new(false),
         unfenced: watch::Sender::new(false),
         failures,
@@ -585,6 +589,7 @@ async fn follow(node: Arc<Node>, quotas: ConnectionQuotas) {
             worker.shares.follow();
             worker.groups.follow(&worker);
             worker.transactions.follow(&worker);
+            worker.share_states.follow(&worker);
         });
         if let Err(error) = applied.await {
             error!("cannot apply the metadata: {error}");

@@ -79,7 +79,7 @@ impl Shard for coordinator::Shard {
     }
 }
 
-fn codec_of(id: i8) -> Compression {
+pub(super) fn codec_of(id: i8) -> Compression {
     let codec = u8::try_from(id).ok().and_then(Codec::from_id).unwrap_or(Codec::None);
     Compression::new(codec)
 }

@@ -11,10 +11,10 @@ mod groups;
 mod load;
 mod shard;
 mod share_errands;
+mod share_states;
 mod slot;
 mod topics;
 mod transactions;
-mod unserved;
 
 use std::collections::HashMap;
 use std::future::Future;
@@ -36,10 +36,10 @@ use crate::types::LeaderEpoch;
 pub use group_transactions::EndOfTransaction;
 pub use groups::Groups;
 pub use shard::{Asked, Shard};
+pub use share_states::ShareStates;
 pub use slot::{Slot, code_of as code_for_clients};
 pub use topics::make_topic;
 pub use transactions::Transactions;
-pub use unserved::Unserved;
 
 /// The topic of groups and their offsets.
 pub const OFFSETS_TOPIC: &str = <crate::coordinator::Shard as Shard>::TOPIC;

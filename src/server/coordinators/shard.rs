@@ -70,6 +70,8 @@ pub struct Around<'a> {
     pub config: &'a BrokerConfig,
     /// The largest batch that the log takes.
     pub record_bytes_max: usize,
+    /// Where the step's first record will stand.
+    pub log_end: Offset,
     /// The epoch in which this broker leads the partition.
     pub epoch: LeaderEpoch,
     /// This broker.

@@ -300,6 +300,7 @@ impl<S: Shard> Slot<S> {
             image: &image,
             config: &config,
             record_bytes_max: self.partition.config().max_message_bytes as usize,
+            log_end: active.end,
             epoch: self.epoch,
             node,
         };

@@ -58,6 +58,29 @@ impl StateTopic for crate::coordinator::transactions::Shard {
     }
 }
 
+impl StateTopic for crate::coordinator::share::state::Shard {
+    fn topic(config: &BrokerConfig, replicas: i16) -> CreatableTopic {
+        let settings = &config.groups.share.coordinator;
+        let replicas = settings.topic_replication_factor.unwrap_or(replicas);
+        let min_isr = settings.topic_min_isr.unwrap_or_else(|| MIN_IN_SYNC.min(replicas.into()));
+        CreatableTopic {
+            num_partitions: settings.topic_partitions,
+            replication_factor: replicas,
+            configs: vec![
+                setting("compression.type", "producer"),
+                // Updates have one key and all count: the coordinator alone knows what may go.
+                setting("cleanup.policy", "delete"),
+                setting("retention.ms", &-1),
+                // Kafka leaves this one to the broker's default, which then deletes states that are in use.
+                setting("retention.bytes", &-1),
+                setting("min.insync.replicas", &min_isr),
+                setting("segment.bytes", &settings.topic_segment_bytes),
+            ],
+            ..CreatableTopic::default()
+        }
+    }
+}
+
 fn setting(name: &'static str, value: &(impl ToString + ?Sized)) -> CreatableTopicConfig {
     CreatableTopicConfig {
         name: Str::from_static(name),

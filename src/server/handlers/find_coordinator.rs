@@ -1,12 +1,14 @@
-//! FindCoordinator (10), versions 0 to 6: of groups and of transactions. The first one that is asked for has the topic
-//! made that it writes to.
+//! FindCoordinator (10), versions 0 to 6: of groups, transactions and share partitions. The first one that is asked for
+//! has the topic made that it writes to.
 
 use std::sync::Arc;
 
 use crate::call::{Call, text};
 use crate::coordinator::Shard as GroupShard;
+use crate::coordinator::share::ShareKey;
+use crate::coordinator::share::state::Shard as ShareShard;
 use crate::coordinator::transactions::Shard as TransactionShard;
-use crate::coordinators::{Shard as _, Unserved, coordinator_of, make_topic};
+use crate::coordinators::{Shard as _, coordinator_of, make_topic};
 use crate::metadata::Rights;
 use crate::net::Reply;
 use crate::node::Node;
@@ -32,7 +34,8 @@ const SHARE: i8 = 2;
 pub fn find(node: &Arc<Node>, mut call: Call) -> Result<Reply, DecodeError> {
     let request: FindCoordinatorRequest = call.decode()?;
     call.forget_frame();
-    let is_there = topic_of(request.key_type).is_none_or(|topic| node.image().topic(topic).is_some());
+    let is_there =
+        topic_of(request.key_type, call.version).is_none_or(|topic| node.image().topic(topic).is_some());
     if is_there || !may_find_some(&call.rights, &request) {
         return Ok(call.reply(&respond(node, &call, request)));
     }
@@ -40,6 +43,7 @@ pub fn find(node: &Arc<Node>, mut call: Call) -> Result<Reply, DecodeError> {
     Ok(Reply::Later(Box::pin(async move {
         match request.key_type {
             TRANSACTION => make_topic::<TransactionShard>(&node).await,
+            SHARE => make_topic::<ShareShard>(&node).await,
             _ => make_topic::<GroupShard>(&node).await,
         }
         call.answer(&respond(&node, &call, request))
@@ -47,16 +51,21 @@ pub fn find(node: &Arc<Node>, mut call: Call) -> Result<Reply, DecodeError> {
 }
 
 /// The topic whose leaders coordinate keys of this type.
-fn topic_of(key_type: i8) -> Option<&'static str> {
+fn topic_of(key_type: i8, version: i16) -> Option<&'static str> {
     match key_type {
         GROUP => Some(GroupShard::TOPIC),
         TRANSACTION => Some(TransactionShard::TOPIC),
+        SHARE if version >= SHARE_FROM => Some(ShareShard::TOPIC),
         _ => None,
     }
 }
 
-/// Whether the client may know of any of the groups or transactional ids that it names.
+/// Whether the client may know of any of the keys that it names.
 fn may_find_some(rights: &Rights, request: &FindCoordinatorRequest) -> bool {
+    if request.key_type == SHARE {
+        let is_key = |key: &Str| ShareKey::parse(key).is_some();
+        return rights.may(Operation::ClusterAction) && request.coordinator_keys.iter().any(is_key);
+    }
     let kind =
         if request.key_type == TRANSACTION { ResourceType::TransactionalId } else { ResourceType::Group };
     let mut keys = request.coordinator_keys.iter().chain([&request.key]);
@@ -98,25 +107,31 @@ fn coordinator(node: &Node, call: &Call, key_type: i8, key: Str) -> Coordinator 
     }
 }
 
+fn no_share_key() -> (ErrorCode, String) {
+    (ErrorCode::InvalidRequest, "the key of a share partition must be GROUP:TOPIC_ID:PARTITION".to_owned())
+}
+
 type Place = (i32, Str, i32);
 
 fn locate(node: &Node, call: &Call, key_type: i8, key: &str) -> Result<Place, (ErrorCode, String)> {
-    let Some(topic) = topic_of(key_type) else {
-        if key_type == SHARE && call.version >= SHARE_FROM {
-            let (code, message) = node.refuse(Unserved::ShareGroup, key, &call.peer);
-            return Err((code, message.to_owned()));
-        }
+    let Some(topic) = topic_of(key_type, call.version) else {
         let message = "the key type must be 0 (group), 1 (transaction) or, from version 6 on, 2 (share)";
         return Err((ErrorCode::InvalidRequest, message.to_owned()));
     };
     let denied = match key_type {
         TRANSACTION => call.rights.transactional_id(Operation::Describe, key).err(),
+        SHARE => call.rights.cluster(Operation::ClusterAction).err(),
         _ => call.rights.group(Operation::Describe, key).err(),
     };
     if let Some(denied) = denied {
         let message = denied.to_string();
         return Err((denied.into(), message));
     }
+    let share_key = match key_type {
+        SHARE => Some(ShareKey::parse(key).ok_or_else(no_share_key)?.to_string()),
+        _ => None,
+    };
+    let key = share_key.as_deref().unwrap_or(key);
     let image = node.image();
     let not_yet =
         || (ErrorCode::CoordinatorNotAvailable, ErrorCode::CoordinatorNotAvailable.message().to_owned());

@@ -1,8 +1,8 @@
-//! Connections to other brokers, each for one purpose and with one request at a time: what comes up while it is on its
-//! way goes with the next, if somebody still waits for its answer then. Nobody waits for a broker that the cluster has
-//! fenced: it may never answer.
+//! Connections to other brokers, each for one purpose and with one round of requests at a time: what comes up while it is
+//! on its way goes with the next, if somebody still waits for its answer then. Nobody waits for a broker that the cluster
+//! has fenced: it may never answer.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::hash::Hash;
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,6 +32,11 @@ pub trait Gathered: Send + Sized + 'static {
 
     /// See [`Gathered::Key`].
     fn key(&self) -> Self::Key;
+
+    /// Its group, where a request is for one group only. The requests of a round leave without waiting for each other.
+    fn group(&self) -> Option<Arc<str>> {
+        None
+    }
 
     /// One request for all.
     fn request(gathered: Vec<Self>) -> Self::Request;
@@ -160,38 +165,46 @@ impl<G: Gathered> Lane<G> {
     async fn serve(self: Arc<Self>, options: ConnectionOptions, mut changes: watch::Receiver<Arc<Image>>) {
         let mut connection = self.queue.lock().connection.take();
         while let Some(round) = self.next_round(&mut connection) {
-            let (questions, answers): (Vec<G>, Vec<_>) = round.into_iter().unzip();
-            let keys: Vec<G::Key> = questions.iter().map(G::key).collect();
+            let (mut requests, mut askers) = (Vec::new(), Vec::new());
+            for waiting in round {
+                let (questions, answers): (Vec<G>, Vec<_>) = waiting.into_iter().unzip();
+                askers.push(questions.iter().map(G::key).zip(answers).collect::<Vec<_>>());
+                requests.push(G::request(questions));
+            }
             let answered = tokio::select! {
                 biased;
                 Ok(_) = changes.wait_for(|image| self.end.is_gone(image)) => None,
-                answered = self.send(&mut connection, &options, questions) => Some(answered),
+                answered = self.send(&mut connection, &options, requests) => Some(answered),
             };
-            let mut results = match answered {
-                Some(Ok(response)) => G::answers(response),
+            let responses = match answered {
+                Some(Ok(responses)) => responses,
                 Some(Err(error)) => {
                     warn!(broker = %self.end.address, "no answer for the {}: {error}", G::PURPOSE);
-                    Err(ErrorCode::NetworkException)
+                    Vec::new()
                 }
                 None => {
                     connection = None;
                     info!(broker = %self.end.address, "fenced: no answer is awaited for the {}", G::PURPOSE);
-                    Err(ErrorCode::NetworkException)
+                    Vec::new()
                 }
             };
-            for (key, answer) in keys.iter().zip(answers) {
-                let result = match &mut results {
-                    Ok(results) => results.remove(key).ok_or(ErrorCode::NetworkException),
-                    Err(code) => Err(*code),
-                };
-                // Whoever asked may be gone.
-                let _ = answer.send(result);
+            // Whoever is left without a response finds its channel closed.
+            for (askers, response) in askers.into_iter().zip(responses) {
+                let mut results = G::answers(response);
+                for (key, answer) in askers {
+                    let result = match &mut results {
+                        Ok(results) => results.remove(&key).ok_or(ErrorCode::NetworkException),
+                        Err(code) => Err(*code),
+                    };
+                    // Whoever asked may be gone.
+                    let _ = answer.send(result);
+                }
             }
         }
     }
 
-    /// What the next request carries; `None` where nothing waits: the connection is put by then.
-    fn next_round(&self, connection: &mut Option<Connection>) -> Option<Vec<Waiting<G>>> {
+    /// What each of the next requests carries; `None` where nothing waits: the connection is put by then.
+    fn next_round(&self, connection: &mut Option<Connection>) -> Option<Vec<Vec<Waiting<G>>>> {
         let mut queue = self.queue.lock();
         // Whoever has to be heard waits for the answer: a question that is given up is asked in another way, or not at all.
         queue.waiting.retain(|(_, answer)| !answer.is_closed());
@@ -201,15 +214,21 @@ impl<G: Gathered> Lane<G> {
             return None;
         }
         let mut keys = HashSet::new();
-        Some(queue.waiting.extract_if(.., |(question, _)| keys.insert(question.key())).collect())
+        let mut by_group: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for waiting in
+            queue.waiting.extract_if(.., |(question, _)| keys.insert((question.group(), question.key())))
+        {
+            by_group.entry(waiting.0.group()).or_default().push(waiting);
+        }
+        Some(by_group.into_values().collect())
     }
 
     async fn send(
         &self,
         connection: &mut Option<Connection>,
         options: &ConnectionOptions,
-        questions: Vec<G>,
-    ) -> Result<<G::Request as Request>::Response, ConnectionError> {
+        requests: Vec<G::Request>,
+    ) -> Result<Vec<<G::Request as Request>::Response>, ConnectionError> {
         let open = match connection.take().filter(|open| open.broken().is_none()) {
             Some(open) => open,
             None => Connection::connect(&self.end.address, options).await?,
@@ -223,9 +242,14 @@ impl<G: Gathered> Lane<G> {
                 ours: format!("needs version {} or later", G::VERSION_MIN),
             });
         }
-        let pending = open.start(&G::request(questions), version, options.request_timeout)?;
-        let response = pending.answer().await?;
+        let started =
+            requests.into_iter().map(|request| open.start(&request, version, options.request_timeout));
+        let started = started.collect::<Result<Vec<_>, _>>()?;
+        let mut responses = Vec::with_capacity(started.len());
+        for pending in started {
+            responses.push(pending.answer().await?);
+        }
         *connection = Some(open);
-        Ok(response)
+        Ok(responses)
     }
 }

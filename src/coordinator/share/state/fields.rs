@@ -1,0 +1,106 @@
+//! What the records and the messages of the share coordinator have in common: state batches, and klamm's tagged fields.
+//! Kafka passes over tags that it does not know. Each of these is a row of big-endian int64:
+//!
+//! ```text
+//! 10000  scanned_to, released_ms, released_offset   the delay mark
+//! 10001  sequence                                   see `State::sequence`
+//! 10002  complete_count                             in the answer to a numbered read, where Kafka has no such field
+//! ```
+
+use super::exchange::{Refusal, State};
+use crate::protocol::UnknownTags;
+use crate::protocol::messages::{
+    read_share_group_state_response, share_snapshot_value, share_update_value,
+    write_share_group_state_request,
+};
+use crate::share::{DelayMark, DeliveryState, Progress, StateBatch};
+
+const DELAY_MARK: u32 = 10_000;
+const SEQUENCE: u32 = 10_001;
+const COMPLETE_COUNT: u32 = 10_002;
+
+fn put(tags: &mut UnknownTags, tag: u32, numbers: &[i64]) {
+    tags.push(tag, numbers.iter().flat_map(|number| number.to_be_bytes()).collect());
+}
+
+fn get<const N: usize>(tags: &UnknownTags, wanted: u32) -> Option<[i64; N]> {
+    let (_, bytes) = tags.iter().find(|(tag, _)| *tag == wanted)?;
+    Some(bytes.as_chunks().0.first_chunk()?.map(i64::from_be_bytes))
+}
+
+impl State {
+    /// The state that Kafka's fields and klamm's tags make together.
+    pub(super) fn tagged(leader_epoch: i32, mut progress: Progress, tags: &UnknownTags) -> Self {
+        progress.delay = get(tags, DELAY_MARK).map(|[scanned_to, released_ms, released_offset]| DelayMark {
+            scanned_to,
+            released_ms,
+            released_offset,
+        });
+        if let Some(count) = get(tags, COMPLETE_COUNT).and_then(|[count]| i32::try_from(count).ok()) {
+            progress.complete_count = count;
+        }
+        Self { leader_epoch, sequence: get(tags, SEQUENCE).map(|[sequence]| sequence), progress }
+    }
+
+    /// What Kafka has no fields for.
+    pub(super) fn tags(&self) -> UnknownTags {
+        let mut tags = UnknownTags::default();
+        if let Some(mark) = self.progress.delay {
+            put(&mut tags, DELAY_MARK, &[mark.scanned_to, mark.released_ms, mark.released_offset]);
+        }
+        if let Some(sequence) = self.sequence {
+            put(&mut tags, SEQUENCE, &[sequence]);
+        }
+        tags
+    }
+
+    /// The same, in the answer to a read.
+    pub(super) fn tags_of_read(&self) -> UnknownTags {
+        let mut tags = self.tags();
+        if self.sequence.is_some() {
+            put(&mut tags, COMPLETE_COUNT, &[self.progress.complete_count.into()]);
+        }
+        tags
+    }
+}
+
+/// A state batch as one of Kafka's messages has it.
+pub(super) trait WireBatch: Sized {
+    fn encode_all(batches: &[StateBatch]) -> Vec<Self>;
+    fn decode_all(batches: &[Self]) -> Result<Vec<StateBatch>, Refusal>;
+}
+
+fn checked(first: i64, last: i64, state: i8, delivery_count: i16) -> Result<StateBatch, Refusal> {
+    let is_range = first >= 0 && (first..i64::MAX).contains(&last);
+    let state = DeliveryState::from_id(state).filter(|_| is_range).ok_or(Refusal::InvalidBatch)?;
+    Ok(StateBatch { first, last, state, delivery_count })
+}
+
+macro_rules! wire_batches {
+    ($($message:ident),*) => {$(
+        impl WireBatch for $message::StateBatch {
+            fn encode_all(batches: &[StateBatch]) -> Vec<Self> {
+                let encode = |batch: &StateBatch| Self {
+                    first_offset: batch.first,
+                    last_offset: batch.last,
+                    delivery_state: batch.state as i8,
+                    delivery_count: batch.delivery_count,
+                    ..Self::default()
+                };
+                batches.iter().map(encode).collect()
+            }
+
+            fn decode_all(batches: &[Self]) -> Result<Vec<StateBatch>, Refusal> {
+                let decode = |it: &Self| checked(it.first_offset, it.last_offset, it.delivery_state, it.delivery_count);
+                batches.iter().map(decode).collect()
+            }
+        }
+    )*};
+}
+
+wire_batches!(
+    read_share_group_state_response,
+    share_snapshot_value,
+    share_update_value,
+    write_share_group_state_request
+);

@@ -1,0 +1,170 @@
+//! The records of `__share_group_state`, and the batches that they are written in. Keys start with the type, values with
+//! their version, each two bytes, and are Kafka's to the letter for a share partition that has never had a delay mark.
+
+use bytes::Bytes;
+use thiserror::Error;
+use tracing::warn;
+
+use super::exchange::{Refusal, State};
+use super::fields::WireBatch;
+use super::shard::Shard;
+use crate::log::{LogError, build_batches, read_batches};
+use crate::protocol::messages::share_snapshot_key::ShareSnapshotKey;
+use crate::protocol::messages::share_snapshot_value::ShareSnapshotValue;
+use crate::protocol::messages::share_update_key::ShareUpdateKey;
+use crate::protocol::messages::share_update_value::ShareUpdateValue;
+use crate::protocol::{DecodeError, EncodeError, Message, Str};
+use crate::record::{Compression, ProducerState};
+use crate::records::{lead, read, write};
+use crate::share::{Progress, ShareKey};
+use crate::types::Offset;
+
+const SNAPSHOT: i16 = <ShareSnapshotKey as Message>::TYPE;
+const UPDATE: i16 = <ShareUpdateKey as Message>::TYPE;
+/// What a state batch takes in a record.
+const STATE_BATCH_BYTES: usize = 20;
+/// More than all else takes in a batch of one record, but for the group's id.
+const FRAME_BYTES: usize = 256;
+
+/// One record of `__share_group_state`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StateRecord {
+    pub key: ShareKey,
+    pub change: Change,
+}
+
+/// What a record says of its share partition.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Change {
+    /// All of its state. The two times differ where the snapshot was only repeated to let the log be pruned.
+    Snapshot { snapshot_epoch: i32, created_ms: i64, written_ms: i64, state: State },
+    /// The batches that have changed, and all else but the state epoch.
+    Update { snapshot_epoch: i32, state: State },
+    /// It is forgotten.
+    Tombstone,
+}
+
+#[derive(Debug, Error)]
+enum RecordError {
+    #[error("its key or its value is truncated")]
+    Truncated,
+    #[error("its type {0} is unknown")]
+    Type(i16),
+    #[error(transparent)]
+    Malformed(#[from] DecodeError),
+    #[error(transparent)]
+    Invalid(#[from] Refusal),
+}
+
+impl StateRecord {
+    /// The most that a batch takes which has one record with so many state batches.
+    pub(super) fn bytes_max(key: &ShareKey, state_batches: usize) -> usize {
+        FRAME_BYTES + key.group.len() + state_batches * STATE_BATCH_BYTES
+    }
+
+    fn decode(key: &Bytes, value: Option<&Bytes>) -> Result<Self, RecordError> {
+        let lead = |bytes| lead(bytes).ok_or(RecordError::Truncated);
+        let change = match (lead(key)?, value) {
+            (SNAPSHOT, None) => Change::Tombstone,
+            (SNAPSHOT, Some(value)) => snapshot_of(&read(value, lead(value)?)?)?,
+            (UPDATE, Some(value)) => update_of(&read(value, lead(value)?)?)?,
+            (UPDATE, None) => return Err(RecordError::Truncated),
+            (other, _) => return Err(RecordError::Type(other)),
+        };
+        // The keys of both types have the same fields.
+        let ShareSnapshotKey { group_id, topic_id, partition } = read(key, 0)?;
+        Ok(Self { key: ShareKey { group: (*group_id).into(), topic_id, partition }, change })
+    }
+
+    fn encode(&self) -> Result<(Bytes, Option<Bytes>), EncodeError> {
+        let (record_type, value) = match self.change {
+            Change::Snapshot { snapshot_epoch, created_ms, written_ms, ref state } => {
+                let value = ShareSnapshotValue {
+                    snapshot_epoch,
+                    state_epoch: state.progress.state_epoch,
+                    leader_epoch: state.leader_epoch,
+                    start_offset: state.progress.start_offset,
+                    delivery_complete_count: state.progress.complete_count,
+                    create_timestamp: created_ms,
+                    write_timestamp: written_ms,
+                    state_batches: WireBatch::encode_all(&state.progress.batches),
+                    unknown_tags: state.tags(),
+                };
+                (SNAPSHOT, Some(write(0, &value, 0)?))
+            }
+            Change::Update { snapshot_epoch, ref state } => {
+                let value = ShareUpdateValue {
+                    snapshot_epoch,
+                    leader_epoch: state.leader_epoch,
+                    start_offset: state.progress.start_offset,
+                    delivery_complete_count: state.progress.complete_count,
+                    state_batches: WireBatch::encode_all(&state.progress.batches),
+                    unknown_tags: state.tags(),
+                };
+                (UPDATE, Some(write(0, &value, 0)?))
+            }
+            Change::Tombstone => (SNAPSHOT, None),
+        };
+        let ShareKey { ref group, topic_id, partition } = self.key;
+        let key = ShareSnapshotKey { group_id: Str::from(&**group), topic_id, partition };
+        Ok((write(record_type, &key, 0)?, value))
+    }
+}
+
+fn snapshot_of(value: &ShareSnapshotValue) -> Result<Change, Refusal> {
+    let progress = Progress {
+        state_epoch: value.state_epoch,
+        start_offset: value.start_offset,
+        complete_count: value.delivery_complete_count,
+        batches: WireBatch::decode_all(&value.state_batches)?,
+        delay: None,
+    };
+    Ok(Change::Snapshot {
+        snapshot_epoch: value.snapshot_epoch,
+        created_ms: value.create_timestamp,
+        written_ms: value.write_timestamp,
+        state: State::tagged(value.leader_epoch, progress, &value.unknown_tags),
+    })
+}
+
+fn update_of(value: &ShareUpdateValue) -> Result<Change, Refusal> {
+    let progress = Progress {
+        start_offset: value.start_offset,
+        complete_count: value.delivery_complete_count,
+        batches: WireBatch::decode_all(&value.state_batches)?,
+        ..Progress::default()
+    };
+    let state = State::tagged(value.leader_epoch, progress, &value.unknown_tags);
+    Ok(Change::Update { snapshot_epoch: value.snapshot_epoch, state })
+}
+
+/// Records as batches, each of at most `batch_bytes_max`.
+///
+/// # Errors
+/// [`LogError`]: a field that its record cannot carry.
+pub fn batches_of(
+    records: &[StateRecord],
+    now_ms: i64,
+    compression: Compression,
+    batch_bytes_max: usize,
+) -> Result<Vec<Bytes>, LogError> {
+    let encoded = records.iter().map(StateRecord::encode);
+    build_batches(ProducerState::NONE, encoded, (now_ms, compression, batch_bytes_max))
+}
+
+/// Makes the whole batches in `bytes` that stand at `from` or behind it hold in a shard. Returns the offset behind the
+/// last. A record that is none of this topic's is passed over with a line in the log.
+///
+/// # Errors
+/// [`LogError::Batch`]: the log is damaged.
+pub fn replay(shard: &mut Shard, bytes: &Bytes, from: Offset) -> Result<Offset, LogError> {
+    read_batches(bytes, from, |header, record| {
+        if header.is_control() {
+            return;
+        }
+        match StateRecord::decode(&record.key.unwrap_or_default(), record.value.as_ref()) {
+            Ok(decoded) => shard.apply(record.offset, &decoded),
+            Err(error) => warn!(offset = record.offset.0, "ignored a record of __share_group_state: {error}"),
+        }
+    })
+}

@@ -1,0 +1,283 @@
+//! The states of the share partitions that live in one partition of `__share_group_state`.
+//!
+//! Within a state epoch nothing goes back, however late or often a request arrives: not the start offset, not a delay
+//! mark, not a delivery count, and no finished record.
+
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
+
+use super::combining::combine;
+use super::exchange::{Answer, Operation, Refusal, Request, State, Surroundings};
+use super::records::{Change, StateRecord};
+use crate::protocol::ErrorCode;
+use crate::share::{NO_OFFSET, Progress, ShareKey};
+use crate::types::Offset;
+
+/// One partition's states. Each step returns records, which hold already and are to be appended in their order.
+#[derive(Debug, Default)]
+pub struct Shard {
+    entries: BTreeMap<ShareKey, Entry>,
+    next_tick_ms: Option<i64>,
+    /// Where the log ended after the last tick. A share partition whose snapshot is still below it at the next is cold.
+    cold_below: Offset,
+}
+
+#[derive(Debug, Default)]
+struct Entry {
+    /// As the log has it: with a sequence only from the first delay mark on.
+    state: State,
+    snapshot_epoch: i32,
+    snapshot_offset: Offset,
+    created_ms: i64,
+    /// Since the snapshot.
+    updates: usize,
+    /// The highest of any read or write, in the log or not.
+    sequence: Option<i64>,
+    /// The start offset that it was initialized with, where that was since the shard was loaded.
+    initial_offset: Option<i64>,
+}
+
+impl Shard {
+    /// How many share partitions it knows.
+    #[must_use]
+    pub fn count(&self) -> usize {
+        self.entries.len()
+    }
+
+    /// What it knows of one.
+    #[must_use]
+    pub fn state(&self, key: &ShareKey) -> Option<&State> {
+        self.entries.get(key).map(|entry| &entry.state)
+    }
+
+    /// Its log has been replayed.
+    pub fn loaded(&mut self, around: &Surroundings<'_>) {
+        self.next_tick_ms = Some(around.now.timer_ms + around.settings.cold_snapshot_interval_ms);
+        self.cold_below = around.log_end;
+    }
+
+    /// When [`Shard::tick`] is due.
+    #[must_use]
+    pub fn next_deadline_ms(&self) -> Option<i64> {
+        self.next_tick_ms
+    }
+
+    /// The log below this offset says nothing that the rest does not, once the rest is committed.
+    #[must_use]
+    pub fn needed_from(&self, log_end: Offset) -> Offset {
+        self.entries.values().map(|entry| entry.snapshot_offset).min().unwrap_or(log_end)
+    }
+
+    /// Repeats the snapshots of cold share partitions, which would keep the log from being pruned. A log that has
+    /// nothing but the newest snapshots is left in peace.
+    pub fn tick(&mut self, around: &Surroundings<'_>) -> Vec<StateRecord> {
+        let has_waste = around.log_end.0 - self.needed_from(around.log_end).0 > self.entries.len() as i64;
+        let cold = self.entries.iter().filter(|(key, entry)| {
+            has_waste && entry.snapshot_offset < self.cold_below && fits(around, key, &entry.state)
+        });
+        let repeat = |(key, entry): (&ShareKey, &Entry)| StateRecord {
+            key: key.clone(),
+            change: entry.next_snapshot(around, entry.created_ms, entry.state.clone()),
+        };
+        let records: Vec<_> = cold.map(repeat).collect();
+        let log_end = self.apply_all(around, &records);
+        self.loaded(&Surroundings { log_end, ..*around });
+        records
+    }
+
+    /// Forgets the share partitions of topics that are gone.
+    pub fn forget_deleted(&mut self, around: &Surroundings<'_>) -> Vec<StateRecord> {
+        let gone = self.entries.keys().filter(|key| around.image.topic_by_id(key.topic_id).is_none());
+        let records: Vec<_> =
+            gone.map(|key| StateRecord { key: key.clone(), change: Change::Tombstone }).collect();
+        self.apply_all(around, &records);
+        records
+    }
+
+    /// Decides on a request.
+    pub fn handle(&mut self, around: &Surroundings<'_>, request: Request) -> (Option<StateRecord>, Answer) {
+        let Request { operation, key, state: asked } = request;
+        let (sequence, start_offset) = (asked.sequence, asked.progress.start_offset);
+        let record = match self.decide(around, operation, &key, asked) {
+            Ok(change) => change.map(|change| StateRecord { key: key.clone(), change }),
+            Err(refusal) => return (None, Err(refusal)),
+        };
+        self.apply_all(around, record.as_slice());
+        let Some(entry) = self.entries.get_mut(&key) else { return (record, Ok(State::default())) };
+        entry.sequence = entry.sequence.max(sequence);
+        if operation == Operation::Initialize && record.is_some() {
+            entry.initial_offset = Some(start_offset);
+        }
+        let answer = match operation {
+            Operation::Read => State { sequence: sequence.and(entry.sequence), ..entry.state.clone() },
+            Operation::Summarize => entry.state.without_batches(),
+            Operation::Initialize | Operation::Write | Operation::Delete => State::default(),
+        };
+        (record, Ok(answer))
+    }
+
+    fn decide(
+        &self,
+        around: &Surroundings<'_>,
+        operation: Operation,
+        key: &ShareKey,
+        asked: State,
+    ) -> Result<Option<Change>, Refusal> {
+        check(around, key, &asked)?;
+        match (operation, self.entries.get(key)) {
+            (Operation::Summarize, _) | (Operation::Delete, None) => Ok(None),
+            (Operation::Delete, Some(_)) => Ok(Some(Change::Tombstone)),
+            (Operation::Initialize, Some(entry)) => entry.initialize(around, &asked.progress),
+            (Operation::Initialize, None) => {
+                Ok(Some(Entry { snapshot_epoch: -1, ..Entry::default() }.begin(around, &asked.progress)))
+            }
+            (Operation::Read | Operation::Write, None) => Err(Refusal::Uninitialized),
+            (Operation::Read | Operation::Write, Some(entry))
+                if asked.leader_epoch < entry.state.leader_epoch =>
+            {
+                Err(Refusal::LeaderEpoch { asked: asked.leader_epoch, current: entry.state.leader_epoch })
+            }
+            (Operation::Read, Some(entry)) => {
+                Ok(entry.read(&asked).map(|update| entry.change(around, key, update)))
+            }
+            (Operation::Write, Some(entry)) => Ok(Some(entry.change(around, key, entry.write(asked)?))),
+        }
+    }
+
+    /// Returns the offset behind the records.
+    fn apply_all(&mut self, around: &Surroundings<'_>, records: &[StateRecord]) -> Offset {
+        records.iter().fold(around.log_end, |offset, record| {
+            self.apply(offset, record);
+            Offset(offset.0 + 1)
+        })
+    }
+
+    pub(super) fn apply(&mut self, offset: Offset, StateRecord { key, change }: &StateRecord) {
+        match change {
+            Change::Snapshot { snapshot_epoch, created_ms, state, .. } => {
+                let entry = self.entries.entry(key.clone()).or_default();
+                (entry.snapshot_epoch, entry.snapshot_offset) = (*snapshot_epoch, offset);
+                (entry.created_ms, entry.updates) = (*created_ms, 0);
+                entry.state.progress =
+                    Progress { state_epoch: state.progress.state_epoch, ..Progress::default() };
+                entry.take(state);
+            }
+            // Where its snapshot has been pruned, another snapshot or a tombstone follows.
+            Change::Update { state, .. } => {
+                if let Some(entry) = self.entries.get_mut(key) {
+                    entry.updates += 1;
+                    entry.take(state);
+                }
+            }
+            Change::Tombstone => drop(self.entries.remove(key)),
+        }
+    }
+}
+
+impl Entry {
+    fn take(&mut self, update: &State) {
+        merge(&mut self.state, update);
+        self.sequence = self.sequence.max(update.sequence);
+    }
+
+    fn initialize(&self, around: &Surroundings<'_>, asked: &Progress) -> Result<Option<Change>, Refusal> {
+        let current = self.state.progress.state_epoch;
+        match asked.state_epoch.cmp(&current) {
+            Ordering::Less => Err(Refusal::StateEpoch { asked: asked.state_epoch, current }),
+            // Kafka begins anew here, so that a request which arrives twice has finished records handed out again.
+            Ordering::Equal if self.initial_offset.is_none_or(|offset| offset == asked.start_offset) => {
+                Ok(None)
+            }
+            Ordering::Equal | Ordering::Greater => Ok(Some(self.begin(around, asked))),
+        }
+    }
+
+    fn begin(&self, around: &Surroundings<'_>, asked: &Progress) -> Change {
+        let Progress { state_epoch, start_offset, .. } = *asked;
+        let complete_count = if start_offset == NO_OFFSET { -1 } else { 0 };
+        let progress = Progress { state_epoch, start_offset, complete_count, ..Progress::default() };
+        let state = State { leader_epoch: self.state.leader_epoch, sequence: None, progress };
+        self.next_snapshot(around, around.now.wall_ms, state)
+    }
+
+    /// The update that fences what was written before this read, where one is needed.
+    fn read(&self, asked: &State) -> Option<State> {
+        let sequence = self.state.sequence.and(self.sequence.max(asked.sequence));
+        let is_news = (asked.leader_epoch, sequence) != (self.state.leader_epoch, self.state.sequence);
+        is_news.then(|| State { leader_epoch: asked.leader_epoch, sequence, ..self.state.without_batches() })
+    }
+
+    /// The update that a write comes to.
+    fn write(&self, State { sequence, mut progress, .. }: State) -> Result<State, Refusal> {
+        let known = &self.state.progress;
+        // A higher epoch is as wrong as a lower one: it is that of a deleted group of the same name.
+        if progress.state_epoch != known.state_epoch {
+            return Err(Refusal::StateEpoch { asked: progress.state_epoch, current: known.state_epoch });
+        }
+        let is_unread = self.initial_offset.is_some() && self.sequence.is_none();
+        if sequence.is_some() && (is_unread || sequence < self.sequence) {
+            return Err(Refusal::Overtaken);
+        }
+        // Kafka's leaders have several writes on their way, in any order.
+        match progress.start_offset.cmp(&known.start_offset) {
+            Ordering::Less => progress = Progress { batches: progress.batches, ..*known },
+            Ordering::Equal if sequence.is_none() => {
+                progress.complete_count = progress.complete_count.max(known.complete_count);
+            }
+            Ordering::Equal | Ordering::Greater => {}
+        }
+        progress.batches.retain(|batch| batch.last >= progress.start_offset);
+        let has_delayed = progress.delay.is_some() || self.state.sequence.is_some();
+        let sequence = self.sequence.max(sequence).filter(|_| has_delayed);
+        Ok(State { leader_epoch: self.state.leader_epoch, sequence, progress })
+    }
+
+    /// An update as a record: a snapshot where one is due. A state too large for a record goes on with updates.
+    fn change(&self, around: &Surroundings<'_>, key: &ShareKey, update: State) -> Change {
+        if self.updates >= around.settings.updates_per_snapshot {
+            let mut state = self.state.clone();
+            merge(&mut state, &update);
+            if fits(around, key, &state) {
+                return self.next_snapshot(around, around.now.wall_ms, state);
+            }
+        }
+        Change::Update { snapshot_epoch: self.snapshot_epoch, state: update }
+    }
+
+    fn next_snapshot(&self, around: &Surroundings<'_>, created_ms: i64, state: State) -> Change {
+        let snapshot_epoch = self.snapshot_epoch.wrapping_add(1);
+        Change::Snapshot { snapshot_epoch, created_ms, written_ms: around.now.wall_ms, state }
+    }
+}
+
+/// In the updates of older Kafkas, -1 stands for a leader epoch or a start offset that has not changed.
+fn merge(state: &mut State, update: &State) {
+    state.leader_epoch = state.leader_epoch.max(update.leader_epoch);
+    state.sequence = update.sequence;
+    let (progress, update) = (&mut state.progress, &update.progress);
+    if update.start_offset != NO_OFFSET {
+        progress.start_offset = update.start_offset;
+    }
+    (progress.complete_count, progress.delay) = (update.complete_count, update.delay);
+    combine(progress, &update.batches);
+}
+
+fn fits(around: &Surroundings<'_>, key: &ShareKey, state: &State) -> bool {
+    StateRecord::bytes_max(key, state.progress.batches.len()) <= around.record_bytes_max
+}
+
+/// Refuses what is wrong whatever the shard knows.
+fn check(around: &Surroundings<'_>, key: &ShareKey, asked: &State) -> Result<(), Refusal> {
+    let numbers = [
+        ("partition", key.partition),
+        ("leader epoch", asked.leader_epoch),
+        ("state epoch", asked.progress.state_epoch),
+    ];
+    match numbers.into_iter().find(|(_, number)| *number < 0) {
+        Some((name, _)) => Err(Refusal::Negative(name)),
+        None if !key.is_in(around.image) => Err(Refusal::Code(ErrorCode::UnknownTopicOrPartition)),
+        // A failed append would cost all share partitions of the shard a load.
+        None if !fits(around, key, asked) => Err(Refusal::Code(ErrorCode::MessageTooLarge)),
+        None => Ok(()),
+    }
+}

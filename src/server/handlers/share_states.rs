@@ -1,0 +1,45 @@
+//! What brokers ask a share coordinator: InitializeShareGroupState (83), ReadShareGroupState (84) and
+//! DeleteShareGroupState (86), version 0; WriteShareGroupState (85) and ReadShareGroupStateSummary (87), versions 0 and 1.
+
+use std::sync::Arc;
+
+use super::coordinated::answer_all;
+use crate::call::Call;
+use crate::coordinator::is_group_id;
+use crate::coordinator::share::ShareKey;
+use crate::coordinator::share::state::{Refusal, Request, StateApi};
+use crate::coordinators::Asking;
+use crate::net::Reply;
+use crate::node::Node;
+use crate::protocol::DecodeError;
+
+/// Asks the coordinator of each partition that the request names.
+///
+/// # Errors
+/// The request is malformed.
+pub fn handle<A: StateApi>(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
+    let request: A = call.decode()?;
+    if !is_group_id(request.group()) {
+        // As in Kafka: the response has no code for the whole.
+        return Ok(call.reply(&A::answering(Vec::new())));
+    }
+    let group: Arc<str> = request.group().into();
+    let asked = request.asked().into_iter().map(|((topic_id, partition), state)| {
+        let key = ShareKey { group: Arc::clone(&group), topic_id, partition };
+        let asking = match state {
+            Ok(state) => node.share_states.ask_as_broker(
+                node,
+                &key.to_string(),
+                Request { operation: A::OPERATION, key, state },
+            ),
+            Err(refusal) => Asking::Now(Ok(Err(refusal))),
+        };
+        ((topic_id, partition), asking)
+    });
+    Ok(answer_all(call, asked.collect(), |outcomes| {
+        let answers = outcomes
+            .into_iter()
+            .map(|(place, outcome)| (place, outcome.unwrap_or_else(|code| Err(Refusal::Code(code)))));
+        A::answering(answers.collect())
+    }))
+}

@@ -1,0 +1,3 @@
+//! Share groups at work in a broker.
+
+pub mod persister;

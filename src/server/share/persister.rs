@@ -1,0 +1,209 @@
+//! The way to the share coordinators, for the leaders of partitions and the coordinators of groups.
+//!
+//! This broker's own coordinator is asked without a socket. Another broker gets what has come up while it was last asked
+//! in one request for each group. A request is repeated while its coordinator moves or loads; after
+//! COORDINATOR_NOT_AVAILABLE nobody knows whether it has counted.
+
+use std::collections::HashMap;
+use std::marker::PhantomData;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::Duration;
+
+use crate::coordinator::share::state::{Answer, Place, Refusal, Request, Shard, State, StateApi};
+use crate::coordinator::share::{Progress, ShareKey, Summary};
+use crate::coordinators::{Shard as _, coordinator_of, make_topic};
+use crate::metadata::Image;
+use crate::node::Node;
+use crate::protocol::ErrorCode;
+use crate::protocol::messages::delete_share_group_state_request::DeleteShareGroupStateRequest;
+use crate::protocol::messages::initialize_share_group_state_request::InitializeShareGroupStateRequest;
+use crate::protocol::messages::read_share_group_state_request::ReadShareGroupStateRequest;
+use crate::protocol::messages::read_share_group_state_summary_request::ReadShareGroupStateSummaryRequest;
+use crate::protocol::messages::write_share_group_state_request::WriteShareGroupStateRequest;
+use crate::tasks::broker_lane::{BrokerLanes, Gathered};
+
+/// A request is given up after so many times `share.coordinator.write.timeout.ms`. By default that outlasts the session of
+/// a broker that has fallen silent.
+const TIMEOUTS: u32 = 3;
+const PAUSE_MIN: Duration = Duration::from_millis(5);
+const PAUSE_MAX: Duration = Duration::from_millis(250);
+
+/// The connections to the share coordinators of other brokers.
+#[derive(Default)]
+pub struct Persister {
+    /// The last [`State::sequence`] that was drawn or seen.
+    sequence: AtomicI64,
+    /// Held by the one request of many that has the topic made.
+    making_topic: tokio::sync::Mutex<()>,
+    initializations: Lanes<InitializeShareGroupStateRequest>,
+    reads: Lanes<ReadShareGroupStateRequest>,
+    writes: Lanes<WriteShareGroupStateRequest>,
+    deletions: Lanes<DeleteShareGroupStateRequest>,
+    summaries: Lanes<ReadShareGroupStateSummaryRequest>,
+}
+
+impl Persister {
+    fn numbered(&self, leader_epoch: i32, progress: Progress) -> State {
+        let sequence = self.sequence.fetch_add(1, Ordering::Relaxed).saturating_add(1);
+        State { leader_epoch, sequence: Some(sequence), progress }
+    }
+}
+
+/// Takes a share partition over, as its leader: no write that was begun before this counts after it.
+///
+/// # Errors
+/// FENCED_LEADER_EPOCH; INVALID_REQUEST where it is not initialized; those of [`summary`].
+pub async fn read(node: &Arc<Node>, key: &ShareKey, leader_epoch: i32) -> Result<Progress, ErrorCode> {
+    let persister = &node.persister;
+    let state =
+        ask(node, &persister.reads, key, persister.numbered(leader_epoch, Progress::default())).await?;
+    persister.sequence.fetch_max(state.sequence.unwrap_or(0), Ordering::Relaxed);
+    Ok(state.progress)
+}
+
+/// Stores what has changed. A leader has one write on its way for a share partition, and repeats what a failed one had.
+///
+/// # Errors
+/// FENCED_STATE_EPOCH where the state has to be read again; those of [`read`].
+pub async fn write(
+    node: &Arc<Node>,
+    key: &ShareKey,
+    leader_epoch: i32,
+    progress: Progress,
+) -> Result<(), ErrorCode> {
+    ask(node, &node.persister.writes, key, node.persister.numbered(leader_epoch, progress)).await.map(drop)
+}
+
+/// Begins a share partition anew, unless that has been done in this state epoch.
+///
+/// # Errors
+/// FENCED_STATE_EPOCH; those of [`summary`].
+pub async fn initialize(
+    node: &Arc<Node>,
+    key: &ShareKey,
+    state_epoch: i32,
+    start_offset: i64,
+) -> Result<(), ErrorCode> {
+    ask(node, &node.persister.initializations, key, State::initial(state_epoch, start_offset)).await.map(drop)
+}
+
+/// Has a share partition forgotten.
+///
+/// # Errors
+/// COORDINATOR_NOT_AVAILABLE.
+pub async fn delete(node: &Arc<Node>, key: &ShareKey) -> Result<(), ErrorCode> {
+    match ask(node, &node.persister.deletions, key, State::default()).await {
+        // The coordinator forgets those of a deleted topic by itself.
+        Ok(_) | Err(ErrorCode::UnknownTopicOrPartition) => Ok(()),
+        Err(code) => Err(code),
+    }
+}
+
+/// How far a share partition has come. One that is not initialized has no start offset.
+///
+/// # Errors
+/// UNKNOWN_TOPIC_OR_PARTITION, COORDINATOR_NOT_AVAILABLE.
+pub async fn summary(node: &Arc<Node>, key: &ShareKey) -> Result<Summary, ErrorCode> {
+    Ok(ask(node, &node.persister.summaries, key, State::default()).await?.summary())
+}
+
+async fn ask<A: StateApi>(
+    node: &Arc<Node>,
+    lanes: &Lanes<A>,
+    key: &ShareKey,
+    state: State,
+) -> Result<State, ErrorCode> {
+    let request = Request { operation: A::OPERATION, key: key.clone(), state };
+    let asking = async {
+        let mut pause = PAUSE_MIN;
+        loop {
+            match ask_once(node, lanes, request.clone()).await {
+                Err(code) if may_pass(node, key, code) => {
+                    node.clock.wait_until(node.clock.elapsed() + pause).await
+                }
+                outcome => return outcome,
+            }
+            pause = PAUSE_MAX.min(pause * 2);
+        }
+    };
+    let patience = async {
+        let timeout_ms = u64::try_from(Shard::commit_timeout_ms(&node.config())).unwrap_or(0);
+        node.clock.wait_until(node.clock.elapsed() + Duration::from_millis(timeout_ms) * TIMEOUTS).await;
+    };
+    tokio::select! {
+        // An answer that is there at once costs no timer.
+        biased;
+        outcome = asking => outcome,
+        () = patience => Err(ErrorCode::CoordinatorNotAvailable),
+        () = node.stopping() => Err(ErrorCode::CoordinatorNotAvailable),
+    }
+}
+
+fn may_pass(node: &Node, key: &ShareKey, code: ErrorCode) -> bool {
+    match code {
+        ErrorCode::CoordinatorNotAvailable
+        | ErrorCode::CoordinatorLoadInProgress
+        | ErrorCode::NotCoordinator
+        | ErrorCode::NetworkException => true,
+        // One of the two brokers is behind with the metadata.
+        ErrorCode::UnknownTopicOrPartition => key.is_in(&node.image()),
+        _ => false,
+    }
+}
+
+async fn ask_once<A: StateApi>(
+    node: &Arc<Node>,
+    lanes: &Lanes<A>,
+    request: Request,
+) -> Result<State, ErrorCode> {
+    let mut image = node.image();
+    if image.topic(Shard::TOPIC).is_none() {
+        let _alone = node.persister.making_topic.lock().await;
+        Box::pin(make_topic::<Shard>(node)).await;
+        image = node.image();
+    }
+    let id = request.key.to_string();
+    let broker = coordinator_of(&image, Shard::TOPIC, &id).ok_or(ErrorCode::CoordinatorNotAvailable)?;
+    if broker.id == node.id.0 {
+        return node.share_states.ask_as_broker(node, &id, request).outcome().await?.map_err(Refusal::code);
+    }
+    let mut changes = node.controller.changes();
+    let has_moved =
+        |image: &Arc<Image>| coordinator_of(image, Shard::TOPIC, &id).is_none_or(|now| now.id != broker.id);
+    tokio::select! {
+        biased;
+        answer = lanes.ask(node, broker, Question(request, PhantomData)) => answer?.map_err(Refusal::code),
+        Ok(_) = changes.wait_for(has_moved) => Err(ErrorCode::NotCoordinator),
+    }
+}
+
+type Lanes<A> = BrokerLanes<Question<A>>;
+
+/// A request on its way to another broker, by the API `A`.
+struct Question<A>(Request, PhantomData<fn() -> A>);
+
+impl<A: StateApi> Gathered for Question<A> {
+    type Key = Place;
+    type Answer = Answer;
+    type Request = A;
+    const PURPOSE: &'static str = "share-persister";
+    const VERSION_MIN: i16 = 0;
+
+    fn key(&self) -> Place {
+        (self.0.key.topic_id, self.0.key.partition)
+    }
+
+    fn group(&self) -> Option<Arc<str>> {
+        Some(Arc::clone(&self.0.key.group))
+    }
+
+    fn request(gathered: Vec<Self>) -> A {
+        let group = gathered.first().and_then(Self::group).unwrap_or_default();
+        A::asking(&group, gathered.into_iter().map(|question| (question.key(), question.0.state)).collect())
+    }
+
+    fn answers(response: A::Response) -> Result<HashMap<Place, Answer>, ErrorCode> {
+        Ok(A::answered(&response).into_iter().collect())
+    }
+}
