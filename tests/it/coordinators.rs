@@ -1,19 +1,13 @@
 //! FindCoordinator: what each version of it says; and a coordinator that has just begun.
 
-use std::fs::{self, File};
-use std::io::{BufRead as _, BufReader};
-use std::process::Stdio;
-
 use klamm::protocol::messages::find_coordinator_request::FindCoordinatorRequest;
 use klamm::protocol::messages::offset_commit_request::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
 use klamm::protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestGroup};
-use klamm::protocol::{ErrorCode, Str};
-use tokio::net::UnixStream;
+use klamm::protocol::Str;
 
-use crate::harness::{Client, TestBroker, name_of};
-use crate::serving::klamm;
+use crate::harness::{TestBroker, name_of};
 
 #[tokio::test]
 async fn coordinators_are_found_as_old_versions_say_it() {
@@ -35,7 +29,7 @@ async fn coordinators_are_found_as_old_versions_say_it() {
         assert_eq!(found.error_message.as_deref(), Some(""), "{version}");
         let found = client.ask(version, &many(2)).await.coordinators.remove(0);
         assert_eq!(name_of(found.error_code), "INVALID_REQUEST", "{version}");
-        assert_eq!(found.error_message.unwrap().contains("share groups yet"), version == 6, "{version}");
+        assert_eq!(found.error_message.unwrap().contains("GROUP:TOPIC_ID:PARTITION"), version == 6, "{version}");
     }
 }
 
@@ -79,40 +73,4 @@ async fn redpanda_5090_a_new_coordinator_answers_only_once_it_has_read_every_com
         };
         assert_eq!(group.topics[0].partitions[0].committed_offset, COMMITS);
     }
-}
-
-#[tokio::test]
-async fn who_wants_a_share_coordinator_is_refused_for_good_and_named_in_the_log_once() {
-    let folder = tempfile::tempdir().unwrap();
-    let (socket, log) = (folder.path().join("socket"), folder.path().join("log"));
-    let listener = format!("unix:{}", socket.display());
-    let mut broker = klamm()
-        .args(["serve", "--listen", &listener, "-d"])
-        .arg(folder.path().join("data"))
-        .stdout(Stdio::piped())
-        .stderr(File::create(&log).unwrap())
-        .spawn()
-        .unwrap();
-    BufReader::new(broker.stdout.take().unwrap()).read_line(&mut String::new()).unwrap();
-    let mut client = Client::over(UnixStream::connect(&socket).await.unwrap());
-    let ids = ["orders", "pay\u{1b}[2Jments"].map(Str::from);
-    for _ in 0..2 {
-        let request = FindCoordinatorRequest {
-            key_type: 2,
-            coordinator_keys: ids.to_vec(),
-            ..FindCoordinatorRequest::default()
-        };
-        for found in client.ask(6, &request).await.coordinators {
-            assert!(!ErrorCode::from_wire(found.error_code).is_retriable());
-            assert_eq!(name_of(found.error_code), "INVALID_REQUEST");
-            assert!(found.error_message.unwrap().contains("share groups yet"));
-        }
-    }
-    broker.kill().unwrap();
-    broker.wait().unwrap();
-    let said = fs::read_to_string(&log).unwrap();
-    let said: Vec<&str> = said.lines().filter(|line| line.contains("does not serve share groups")).collect();
-    assert_eq!(said.len(), 2, "{said:?}");
-    assert!(said[0].contains("\"orders\"") && said[1].contains("ments"), "{said:?}");
-    assert!(!said[1].contains('\u{1b}'), "{said:?}");
 }

@@ -87,6 +87,8 @@ pub struct StateBatch {
 /// the two apart by the last record that it has released.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DelayMark {
+    /// No record below it waits.
+    pub first_waiting: i64,
     pub scanned_to: i64,
     pub released_ms: i64,
     pub released_offset: i64,

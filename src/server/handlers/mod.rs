@@ -26,7 +26,7 @@ pub(crate) mod produce;
 pub(crate) mod producers;
 pub(crate) mod sasl;
 pub(crate) mod share_records;
-pub mod share_states;
+pub(crate) mod share_states;
 pub(crate) mod telemetry;
 pub(crate) mod tokens;
 pub(crate) mod topics;

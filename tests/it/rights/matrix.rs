@@ -69,6 +69,13 @@ use klamm::protocol::messages::unregister_broker_request::UnregisterBrokerReques
 use klamm::protocol::messages::unregister_controller_request::UnregisterControllerRequest;
 use klamm::protocol::messages::update_features_request::UpdateFeaturesRequest;
 use klamm::protocol::messages::write_txn_markers_request as markers;
+use klamm::protocol::messages::initialize_share_group_state_request::InitializeShareGroupStateRequest as InitializeState;
+use klamm::protocol::messages::read_share_group_state_request::ReadShareGroupStateRequest as ReadState;
+use klamm::protocol::messages::write_share_group_state_request::WriteShareGroupStateRequest as WriteState;
+use klamm::protocol::messages::delete_share_group_state_request::DeleteShareGroupStateRequest as DeleteState;
+use klamm::protocol::messages::read_share_group_state_summary_request::ReadShareGroupStateSummaryRequest as SummarizeState;
+use klamm::coordinator::share::state::{State, StateApi};
+use klamm::types::Uuid;
 use klamm::protocol::{ApiKey, ErrorCode, Request};
 use klamm::security::rights::Operation::{
     self, All, Alter, AlterConfigs, ClusterAction, Create, CreateTokens, Delete, Describe, DescribeConfigs,
@@ -174,6 +181,10 @@ fn topic(name: &str) -> Vec<CreatableTopic> {
     vec![CreatableTopic { name: name.into(), num_partitions: 1, replication_factor: 1, ..Default::default() }]
 }
 
+fn share_state<A: StateApi>() -> A {
+    A::asking("g", vec![((Uuid([7; 16]), 0), State::default())])
+}
+
 fn txn_topic() -> Vec<AddPartitionsToTxnTopic> {
     vec![AddPartitionsToTxnTopic { name: "t".into(), partitions: vec![0], ..Default::default() }]
 }
@@ -230,6 +241,18 @@ fn rows() -> Vec<Row> {
             => |it| it.coordinators[0].error_code, [(Group, "g", Describe)];
         FindCoordinatorRequest 4 "of a transaction" { key_type: 1, coordinator_keys: vec!["x".into()], }
             => |it| it.coordinators[0].error_code, [(TransactionalId, "x", Describe)];
+        FindCoordinatorRequest 6 "of a share partition" { key_type: 2, coordinator_keys: vec!["g".into()], }
+            => |it| it.coordinators[0].error_code, [(Cluster, CLUSTER, ClusterAction)];
+        InitializeState 0 "" { group_id: "g".into(), topics: share_state::<InitializeState>().topics, }
+            => |it| it.results[0].partitions[0].error_code, [(Cluster, CLUSTER, ClusterAction)];
+        ReadState 0 "" { group_id: "g".into(), topics: share_state::<ReadState>().topics, }
+            => |it| it.results[0].partitions[0].error_code, [(Cluster, CLUSTER, ClusterAction)];
+        WriteState 0 "" { group_id: "g".into(), topics: share_state::<WriteState>().topics, }
+            => |it| it.results[0].partitions[0].error_code, [(Cluster, CLUSTER, ClusterAction)];
+        DeleteState 0 "" { group_id: "g".into(), topics: share_state::<DeleteState>().topics, }
+            => |it| it.results[0].partitions[0].error_code, [(Cluster, CLUSTER, ClusterAction)];
+        SummarizeState 0 "" { group_id: "g".into(), topics: share_state::<SummarizeState>().topics, }
+            => |it| it.results[0].partitions[0].error_code, [(Cluster, CLUSTER, ClusterAction)];
         JoinGroupRequest 9 "" { group_id: "g".into(), session_timeout_ms: 10_000, protocol_type: "consumer".into(),
             protocols: vec![JoinGroupRequestProtocol { name: "range".into(), ..Default::default() }], }
             => |it| it.error_code, [(Group, "g", Read)];

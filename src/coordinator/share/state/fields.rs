@@ -2,9 +2,9 @@
 //! Kafka passes over tags that it does not know. Each of these is a row of big-endian int64:
 //!
 //! ```text
-//! 10000  scanned_to, released_ms, released_offset   the delay mark
-//! 10001  sequence                                   see `State::sequence`
-//! 10002  complete_count                             in the answer to a numbered read, where Kafka has no such field
+//! 10000  the delay mark: first_waiting, scanned_to, released_ms, released_offset
+//! 10001  the sequence of a read or a write
+//! 10002  the count of finished records, in the answer to a numbered read: Kafka has no field for it there
 //! ```
 
 use super::exchange::{Refusal, State};
@@ -31,7 +31,7 @@ fn get<const N: usize>(tags: &UnknownTags, wanted: u32) -> Option<[i64; N]> {
 impl State {
     /// The state that Kafka's fields and klamm's tags make together.
     pub(super) fn tagged(leader_epoch: i32, mut progress: Progress, tags: &UnknownTags) -> Self {
-        progress.delay = get(tags, DELAY_MARK).map(|[scanned_to, released_ms, released_offset]| DelayMark {
+        progress.delay = get(tags, DELAY_MARK).map(|[first_waiting, scanned_to, released_ms, released_offset]| DelayMark { first_waiting,
             scanned_to,
             released_ms,
             released_offset,
@@ -46,7 +46,7 @@ impl State {
     pub(super) fn tags(&self) -> UnknownTags {
         let mut tags = UnknownTags::default();
         if let Some(mark) = self.progress.delay {
-            put(&mut tags, DELAY_MARK, &[mark.scanned_to, mark.released_ms, mark.released_offset]);
+            put(&mut tags, DELAY_MARK, &[mark.first_waiting, mark.scanned_to, mark.released_ms, mark.released_offset]);
         }
         if let Some(sequence) = self.sequence {
             put(&mut tags, SEQUENCE, &[sequence]);

@@ -1,7 +1,7 @@
 //! The states of the share partitions that live in one partition of `__share_group_state`.
 //!
-//! Within a state epoch nothing goes back, however late or often a request arrives: not the start offset, not a delay
-//! mark, not a delivery count, and no finished record.
+//! Within a state epoch a request that arrives late or twice takes nothing back: not the start offset, not a delay mark,
+//! not a delivery count, and no finished record.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -125,13 +125,14 @@ impl Shard {
     ) -> Result<Option<Change>, Refusal> {
         check(around, key, &asked)?;
         match (operation, self.entries.get(key)) {
+(Operation::Read | Operation::Write, None) => Err(Refusal::Uninitialized),
+_ if !key.is_in(around.image) => Err(Refusal::Code(ErrorCode::UnknownTopicOrPartition)),
             (Operation::Summarize, _) | (Operation::Delete, None) => Ok(None),
             (Operation::Delete, Some(_)) => Ok(Some(Change::Tombstone)),
             (Operation::Initialize, Some(entry)) => entry.initialize(around, &asked.progress),
             (Operation::Initialize, None) => {
                 Ok(Some(Entry { snapshot_epoch: -1, ..Entry::default() }.begin(around, &asked.progress)))
             }
-            (Operation::Read | Operation::Write, None) => Err(Refusal::Uninitialized),
             (Operation::Read | Operation::Write, Some(entry))
                 if asked.leader_epoch < entry.state.leader_epoch =>
             {
@@ -275,7 +276,6 @@ fn check(around: &Surroundings<'_>, key: &ShareKey, asked: &State) -> Result<(),
     ];
     match numbers.into_iter().find(|(_, number)| *number < 0) {
         Some((name, _)) => Err(Refusal::Negative(name)),
-        None if !key.is_in(around.image) => Err(Refusal::Code(ErrorCode::UnknownTopicOrPartition)),
         // A failed append would cost all share partitions of the shard a load.
         None if !fits(around, key, asked) => Err(Refusal::Code(ErrorCode::MessageTooLarge)),
         None => Ok(()),
