@@ -131,8 +131,6 @@ macro_rules! records {
 /// A group of a type that is not coordinated here.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ForeignKind {
-    /// A share group.
-    Share,
     /// A streams group.
     Streams,
 }

@@ -58,7 +58,7 @@ impl Group {
         match self {
             Self::Classic(_) => GroupType::Classic,
             Self::Consumer(_) => GroupType::Consumer,
-            Self::Share(_) | Self::Foreign(ForeignKind::Share) => GroupType::Share,
+            Self::Share(_) => GroupType::Share,
             Self::Foreign(ForeignKind::Streams) => GroupType::Streams,
         }
     }
@@ -80,7 +80,7 @@ impl Group {
         match self {
             Self::Classic(group) => group.protocol_type.clone().unwrap_or_default(),
             Self::Consumer(_) => Str::from_static("consumer"),
-            Self::Share(_) | Self::Foreign(ForeignKind::Share) => Str::from_static("share"),
+            Self::Share(_) => Str::from_static("share"),
             Self::Foreign(ForeignKind::Streams) => Str::from_static("streams"),
         }
     }
