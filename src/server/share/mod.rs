@@ -1,3 +1,22 @@
-//! Share groups at work in a broker.
+//! Share groups at work in a broker: the share partitions that it leads. `coordinator::share` decides.
+//!
+//! | file | what it is |
+//! |---|---|
+//! | `sessions` | which members fetch here, and the share partitions that they use |
+//! | `slot` | one share partition behind its lock |
+//! | `keeper` | its task: loading, writing, expiry of locks |
+//! | `reader`, `excerpts` | its log, and few records of a large batch |
+//! | `dead_letters` | what becomes of the records that it gives up |
+//! | `persister` | the way to the share coordinator |
 
+mod dead_letters;
+mod excerpts;
+mod keeper;
 pub mod persister;
+mod reader;
+mod sessions;
+mod slot;
+
+pub use reader::Room;
+pub use sessions::{CLOSING_EPOCH, OPENING_EPOCH, PartitionId, ShareConnection, Shares, Turn};
+pub use slot::{Receipt, ShareSlot};
