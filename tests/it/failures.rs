@@ -58,6 +58,7 @@ const ROWS: &[(&str, &str)] = &[
     ("kip_966", "eligible leader replicas, unclean shutdown, last known leader"),
     ("kip_890_a_late_marker", "a marker of an older epoch is fenced by the log"),
     ("kip_890", "no hanging, late or torn transactions"),
+    ("kip_932", "a share group loses no record, and gets none again that it was told is acknowledged"),
     ("kip_853", "the quorum changes by directory id, with pre-vote and resignation"),
     // Bugs of Apache Kafka and Redpanda.
     ("kafka_1211", "follower bounce and leader kill between high watermark steps"),

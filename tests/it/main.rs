@@ -62,6 +62,7 @@ mod serving;
 mod settings_in_force;
 mod share_groups;
 mod share_records;
+mod share_simulation;
 mod share_states;
 mod snapshots;
 mod storage;

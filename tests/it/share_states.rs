@@ -1,18 +1,20 @@
 //! The share coordinator over a socket, as other brokers ask it.
 
-use klamm::protocol::messages::initialize_share_group_state_request::InitializeShareGroupStateRequest as Initialize;
-use klamm::protocol::messages::read_share_group_state_request::ReadShareGroupStateRequest as Read;
-use klamm::protocol::messages::write_share_group_state_request::WriteShareGroupStateRequest as Write;
-use klamm::protocol::messages::delete_share_group_state_request::DeleteShareGroupStateRequest as Delete;
-use klamm::protocol::messages::read_share_group_state_summary_request::ReadShareGroupStateSummaryRequest as Summarize;
 use klamm::coordinator::share::DeliveryState::{self, Acknowledged, Archived, Available};
 use klamm::coordinator::share::state::{Place, State, StateApi};
 use klamm::coordinator::share::{DelayMark, Progress, StateBatch};
 use klamm::protocol::ErrorCode;
+use klamm::protocol::messages::delete_share_group_state_request::DeleteShareGroupStateRequest as Delete;
 use klamm::protocol::messages::delete_topics_request::DeleteTopicsRequest;
 use klamm::protocol::messages::find_coordinator_request::FindCoordinatorRequest;
-use klamm::protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
+use klamm::protocol::messages::initialize_share_group_state_request::InitializeShareGroupStateRequest as Initialize;
+use klamm::protocol::messages::list_offsets_request::{
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
+};
 use klamm::protocol::messages::metadata_request::MetadataRequest;
+use klamm::protocol::messages::read_share_group_state_request::ReadShareGroupStateRequest as Read;
+use klamm::protocol::messages::read_share_group_state_summary_request::ReadShareGroupStateSummaryRequest as Summarize;
+use klamm::protocol::messages::write_share_group_state_request::WriteShareGroupStateRequest as Write;
 use tokio::net::UnixStream;
 
 use crate::adoption::{LOG, copy_of, start};
@@ -76,7 +78,8 @@ impl Scene {
     /// Of the coordinator's log.
     async fn offset(&mut self, timestamp: i64) -> i64 {
         let partitions = vec![ListOffsetsPartition { timestamp, ..Default::default() }];
-        let topics = vec![ListOffsetsTopic { name: "__share_group_state".into(), partitions, ..Default::default() }];
+        let topics =
+            vec![ListOffsetsTopic { name: "__share_group_state".into(), partitions, ..Default::default() }];
         let request = ListOffsetsRequest { replica_id: -1, topics, ..Default::default() };
         self.client.ask_latest(&request).await.topics[0].partitions[0].offset
     }
@@ -119,7 +122,9 @@ async fn each_offset_keeps_the_most_that_was_written_of_it_in_the_fewest_batches
         }
         let (mut expected, mut next) = (Vec::new(), start);
         for alike in model[start as usize..].chunk_by(PartialEq::eq) {
-            expected.extend(alike[0].map(|(_, count, state)| batch(next, next + alike.len() as i64 - 1, state, count)));
+            expected.extend(
+                alike[0].map(|(_, count, state)| batch(next, next + alike.len() as i64 - 1, state, count)),
+            );
             next += alike.len() as i64;
         }
         assert_eq!(scene.read().await, written(start, &expected).progress);
@@ -135,7 +140,10 @@ async fn earlier_leaders_and_other_state_epochs_are_fenced_also_after_a_restart(
     assert_eq!(scene.ask::<Write>(by(2)).await, Err(ErrorCode::FencedLeaderEpoch));
     assert_eq!(scene.ask::<Read>(by(2)).await, Err(ErrorCode::FencedLeaderEpoch));
     scene.ask::<Write>(by(3)).await.unwrap();
-    assert_eq!(scene.ask::<Initialize>(State::initial(STATE_EPOCH - 1, 0)).await, Err(ErrorCode::FencedStateEpoch));
+    assert_eq!(
+        scene.ask::<Initialize>(State::initial(STATE_EPOCH - 1, 0)).await,
+        Err(ErrorCode::FencedStateEpoch)
+    );
     scene.ask::<Initialize>(State::initial(STATE_EPOCH + 1, 1)).await.unwrap();
     assert_eq!(scene.ask::<Write>(by(3)).await, Err(ErrorCode::FencedStateEpoch));
     assert_eq!(scene.ask::<Read>(by(3)).await.unwrap().progress.start_offset, 1);
@@ -160,7 +168,8 @@ async fn an_initialization_that_arrives_twice_takes_no_progress_back() {
 async fn under_a_delay_mark_finished_records_are_forgotten_and_a_late_write_does_not_bring_them_back() {
     let mut scene = Scene::with(&[]).await;
     let marked = |sequence, batches: &[StateBatch]| {
-        let delay = Some(DelayMark { first_waiting: 1, scanned_to: 10, released_ms: sequence, released_offset: 4 });
+        let delay =
+            Some(DelayMark { first_waiting: 1, scanned_to: 10, released_ms: sequence, released_offset: 4 });
         let progress = Progress { delay, complete_count: 8, ..written(0, batches).progress };
         State { leader_epoch: 0, sequence: Some(sequence), progress }
     };
@@ -233,7 +242,8 @@ async fn the_log_is_pruned_to_one_snapshot_each_and_to_nothing_once_the_topic_is
     scene.client = scene.broker.connect();
     assert_eq!(scene.read().await, at(20).progress);
     assert_eq!(ask::<Read>(&mut scene.client, cold, State::default()).await, Ok(State::initial(1, 77)));
-    let delete = DeleteTopicsRequest { topic_names: vec!["t".into()], timeout_ms: 10_000, ..Default::default() };
+    let delete =
+        DeleteTopicsRequest { topic_names: vec!["t".into()], timeout_ms: 10_000, ..Default::default() };
     assert_eq!(scene.client.ask(5, &delete).await.responses[0].error_code, 0);
     scene.until_the_log_has(0).await;
 }
@@ -248,15 +258,22 @@ async fn states_that_kafka_wrote_are_read_and_go_on() {
         node.attach(theirs);
         let mut client = Client::over(ours);
         let topics = client.ask_latest(&MetadataRequest { topics: None, ..Default::default() }).await.topics;
-        let place = (topics.iter().find(|topic| topic.name.as_deref() == Some("shared")).unwrap().topic_id, 0);
+        let place =
+            (topics.iter().find(|topic| topic.name.as_deref() == Some("shared")).unwrap().topic_id, 0);
         let mut state = ask::<Read>(&mut client, place, State::default()).await.unwrap();
-        assert_eq!(state.progress.batches[..2], [batch(0, 1, Acknowledged, 1), batch(2, 2, Archived, 1)], "{name}");
+        assert_eq!(
+            state.progress.batches[..2],
+            [batch(0, 1, Acknowledged, 1), batch(2, 2, Archived, 1)],
+            "{name}"
+        );
         state.progress.start_offset = 9;
-        state.progress.delay = Some(DelayMark { first_waiting: 9, scanned_to: 9, released_ms: 0, released_offset: 0 });
+        state.progress.delay =
+            Some(DelayMark { first_waiting: 9, scanned_to: 9, released_ms: 0, released_offset: 0 });
         ask::<Write>(&mut client, place, state).await.unwrap();
         node.stop().await.unwrap();
         let segment = copy.path().join("__share_group_state-0/00000000000000000000.log");
-        let dumped = klamm().args(["dump-segment", "--share-group-state-decoder"]).arg(segment).output().unwrap();
+        let dumped =
+            klamm().args(["dump-segment", "--share-group-state-decoder"]).arg(segment).output().unwrap();
         let update = r#""startOffset":9,"stateBatches":[{"firstOffset":9,"lastOffset":9,"deliveryState":2,"#;
         assert!(String::from_utf8_lossy(&dumped.stdout).contains(update), "{dumped:?}");
     }

@@ -21,6 +21,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use flaw::Flaw;
+pub use world::image;
 use world::{Tally, World};
 
 /// How many seeds run where nothing else is said, and how much happens in each before it comes to rest.

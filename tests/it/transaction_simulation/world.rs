@@ -320,7 +320,8 @@ impl World {
     }
 }
 
-fn image(transaction_version: i16, topics: &[(&str, i32)]) -> Arc<Image> {
+/// A cluster with these topics, whose ids count from 1.
+pub fn image(transaction_version: i16, topics: &[(&str, i32)]) -> Arc<Image> {
     let mut builder = Image::default().builder();
     let mut records: Vec<MetadataRecord> = vec![
         FeatureLevelRecord {
