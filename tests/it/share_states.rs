@@ -236,7 +236,7 @@ async fn the_log_is_pruned_to_one_snapshot_each_and_to_nothing_once_the_topic_is
     }
     scene.until_the_log_has(2).await;
     scene.broker.stop().await;
-    let verified = klamm().args(["verify", "-d"]).arg(scene.broker.dir()).output().unwrap();
+    let verified = klamm().arg("verify").arg(scene.broker.dir()).output().unwrap();
     assert!(verified.status.success(), "{verified:?}");
     scene.broker.restart_stopped().await;
     scene.client = scene.broker.connect();
@@ -270,8 +270,12 @@ async fn states_that_kafka_wrote_are_read_and_go_on() {
         state.progress.delay =
             Some(DelayMark { first_waiting: 9, scanned_to: 9, released_ms: 0, released_offset: 0 });
         ask::<Write>(&mut client, place, state).await.unwrap();
-        node.stop().await.unwrap();
-        let segment = copy.path().join("__share_group_state-0/00000000000000000000.log");
+        node.shutdown().await.unwrap();
+        // Kafka's segment may be old enough to have been rolled.
+        let files = std::fs::read_dir(copy.path().join("__share_group_state-0"))
+            .unwrap()
+            .map(|file| file.unwrap().path());
+        let segment = files.filter(|path| path.extension().is_some_and(|it| it == "log")).max().unwrap();
         let dumped =
             klamm().args(["dump-segment", "--share-group-state-decoder"]).arg(segment).output().unwrap();
         let update = r#""startOffset":9,"stateBatches":[{"firstOffset":9,"lastOffset":9,"deliveryState":2,"#;

@@ -11,6 +11,7 @@ mod places;
 mod replicas;
 mod roles;
 mod share_groups;
+mod share_states;
 mod strangers;
 mod transactions;
 
