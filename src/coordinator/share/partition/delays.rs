@@ -33,6 +33,7 @@ pub(super) struct Delays {
 }
 
 impl Delays {
+    /// Goes on from a stored mark, under which about `count` records wait.
     pub fn resume(mark: &DelayMark, count: usize) -> Self {
         Self {
             released: Some(Timed { not_before_ms: mark.released_ms, offset: mark.released_offset }),
@@ -49,10 +50,12 @@ impl Delays {
         DelayMark { first_waiting, scanned_to, released_ms, released_offset }
     }
 
+    /// Whether it is known that nothing waits.
     pub fn is_empty(&self) -> bool {
         self.waiting.is_empty() && self.unread.is_empty()
     }
 
+    /// How many records wait: an estimate until the log has been read again.
     pub fn count(&self) -> usize {
         self.waiting.len() + if self.unread.is_empty() { 0 } else { self.unread_count }
     }
@@ -63,6 +66,7 @@ impl Delays {
         known.into_iter().chain(self.next_unread()).min()
     }
 
+    /// When the next record is due; not known until the log has been read again.
     pub fn next_due_ms(&self) -> Option<i64> {
         self.waiting.peek().filter(|_| self.unread.is_empty()).map(|first| first.0.not_before_ms)
     }
@@ -90,6 +94,7 @@ impl Delays {
         Some(record.offset)
     }
 
+    /// Where reading the log again goes on.
     pub fn next_unread(&self) -> Option<i64> {
         self.unread.clone().next()
     }

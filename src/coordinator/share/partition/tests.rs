@@ -1,3 +1,5 @@
+//! A share partition under one leader, with the test in the place of the log and the share coordinator.
+
 use std::collections::BTreeMap;
 
 use super::*;

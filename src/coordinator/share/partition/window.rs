@@ -41,14 +41,17 @@ impl Run {
         Self { first, last, state: State::Available, delivery_count: 0, is_written: false }
     }
 
+    /// How many offsets.
     pub fn count(&self) -> i64 {
         self.last - self.first + 1
     }
 
+    /// Its lock, while it is acquired.
     pub fn lock(&self) -> Option<&Lock> {
         if let State::Acquired(lock) = &self.state { Some(lock) } else { None }
     }
 
+    /// Whether this member has its lock.
     pub fn is_held_by(&self, member: &str) -> bool {
         self.lock().is_some_and(|lock| &*lock.member == member)
     }
@@ -73,10 +76,12 @@ impl Window {
         self.count
     }
 
+    /// In the order of offsets.
     pub fn runs(&self) -> impl Iterator<Item = &Run> {
         self.runs.values()
     }
 
+    /// The same, for changes that leave their offsets alone.
     pub fn runs_mut(&mut self) -> impl Iterator<Item = &mut Run> {
         self.runs.values_mut()
     }
@@ -86,6 +91,7 @@ impl Window {
         self.runs.range(first..).map(|(_, run)| run).take_while(move |run| run.first <= last)
     }
 
+    /// The available runs that end at `offset` or behind it.
     pub fn available_from(&self, offset: i64) -> impl Iterator<Item = &Run> {
         self.within(offset, i64::MAX).filter(|run| run.state == State::Available)
     }
@@ -112,6 +118,7 @@ impl Window {
         self.remove(&keys)
     }
 
+    /// Removes whole runs.
     pub fn take_where(&mut self, is_chosen: impl Fn(&Run) -> bool) -> Vec<Run> {
         let keys: Vec<i64> = self.runs().filter(|run| is_chosen(run)).map(|run| run.last).collect();
         self.remove(&keys)
