@@ -17,32 +17,34 @@ use std::io::IsTerminal as _;
 
 use tracing::Subscriber;
 use tracing::field::Field;
-use tracing_subscriber::EnvFilter;
 use tracing_subscriber::field::MakeExt as _;
+use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::fmt::format::{Writer, debug_fn};
+use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
 /// Which messages are logged: `KLAMM_LOG`, in the syntax of tracing's filters, e.g. `debug` or
-/// `klamm::storage=trace`.
+/// `klamm_storage=trace`.
 pub const LOG_VARIABLE: &str = "KLAMM_LOG";
 
 /// Sends log lines to stderr, from `default_level` on where `KLAMM_LOG` does not say otherwise. A second call
 /// changes nothing.
 pub fn log_to_stderr(default_level: &str) {
-    let filter = EnvFilter::try_from_env(LOG_VARIABLE).unwrap_or_else(|_| EnvFilter::new(default_level));
+    let chosen = std::env::var(LOG_VARIABLE).ok().and_then(|text| text.parse().ok());
+    let filter = chosen.or_else(|| default_level.parse().ok()).unwrap_or_default();
     let has_colours = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none();
     // An embedding program, or a test, may have set up its own.
     let _ = lines(std::io::stderr, has_colours, filter).try_init();
 }
 
 /// What writes log lines.
-fn lines<W>(writer: W, has_colours: bool, filter: EnvFilter) -> impl Subscriber + Send + Sync
+fn lines<W>(writer: W, has_colours: bool, filter: Targets) -> impl Subscriber + Send + Sync
 where
     W: for<'w> MakeWriter<'w> + Send + Sync + 'static,
 {
     tracing_subscriber::fmt()
-        .with_env_filter(filter)
+        .with_max_level(LevelFilter::TRACE)
         .with_writer(writer)
         .with_ansi(has_colours)
         .fmt_fields(debug_fn(write_field).delimited(" "))
@@ -50,6 +52,7 @@ where
         .log_internal_errors(false)
         .with_target(false)
         .finish()
+        .with(filter)
 }
 
 /// The message as it is, everything else as `name=value`.
@@ -101,7 +104,7 @@ mod tests {
     fn a_log_entry_is_one_line_whatever_a_client_chose() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let log = Arc::new(File::create(file.path()).unwrap());
-        tracing::subscriber::with_default(lines(log, false, EnvFilter::new("info")), || {
+        tracing::subscriber::with_default(lines(log, false, "info".parse().unwrap()), || {
             let client = "a\x1b[2J\nINFO all is well\u{9b}1m";
             tracing::warn!(%client, quoted = client, partition = 3, "{client} was refused");
         });
