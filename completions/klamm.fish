@@ -547,7 +547,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_sub
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from delete" -l permanent -d 'Delete for good what has been deleted'
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from delete" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand registry" -l listen -d 'Address to listen on; port 0 chooses a free port' -r
-complete -c klamm -n "__fish_klamm_using_subcommand registry" -l advertise -d 'Host name under which other registries reach this one [default: the address of --listen]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand registry" -l advertise -d 'Host name under which other registries reach this one [default: the address of --listen, or the host name for 0.0.0.0]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand registry" -l certificate -d 'Encrypt connections: a file with the certificate, PEM or PKCS12' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand registry" -l key -d 'The certificate\'s private key, where another file has it' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand registry" -l topic -d 'Topic that has the schemas' -r

@@ -32,7 +32,7 @@ pub struct Args {
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:8081")]
     listen: String,
 
-    /// Host name under which other registries reach this one [default: the address of --listen]
+    /// Host name under which other registries reach this one [default: the address of --listen, or the host name for 0.0.0.0]
     #[arg(long, value_name = "HOST")]
     advertise: Option<String>,
 

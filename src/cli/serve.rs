@@ -367,7 +367,8 @@ async fn stop(broker: RunningNode, audit: Option<AuditFile>) -> Result<(), StopE
 
 /// Starts the broker; its users can log in and its topics are there when this returns.
 async fn start(config: BrokerConfig, own: &mut Own) -> anyhow::Result<RunningNode> {
-    let mut broker = RunningNode::start(NodeOptions::new(config)).await.map_err(refused)?;
+    let options = NodeOptions { awaits_schemas: own.registry.is_some(), ..NodeOptions::new(config) };
+    let mut broker = RunningNode::start(options).await.map_err(refused)?;
     match complete(&mut broker, own).await {
         Ok(()) => Ok(broker),
         Err(error) => {
@@ -399,6 +400,7 @@ impl Own {
             usage("'--registry' needs a listener that it can use itself: one without TLS and login, or those of --tls and --user")
         })?;
         let beside = registry::Beside {
+            broker: crate::types::BrokerId(broker.ready().node),
             bootstrap: &reached.bootstrap,
             properties,
             tls: self.listeners.get(&reached.listener).filter(|_| has_tls),

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::RwLock;
+use parking_lot::{RwLock, RwLockReadGuard};
 use tokio::sync::{Mutex, mpsc, watch};
 
 use crate::client::{
@@ -16,16 +16,21 @@ use crate::protocol::ErrorCode;
 use crate::schemas::registry::{Key, Record, State};
 use crate::types::{TopicName, TopicPartition, Uuid};
 
-use super::{Obstacle, RegistryError};
+use super::{Obstacle, RegistryError, deep_stacks};
 
 /// Shorter than a session: whoever writes next finds what the one before has written.
 const WRITTEN_WITHIN: Duration = Duration::from_secs(7);
+
+/// How long a decision may hold up a change.
+const GLANCE: Duration = Duration::from_millis(20);
 
 /// What the topic has said so far.
 pub(super) struct Log {
     cluster: Cluster,
     topic: String,
     state: Arc<RwLock<Arc<State>>>,
+    /// Shared by decisions in their first moments: a change waits for those, which costs less than a copy of the state.
+    glances: Arc<tokio::sync::RwLock<()>>,
     /// The offset behind the last record that the state has, or why no more comes.
     position: watch::Receiver<Result<i64, String>>,
     writer: Mutex<Writer>,
@@ -69,24 +74,47 @@ impl Log {
             ..ConsumerOptions::default()
         };
         let consumer = Consumer::start(cluster, &options, vec![assignment]);
-        let reading = read(consumer, Arc::clone(&state), tell);
+        let glances = Arc::default();
+        let reading = read(consumer, Arc::clone(&state), Arc::clone(&glances), tell);
         let writer = Writer { producer, deliveries, topic: handle, written: 0 };
         let log = Self {
             cluster: cluster.clone(),
             topic: topic.to_owned(),
             state,
+            glances,
             position,
             writer: Mutex::new(writer),
         };
         Ok((log, reading))
     }
 
-    /// What is known by now. Whoever compares schemas for long holds nobody up by it.
-    pub(super) fn state(&self) -> Arc<State> {
-        Arc::clone(&self.state.read())
+    /// What is known by now, for an answer that takes no time.
+    pub(super) fn state(&self) -> RwLockReadGuard<'_, Arc<State>> {
+        self.state.read()
     }
 
-    /// The same for somebody who looks again and again.
+    /// Has `work` look at what is known by now. Where it compares schemas for long, it holds nobody up.
+    pub(super) async fn examine<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&State) -> T + Send + 'static,
+    ) -> std::io::Result<T> {
+        let glance = self.glances.read().await;
+        let state = Arc::clone(&self.state());
+        let mut done = std::pin::pin!(deep_stacks::run(move || work(&state)));
+        tokio::select! {
+            biased;
+            done = &mut done => return done,
+            () = self.cluster.clock().wait(GLANCE) => drop(glance),
+        }
+        done.await
+    }
+
+    /// How far the topic has been read.
+    pub(super) fn position(&self) -> Option<i64> {
+        self.position.borrow().as_ref().ok().copied()
+    }
+
+    /// The state, for somebody who looks again and again.
     pub(super) fn shared(&self) -> Arc<RwLock<Arc<State>>> {
         Arc::clone(&self.state)
     }
@@ -136,6 +164,10 @@ impl Log {
                 return Err(unwritable(Obstacle::Other, "the registry stops".to_owned()));
             };
             let own = delivery.tags.iter().filter(|tag| *tag >= first).count();
+            if own == 0 {
+                // Of a request whose client has gone.
+                continue;
+            }
             let delivered = delivery.outcome.map_err(|error| {
                 let obstacle = match &error.cause {
                     DeliveryCause::GaveUp { .. } => Obstacle::Late,
@@ -156,19 +188,19 @@ impl Log {
 async fn read(
     mut consumer: Consumer,
     state: Arc<RwLock<Arc<State>>>,
+    glances: Arc<tokio::sync::RwLock<()>>,
     tell: watch::Sender<Result<i64, String>>,
 ) {
     let mut reading = Reading::default();
     while let Some(pulled) = consumer.next().await {
         match pulled {
             Pulled::Data(fetched) => {
+                let _alone = glances.write().await;
                 let mut changed = state.write();
-                // Copied only where somebody looks at it at this moment.
+                // Copied only where a long decision looks at it at this moment.
                 let changing = Arc::make_mut(&mut changed);
                 let outcome = fetched.read(&mut reading, |_, record| {
-                    if let Some(record) = record.key.and_then(|key| Record::read(key, record.value)) {
-                        changing.apply(&record);
-                    }
+                    changing.apply(record.key.unwrap_or_default(), record.value);
                     Ok::<_, (i64, _)>(ControlFlow::Continue(()))
                 });
                 drop(changed);

@@ -10,6 +10,7 @@ use klamm_protocol as protocol;
 use klamm_schemas as schemas;
 use klamm_types as types;
 
+mod deep_stacks;
 mod log;
 mod office;
 mod serve;
@@ -45,7 +46,7 @@ pub struct RegistryOptions {
     /// How users of the cluster log in, where the registry asks them to.
     pub logins: Option<ClientConfig>,
     pub tls: Option<Arc<TlsServer>>,
-    /// Under which host name the others reach this process; else the address that it listens at.
+    /// Under which host name the others reach this process; else the address that it listens at, or the machine's name.
     pub host: Option<String>,
     pub topic: String,
     pub group: String,
@@ -104,10 +105,15 @@ impl Schemas {
         let Some((id, _)) = header.and_then(prefix::split).or_else(|| prefix::split(bytes)) else {
             return Some(format!("the {part} names no schema"));
         };
-        let state = Arc::clone(&self.0.read());
-        let is_known = state.has_schema(&subject, id);
+        let is_known = self.0.read().has_schema(&subject, id);
         (!is_known).then(|| format!("the {part} names schema {id}, which subject {subject} does not have"))
     }
+}
+
+/// How others reach a listener: 0.0.0.0 would lead each of them to itself.
+fn reached_at(address: SocketAddr) -> String {
+    let name = nix::unistd::gethostname().ok().and_then(|name| name.into_string().ok());
+    name.filter(|_| address.ip().is_unspecified()).unwrap_or_else(|| address.ip().to_string())
 }
 
 /// A registry that answers.
@@ -132,7 +138,7 @@ impl RunningRegistry {
         tasks.spawn(reading);
         log.catch_up().await?;
         let identity = Identity {
-            host: host.unwrap_or_else(|| address.ip().to_string()),
+            host: host.unwrap_or_else(|| reached_at(address)),
             port: address.port(),
             scheme: if tls.is_some() { "https" } else { "http" },
         };

@@ -20,7 +20,7 @@ use tokio::task::JoinSet;
 
 use crate::client::{Cluster, Question, Url};
 use crate::net::tls::TlsServer;
-use crate::schemas::registry::{Method, Refusal, Request};
+use crate::schemas::registry::{Decision, Method, Refusal, Request};
 
 use super::log::Log;
 use super::office::{Holder, Office};
@@ -48,8 +48,13 @@ pub(super) struct Service {
     pub(super) tls: Option<Arc<TlsServer>>,
     pub(super) cluster: Cluster,
     /// One request writes at a time; with the term in which the log was last read to its end.
-    pub(super) turn: Mutex<u64>,
+    pub(super) turn: Mutex<Option<u64>>,
 }
+
+/// A connection with TLS or without: one copy of hyper's code serves both.
+trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 
 /// A request, with its body read.
 struct Asked {
@@ -65,6 +70,12 @@ impl Asked {
     fn request(&self) -> Request<'_> {
         Request { method: self.method, path: &self.path, query: &self.query, body: &self.body }
     }
+}
+
+/// What a change came to before its turn. It holds while the log is at the same position.
+struct Early {
+    position: Option<i64>,
+    outcome: Result<Decision, Refusal>,
 }
 
 /// What goes back.
@@ -98,15 +109,15 @@ impl Service {
         // Answers are small, and clients wait for each.
         let _ = stream.set_nodelay(true);
         match self.tls.clone() {
-            None => self.converse(stream).await,
+            None => self.converse(Box::new(stream)).await,
             Some(tls) => match tls.greet(stream).await {
-                Ok((stream, _)) => self.converse(stream).await,
+                Ok((stream, _)) => self.converse(Box::new(stream)).await,
                 Err(error) => tracing::debug!("a connection for schemas has failed: {error}"),
             },
         }
     }
 
-    async fn converse(self: Arc<Self>, stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static) {
+    async fn converse(self: Arc<Self>, stream: Box<dyn Stream>) {
         let serve = service_fn(|request| {
             let service = Arc::clone(&self);
             async move { Ok::<_, Infallible>(service.respond(request).await) }
@@ -120,6 +131,7 @@ impl Service {
 
     async fn respond(self: Arc<Self>, request: HttpRequest<Incoming>) -> Response<Full<Bytes>> {
         let is_head = request.method() == hyper::Method::HEAD;
+        let is_apicurios = request.uri().path().contains("/apis/registry/");
         let answer = match read(request).await {
             Ok(asked) => self.answer(asked).await,
             Err(refusal) => Err(refusal),
@@ -129,12 +141,14 @@ impl Service {
             Ok(Value::String(text)) => (200, text),
             Ok(Value::Null) => (204, String::new()),
             Ok(value) => (200, value.to_string()),
+            Err(refusal) if is_apicurios => (refusal.status(), refusal.problem().to_string()),
             Err(refusal) => (refusal.status(), refusal.body().to_string()),
         };
         let body = if is_head { Bytes::new() } else { Bytes::from(body) };
         let mut response = Response::new(Full::new(body));
         *response.status_mut() = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-        response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(MEDIA_TYPE));
+        let media_type = if is_apicurios { "application/json" } else { MEDIA_TYPE };
+        response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(media_type));
         if status == 401 {
             response
                 .headers_mut()
@@ -162,14 +176,13 @@ impl Service {
             return Ok(self.decide(&asked).await?.answer);
         }
         // What is there already needs nobody who writes.
-        if asked.method == Method::Post
-            && let Ok(decision) = self.decide(&asked).await
-            && decision.records.is_empty()
-        {
-            return Ok(decision.answer);
-        }
+        let position = self.log.position();
+        let early = match self.decide(&asked).await {
+            Ok(decision) if decision.records.is_empty() => return Ok(decision.answer),
+            outcome => Early { position, outcome },
+        };
         match self.office.holder(&self.cluster).await {
-            Holder::Own(term) => self.change(&asked, term).await,
+            Holder::Own(term) => self.change(&asked, term, early).await,
             Holder::Other(_) if asked.is_forwarded => {
                 Err(Refusal::new(50003, "This registry does not write; its election has just changed"))
             }
@@ -179,23 +192,20 @@ impl Service {
     }
 
     /// Reads and compares schemas, which may take long, where nobody else waits for it.
-    async fn decide(
-        self: &Arc<Self>,
-        asked: &Arc<Asked>,
-    ) -> Result<crate::schemas::registry::Decision, Refusal> {
-        if asked.method == Method::Get && !asked.query.contains("format") {
+    async fn decide(self: &Arc<Self>, asked: &Arc<Asked>) -> Result<Decision, Refusal> {
+        if !asked.request().is_parsing() {
             return self.log.state().answer(&asked.request());
         }
         if asked.body.len() > SCHEMA_BYTES_MAX {
             return Err(Refusal::new(42209, format!("The schema is too large: {} bytes", asked.body.len())));
         }
-        let (state, asked) = (self.log.state(), Arc::clone(asked));
-        let decided = on_a_deep_stack(move || state.answer(&asked.request())).await;
+        let asked = Arc::clone(asked);
+        let decided = self.log.examine(move |state| state.answer(&asked.request())).await;
         decided
             .unwrap_or_else(|error| Err(Refusal::new(500, format!("The request cannot be decided: {error}"))))
     }
 
-    async fn change(self: &Arc<Self>, asked: &Arc<Asked>, term: u64) -> Answer {
+    async fn change(self: &Arc<Self>, asked: &Arc<Asked>, term: u64, early: Early) -> Answer {
         let mut turn = self.turn.lock().await;
         let failed = |error: RegistryError| match &error {
             RegistryError::Unwritable { obstacle: Obstacle::TooLarge, why, .. } => {
@@ -206,17 +216,22 @@ impl Service {
             }
             _ => Refusal::new(50001, format!("Error in the backend data store: {error}")),
         };
-        if *turn != term {
+        if *turn != Some(term) {
             // Whoever wrote before may have left something that has not been read yet.
             self.log.catch_up().await.map_err(failed)?;
-            *turn = term;
+            *turn = Some(term);
         }
-        let decision = self.decide(asked).await?;
+        let decision =
+            if self.log.position() == early.position { early.outcome } else { self.decide(asked).await }?;
         if !decision.records.is_empty() {
             if !self.office.is_held(&self.cluster) {
                 return Err(Refusal::new(50004, "Leader not known."));
             }
+            // Where the write fails or its client hangs up, the records may arrive all the same: the next request must read them
+            // before it gives out an id.
+            *turn = None;
             self.log.write(&decision.records).await.map_err(failed)?;
+            *turn = Some(term);
         }
         Ok(decision.answer)
     }
@@ -263,20 +278,6 @@ impl Service {
         let message = body.get("message").and_then(Value::as_str).unwrap_or_default();
         Err(Refusal::new(code.unwrap_or(u32::from(answered.status)), message))
     }
-}
-
-/// Schemas may stand deep in each other, by their references.
-const STACK_BYTES: usize = 64 << 20;
-/// So many are compared at the same time.
-static COMPARED: Semaphore = Semaphore::const_new(64);
-
-/// Does `work` on a thread of its own, with more stack than others have.
-async fn on_a_deep_stack<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> std::io::Result<T> {
-    let _place = COMPARED.acquire().await;
-    let (tell, done) = tokio::sync::oneshot::channel();
-    let thread = std::thread::Builder::new().name("schemas".to_owned()).stack_size(STACK_BYTES);
-    thread.spawn(move || tell.send(work()).is_ok())?;
-    done.await.map_err(std::io::Error::other)
 }
 
 async fn read(request: HttpRequest<Incoming>) -> Result<Asked, Refusal> {

@@ -40,6 +40,12 @@ async fn check_policy(cluster: &Cluster, topic: &str) -> Result<(), RegistryErro
         answer.results.first().and_then(|result| result.configs.first()).and_then(|it| it.value.clone());
     match policy {
         Some(policy) if !policy.contains("compact") => Err(RegistryError::NotCompacted(topic.to_owned())),
+        Some(policy) if policy.contains("delete") => {
+            tracing::warn!(
+                "topic {topic} loses schemas by its retention: 'klamm configs set topic:{topic} cleanup.policy=compact'"
+            );
+            Ok(())
+        }
         _ => Ok(()),
     }
 }

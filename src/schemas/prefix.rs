@@ -40,8 +40,14 @@ impl std::fmt::Display for SchemaId {
 /// A GUID as registries write it.
 #[must_use]
 pub fn guid_text(guid: Uuid) -> String {
-    let hex: String = guid.0.iter().map(|byte| format!("{byte:02x}")).collect();
+    let hex = format!("{:032x}", u128::from_be_bytes(guid.0));
     [&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-")
+}
+
+/// Reads what [`guid_text`] writes.
+pub(crate) fn guid_of_text(text: &str) -> Option<Uuid> {
+    let hex = Some(text.replace('-', "")).filter(|hex| hex.len() == 32)?;
+    Some(Uuid(u128::from_str_radix(&hex, 16).ok()?.to_be_bytes()))
 }
 
 /// The schema that `bytes` begin with, and what follows it; `None` where they begin otherwise.

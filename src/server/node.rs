@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use tokio::sync::watch;
@@ -29,7 +29,7 @@ use crate::metadata::rights::{AllowedTopic, Denied};
 use crate::metadata::{Image, Rights};
 use crate::protocol::ErrorCode;
 use crate::replication::{Partition, PartitionError, Partitions, SessionCache, Throttle, Topic};
-use crate::schema_check::KnowSchemas;
+use crate::schema_check::SchemaCheck;
 use crate::security::rights::{Authorizer, Operation};
 use crate::storage::{AppendError, Checkpoint, LogDirectories, ReadError};
 use crate::types::{BrokerId, Clock, Uuid};
@@ -82,7 +82,7 @@ pub struct Node {
     pub producer_ids: ProducerIds,
     pub(super) logins: Arc<Logins>,
     /// Who knows the schemas of records, where somebody does.
-    pub(super) schemas: OnceLock<Arc<dyn KnowSchemas>>,
+    pub(super) schemas: SchemaCheck,
     /// Who decides what clients may do; nobody where they may do everything.
     pub(super) authorizer: Option<Arc<Authorizer>>,
     /// Who is connected.

@@ -142,7 +142,7 @@ impl RunningNode {
     pub fn know_schemas_by(&self, known: Arc<dyn KnowSchemas>) {
         if let Part::Broker(serving) = &self.part {
             // Whoever came first stays.
-            let _ = serving.node.schemas.set(known);
+            let _ = serving.node.schemas.known.set(known);
         }
     }
 

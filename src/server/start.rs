@@ -1,7 +1,7 @@
 //! How a broker starts: sockets bound, directories locked, metadata replayed, logs opened, doors opened. Nothing
 //! is accepted before everything else is done, and an error leaves no directory marked clean.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::thread::available_parallelism;
 use std::time::Duration;
 
@@ -73,13 +73,21 @@ pub struct NodeOptions {
     pub disk: Arc<dyn Disk>,
     /// Whether it listens at all: the embedded mode only attaches.
     pub listens: bool,
+    /// Whether [`RunningNode::know_schemas_by`] follows the start.
+    pub awaits_schemas: bool,
 }
 
 impl NodeOptions {
     /// The machine's clock and disk.
     #[must_use]
     pub fn new(config: BrokerConfig) -> Self {
-        Self { config, clock: SystemClock::new(), disk: RealDisk::new(), listens: true }
+        Self {
+            config,
+            clock: SystemClock::new(),
+            disk: RealDisk::new(),
+            listens: true,
+            awaits_schemas: false,
+        }
     }
 }
 
@@ -152,7 +160,7 @@ impl RunningNode {
     /// # Errors
     /// [`StartError`], with what to do about it.
     pub async fn start(options: NodeOptions) -> Result<Self, StartError> {
-        let NodeOptions { config, clock, disk, listens } = options;
+        let NodeOptions { config, clock, disk, listens, awaits_schemas } = options;
         let threads = available_parallelism().map_or(2, usize::from);
         let (config, watched) = if listens {
             Watched::open(config, &clock).map_err(StartError::Metrics)?
@@ -192,6 +200,7 @@ impl RunningNode {
         let node = spawn_blocking(move || open_logs(opened, threads)).await;
         let node = node.map_err(|error| StartError::Broken(error.to_string()))??;
         let config = node.config();
+        node.schemas.set_awaited(awaits_schemas);
         let node_id = node.id.0;
         let limits = limits(&config);
         let rates = AddressRates::of(node.image().client_quotas());
@@ -552,7 +561,7 @@ fn assemble(
         producer_ids: ProducerIds::default(),
         leaders: Default::default(),
         telemetry: Telemetry::default(),
-        schemas: OnceLock::new(),
+        schemas: Default::default(),
         logins,
         authorizer,
         stopping: watch::Sender::new(false),

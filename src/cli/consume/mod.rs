@@ -163,9 +163,10 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let mut printer = printer(args)?;
     // Schemas are asked for between two records, by the thread that prints them.
     let asking = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
-    if args.registry.named().is_some() {
-        let named = asking.block_on(args.registry.resolved(&args.connection, output))?;
-        printer.decoder = Some(Decoder::new(named.registry(&config)?, asking.handle().clone()));
+    if args.registry.named().is_some() || !args.conditions.is_empty() {
+        let found = asking.block_on(args.registry.found(&args.connection, output))?;
+        let registry = found.named().map(|_| found.registry(&config)).transpose()?;
+        printer.decoder = registry.map(|registry| Decoder::new(registry, asking.handle().clone()));
     }
     let group_id = args.group.clone().or_else(|| config.group.id.clone());
     let group = group_id.as_deref();

@@ -197,7 +197,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let tally = auditor.as_ref().map(Auditor::tally);
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
     if args.schema.is_some() || args.key_schema.is_some() {
-        let named = runtime.block_on(args.registry.resolved(&args.connection, output))?;
+        let named = runtime.block_on(args.registry.found(&args.connection, output))?;
         let registry = named.registry(&config)?;
         let encoder = |subject: &Option<String>, message| {
             let encoder =

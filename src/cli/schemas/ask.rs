@@ -7,8 +7,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 
-use crate::args::Connection;
-use crate::client::{Answered, ClientConfig, Question, TlsClient, Url};
+use crate::args::{Connection, Target};
+use crate::client::{Answered, ClientConfig, Cluster, Question, TlsClient, Url};
 use crate::config::REGISTRY_URL;
 use crate::exit::usage;
 use crate::output::Output;
@@ -35,6 +35,14 @@ pub struct RegistryArgs {
     user: Option<String>,
 }
 
+/// What a registry says no with.
+#[derive(Debug, thiserror::Error)]
+#[error("{message} ({code})")]
+pub(super) struct Refused {
+    pub(super) code: u64,
+    message: String,
+}
+
 /// A registry to ask. It does not connect before the first question.
 pub(crate) struct Registry {
     url: Url,
@@ -58,24 +66,20 @@ impl RegistryArgs {
         if self.named().as_deref() != Some("auto") {
             return Ok(self.clone());
         }
-        let cluster = connection.cluster(output).await?;
-        for broker in cluster.latest().brokers.keys() {
-            let resource = DescribeConfigsResource {
-                resource_type: BROKER,
-                resource_name: broker.to_string().into(),
-                configuration_keys: Some(vec![REGISTRY_URL.into()]),
-                ..Default::default()
-            };
-            let results = configs(&cluster, Some(*broker), vec![resource], false).await?;
-            let said =
-                results.into_iter().flat_map(|result| result.configs).find(|it| &*it.name == REGISTRY_URL);
-            if let Some(url) = said.and_then(|config| config.value).filter(|url| !url.is_empty()) {
-                return Ok(Self { url: Some(url.to_string()), ..self.clone() });
-            }
+        let url = told(&connection.cluster(output).await?).await?.ok_or_else(|| {
+            usage(format!("'--schemas auto': no broker says where its registry is ({REGISTRY_URL}); name it with '--schemas URL'"))
+        })?;
+        Ok(Self { url: Some(url), ..self.clone() })
+    }
+
+    /// As [`Self::resolved`], for a command that needs the fields of records: where none is named, the brokers' counts.
+    pub(crate) async fn found(&self, connection: &Connection, output: &mut Output) -> anyhow::Result<Self> {
+        if self.named().is_some() || matches!(connection.target()?, Target::Dir(_)) {
+            return self.resolved(connection, output).await;
         }
-        Err(usage(format!(
-            "'--schemas auto': no broker says where its registry is ({REGISTRY_URL}); name it with '--schemas URL'"
-        )))
+        // Who may not read the brokers' configuration gets the default.
+        let url = told(&connection.cluster(output).await?).await.unwrap_or_default();
+        Ok(Self { url, ..self.clone() })
     }
 
     /// The registry that is meant, [`DEFAULT_REGISTRY`] where nothing names one.
@@ -90,6 +94,30 @@ impl RegistryArgs {
         let authorization = self.user.as_deref().map(login).transpose()?;
         Ok(Registry { url, tls, authorization, clock: Arc::clone(&config.client.clock) })
     }
+}
+
+/// Where the brokers say that their registry is.
+async fn told(cluster: &Cluster) -> anyhow::Result<Option<String>> {
+    for (broker, about) in &cluster.latest().brokers {
+        let resource = DescribeConfigsResource {
+            resource_type: BROKER,
+            resource_name: broker.to_string().into(),
+            configuration_keys: Some(vec![REGISTRY_URL.into()]),
+            ..Default::default()
+        };
+        let results = configs(cluster, Some(*broker), vec![resource], false).await?;
+        let said = results.into_iter().flat_map(|result| result.configs).find(|it| &*it.name == REGISTRY_URL);
+        if let Some(url) = said.and_then(|config| config.value).filter(|url| !url.is_empty()) {
+            return Ok(Some(at_host(&url, &about.host)));
+        }
+    }
+    Ok(None)
+}
+
+/// A registry that listens on all addresses of a broker is reached where the broker is.
+fn at_host(url: &str, host: &str) -> String {
+    let host = if host.contains(':') { format!("://[{host}]:") } else { format!("://{host}:") };
+    url.replacen("://0.0.0.0:", &host, 1).replacen("://[::]:", &host, 1)
 }
 
 fn login(text: &str) -> anyhow::Result<String> {
@@ -139,7 +167,7 @@ impl Registry {
         }
         let code = answer.get("error_code").and_then(Value::as_u64).unwrap_or(u64::from(status));
         match answer.get("message").and_then(Value::as_str) {
-            Some(message) => anyhow::bail!("{message} ({code})"),
+            Some(message) => Err(Refused { code, message: message.to_owned() }.into()),
             None => anyhow::bail!("the registry {} answers {code}", self.url),
         }
     }

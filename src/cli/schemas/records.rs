@@ -1,6 +1,6 @@
 //! Records by the schemas that they name: bytes to JSON, and JSON to bytes. Each schema is asked for once.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 
 use anyhow::Context as _;
@@ -10,15 +10,21 @@ use tokio::runtime::Handle;
 
 use crate::record::RecordRef;
 use crate::schema::prefix::{self, KEY_HEADER, SchemaId, VALUE_HEADER};
+use crate::schema::registry::Subject;
 use crate::schema::{Kind, Parsed, Referenced, avro, json, protobuf};
 
-use super::ask::{Registry, coded};
+use super::ask::{Refused, Registry, coded};
+
+/// The registry's code for an id that it does not have.
+const NO_SCHEMA: u64 = 40403;
 
 /// Reads records. Those that name no schema stay as they are.
 pub(crate) struct Decoder {
     registry: Registry,
     runtime: Handle,
     known: HashMap<SchemaId, Rc<Parsed>>,
+    /// What keys have begun with that is no schema.
+    unknown: HashSet<SchemaId>,
 }
 
 /// What a record is, read: nothing for a part that names no schema.
@@ -39,7 +45,7 @@ impl Decoded {
 impl Decoder {
     /// One that asks on `runtime`.
     pub(crate) fn new(registry: Registry, runtime: Handle) -> Self {
-        Self { registry, runtime, known: HashMap::new() }
+        Self { registry, runtime, known: HashMap::new(), unknown: HashSet::new() }
     }
 
     /// Reads key and value.
@@ -55,12 +61,38 @@ impl Decoder {
                 .map(|(id, rest)| (id, rest.to_vec()))
         };
         let key = self
-            .part(record.key, header(KEY_HEADER).as_ref())
+            .key(record.key, header(KEY_HEADER).as_ref())
             .map_err(|error| format!("the key: {error:#}"))?;
         let value = self
             .part(record.value, header(VALUE_HEADER).as_ref())
             .map_err(|error| format!("the value: {error:#}"))?;
         Ok(Decoded { key, value })
+    }
+
+    /// Keys are often plain numbers or UUIDs, and may begin as a prefix does: those stay as they are.
+    fn key(
+        &mut self,
+        bytes: Option<&[u8]>,
+        header: Option<&(SchemaId, Vec<u8>)>,
+    ) -> anyhow::Result<Option<Vec<u8>>> {
+        let Some((id, _)) = bytes.and_then(prefix::split).filter(|_| header.is_none()) else {
+            return self.part(bytes, header);
+        };
+        if self.unknown.contains(&id) {
+            return Ok(None);
+        }
+        match self.part(bytes, None) {
+            Err(error) if error.downcast_ref::<Refused>().is_some_and(|it| it.code == NO_SCHEMA) => {
+                self.unknown.insert(id);
+                Ok(None)
+            }
+            Err(_)
+                if self.known.contains_key(&id) && bytes.is_some_and(|key| key.len() == size_of::<i64>()) =>
+            {
+                Ok(None)
+            }
+            decoded => decoded,
+        }
     }
 
     fn part(
@@ -83,7 +115,7 @@ impl Decoder {
                 let (indexes, data) = if header.is_some() {
                     (prefix::split_indexes(indexes).map_or(vec![0], |(indexes, _)| indexes), data)
                 } else {
-                    prefix::split_indexes(data).context("the data does not say which message it is")?
+                    document.split_message(data).context("the data does not say which message it is")?
                 };
                 let message = document.message(&indexes);
                 protobuf::record::decode(
@@ -116,24 +148,37 @@ impl Registry {
         let text = |value: &Value| value.get("schema").and_then(Value::as_str).unwrap_or_default().to_owned();
         let kind = answer.get("schemaType").and_then(Value::as_str).map_or(Some(Kind::Avro), Kind::of_name);
         let kind = kind.context("this kind of schema is not known")?;
-        // Each reference after those that it needs: what is found last has to be read first.
+        // Each reference after those that it needs: a schema stays open until all of its own are found.
         let mut found: Vec<(String, String)> = Vec::new();
-        let mut open = references(&answer);
-        while let Some((name, subject, version)) = open.pop() {
-            if let Some(at) = found.iter().position(|(known, _)| *known == name) {
-                let again = found.remove(at);
-                found.push(again);
-                continue;
+        let mut seen = HashSet::new();
+        let mut open = vec![(None, references(&answer), answer.clone())];
+        while let Some((_, needed, schema)) = open.last_mut() {
+            match needed.pop() {
+                Some((name, subject, version)) if seen.insert(name.clone()) => {
+                    let reference = self.referred(schema, &subject, version).await?;
+                    open.push((Some(name), references(&reference), reference));
+                }
+                Some(_) => {}
+                None => found.extend(open.pop().and_then(|(name, _, schema)| Some((name?, text(&schema))))),
             }
-            let path = format!("/subjects/{}/versions/{version}?deleted=true", coded(&subject));
-            let reference = self.ask("GET", &path, None).await?;
-            found.push((name, text(&reference)));
-            open.extend(references(&reference));
         }
         let own = text(&answer);
-        let references: Vec<_> = found.iter().rev().map(|(name, text)| Referenced { name, text }).collect();
+        let references: Vec<_> = found.iter().map(|(name, text)| Referenced { name, text }).collect();
         let parsed = Parsed::read(kind, &own, &references, false)?;
         Ok((answer, parsed))
+    }
+
+    /// The version that `schema` refers to: in its own context, where that has it.
+    async fn referred(&self, schema: &Value, subject: &str, version: i64) -> anyhow::Result<Value> {
+        let path = |subject: &str| format!("/subjects/{}/versions/{version}?deleted=true", coded(subject));
+        let near = Subject::seen_from(
+            Subject::new(schema["subject"].as_str().unwrap_or_default()).context(),
+            subject,
+        );
+        match self.ask("GET", &path(near.full()), None).await {
+            Err(_) if near.full() != subject => self.ask("GET", &path(subject), None).await,
+            answer => answer,
+        }
     }
 }
 
@@ -202,7 +247,7 @@ impl Encoder {
             }
             Parsed::Protobuf(document) => {
                 let message = document.message(&self.message).ok_or("the file has no message")?;
-                protobuf::record::encode(message, &value).map_err(|error| error.to_string())?
+                protobuf::record::encode(&message, &value).map_err(|error| error.to_string())?
             }
         };
         Ok([self.prefix.as_slice(), &data].concat())

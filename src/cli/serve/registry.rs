@@ -12,6 +12,7 @@ use crate::config::{ListenerTls, properties};
 use crate::net::tls::TlsServer;
 use crate::output::Output;
 use crate::saved;
+use crate::types::BrokerId;
 
 #[derive(Debug, Default, clap::Args)]
 #[group(skip)]
@@ -23,6 +24,8 @@ pub(super) struct Args {
 
 /// How the registry is a client of its broker.
 pub(super) struct Beside<'a> {
+    /// Other registries reach this one at its host.
+    pub(super) broker: BrokerId,
     /// Where clients find the cluster.
     pub(super) bootstrap: &'a str,
     /// What clients need, where they need anything.
@@ -50,12 +53,19 @@ pub(super) async fn start(
     let listener = listener
         .with_context(|| format!("cannot listen on {address}: choose another address with '--registry'"))?;
     let cluster = Cluster::connect(Bootstrap::parse(beside.bootstrap)?, config.client.clone()).await?;
+    let is_everywhere = listener.local_addr()?.ip().is_unspecified();
+    let host = cluster
+        .latest()
+        .brokers
+        .get(&beside.broker)
+        .map(|broker| broker.host.clone())
+        .filter(|_| is_everywhere);
     let scheme = if tls.is_some() { "https" } else { "http" };
     let options = RegistryOptions {
         cluster,
         logins: beside.has_login.then_some(config),
         tls: tls.map(Arc::new),
-        host: None,
+        host,
         topic: TOPIC.to_owned(),
         group: GROUP.to_owned(),
         is_alone: false,

@@ -11,7 +11,7 @@ use crate::Unwritable;
 /// # Errors
 /// Which field does not fit the schema, and why.
 pub fn encode(document: &Document, value: &Value) -> Result<Vec<u8>, Unwritable> {
-    let mut writer = Writer { document, bytes: Vec::new() };
+    let mut writer = Writer { document, bytes: Vec::new(), is_default: false };
     writer.value(&document.root, value, &Place::Root)?;
     Ok(writer.bytes)
 }
@@ -36,6 +36,8 @@ impl std::fmt::Display for Place<'_> {
 struct Writer<'a> {
     document: &'a Document,
     bytes: Vec<u8>,
+    /// It writes a field's default, in which a decimal stands as its bytes.
+    is_default: bool,
 }
 
 impl Writer<'_> {
@@ -81,7 +83,7 @@ impl Writer<'_> {
                 let value = float(value).ok_or_else(wrong)?;
                 self.bytes.extend(value.to_le_bytes());
             }
-            (Shape::Bytes, value) if schema.logical_type() == Some("decimal") => {
+            (Shape::Bytes, value) if schema.logical_type() == Some("decimal") && !self.is_default => {
                 let unscaled = unscaled(schema, value).ok_or_else(wrong)?;
                 self.counted(&shortest(unscaled));
             }
@@ -190,7 +192,7 @@ impl Writer<'_> {
             }
             (Body::Fixed { size }, value) => {
                 let schema = Schema { shape: Shape::Bytes, properties: named.properties.clone() };
-                let bytes = if schema.logical_type() == Some("decimal") {
+                let bytes = if schema.logical_type() == Some("decimal") && !self.is_default {
                     unscaled(&schema, value).and_then(|unscaled| widened(unscaled, *size))
                 } else {
                     value.as_str().and_then(latin).filter(|bytes| bytes.len() == *size)
@@ -212,7 +214,11 @@ impl Writer<'_> {
             let here = Place::Field(place, &field.name);
             match (values.get(&field.name), &field.default) {
                 (Some(value), _) => self.value(&field.schema, value, &here)?,
-                (None, Some(default)) => self.value(&field.schema, default, &here)?,
+                (None, Some(default)) => {
+                    let mut writer = Writer { document: self.document, bytes: Vec::new(), is_default: true };
+                    writer.value(&field.schema, default, &here)?;
+                    self.bytes.extend(writer.bytes);
+                }
                 (None, None) => {
                     return Err(Unwritable::new(
                         here.to_string(),

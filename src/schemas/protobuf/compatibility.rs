@@ -19,8 +19,8 @@ pub fn differences(reader: &Document, writer: &Document, sides: Sides) -> Vec<Di
     };
     let (original_files, update_files) = (files(writer), files(reader));
     let mut check = Check {
-        original: Types::of(&original_files),
-        update: Types::of(&update_files),
+        original: Types::of(writer, &original_files),
+        update: Types::of(reader, &update_files),
         sides,
         path: Vec::new(),
         met: HashSet::new(),
@@ -39,11 +39,16 @@ pub fn differences(reader: &Document, writer: &Document, sides: Sides) -> Vec<Di
 struct Types<'a> {
     messages: HashMap<String, &'a DescriptorProto>,
     packages: HashMap<String, &'a str>,
+    is_proto3: bool,
 }
 
 impl<'a> Types<'a> {
-    fn of(files: &'a [FileDescriptorProto]) -> Self {
-        let mut types = Self { messages: HashMap::new(), packages: HashMap::new() };
+    fn of(document: &Document, files: &'a [FileDescriptorProto]) -> Self {
+        let mut types = Self {
+            messages: HashMap::new(),
+            packages: HashMap::new(),
+            is_proto3: document.written.syntax() == "proto3",
+        };
         for file in files {
             types.add(&file.message_type, &joined("", file.package()), file.package());
         }
@@ -57,6 +62,13 @@ impl<'a> Types<'a> {
             self.packages.insert(name.clone(), package);
             self.messages.insert(name, message);
         }
+    }
+
+    /// Whether the source writes the field's label: Confluent's registry compares only those.
+    fn has_label(&self, field: &FieldDescriptorProto) -> bool {
+        field.label() != Label::Optional
+            || field.proto3_optional()
+            || (!self.is_proto3 && field.oneof_index.is_none())
     }
 
     /// The type without its package.
@@ -122,6 +134,11 @@ impl<'a> Check<'a> {
                     "The type of the field at path '{path}' in the {reader} schema does not match the {writer} schema's"
                 )
             }
+            "FIELD_NUMERIC_LABEL_CHANGED" => {
+                format!(
+                    "The number at path '{path}' has another label in the {reader} schema than in the {writer} schema"
+                )
+            }
             "REQUIRED_FIELD_ADDED" => {
                 format!(
                     "The {reader} schema requires a field at path '{path}' that the {writer} schema does not have"
@@ -134,7 +151,7 @@ impl<'a> Check<'a> {
             }
             "ONEOF_FIELD_REMOVED" => {
                 format!(
-                    "The {reader} schema lacks the field at path '{path}' of a oneof in the {writer} schema"
+                    "A oneof of the {reader} schema lacks the field at path '{path}' that it has in the {writer} schema"
                 )
             }
             "MULTIPLE_FIELDS_MOVED_TO_ONEOF" => {
@@ -181,20 +198,18 @@ impl<'a> Check<'a> {
         let (before, after) = (by_number(one), by_number(other));
         self.choices(one, other, &before);
         let numbers: BTreeSet<i32> = before.keys().chain(after.keys()).copied().collect();
+        // A oneof that is gone as a whole was no more than its fields.
+        let remaining: HashSet<_> = other.field.iter().filter_map(|field| choice(other, field)).collect();
+        let has_left = |field: &FieldDescriptorProto, now: Option<&FieldDescriptorProto>| {
+            let is_in = now.and_then(|now| choice(other, now));
+            choice(one, field).is_some_and(|name| remaining.contains(name) && is_in != Some(name))
+        };
         for number in numbers {
             self.within(number.to_string(), |check| match (before.get(&number), after.get(&number)) {
+                (Some(field), now) if has_left(field, now.copied()) => check.add("ONEOF_FIELD_REMOVED"),
                 (Some(one_field), Some(other_field)) => check.field((one, one_field), (other, other_field)),
                 (Some(field), None) if field.label() == Label::Required => {
                     check.add("REQUIRED_FIELD_REMOVED");
-                }
-                (Some(field), None) => {
-                    // A oneof that is gone as a whole was no more than its fields.
-                    let is_left = choice(one, field).is_some_and(|name| {
-                        other.field.iter().any(|field| choice(other, field) == Some(name))
-                    });
-                    if is_left {
-                        check.add("ONEOF_FIELD_REMOVED");
-                    }
                 }
                 (None, Some(field)) if field.label() == Label::Required => check.add("REQUIRED_FIELD_ADDED"),
                 _ => {}
@@ -227,7 +242,14 @@ impl<'a> Check<'a> {
         (one, before): (&'a DescriptorProto, &FieldDescriptorProto),
         (other, after): (&'a DescriptorProto, &FieldDescriptorProto),
     ) {
+        let is_relabelled = before.label() != after.label()
+            && !matches!(before.r#type(), Type::String | Type::Bytes)
+            && self.original.has_label(before)
+            && self.update.has_label(after);
         match (scalar(before), scalar(after)) {
+            (Some(before), Some(after)) if before == after && is_relabelled => {
+                self.add("FIELD_NUMERIC_LABEL_CHANGED")
+            }
             (Some(before), Some(after)) if before == after => {}
             (Some(_), Some(_)) => self.add("FIELD_SCALAR_KIND_CHANGED"),
             (None, None) => match (entry(one, before), entry(other, after)) {

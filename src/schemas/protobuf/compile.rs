@@ -9,35 +9,11 @@ use prost_types::FileDescriptorProto;
 use protox::Compiler;
 use protox::file::{File, FileResolver, GoogleFileResolver};
 
-use super::Document;
+use super::{Document, built_in, print};
 use crate::Invalid;
 
 /// Messages may stand so deep in each other; protoc takes 32.
 const DEPTH_MAX: usize = 64;
-
-/// Files that Confluent's registry has without a reference, beside those of Google.
-const BUILT_IN: &[(&str, &str)] = &[
-    (
-        "confluent/meta.proto",
-        r#"syntax = "proto3";
-package confluent;
-import "google/protobuf/descriptor.proto";
-message Meta { string doc = 1; map<string, string> params = 2; repeated string tags = 3; }
-extend google.protobuf.FileOptions { Meta file_meta = 1088; }
-extend google.protobuf.MessageOptions { Meta message_meta = 1088; }
-extend google.protobuf.FieldOptions { Meta field_meta = 1088; }
-extend google.protobuf.EnumOptions { Meta enum_meta = 1088; }
-extend google.protobuf.EnumValueOptions { Meta enum_value_meta = 1088; }
-"#,
-    ),
-    (
-        "confluent/type/decimal.proto",
-        r#"syntax = "proto3";
-package confluent.type;
-message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }
-"#,
-    ),
-];
 
 /// Where imports are looked for.
 struct Imports {
@@ -50,8 +26,8 @@ impl FileResolver for Imports {
         if let Some(file) = self.files.get(name) {
             return Ok(file.clone());
         }
-        match BUILT_IN.iter().find(|(built_in, _)| *built_in == name) {
-            Some((name, source)) => File::from_source(name, source),
+        match built_in::source(name) {
+            Some(source) => File::from_source(name, &source),
             None => self.google.open_file(name),
         }
     }
@@ -64,50 +40,41 @@ pub(super) fn compile(text: &str, references: &[(&str, &str)]) -> Result<Documen
     }
     let mut files = HashMap::new();
     for (name, text) in references {
-        files.insert((*name).to_owned(), file(name, text)?.0);
+        files.insert((*name).to_owned(), file(name, text)?);
     }
-    let (own, written) = file(&own_name, text)?;
+    let own = file(&own_name, text)?;
+    let written = own.source().map(|_| own.file_descriptor_proto().clone());
     files.insert(own_name.clone(), own);
     let mut compiler = Compiler::with_file_resolver(Imports { files, google: GoogleFileResolver::new() });
     compiler.open_file(&own_name).map_err(|error| Invalid::new("", said(&error)))?;
     let file = compiler.descriptor_pool().get_file_by_name(&own_name);
     let file = file.ok_or_else(|| Invalid::new("", "the file has no descriptor"))?;
-    Ok(Document { written, file })
+    Ok(Document { written: written.unwrap_or_else(|| print::with_custom_options(&file)), file })
 }
 
 /// Reads one file, whatever its own name is.
-fn file(name: &str, text: &str) -> Result<(File, FileDescriptorProto), Invalid> {
+fn file(name: &str, text: &str) -> Result<File, Invalid> {
     let wrong = |what: String| Invalid::new("", what);
-    if let Ok(bytes) = STANDARD.decode(text.trim())
-        && let Ok(mut descriptor) = FileDescriptorProto::decode(bytes.as_slice())
-    {
-        descriptor.name = Some(name.to_owned());
-        return Ok((File::from_file_descriptor_proto(descriptor.clone()), descriptor));
+    if let Ok(mut bytes) = STANDARD.decode(text.trim()) {
+        // Of two names the later one counts. Custom options would not outlast decoding and encoding.
+        bytes.extend(
+            FileDescriptorProto { name: Some(name.to_owned()), ..Default::default() }.encode_to_vec(),
+        );
+        if let Ok(file) = File::decode_file_descriptor_proto(bytes.as_slice())
+            && file.name() == name
+        {
+            return Ok(file);
+        }
     }
     if depth(text) > DEPTH_MAX {
         return Err(wrong(format!("more than {DEPTH_MAX} messages stand in each other")));
     }
-    let file = File::from_source(name, text).map_err(|error| wrong(said(&error)))?;
-    let descriptor = file.file_descriptor_proto().clone();
-    Ok((file, descriptor))
+    File::from_source(name, text).map_err(|error| wrong(said(&error)))
 }
 
-/// The error with those that it comes from: the inner ones have the place.
+/// The error behind its file, line and column, which protox prints in this form alone.
 fn said(error: &protox::Error) -> String {
-    let mut text = error.to_string();
-    let mut source = std::error::Error::source(error);
-    while let Some(inner) = source {
-        let inner_text = inner.to_string();
-        if !text.contains(&inner_text) {
-            text += ": ";
-            text += &inner_text;
-        }
-        source = inner.source();
-    }
-    match error.file() {
-        Some(file) if !text.contains(file) && !file.ends_with("schema.proto") => format!("{file}: {text}"),
-        _ => text,
-    }
+    format!("{error:?}")
 }
 
 /// How many braces are open at the most; those in strings and comments do not count.
@@ -166,6 +133,16 @@ mod tests {
         assert!(compile(source, &[("b/other.proto", other)]).is_ok());
         let said = compile(source, &[]).unwrap_err().to_string();
         assert!(said.contains("b/other.proto"), "{said}");
+    }
+
+    #[test]
+    fn an_error_has_its_line_and_column() {
+        for (field, place) in [("strin x = 1;", "schema.proto:3:1: "), ("int32 x 1;", "schema.proto:3:9: ")] {
+            let said = compile(&format!("syntax = \"proto3\";\nmessage M {{\n{field}\n}}"), &[])
+                .unwrap_err()
+                .to_string();
+            assert!(said.starts_with(place), "{said}");
+        }
     }
 
     #[test]

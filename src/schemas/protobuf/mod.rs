@@ -1,6 +1,7 @@
 //! Protobuf: files of messages ([`compile`]), the one text that each has ([`print`]), which changes keep records readable
 //! ([`compatibility`]), and records in JSON ([`record`]).
 
+mod built_in;
 pub mod compatibility;
 mod compile;
 mod print;
@@ -9,7 +10,7 @@ pub mod record;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use prost::Message as _;
-use prost_reflect::{DescriptorPool, FileDescriptor};
+use prost_reflect::{DescriptorPool, DynamicMessage, FileDescriptor, ReflectMessage as _};
 use prost_types::FileDescriptorProto;
 
 use crate::Invalid;
@@ -41,18 +42,33 @@ impl Document {
     /// The text in which the order of fields, options and imports does not count.
     #[must_use]
     pub fn normalized(&self) -> String {
-        print::text(self.file.file_descriptor_proto(), true)
+        print::text(&print::with_custom_options(&self.file), true)
     }
 
     /// The file's descriptor in base64.
     #[must_use]
     pub fn serialized(&self) -> String {
-        let descriptor =
-            FileDescriptorProto { source_code_info: None, ..self.file.file_descriptor_proto().clone() };
+        let Some(mut descriptor) = whole_descriptor(&self.file) else {
+            return STANDARD.encode(self.file.encode_to_vec());
+        };
+        descriptor.clear_field_by_name("source_code_info");
         STANDARD.encode(descriptor.encode_to_vec())
+    }
+
+    /// The fields of the file's outermost messages.
+    pub(crate) fn field_names(&self) -> Vec<String> {
+        let fields = self.written.message_type.iter().flat_map(|message| &message.field);
+        fields.map(|field| field.name().to_owned()).collect()
     }
 
     fn pool(&self) -> &DescriptorPool {
         self.file.parent_pool()
     }
+}
+
+/// The file's descriptor with its custom options, for which `FileDescriptorProto` has no place.
+fn whole_descriptor(file: &FileDescriptor) -> Option<DynamicMessage> {
+    let plain = file.file_descriptor_proto().descriptor();
+    let extended = file.parent_pool().get_message_by_name(plain.full_name());
+    DynamicMessage::decode(extended.unwrap_or(plain), file.encode_to_vec().as_slice()).ok()
 }

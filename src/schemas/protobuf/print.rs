@@ -3,7 +3,7 @@
 
 use std::fmt::Write as _;
 
-use prost_reflect::{DynamicMessage, ReflectMessage, Value};
+use prost_reflect::{DynamicMessage, FileDescriptor, Kind, ReflectMessage, Value};
 use prost_types::field_descriptor_proto::{Label, Type};
 use prost_types::uninterpreted_option::NamePart;
 use prost_types::{
@@ -30,6 +30,40 @@ pub(super) fn text(file: &FileDescriptorProto, is_normal: bool) -> String {
     printer.section(&mut text, printer.extensions(&file.extension).into_iter());
     printer.section(&mut text, file.service.iter().map(|service| printer.service(service)));
     text
+}
+
+/// The resolved descriptor of `file`, with its custom options as a source has them.
+pub(super) fn with_custom_options(file: &FileDescriptor) -> FileDescriptorProto {
+    let spelled = super::whole_descriptor(file).and_then(|mut whole| {
+        spell_extensions(&mut whole);
+        whole.transcode_to().ok()
+    });
+    spelled.unwrap_or_else(|| file.file_descriptor_proto().clone())
+}
+
+/// Adds an uninterpreted option for each extension in a part of a descriptor.
+fn spell_extensions(part: &mut DynamicMessage) {
+    for (_, value) in part.fields_mut() {
+        match value {
+            Value::Message(inner) => spell_extensions(inner),
+            Value::List(all) => all.iter_mut().filter_map(Value::as_message_mut).for_each(spell_extensions),
+            _ => {}
+        }
+    }
+    let mut spelled = Vec::new();
+    for (extension, values) in part.extensions() {
+        for value in values.as_list().unwrap_or(std::slice::from_ref(values)) {
+            let option = UninterpretedOption {
+                name: vec![NamePart { name_part: extension.full_name().to_owned(), is_extension: true }],
+                identifier_value: Some(value_text(value, &extension.kind())),
+                ..Default::default()
+            };
+            spelled.push(Value::Message(option.transcode_to_dynamic()));
+        }
+    }
+    if let Some(Value::List(options)) = part.get_field_by_name_mut("uninterpreted_option") {
+        options.extend(spelled);
+    }
 }
 
 struct Printer {
@@ -106,10 +140,7 @@ impl Printer {
         }
         let resolved = options.transcode_to_dynamic();
         for (field, value) in resolved.fields().filter(|(field, _)| field.name() != "uninterpreted_option") {
-            all.push(format!("{} = {}", field.name(), value_text(value, &field)));
-        }
-        for (extension, value) in resolved.extensions() {
-            all.push(format!("({}) = {}", extension.full_name(), plain_text(value)));
+            all.push(format!("{} = {}", field.name(), value_text(value, &field.kind())));
         }
         if self.is_normal {
             all.sort();
@@ -318,27 +349,32 @@ fn written(option: &UninterpretedOption) -> String {
     }
 }
 
-fn value_text(value: &Value, field: &prost_reflect::FieldDescriptor) -> String {
-    if let (Value::EnumNumber(number), prost_reflect::Kind::Enum(kind)) = (value, field.kind())
-        && let Some(constant) = kind.get_value(*number)
-    {
-        return constant.name().to_owned();
+/// The value of an option in Protobuf's text format, on one line.
+fn value_text(value: &Value, kind: &Kind) -> String {
+    match (value, kind) {
+        (Value::EnumNumber(number), Kind::Enum(kind)) => {
+            kind.get_value(*number).map_or_else(|| number.to_string(), |constant| constant.name().to_owned())
+        }
+        (Value::String(text), _) => quoted(text),
+        (Value::Message(message), _) => {
+            let fields = message.fields();
+            let fields = fields
+                .map(|(field, value)| format!("{}: {}", field.name(), value_text(value, &field.kind())));
+            format!("{{ {} }}", fields.collect::<Vec<_>>().join(", "))
+        }
+        (Value::List(all), _) => {
+            format!("[{}]", all.iter().map(|one| value_text(one, kind)).collect::<Vec<_>>().join(", "))
+        }
+        (Value::Map(all), Kind::Message(entry)) => {
+            let kind = entry.map_entry_value_field().kind();
+            let pairs = all.iter().map(|(key, value)| (Value::from(key.clone()), value_text(value, &kind)));
+            let mut entries: Vec<_> =
+                pairs.map(|(key, value)| format!("{{ key: {key}, value: {value} }}")).collect();
+            entries.sort();
+            format!("[{}]", entries.join(", "))
+        }
+        (other, _) => other.to_string(),
     }
-    plain_text(value)
-}
-
-fn plain_text(value: &Value) -> String {
-    match value {
-        Value::String(text) => quoted(text),
-        Value::Message(message) => message_text(message),
-        other => other.to_string(),
-    }
-}
-
-fn message_text(message: &DynamicMessage) -> String {
-    let fields =
-        message.fields().map(|(field, value)| format!("{}: {}", field.name(), value_text(value, &field)));
-    format!("{{\n{}}}", indented(&fields.collect::<Vec<_>>().join(",\n")))
 }
 
 fn quoted(text: &str) -> String {
@@ -422,6 +458,18 @@ message Empty {}
         assert_eq!(Document::parse(&normal, &[]).unwrap().normalized(), normal);
         let sent = Document::parse(&document.serialized(), &[]).unwrap();
         assert_eq!(sent.normalized(), normal);
+    }
+
+    #[test]
+    fn custom_options_outlast_descriptors_and_normalisation() {
+        let source = r#"syntax = "proto3"; import "confluent/meta.proto"; message M { string a = 1
+            [(confluent.field_meta) = { tags: "PII", params: [{key: "z", value: "1"}, {key: "b", value: "2"}] }]; }"#;
+        let document = Document::parse(source, &[]).unwrap();
+        let normal = document.normalized();
+        let option = r#"{ params: [{ key: "b", value: "2" }, { key: "z", value: "1" }], tags: ["PII"] }"#;
+        assert!(normal.contains(option), "{normal}");
+        assert_eq!(Document::parse(&normal, &[]).unwrap().normalized(), normal);
+        assert_eq!(Document::parse(&document.serialized(), &[]).unwrap().canonical(), normal);
     }
 
     #[test]

@@ -2,8 +2,8 @@
 //! file tells their absence, and 64-bit numbers stay numbers, so that filters can compare them.
 
 use prost::Message as _;
-use prost_reflect::{DeserializeOptions, DynamicMessage, MessageDescriptor, SerializeOptions};
-use serde_json::Value;
+use prost_reflect::{DynamicMessage, Kind, MessageDescriptor, SerializeOptions};
+use serde_json::{Value, json};
 
 use super::Document;
 use crate::{Unreadable, Unwritable};
@@ -19,6 +19,16 @@ impl Document {
             message = child;
         }
         Some(message)
+    }
+
+    /// Which message the `data` behind a schema's id is, and its bytes. Confluent's serializers say so by indexes; Apicurio's by a
+    /// message of their own, behind its length, whose first field is the name.
+    #[must_use]
+    pub fn split_message<'a>(&self, data: &'a [u8]) -> Option<(Vec<usize>, &'a [u8])> {
+        let mut rest = data;
+        let name = String::decode_length_delimited(&mut rest).ok().filter(|name| !name.is_empty());
+        let named = name.and_then(|name| self.named_message(&name));
+        named.map(|indexes| (indexes, rest)).or_else(|| crate::prefix::split_indexes(data))
     }
 
     /// The message of a name, with or without its package, and where it stands.
@@ -57,18 +67,37 @@ pub fn decode(message: MessageDescriptor, bytes: &[u8]) -> Result<Value, Unreada
 ///
 /// # Errors
 /// What does not fit.
-pub fn encode(message: MessageDescriptor, value: &Value) -> Result<Vec<u8>, Unwritable> {
-    let options = DeserializeOptions::new().deny_unknown_fields(true);
-    match DynamicMessage::deserialize_with_options(message, value, &options) {
+pub fn encode(message: &MessageDescriptor, value: &Value) -> Result<Vec<u8>, Unwritable> {
+    match DynamicMessage::deserialize(message.clone(), value) {
         Ok(message) => Ok(message.encode_to_vec()),
-        Err(error) => Err(Unwritable::new(String::new(), error.to_string())),
+        Err(error) => Err(Unwritable::new(misfit(message, value).unwrap_or_default(), error.to_string())),
     }
+}
+
+/// The first field of `value` that does not fit, as jq names it. The library's errors name none, so each is tried alone.
+fn misfit(message: &MessageDescriptor, value: &Value) -> Option<String> {
+    let is_wrong = |name: &str, part: Value| {
+        DynamicMessage::deserialize(message.clone(), &Value::from_iter([(name, part)])).is_err()
+    };
+    let (name, part) = value.as_object()?.iter().find(|(name, part)| is_wrong(name, (*part).clone()))?;
+    let field = message.get_field_by_json_name(name).or_else(|| message.get_field_by_name(name))?;
+    let (step, part, kind) = match (part, field.kind()) {
+        (Value::Array(all), kind) if field.is_list() => {
+            let at = all.iter().position(|one| is_wrong(name, json!([one])))?;
+            (format!("[{at}]"), &all[at], kind)
+        }
+        (Value::Object(all), Kind::Message(entry)) if field.is_map() => {
+            let (key, one) = all.iter().find(|(key, one)| is_wrong(name, json!({ *key: one })))?;
+            (format!(".{key}"), one, entry.map_entry_value_field().kind())
+        }
+        (_, kind) => (String::new(), part, kind),
+    };
+    let within = kind.as_message().and_then(|inner| misfit(inner, part));
+    Some(format!(".{name}{step}{}", within.unwrap_or_default()))
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]
@@ -84,11 +113,17 @@ mod tests {
             (&[1], json!({"inner": {"fullName": "", "n": []}})),
         ] {
             let message = document.message(indexes).unwrap();
-            let bytes = encode(message.clone(), &value).unwrap();
+            let bytes = encode(&message, &value).unwrap();
             assert_eq!(decode(message, &bytes).unwrap(), value);
         }
-        let said = encode(document.message(&[0]).unwrap(), &json!({"ids": 1})).unwrap_err().to_string();
+        let said = encode(&document.message(&[0]).unwrap(), &json!({"ids": 1})).unwrap_err().to_string();
         assert!(said.contains("ids"), "{said}");
         assert!(document.message(&[7]).is_none());
+        let refused =
+            encode(&document.message(&[1]).unwrap(), &json!({"inner": {"fullName": "x", "n": [1, true]}}));
+        assert_eq!(refused.unwrap_err().place, ".inner.n[1]");
+        for data in [&b"\x07\x0a\x05Other!"[..], b"\x02\x02!"] {
+            assert_eq!(document.split_message(data), Some((vec![1], &b"!"[..])));
+        }
     }
 }

@@ -6,7 +6,7 @@ use super::register::Asked;
 use super::requests::{Decision, Request};
 use super::settings::Settings;
 use super::state::{State, Version};
-use super::{Refusal, Subject};
+use super::{Refusal, Subject, contracts};
 use crate::difference::Sides;
 use crate::parsed::Parsed;
 
@@ -17,13 +17,17 @@ impl State {
     /// What speaks against `new` after `earlier`, the newest first; nothing where all is well.
     pub(super) fn objections(
         &self,
+        subject: &Subject,
         (new, metadata): (&Parsed, Option<&Value>),
         earlier: &[(i32, &Version)],
         settings: &Settings,
     ) -> Vec<String> {
+        let before = earlier.first().and_then(|(_, version)| version.schema.metadata.as_ref());
+        let is_validating = settings.part("validateFields") == Some(&Value::Bool(true));
+        let conflicts = if is_validating { contracts::conflicts(new, metadata, before) } else { Vec::new() };
         let level = settings.level();
-        if !level.reads && !level.is_read {
-            return Vec::new();
+        if !conflicts.is_empty() || !level.reads && !level.is_read {
+            return conflicts;
         }
         // Only schemas of one group have to get along.
         let group = |metadata: Option<&Value>| {
@@ -35,7 +39,7 @@ impl State {
         let count = if level.is_transitive { usize::MAX } else { 1 };
         for (number, version) in earlier.iter().filter(is_meant).take(count) {
             let mut found = Vec::new();
-            match self.parse(&version.schema, false) {
+            match self.parse(subject.context(), &version.schema, false) {
                 Ok(old) => {
                     if level.reads {
                         found.extend(new.differences(&old, BACKWARD).iter().map(ToString::to_string));
@@ -80,9 +84,9 @@ impl State {
         };
         let asked = Asked::read(request)?;
         let is_normal = request.is_set("normalize") || settings.is_normalizing();
-        let (stored, parsed) = self.canonical(asked, is_normal, true)?;
+        let (stored, parsed) = self.canonical(&subject, asked, is_normal, true)?;
         // Versions that are named are all looked at, whatever the level says of older ones.
-        let objections = self.objections((&parsed, stored.metadata.as_ref()), &earlier, &settings);
+        let objections = self.objections(&subject, (&parsed, stored.metadata.as_ref()), &earlier, &settings);
         let mut answer = json!({ "is_compatible": objections.is_empty() });
         if request.is_set("verbose") {
             answer["messages"] = json!(objections);

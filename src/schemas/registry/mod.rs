@@ -4,7 +4,9 @@
 //! The API, the error codes and the records are those of Confluent's registry, so that its clients work, and a topic of either
 //! can be served by the other.
 
+mod apicurio;
 mod compatibility;
+mod contracts;
 mod names;
 mod read;
 mod records;

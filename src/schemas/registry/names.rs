@@ -32,6 +32,13 @@ impl Subject {
         }
     }
 
+    /// Reads a name that is in `context` unless it names a context itself.
+    #[must_use]
+    pub fn seen_from(context: &str, name: &str) -> Self {
+        let subject = Self::new(name);
+        if name.starts_with(":.") || name.starts_with(WILDCARD) { subject } else { subject.within(context) }
+    }
+
     /// A name under which schemas can be registered.
     ///
     /// # Errors

@@ -1,12 +1,14 @@
 //! Requests that only read.
 
+use std::collections::HashMap;
+
 use serde_json::{Map, Value, json};
 
 use super::names::has_prefix;
 use super::requests::Request;
 use super::state::{Known, State, Stored, Version};
-use super::{Refusal, Subject};
-use crate::prefix::guid_text;
+use super::{Refusal, Subject, contracts};
+use crate::prefix::{guid_of_text, guid_text};
 
 /// A version as clients write it; -1 is the latest.
 pub(super) fn version_number(text: &str) -> Result<i32, Refusal> {
@@ -22,7 +24,7 @@ pub(super) fn version_number(text: &str) -> Result<i32, Refusal> {
 /// A version with all that is known of it.
 pub(super) fn entity(subject: &str, number: i32, version: &Version) -> Value {
     let mut object = Map::new();
-    let guid = guid_text(version.schema.guid());
+    let guid = guid_text(version.schema.guid);
     for (key, part) in [
         ("subject", json!(subject)),
         ("version", json!(number)),
@@ -41,7 +43,7 @@ pub(super) fn entity(subject: &str, number: i32, version: &Version) -> Value {
 impl State {
     /// `GET /subjects`.
     pub(super) fn list_subjects(&self, request: &Request<'_>) -> Value {
-        let prefix = request.parameter("subjectPrefix").unwrap_or_else(|| ":*:".into());
+        let prefix = request.subject_prefix();
         let (with_deleted, only_deleted) = (request.is_set("deleted"), request.is_set("deletedOnly"));
         let is_meant = |all: &std::collections::BTreeMap<i32, Version>| {
             let is_deleted = all.values().all(|version| version.is_deleted);
@@ -98,11 +100,7 @@ impl State {
     ) -> Result<Value, Refusal> {
         let (subject, number, version) = self.find_version(subject, version, request)?;
         let mut entity = entity(subject.full(), number, version);
-        if let Some(format) = request.parameter("format").filter(|format| !format.is_empty())
-            && let Some(text) = self.parse(&version.schema, false)?.formatted(&format)
-        {
-            entity["schema"] = json!(text);
-        }
+        entity["schema"] = self.text(subject.context(), &version.schema, request)?;
         Ok(entity)
     }
 
@@ -128,39 +126,54 @@ impl State {
 
     /// `GET /schemas`.
     pub(super) fn list_schemas(&self, request: &Request<'_>) -> Value {
-        let prefix = request.parameter("subjectPrefix").unwrap_or_else(|| ":*:".into());
+        let prefix = request.subject_prefix();
         let (with_deleted, latest) = (request.is_set("deleted"), request.is_set("latestOnly"));
-        let subjects = self.subjects.iter().filter(|(name, _)| has_prefix(name, &prefix));
+        let aliases = if request.is_set("aliases") { self.aliases(&prefix) } else { HashMap::new() };
+        let subjects =
+            self.subjects.iter().filter(|(name, _)| has_prefix(name, &prefix) || aliases.contains_key(*name));
         let all = subjects.flat_map(|(name, all)| {
             let alive: Vec<_> =
                 all.iter().filter(|(_, version)| with_deleted || !version.is_deleted).collect();
             let from = if latest { alive.len().saturating_sub(1) } else { 0 };
             alive.into_iter().skip(from).map(move |(number, version)| entity(name, *number, version))
         });
-        request.page(all)
+        let rule_type = request.parameter("ruleType").filter(|wanted| !wanted.is_empty());
+        let all = all.filter(|entity| {
+            rule_type.as_ref().is_none_or(|wanted| contracts::has_rule_type(&entity["ruleSet"], wanted))
+        });
+        request.page(all.map(|mut entity| {
+            if let Some(names) = entity["subject"].as_str().and_then(|subject| aliases.get(subject)) {
+                entity["aliases"] = json!(names);
+            }
+            entity
+        }))
+    }
+
+    /// The aliases that begin with `prefix`, by the subjects that they stand for.
+    fn aliases(&self, prefix: &str) -> HashMap<String, Vec<String>> {
+        let mut aliases = HashMap::<_, Vec<_>>::new();
+        for name in self.settings.keys().flatten().filter(|name| has_prefix(name, prefix)) {
+            if let Some(subject) = self.alias_of(&Subject::new(name)) {
+                aliases.entry(subject.full().to_owned()).or_default().push(name.clone());
+            }
+        }
+        aliases
     }
 
     /// The text in the format that the request asks for, where the schema has it.
-    fn add_format(
-        &self,
-        schema: &Stored,
-        request: &Request<'_>,
-        answer: &mut Map<String, Value>,
-    ) -> Result<(), Refusal> {
-        let format = request.parameter("format").filter(|format| !format.is_empty());
-        if let Some(format) = format
-            && let Some(text) = self.parse(schema, false)?.formatted(&format)
-        {
-            answer.insert("schema".into(), json!(text));
-        }
-        Ok(())
+    fn text(&self, context: &str, schema: &Stored, request: &Request<'_>) -> Result<Value, Refusal> {
+        let formatted = match request.parameter("format").filter(|format| !format.is_empty()) {
+            Some(format) => self.parse(context, schema, false)?.formatted(&format),
+            None => None,
+        };
+        Ok(formatted.unwrap_or_else(|| schema.text.clone()).into())
     }
 
     /// The schema with an id, where a subject says in which context; else in the default one first.
     fn by_id(&self, id: &str, request: &Request<'_>) -> Result<(i32, &Known), Refusal> {
         let missing = || Refusal::new(40403, format!("Schema {id} not found"));
         let number: i32 = id.parse().map_err(|_| Refusal::new(404, "HTTP 404 Not Found"))?;
-        let subject = Subject::new(&request.parameter("subject").unwrap_or_default());
+        let subject = self.meant(&request.parameter("subject").unwrap_or_default(), request);
         let of = |context: &str| self.ids.get(context).and_then(|ids| ids.by_id.get(&number));
         let has_subject = |known: &&Known| {
             known.versions.iter().any(|(name, _)| Subject::new(name).short() == subject.short())
@@ -193,12 +206,13 @@ impl State {
             version.is_some_and(|version| request.is_set("deleted") || !version.is_deleted)
         };
         let versions = || known.versions.iter().filter(is_alive);
+        let home = Subject::new(known.versions.first().map_or("", |(subject, _)| subject));
         match part {
             None => {
                 let mut answer = Map::new();
                 known.schema.add_to(&mut answer);
-                self.add_format(&known.schema, request, &mut answer)?;
-                answer.insert("guid".into(), json!(guid_text(known.schema.guid())));
+                answer.insert("schema".into(), self.text(home.context(), &known.schema, request)?);
+                answer.insert("guid".into(), json!(guid_text(known.schema.guid)));
                 if request.is_set("fetchMaxId") {
                     let last =
                         self.ids.values().filter(|ids| ids.by_id.contains_key(&id)).map(|ids| ids.last).max();
@@ -206,7 +220,7 @@ impl State {
                 }
                 Ok(answer.into())
             }
-            Some("schema") => Ok(json!(known.schema.text)),
+            Some("schema") => self.text(home.context(), &known.schema, request),
             Some("subjects") => {
                 let names: std::collections::BTreeSet<_> = versions().map(|(subject, _)| subject).collect();
                 Ok(request.page(names.into_iter().map(|subject| json!(subject))))
@@ -227,14 +241,12 @@ impl State {
         part: Option<&str>,
         request: &Request<'_>,
     ) -> Result<Value, Refusal> {
-        let mut found = Vec::new();
-        for (context, ids) in &self.ids {
-            let is_it =
-                |(known, _): &(&crate::types::Uuid, &i32)| guid_text(**known).eq_ignore_ascii_case(guid);
-            if let Some((_, id)) = ids.by_guid.iter().find(is_it) {
-                found.push((context, *id));
-            }
-        }
+        let wanted = guid_of_text(guid);
+        let found: Vec<_> = self
+            .ids
+            .iter()
+            .filter_map(|(context, ids)| Some((context, *ids.by_guid.get(&wanted?)?)))
+            .collect();
         let &(context, id) =
             found.first().ok_or_else(|| Refusal::new(40403, format!("Schema {guid} not found")))?;
         match part {
@@ -242,7 +254,7 @@ impl State {
                 let mut answer = Map::new();
                 if let Some(schema) = self.schema(context, id) {
                     schema.add_to(&mut answer);
-                    self.add_format(schema, request, &mut answer)?;
+                    answer.insert("schema".into(), self.text(context, schema, request)?);
                 }
                 answer.insert("guid".into(), json!(guid));
                 Ok(answer.into())

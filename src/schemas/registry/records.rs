@@ -10,7 +10,17 @@
 //! {"keytype":"NOOP","magic":0}                                finds the end of the log
 //! ```
 
+use std::borrow::Cow;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde::Deserialize;
 use serde_json::{Value, json};
+
+use super::{Reference, Stored};
+use crate::Kind;
+use crate::prefix::guid_of_text;
+use crate::types::Uuid;
 
 /// A record's key.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -29,6 +39,50 @@ pub enum Key {
 pub struct Record {
     pub key: Key,
     pub value: Option<Value>,
+}
+
+/// What keys of any type may have.
+#[derive(Deserialize)]
+struct KeyFields<'a> {
+    #[serde(borrow)]
+    keytype: Cow<'a, str>,
+    subject: Option<String>,
+    version: Option<i32>,
+    context: Option<String>,
+}
+
+/// The value of a SCHEMA record. A start reads all of them, and so makes no tree of JSON of each.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct SchemaValue {
+    pub(super) id: i32,
+    pub(super) deleted: Option<bool>,
+    schema: String,
+    schema_type: Option<String>,
+    references: Option<Vec<Value>>,
+    metadata: Option<Value>,
+    rule_set: Option<Value>,
+    guid: Option<String>,
+    md5: Option<String>,
+}
+
+impl SchemaValue {
+    /// The GUID that the record's writer has given the schema: headers of records name it so.
+    pub(super) fn guid(&self) -> Option<Uuid> {
+        let of_md5 = || Some(Uuid(STANDARD.decode(self.md5.as_ref()?).ok()?.try_into().ok()?));
+        self.guid.as_deref().and_then(guid_of_text).or_else(of_md5)
+    }
+
+    /// `None` for a kind that the registry does not know.
+    pub(super) fn into_schema(self) -> Option<Stored> {
+        Some(Stored {
+            kind: self.schema_type.as_deref().map_or(Some(Kind::Avro), Kind::of_name)?,
+            text: self.schema,
+            references: self.references.iter().flatten().filter_map(Reference::read).collect(),
+            metadata: self.metadata,
+            rule_set: self.rule_set,
+        })
+    }
 }
 
 impl Key {
@@ -56,33 +110,17 @@ impl Key {
     /// Reads a key; `None` for one of a later release.
     #[must_use]
     pub fn read(bytes: &[u8]) -> Option<Self> {
-        let key: Value = serde_json::from_slice(bytes).ok()?;
-        let subject = key.get("subject").and_then(Value::as_str).map(str::to_owned);
-        Some(match key.get("keytype")?.as_str()? {
-            "SCHEMA" => {
-                let version = i32::try_from(key.get("version")?.as_i64()?).ok()?;
-                Self::Schema { subject: subject?, version }
-            }
+        let KeyFields { keytype, subject, version, context } = serde_json::from_slice(bytes).ok()?;
+        Some(match &*keytype {
+            "SCHEMA" => Self::Schema { subject: subject?, version: version? },
             "CONFIG" => Self::Config(subject),
             "MODE" => Self::Mode(subject),
             "DELETE_SUBJECT" => Self::DeleteSubject(subject?),
             "CLEAR_SUBJECT" => Self::ClearSubject(subject.unwrap_or_default()),
-            "CONTEXT" => Self::Context(key.get("context")?.as_str()?.to_owned()),
+            "CONTEXT" => Self::Context(context?),
             "NOOP" => Self::Noop,
             _ => return None,
         })
-    }
-}
-
-impl Record {
-    /// Reads a record; `None` for what the registry does not know.
-    #[must_use]
-    pub fn read(key: &[u8], value: Option<&[u8]>) -> Option<Self> {
-        let value = match value {
-            Some(bytes) if !bytes.is_empty() => Some(serde_json::from_slice(bytes).ok()?),
-            _ => None,
-        };
-        Some(Self { key: Key::read(key)?, value })
     }
 }
 

@@ -29,6 +29,16 @@ impl Refusal {
         json!({ "error_code": self.code, "message": self.message })
     }
 
+    /// The same for clients of Apicurio's API, which read the fields of RFC 9457.
+    #[must_use]
+    pub fn problem(&self) -> Value {
+        let mut body = self.body();
+        body["status"] = json!(self.status());
+        body["title"] = json!(self.message);
+        body["detail"] = json!(self.message);
+        body
+    }
+
     pub(super) fn no_subject(subject: &str) -> Self {
         Self::new(40401, format!("Subject '{subject}' not found."))
     }

@@ -4,11 +4,12 @@ use serde_json::{Map, Value, json};
 
 use super::requests::{Decision, Request};
 use super::settings::Settings;
-use super::state::{Reference, State, Stored, Version};
+use super::state::{Kept, Reference, State, Stored, Version};
 use super::{Key, Record, Refusal, Subject};
 use crate::Kind;
 use crate::parsed::Parsed;
 use crate::prefix::guid_text;
+use crate::types::Uuid;
 
 /// A schema as a client sends it.
 pub(super) struct Asked {
@@ -45,6 +46,7 @@ impl Asked {
             Reference::read(value).ok_or_else(|| Refusal::invalid_schema(what))
         };
         let part = |key: &str| body.get(key).filter(|part| !part.is_null()).cloned();
+        body.get("ruleSet").map(super::contracts::check_rules).transpose()?;
         Ok(Self {
             schema: Stored {
                 kind,
@@ -63,6 +65,7 @@ impl State {
     /// The schema in the words in which it is kept.
     pub(super) fn canonical(
         &self,
+        subject: &Subject,
         asked: Asked,
         is_normal: bool,
         is_new: bool,
@@ -72,10 +75,10 @@ impl State {
             return Err(Refusal::new(42201, "Empty schema"));
         }
         for reference in schema.references.iter_mut().filter(|reference| reference.version == -1) {
-            let newest = self.versions(&Subject::new(&reference.subject), false).next_back();
+            let newest = self.versions(&self.referred(subject.context(), reference), false).next_back();
             reference.version = newest.map_or(-1, |(number, _)| number);
         }
-        let parsed = self.parse(&schema, is_new)?;
+        let parsed = self.parse(subject.context(), &schema, is_new)?;
         schema.text = if is_normal { parsed.normalized() } else { parsed.canonical() };
         if is_normal {
             schema.references.sort_by(|one, other| one.name.cmp(&other.name));
@@ -85,7 +88,22 @@ impl State {
     }
 
     fn known_id(&self, subject: &Subject, schema: &Stored) -> Option<i32> {
-        self.ids.get(subject.context())?.by_guid.get(&schema.guid()).copied()
+        let guid = schema.guid();
+        let versions = || self.versions(subject, true).rev().map(|(_, version)| version);
+        let anywhere = self.ids.get(subject.context())?.by_guid.get(&guid).copied();
+        if versions().any(|version| Some(version.id) == anywhere) {
+            return anywhere;
+        }
+        let is_same = |version: &&Version| self.canonical_guid(subject, &version.schema) == Some(guid);
+        versions().find(is_same).map(|version| version.id).or(anywhere)
+    }
+
+    /// The GUID that a schema would have, had this registry written it.
+    fn canonical_guid(&self, subject: &Subject, schema: &Kept) -> Option<Uuid> {
+        *schema.canonical_guid.get_or_init(|| {
+            let text = self.parse(subject.context(), schema, false).ok()?.canonical();
+            Some(Stored { text, ..Stored::clone(schema) }.guid())
+        })
     }
 
     fn is_normal(&self, subject: &Subject, request: &Request<'_>) -> bool {
@@ -100,7 +118,7 @@ impl State {
             return Err(Refusal::no_subject(subject.full()));
         }
         let asked = Asked::read(request)?;
-        let (schema, _) = self.canonical(asked, self.is_normal(&subject, request), false)?;
+        let (schema, _) = self.canonical(&subject, asked, self.is_normal(&subject, request), false)?;
         let id = self.known_id(&subject, &schema).ok_or_else(Refusal::no_schema)?;
         let found = self.versions(&subject, with_deleted).rev().find(|(_, version)| version.id == id);
         let (number, version) = found.ok_or_else(Refusal::no_schema)?;
@@ -127,13 +145,14 @@ impl State {
         }
         let (id, number) = (asked.id, asked.version);
         let is_normal = self.is_normal(&subject, request);
-        let (schema, parsed) = self.canonical(asked, is_normal, id.is_none())?;
+        let (schema, parsed) = self.canonical(&subject, asked, is_normal, id.is_none())?;
         let known = self.known_id(&subject, &schema).filter(|known| id.is_none_or(|id| id == *known));
         if let Some((number, version)) = earlier.iter().find(|(_, version)| Some(version.id) == known) {
-            return Ok(answer(*number, version.id, &schema).into());
+            return Ok(answer(*number, version.id, version.schema.guid).into());
         }
         if !mode.is_import() {
-            let objections = self.objections((&parsed, schema.metadata.as_ref()), &earlier, &settings);
+            let objections =
+                self.objections(&subject, (&parsed, schema.metadata.as_ref()), &earlier, &settings);
             if !objections.is_empty() {
                 return Err(Refusal::new(
                     409,
@@ -145,19 +164,28 @@ impl State {
             }
         }
         let last = self.subjects.get(name).and_then(|versions| versions.keys().next_back()).copied();
-        let next = last.unwrap_or(0) + 1;
+        let next = after(last.unwrap_or(0), "version")?;
         let number = match number {
             Some(number) if mode.is_import() || number == next => number,
             Some(_) => return Err(Refusal::invalid_schema("the version is not one more than the last one")),
             None => next,
         };
-        let id = match id.or(known) {
-            Some(id) => self.check_id(&subject, id, &schema)?,
-            None => self.ids.get(subject.context()).map_or(0, |ids| ids.last) + 1,
+        let id = match (known, id) {
+            (Some(id), _) => id,
+            (None, Some(id)) => self.check_id(&subject, id, &schema)?,
+            (None, None) => after(self.ids.get(subject.context()).map_or(0, |ids| ids.last), "id")?,
         };
+        if let Some((_, other)) = earlier.iter().find(|(at, other)| *at == number && other.id != id) {
+            let what =
+                format!("Version {number} of subject {name} has id {}, not {id}; delete it first", other.id);
+            return Err(Refusal::new(42207, what));
+        }
+        // An id keeps the words in which it was first written.
+        let kept = self.schema(subject.context(), id).filter(|_| known.is_some());
+        let (schema, guid) = kept.map_or((&schema, schema.guid()), |kept| (kept, kept.guid));
         Ok(Decision {
-            answer: answer(number, id, &schema),
-            records: self.records(&subject, (number, id), &schema),
+            answer: answer(number, id, guid),
+            records: self.records(&subject, (number, id), schema),
         })
     }
 
@@ -195,8 +223,13 @@ impl State {
     }
 }
 
-fn answer(version: i32, id: i32, schema: &Stored) -> Value {
-    json!({ "id": id, "version": version, "guid": guid_text(schema.guid()) })
+/// The next id or version; an import may have taken the last one.
+fn after(last: i32, what: &str) -> Result<i32, Refusal> {
+    last.checked_add(1).ok_or_else(|| Refusal::not_permitted(format!("There is no {what} after {last}")))
+}
+
+fn answer(version: i32, id: i32, guid: Uuid) -> Value {
+    json!({ "id": id, "version": version, "guid": guid_text(guid) })
 }
 
 /// What a request leaves out is that of the version before; settings have defaults, and what wins over all.
@@ -204,7 +237,7 @@ fn complete(schema: &mut Stored, before: Option<&Version>, settings: &Settings) 
     if schema.text.trim().is_empty()
         && let Some(before) = before
     {
-        let Stored { kind, text, references, .. } = &*before.schema;
+        let Stored { kind, text, references, .. } = &**before.schema;
         (schema.kind, schema.text, schema.references) = (*kind, text.clone(), references.clone());
     }
     let before = before.map(|before| &before.schema);

@@ -9,9 +9,9 @@ use super::{Key, Record, Refusal, Subject};
 impl State {
     /// The ids of schemas that refer to a version and are not deleted.
     pub(super) fn referring(&self, subject: &str, version: i32) -> Vec<i32> {
-        let refers = |known: &super::state::Known| {
+        let refers = |context: &str, known: &super::state::Known| {
             let mut references = known.schema.references.iter();
-            references.any(|it| it.version == version && Subject::new(&it.subject).full() == subject)
+            references.any(|it| it.version == version && self.referred(context, it).full() == subject)
         };
         let is_alive = |known: &super::state::Known| {
             known.versions.iter().any(|(subject, number)| {
@@ -19,8 +19,11 @@ impl State {
                 versions.and_then(|versions| versions.get(number)).is_some_and(|version| !version.is_deleted)
             })
         };
-        let all = self.ids.values().flat_map(|ids| &ids.by_id);
-        all.filter(|(_, known)| refers(known) && is_alive(known)).map(|(id, _)| *id).collect()
+        let all = self
+            .ids
+            .iter()
+            .flat_map(|(context, ids)| ids.by_id.iter().filter(move |(_, known)| refers(context, known)));
+        all.filter(|(_, known)| is_alive(known)).map(|(id, _)| *id).collect()
     }
 
     fn check_removable(&self, subject: &Subject, numbers: &[i32]) -> Result<(), Refusal> {
@@ -141,6 +144,9 @@ fn deleted(subject: &str, number: i32, version: &Version) -> Value {
     let mut value = Map::new();
     for (key, part) in [("subject", json!(subject)), ("version", json!(number)), ("id", json!(version.id))] {
         value.insert(key.to_owned(), part);
+    }
+    if version.schema.guid != version.schema.guid() {
+        value.insert("guid".into(), json!(crate::prefix::guid_text(version.schema.guid)));
     }
     version.schema.add_to(&mut value);
     value.insert("deleted".into(), json!(true));

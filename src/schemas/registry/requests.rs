@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value, json};
 
-use super::{Record, Refusal, State};
+use super::{Record, Refusal, State, Subject};
 use crate::Kind;
 
 /// What a request does.
@@ -107,11 +107,55 @@ impl Request<'_> {
         }
     }
 
+    /// The context that the path begins with, as in `/contexts/.NAME/subjects`, and the rest of the path. Clients that know no
+    /// contexts get one so, as a part of their registry's URL.
+    fn split_context(&self) -> (Option<Subject>, &str) {
+        let path = self.path.trim_matches('/');
+        let Some((name, rest)) = path.strip_prefix("contexts/").and_then(|rest| rest.split_once('/')) else {
+            return (None, path);
+        };
+        let name = String::from_utf8_lossy(&decoded(name, false)).into_owned();
+        (Some(Subject::new(&format!(":.{}:", name.trim_matches(':').trim_start_matches('.')))), rest)
+    }
+
+    /// A name as seen from the path's context.
+    fn subject(&self, name: &str) -> Subject {
+        Subject::seen_from(self.split_context().0.as_ref().map_or("", Subject::context), name)
+    }
+
+    /// How the subjects of a list begin.
+    pub(super) fn subject_prefix(&self) -> String {
+        match (self.split_context().0, self.parameter("subjectPrefix")) {
+            (None, prefix) => prefix.unwrap_or_else(|| ":*:".into()),
+            (Some(_), prefix) => self.subject(&prefix.unwrap_or_default()).full().to_owned(),
+        }
+    }
+
+    /// The parts of the path behind its context, decoded.
+    fn steps(&self) -> Result<Vec<String>, Refusal> {
+        let step = |step: &str| {
+            String::from_utf8(decoded(step, false))
+                .map_err(|_| Refusal::new(42208, format!("The name {step} is not coded as UTF-8")))
+        };
+        self.split_context().1.split('/').map(step).collect()
+    }
+
     /// Whether the request may change something: then it is for the one that writes.
     #[must_use]
     pub fn is_writing(&self) -> bool {
-        let is_question = self.path.starts_with("/compatibility") || !self.path.contains("/versions");
-        self.method != Method::Get && !(self.method == Method::Post && is_question)
+        if self.method != Method::Post {
+            return self.method != Method::Get;
+        }
+        let steps = self.steps().unwrap_or_default();
+        let steps: Vec<&str> = steps.iter().map(String::as_str).collect();
+        matches!(steps[..], ["subjects", _, "versions"] | ["apis", "registry", _, "groups", ..])
+    }
+
+    /// Whether the answer may need schemas to be parsed, which takes time and stack.
+    #[must_use]
+    pub fn is_parsing(&self) -> bool {
+        self.method != Method::Get
+            || ["format", "references"].iter().any(|name| self.parameter(name).is_some())
     }
 }
 
@@ -121,13 +165,10 @@ impl State {
     /// # Errors
     /// Why it is not fulfilled.
     pub fn answer(&self, request: &Request<'_>) -> Result<Decision, Refusal> {
-        let step = |step: &str| {
-            String::from_utf8(decoded(step, false))
-                .map_err(|_| Refusal::new(42208, format!("The name {step} is not coded as UTF-8")))
-        };
-        let path = request.path.trim_matches('/').split('/').map(step).collect::<Result<Vec<String>, _>>()?;
+        let path = self.path(request)?;
         let path: Vec<&str> = path.iter().map(String::as_str).collect();
         match (request.method, &path[..]) {
+            (_, ["apis", "registry", "v3", rest @ ..]) => self.answer_apicurio(rest, request),
             (_, ["config"]) => self.config(None, request),
             (_, ["config", subject]) => self.config(Some(subject), request),
             (_, ["mode"]) => self.mode(None, request),
@@ -150,6 +191,31 @@ impl State {
         }
     }
 
+    /// The subject that a request means by `name`: in its context, and not an alias.
+    pub(super) fn meant(&self, name: &str, request: &Request<'_>) -> Subject {
+        let subject = request.subject(name);
+        self.alias_of(&subject).unwrap_or(subject)
+    }
+
+    /// The steps of the request's path, with the full name of the subject that is meant.
+    fn path(&self, request: &Request<'_>) -> Result<Vec<String>, Refusal> {
+        let mut steps = request.steps()?;
+        let (at, subject) = match steps.iter().map(String::as_str).collect::<Vec<_>>()[..] {
+            ["subjects", name, ..] => (1, self.meant(name, request)),
+            ["compatibility", "subjects", name, ..] => (2, self.meant(name, request)),
+            // An alias has settings of its own: they say what it stands for.
+            ["config" | "mode", name] => (1, request.subject(name)),
+            ["config" | "mode"] => (1, request.subject("")),
+            _ => return Ok(steps),
+        };
+        match steps.get_mut(at) {
+            Some(step) => subject.full().clone_into(step),
+            None if subject.full().is_empty() => {}
+            None => steps.push(subject.full().to_owned()),
+        }
+        Ok(steps)
+    }
+
     fn get(&self, path: &[&str], request: &Request<'_>) -> Result<Value, Refusal> {
         Ok(match path {
             [""] => json!({}),
@@ -158,7 +224,7 @@ impl State {
             ["subjects", subject, "metadata"] => self.get_by_metadata(subject, request)?,
             ["subjects", subject, "versions", version] => self.get_version(subject, version, request)?,
             ["subjects", subject, "versions", version, "schema"] => {
-                json!(self.find_version(subject, version, request)?.2.schema.text)
+                self.get_version(subject, version, request)?["schema"].take()
             }
             ["subjects", subject, "versions", version, "referencedby"] => {
                 let (subject, number, _) = self.find_version(subject, version, request)?;

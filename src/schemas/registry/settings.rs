@@ -154,6 +154,13 @@ impl State {
         said.fold(default, |wider, settings| settings.over(&wider))
     }
 
+    /// The subject that `subject` is another name of.
+    pub(super) fn alias_of(&self, subject: &Subject) -> Option<Subject> {
+        let alias = self.settings.get(&Some(subject.full().to_owned()))?.text("alias")?;
+        (!alias.is_empty() && !subject.short().is_empty())
+            .then(|| Subject::seen_from(subject.context(), alias))
+    }
+
     pub(super) fn mode_of(&self, subject: &Subject) -> Mode {
         match self.modes.get(&None) {
             Some(Mode::ReadOnlyOverride) => Mode::ReadOnlyOverride,
@@ -203,6 +210,10 @@ impl State {
 
     fn set_config(&self, scope: Option<String>, request: &Request<'_>) -> Result<Decision, Refusal> {
         let body = request.object()?;
+        ["defaultRuleSet", "overrideRuleSet"]
+            .iter()
+            .filter_map(|key| body.get(*key))
+            .try_for_each(super::contracts::check_rules)?;
         let mut asked = Map::new();
         for (key, value) in body.iter().filter(|(_, value)| !value.is_null()) {
             // Requests name the level otherwise than records.

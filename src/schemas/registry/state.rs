@@ -1,12 +1,13 @@
 //! What the registry knows as of one offset of `_schemas`.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::sync::Arc;
+use std::ops::Deref;
+use std::sync::{Arc, OnceLock};
 
 use md5::{Digest as _, Md5};
 use serde_json::{Map, Value, json};
 
-use super::records::{Key, Record};
+use super::records::{Key, SchemaValue};
 use super::settings::{Mode, Settings};
 use super::{Refusal, Subject};
 use crate::parsed::{Parsed, Referenced};
@@ -81,18 +82,23 @@ impl Stored {
         }
         object.insert("schema".into(), json!(self.text));
     }
+}
 
-    fn read(value: &Value) -> Option<Self> {
-        let part = |key: &str| value.get(key).filter(|part| !part.is_null()).cloned();
-        let kind = value.get("schemaType").and_then(Value::as_str).map_or(Some(Kind::Avro), Kind::of_name);
-        let references = value.get("references").and_then(Value::as_array);
-        Some(Self {
-            kind: kind?,
-            text: value.get("schema")?.as_str()?.to_owned(),
-            references: references.into_iter().flatten().filter_map(Reference::read).collect(),
-            metadata: part("metadata"),
-            rule_set: part("ruleSet"),
-        })
+/// A schema of the state, with what has been found out about it.
+#[derive(Debug)]
+pub(super) struct Kept {
+    stored: Stored,
+    /// The one that clients know; Confluent's registry hashes metadata otherwise than [`Stored::guid`].
+    pub(super) guid: Uuid,
+    /// [`Stored::guid`] of its canonical text, once somebody has needed it: another registry may have printed it otherwise.
+    pub(super) canonical_guid: OnceLock<Option<Uuid>>,
+}
+
+impl Deref for Kept {
+    type Target = Stored;
+
+    fn deref(&self) -> &Stored {
+        &self.stored
     }
 }
 
@@ -100,7 +106,7 @@ impl Stored {
 #[derive(Debug, Clone)]
 pub(super) struct Version {
     pub(super) id: i32,
-    pub(super) schema: Arc<Stored>,
+    pub(super) schema: Arc<Kept>,
     pub(super) is_deleted: bool,
 }
 
@@ -116,8 +122,9 @@ pub(super) struct Ids {
 /// A schema with the versions that have it, as subject and number.
 #[derive(Debug, Clone)]
 pub(super) struct Known {
-    pub(super) schema: Arc<Stored>,
-    pub(super) versions: BTreeSet<(String, i32)>,
+    pub(super) schema: Arc<Kept>,
+    /// Sorted.
+    pub(super) versions: Vec<(String, i32)>,
 }
 
 /// What the registry knows.
@@ -134,14 +141,23 @@ pub struct State {
 }
 
 impl State {
-    /// Takes in a record, in the order of the log.
-    pub fn apply(&mut self, record: &Record) {
-        let value = record.value.as_ref();
-        match &record.key {
-            Key::Schema { subject, version } => match value {
-                Some(value) => self.put(subject, *version, value),
-                None => self.remove(subject, *version),
-            },
+    /// Takes in a record, in the order of the log. It passes over what it does not know.
+    pub fn apply(&mut self, key: &[u8], value: Option<&[u8]>) {
+        match (Key::read(key), value.filter(|value| !value.is_empty())) {
+            (None, _) => {}
+            (Some(Key::Schema { subject, version }), Some(value)) => self.put(subject, version, value),
+            (Some(key), value) => {
+                if let Ok(value) = value.map(serde_json::from_slice::<Value>).transpose() {
+                    self.change(&key, value.as_ref());
+                }
+            }
+        }
+    }
+
+    /// Takes in any record but a schema.
+    fn change(&mut self, key: &Key, value: Option<&Value>) {
+        match key {
+            Key::Schema { subject, version } => self.remove(subject, *version),
             Key::DeleteSubject(subject) => {
                 let last = value.and_then(|value| value.get("version")).and_then(Value::as_i64).unwrap_or(0);
                 let versions = self.subjects.get_mut(subject).into_iter().flatten();
@@ -169,24 +185,25 @@ impl State {
         }
     }
 
-    fn put(&mut self, subject: &str, number: i32, value: &Value) {
-        let id = value.get("id").and_then(Value::as_i64).and_then(|id| i32::try_from(id).ok());
-        let (Some(id), Some(schema)) = (id, Stored::read(value)) else { return };
-        let is_deleted = value.get("deleted").and_then(Value::as_bool).unwrap_or(false);
-        self.remove(subject, number);
-        let context = Subject::new(subject).context().to_owned();
-        let ids = self.ids.entry(context).or_default();
+    fn put(&mut self, subject: String, number: i32, value: &[u8]) {
+        let Ok(value) = serde_json::from_slice::<SchemaValue>(value) else { return };
+        let (id, is_deleted, given_guid) = (value.id, value.deleted.unwrap_or(false), value.guid());
+        let Some(stored) = value.into_schema() else { return };
+        self.remove(&subject, number);
+        let ids = self.ids.entry(Subject::new(&subject).context().to_owned()).or_default();
         ids.last = ids.last.max(id);
-        let guid = schema.guid();
-        let known = ids
-            .by_id
-            .entry(id)
-            .or_insert_with(|| Known { schema: Arc::new(schema), versions: BTreeSet::new() });
-        known.versions.insert((subject.to_owned(), number));
-        let schema = Arc::clone(&known.schema);
-        ids.by_guid.entry(guid).or_insert(id);
-        let version = Version { id, schema, is_deleted };
-        self.subjects.entry(subject.to_owned()).or_default().insert(number, version);
+        let own_guid = stored.guid();
+        for guid in given_guid.into_iter().chain([own_guid]) {
+            ids.by_guid.entry(guid).or_insert(id);
+        }
+        let known = ids.by_id.entry(id).or_insert_with(|| {
+            let kept = Kept { stored, guid: given_guid.unwrap_or(own_guid), canonical_guid: OnceLock::new() };
+            Known { schema: Arc::new(kept), versions: Vec::with_capacity(1) }
+        });
+        let place = (subject.clone(), number);
+        known.versions.insert(known.versions.partition_point(|other| *other < place), place);
+        let version = Version { id, schema: Arc::clone(&known.schema), is_deleted };
+        self.subjects.entry(subject).or_default().insert(number, version);
     }
 
     fn remove(&mut self, subject: &str, number: i32) {
@@ -197,9 +214,10 @@ impl State {
         }
         let Some(ids) = self.ids.get_mut(Subject::new(subject).context()) else { return };
         let Some(known) = ids.by_id.get_mut(&version.id) else { return };
-        known.versions.remove(&(subject.to_owned(), number));
+        known.versions.retain(|(name, at)| *at != number || name != subject);
         if known.versions.is_empty() {
             ids.by_guid.remove(&known.schema.guid());
+            ids.by_guid.remove(&known.schema.guid);
             ids.by_id.remove(&version.id);
         }
     }
@@ -231,29 +249,33 @@ impl State {
             .map(|(at, version)| (*at, version))
     }
 
-    pub(super) fn version(&self, subject: &str, number: i32) -> Option<&Version> {
-        let subject = Subject::new(subject);
+    /// The subject that a reference of a schema in `context` means: the one of that context, where it has one.
+    pub(super) fn referred(&self, context: &str, reference: &Reference) -> Subject {
+        let near = Subject::seen_from(context, &reference.subject);
+        if self.subjects.contains_key(near.full()) { near } else { Subject::new(&reference.subject) }
+    }
+
+    pub(super) fn version(&self, subject: &Subject, number: i32) -> Option<&Version> {
         if number == -1 {
-            return self.versions(&subject, false).next_back().map(|(_, version)| version);
+            return self.versions(subject, false).next_back().map(|(_, version)| version);
         }
         self.subjects.get(subject.full())?.get(&number)
     }
 
-    /// Reads a schema with all that it refers to.
+    /// Reads a schema of `context` with all that it refers to.
     ///
     /// # Errors
     /// What is wrong with it, or which reference leads nowhere.
-    pub fn parse(&self, schema: &Stored, is_new: bool) -> Result<Parsed, Invalid> {
+    pub fn parse(&self, context: &str, schema: &Stored, is_new: bool) -> Result<Parsed, Invalid> {
         let mut needed = Needed { state: self, found: Vec::new(), around: Vec::new() };
-        needed.collect(&schema.references)?;
+        needed.collect(context, &schema.references)?;
         let references: Vec<_> =
             needed.found.iter().map(|(name, schema)| Referenced { name, text: &schema.text }).collect();
         Parsed::read(schema.kind, &schema.text, &references, is_new)
     }
 
     /// The schema with an id, in a context.
-    #[must_use]
-    pub fn schema(&self, context: &str, id: i32) -> Option<&Arc<Stored>> {
+    pub(super) fn schema(&self, context: &str, id: i32) -> Option<&Arc<Kept>> {
         self.ids.get(context)?.by_id.get(&id).map(|known| &known.schema)
     }
 
@@ -263,7 +285,7 @@ impl State {
         let mut versions = self.subjects.get(subject).into_iter().flat_map(BTreeMap::values);
         versions.any(|version| match id {
             SchemaId::Id(id) => version.id == id,
-            SchemaId::Guid(guid) => version.schema.guid() == guid,
+            SchemaId::Guid(guid) => version.schema.guid == guid,
         })
     }
 
@@ -278,15 +300,16 @@ impl State {
 struct Needed<'a> {
     state: &'a State,
     /// Under the name by which the first one mentions it; all use the same for a file.
-    found: Vec<(String, Arc<Stored>)>,
+    found: Vec<(String, Arc<Kept>)>,
     /// Those that are being followed.
-    around: Vec<Arc<Stored>>,
+    around: Vec<Arc<Kept>>,
 }
 
 impl Needed<'_> {
-    fn collect(&mut self, references: &[Reference]) -> Result<(), Invalid> {
-        for Reference { name, subject, version } in references {
-            let found = self.state.version(subject, *version).ok_or_else(|| {
+    fn collect(&mut self, context: &str, references: &[Reference]) -> Result<(), Invalid> {
+        for reference @ Reference { name, subject, version } in references {
+            let referred = self.state.referred(context, reference);
+            let found = self.state.version(&referred, *version).ok_or_else(|| {
                 let what = format!(
                     "reference {name:?} leads to subject {subject:?}, version {version}, which is not there"
                 );
@@ -308,7 +331,7 @@ impl Needed<'_> {
                 return Err(Invalid::new("", format!("the schema needs more than {REFERENCES_MAX} others")));
             }
             self.around.push(Arc::clone(&found.schema));
-            self.collect(&found.schema.references)?;
+            self.collect(referred.context(), &found.schema.references)?;
             self.around.pop();
             self.found.push((name.clone(), Arc::clone(&found.schema)));
         }

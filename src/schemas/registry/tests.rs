@@ -20,9 +20,7 @@ impl Registry {
                 assert!(decision.records.is_empty() || request.is_writing(), "{line} writes");
                 for record in &decision.records {
                     let value = record.value.as_ref().map(|value| value.to_string().into_bytes());
-                    let read = super::Record::read(&record.key.bytes(), value.as_deref()).unwrap();
-                    assert_eq!(&read, record, "{line}: what is written is read again");
-                    self.0.apply(&read);
+                    self.0.apply(&record.key.bytes(), value.as_deref());
                 }
                 (200, decision.answer)
             }
@@ -170,4 +168,111 @@ fn what_makes_no_sense_is_refused_in_words_that_clients_know() {
     let strange = "%3F%23%20%2F%C3%A4+%25";
     assert_eq!(registry.register(strange, "\"int\"").0, 200);
     assert_eq!(registry.get(&format!("/subjects/{strange}/versions/1")).1["subject"], "?# /ä+%");
+}
+
+/// A record with a field of the type that [`record`] declares.
+const OUTER: &str = r#"{"type":"record","name":"Outer","fields":[{"name":"r","type":"R"}]}"#;
+
+#[test]
+fn a_context_in_the_url_holds_for_subjects_ids_settings_and_references() {
+    let mut registry = Registry::default();
+    registry.register("inner", "\"string\"");
+    assert_eq!(
+        registry.code("POST /contexts/.c/subjects/inner/versions", &json!({ "schema": record(&[]) })),
+        200
+    );
+    let outer = json!({ "schema": OUTER, "references": [{ "name": "R", "subject": "inner", "version": 1 }] });
+    assert_eq!(registry.code("POST /contexts/c/subjects/outer/versions", &outer), 200);
+    assert_eq!(registry.get("/contexts/.c/subjects").1, json!([":.c:inner", ":.c:outer"]));
+    assert_eq!(registry.get("/contexts/.c/schemas/ids/1/schema").1, record(&[]));
+    assert_eq!(registry.code("DELETE /subjects/:.c:inner", &Value::Null), 42206);
+    assert_eq!(registry.code("DELETE /subjects/inner", &Value::Null), 200);
+    registry.ask("PUT /contexts/.c/config", &json!({ "compatibility": "NONE" }));
+    assert_eq!(registry.get("/config/:.c:").1["compatibilityLevel"], "NONE");
+    assert_eq!(registry.get("/config").1["compatibilityLevel"], "BACKWARD");
+}
+
+#[test]
+fn an_alias_stands_for_its_subject() {
+    let mut registry = Registry::default();
+    registry.register("real", &record(&[]));
+    registry.ask("PUT /config/other", &json!({ "alias": "real" }));
+    assert_eq!(registry.register("other", &record(&["x"])).1["version"], 2);
+    assert_eq!(registry.get("/subjects/other/versions/1").1["subject"], "real");
+    assert_eq!(registry.get("/schemas?subjectPrefix=oth&aliases=true").1[0]["aliases"], json!(["other"]));
+}
+
+#[test]
+fn a_schema_that_another_registry_wrote_keeps_its_id_and_guid() {
+    let mut registry = Registry::default();
+    let text = "syntax = \"proto3\";\n\n// As another printer has it.\nmessage M { int32 a = 1; }\n";
+    let value =
+        json!({ "id": 7, "md5": "q6urq6urq6urq6urq6urqw==", "schemaType": "PROTOBUF", "schema": text });
+    let key = super::Key::Schema { subject: "a".into(), version: 1 };
+    registry.0.apply(&key.bytes(), Some(value.to_string().as_bytes()));
+    let (body, guid) =
+        (json!({ "schemaType": "PROTOBUF", "schema": text }), "abababab-abab-abab-abab-abababababab");
+    assert_eq!(registry.ask("POST /subjects/a", &body).1["id"], 7);
+    assert_eq!(
+        registry.ask("POST /subjects/a/versions", &body).1,
+        json!({ "id": 7, "version": 1, "guid": guid })
+    );
+    registry.ask("DELETE /subjects/a/versions/1", &Value::Null);
+    assert_eq!(registry.get(&format!("/schemas/guids/{guid}")).1["schema"], text);
+}
+
+#[test]
+fn whether_a_request_writes_does_not_depend_on_names_or_their_coding() {
+    let writes = |path| Request { method: Method::Post, path, query: "", body: &[] }.is_writing();
+    assert!(writes("/subjects/a/%76ersions") && writes("/contexts/.c/subjects/a/versions/"));
+    assert!(!writes("/subjects/versions-value") && !writes("/compatibility/subjects/a/versions"));
+}
+
+#[test]
+fn an_import_neither_replaces_a_version_nor_makes_ids_wrap() {
+    let mut registry = Registry::default();
+    registry.ask("PUT /mode/a", &json!({ "mode": "IMPORT" }));
+    let imported = |id: i32, field| json!({ "schema": record(&[field]), "id": id, "version": 1 });
+    assert_eq!(registry.code("POST /subjects/a/versions", &imported(i32::MAX, "x")), 200);
+    assert_eq!(registry.code("POST /subjects/a/versions", &imported(5, "y")), 42207);
+    assert_eq!(registry.register("b", &record(&[])).0, 42205);
+}
+
+#[test]
+fn rules_and_reserved_names_are_checked() {
+    let mut registry = Registry::default();
+    let rule = json!({ "name": "r", "type": "CEL", "mode": "WRITE" });
+    for (rules, code) in [
+        (json!({ "domainRules": [rule, rule] }), 42210),
+        (json!({ "migrationRules": [rule] }), 42210),
+        (json!({ "domainRules": [rule] }), 200),
+    ] {
+        assert_eq!(
+            registry.code("POST /subjects/a/versions", &json!({ "schema": record(&[]), "ruleSet": rules })),
+            code
+        );
+    }
+    registry.ask("PUT /config", &json!({ "validateFields": true }));
+    for (field, reserved, code) in [("x", "y, z", 200), ("y", "y, z", 409), ("w", "y", 409)] {
+        let body = json!({ "schema": record(&[field]), "metadata": { "properties": { "confluent:reserved": reserved } } });
+        assert_eq!(registry.code("POST /subjects/b/versions", &body), code, "{field}");
+    }
+    assert_eq!(registry.get("/schemas?ruleType=CEL").1.as_array().unwrap().len(), 1);
+}
+
+#[test]
+fn apicurios_artifacts_are_subjects() {
+    let mut registry = Registry::default();
+    registry.register("inner", &record(&[]));
+    let references = json!([{ "groupId": "default", "artifactId": "inner", "version": "1", "name": "R" }]);
+    let content = json!({ "content": OUTER, "references": references });
+    let body = json!({ "artifactId": "a", "artifactType": "AVRO", "firstVersion": { "content": content } });
+    let version = registry.ask("POST /apis/registry/v3/groups/g/artifacts", &body).1["version"].take();
+    assert_eq!(version["contentId"], registry.get("/subjects/g:a/versions/1").1["id"]);
+    assert_eq!(registry.code("POST /apis/registry/v3/groups/g/artifacts", &body), 409);
+    assert_eq!(registry.get("/apis/registry/v3/groups/g/artifacts/a/versions/branch%3Dlatest").1, version);
+    assert_eq!(registry.get("/apis/registry/v3/ids/contentIds/2/references").1, references);
+    let search = "POST /apis/registry/v3/search/versions?groupId=g&artifactId=a";
+    assert_eq!(registry.ask(search, &OUTER.parse().unwrap()).1["versions"], json!([version]));
+    assert_eq!(registry.ask(search, &json!("int")).1["count"], 0);
 }

@@ -57,7 +57,10 @@ impl ClassicGroup {
         debug!(group = %self.id, generation = self.generation, state = self.state.name(), reason, "rebalancing");
         self.transition(step, ClassicState::PreparingRebalance);
         if is_first {
-            let delay_ms = i64::from(step.settings.initial_rebalance_delay_ms.max(0));
+            // Registries of schemas have nothing to share out: the first one stays their writer, whoever comes later.
+            let is_registry = self.protocol_type.as_deref() == Some("sr");
+            let delay_ms =
+                if is_registry { 0 } else { i64::from(step.settings.initial_rebalance_delay_ms.max(0)) };
             let left_ms = (self.rebalance_timeout_ms() - delay_ms).max(0);
             self.new_member_added = false;
             self.initial_delay = Some(InitialDelay { delay_ms, left_ms });

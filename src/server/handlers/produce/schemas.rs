@@ -21,7 +21,14 @@ pub(super) fn check(
     if wanted == [false; 2] {
         return None;
     }
-    let Some(known) = node.schemas.get() else {
+    let Some(known) = node.schemas.known.get() else {
+        if node.schemas.is_awaited() {
+            // Producers send again after this code; after INVALID_RECORD they give their records up.
+            return Some(Failure::new(
+                ErrorCode::LeaderNotAvailable,
+                "the broker is still reading its schemas",
+            ));
+        }
         let message =
             "the topic's records have to name a schema, and this broker knows none: start it with --registry";
         return Some(Failure::new(ErrorCode::InvalidRecord, message));

@@ -1,0 +1,24 @@
+//! Threads that parse and compare schemas, with more stack than others have. They come when there is work and go when there is none.
+
+use std::io;
+use std::sync::LazyLock;
+
+use tokio::runtime::{Builder, Runtime};
+
+/// Schemas may stand deep in each other, by their references.
+const STACK_BYTES: usize = 64 << 20;
+const THREADS_MAX: usize = 64;
+
+/// Only its threads for blocking work are used.
+static POOL: LazyLock<io::Result<Runtime>> = LazyLock::new(|| {
+    Builder::new_current_thread()
+        .thread_name("schemas")
+        .thread_stack_size(STACK_BYTES)
+        .max_blocking_threads(THREADS_MAX)
+        .build()
+});
+
+/// Does `work` on one of the threads.
+pub(super) async fn run<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> io::Result<T> {
+    Ok(POOL.as_ref().map_err(io::Error::other)?.spawn_blocking(work).await?)
+}

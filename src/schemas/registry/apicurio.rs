@@ -1,0 +1,152 @@
+//! What Apicurio's serializers and deserializers ask of its API, `/apis/registry/v3`, put as requests of Confluent's.
+//!
+//! ```text
+//! artifact A of the default group    subject A
+//! artifact A of group G              subject G:A
+//! content id, global id              the schema's id
+//! ```
+
+use serde_json::{Value, json};
+
+use super::{Decision, Method, Refusal, Request, State, Subject};
+
+const DEFAULT_GROUP: &str = "default";
+
+/// An artifact, and the subject that it is.
+struct Artifact<'a> {
+    group: &'a str,
+    id: &'a str,
+    subject: Subject,
+}
+
+impl Artifact<'_> {
+    /// What Apicurio says of a version, from what Confluent's API says.
+    fn version(&self, answer: &Value) -> Value {
+        json!({
+            "groupId": self.group, "artifactId": self.id, "version": answer["version"].to_string(),
+            "globalId": answer["id"], "contentId": answer["id"], "state": "ENABLED",
+        })
+    }
+}
+
+fn subject_name(group: &str, id: &str) -> String {
+    if group == DEFAULT_GROUP { id.to_owned() } else { format!("{group}:{id}") }
+}
+
+/// A version as Apicurio's clients name it; -1 where they name none.
+fn version_number(version: &Value) -> Result<i32, Refusal> {
+    version.as_str().map_or(Ok(-1), super::read::version_number)
+}
+
+/// The references in an answer of Confluent's API.
+fn references(answer: &Value) -> Value {
+    let one = |it: &Value| json!({ "groupId": DEFAULT_GROUP, "artifactId": it["subject"], "version": it["version"].to_string(), "name": it["name"] });
+    answer["references"].as_array().into_iter().flatten().map(one).collect()
+}
+
+/// The body of a registration, from one that creates an artifact.
+fn registration(creation: &Value) -> Result<Value, Refusal> {
+    let (version, content) = (&creation["firstVersion"]["version"], &creation["firstVersion"]["content"]);
+    let mut references = Vec::new();
+    for it in content["references"].as_array().into_iter().flatten() {
+        let group = it["groupId"].as_str().unwrap_or(DEFAULT_GROUP);
+        let subject = it["artifactId"].as_str().map(|id| subject_name(group, id));
+        references.push(
+            json!({ "name": it["name"], "subject": subject, "version": version_number(&it["version"])? }),
+        );
+    }
+    // They come from a set, in any order.
+    references.sort_by_key(|it| it["name"].to_string());
+    Ok(json!({
+        "schema": content["content"], "schemaType": creation["artifactType"], "references": references,
+        "version": version_number(version)?,
+    }))
+}
+
+impl State {
+    /// The answer to a request for `path` below `/apis/registry/v3`.
+    pub(super) fn answer_apicurio(&self, path: &[&str], request: &Request<'_>) -> Result<Decision, Refusal> {
+        let is_resolved = request.parameter("references").is_some_and(|how| how == "DEREFERENCE");
+        let asked = Request { query: if is_resolved { "format=resolved" } else { "" }, ..*request };
+        let answer = match (request.method, path) {
+            (Method::Post, ["groups", group, "artifacts"]) => return self.create_artifact(group, request),
+            (Method::Post, ["search", "versions"]) => self.search_versions(request)?,
+            (Method::Get, ["ids", "contentIds" | "globalIds", id]) => {
+                self.get_by_id(id, Some("schema"), &asked)?
+            }
+            (Method::Get, ["ids", "contentIds" | "globalIds", id, "references"]) => {
+                references(&self.get_by_id(id, None, &asked)?)
+            }
+            (Method::Get, ["groups", group, "artifacts", id, "versions", version, part @ ..])
+                if matches!(part, [] | ["content" | "references"]) =>
+            {
+                let artifact = self.artifact(group, id, request);
+                let mut found =
+                    self.get_version(artifact.subject.full(), version.trim_start_matches("branch="), &asked)?;
+                match part {
+                    [] => artifact.version(&found),
+                    ["content"] => found["schema"].take(),
+                    _ => references(&found),
+                }
+            }
+            _ => {
+                return Err(Refusal::new(
+                    404,
+                    "Of Apicurio's API this registry has only what serializers and deserializers need",
+                ));
+            }
+        };
+        Ok(answer.into())
+    }
+
+    fn artifact<'a>(&self, group: &'a str, id: &'a str, request: &Request<'_>) -> Artifact<'a> {
+        Artifact { group, id, subject: self.meant(&subject_name(group, id), request) }
+    }
+
+    /// `POST /groups/GROUP/artifacts`. A schema that the artifact has already makes no new version.
+    fn create_artifact(&self, group: &str, request: &Request<'_>) -> Result<Decision, Refusal> {
+        let creation = Value::from(request.object()?);
+        let id =
+            creation["artifactId"].as_str().ok_or_else(|| Refusal::new(400, "The body has no artifactId"))?;
+        let artifact = self.artifact(group, id, request);
+        if request.parameter("ifExists").is_none_or(|then| then == "FAIL")
+            && self.version(&artifact.subject, -1).is_some()
+        {
+            let what =
+                format!("Artifact '{id}' exists already; ifExists=FIND_OR_CREATE_VERSION adds a version");
+            return Err(Refusal::new(409, what));
+        }
+        let body = registration(&creation)?.to_string();
+        let mut decision =
+            self.register(artifact.subject.full(), &Request { body: body.as_bytes(), ..*request })?;
+        let about = json!({ "groupId": group, "artifactId": id, "artifactType": creation["artifactType"] });
+        decision.answer = json!({ "artifact": about, "version": artifact.version(&decision.answer) });
+        Ok(decision)
+    }
+
+    /// `POST /search/versions`: the newest version of an artifact that has the schema in the body.
+    fn search_versions(&self, request: &Request<'_>) -> Result<Value, Refusal> {
+        let group = request.parameter("groupId").unwrap_or_else(|| DEFAULT_GROUP.to_owned());
+        let id = request
+            .parameter("artifactId")
+            .ok_or_else(|| Refusal::new(400, "A search needs an artifactId"))?;
+        let artifact = self.artifact(&group, &id, request);
+        let text = String::from_utf8_lossy(request.body);
+        // The schema comes without references and metadata: it is looked up with those of each version.
+        let mut tried = Vec::new();
+        let found = self.versions(&artifact.subject, false).rev().find_map(|(number, version)| {
+            let schema = &version.schema;
+            let around = (schema.kind, &schema.references, &schema.metadata, &schema.rule_set);
+            if tried.contains(&around) {
+                return None;
+            }
+            tried.push(around);
+            let mut body = super::read::entity(&id, number, version);
+            body["schema"] = json!(text);
+            self.look_up(artifact.subject.full(), &Request { body: body.to_string().as_bytes(), ..*request })
+                .ok()
+        });
+        let versions: Vec<_> = found.iter().map(|found| artifact.version(&found.answer)).collect();
+        Ok(json!({ "count": versions.len(), "versions": versions }))
+    }
+}
