@@ -1,14 +1,15 @@
-"""What `measure --only registry` measures: klamm's registry of schemas, with its directory and no broker.
+"""What `measure --only registry` measures: klamm's registry of schemas, with its directory and no broker, beside Apicurio's.
 
 Each subject has one version, each of them a schema of its own, and one client asks on one connection."""
 
 import contextlib
 import http.client
 import json
+import os
 import re
-import sys
 import time
 from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 from statistics import median
 
@@ -16,7 +17,7 @@ import registries
 from harness import World, expect
 
 SCHEMAS = 10_000
-STARTS = 5
+STARTS = 3
 
 
 def own_mib(registry: registries.Registry) -> float:
@@ -26,17 +27,22 @@ def own_mib(registry: registries.Registry) -> float:
     return int(found[1]) / 1024
 
 
-def rate(registry: registries.Registry, request: Callable[[int], tuple[str, str, str | None]]) -> float:
-    """Answers a second to one request for each schema, given its number from 1 on."""
+def processor_seconds(registry: registries.Registry) -> float:
+    fields = Path(f"/proc/{registry.process.pid}/stat").read_text().rpartition(")")[2].split()
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+
+def rate(registry: registries.Registry, request: Callable[[int], tuple[str, str, str | None]]) -> str:
+    """Answers a second, and a second of the registry's processor time, to one request for each schema, given its number from 1 on."""
     connection = http.client.HTTPConnection(registry.address, timeout=30)
     with contextlib.closing(connection):
-        began = time.monotonic()
+        began, used = time.monotonic(), processor_seconds(registry)
         for number in range(1, SCHEMAS + 1):
             method, path, body = request(number)
-            connection.request(method, path, body, {"Content-Type": "application/vnd.schemaregistry.v1+json"})
+            connection.request(method, registry.base + path, body, {"Content-Type": "application/vnd.schemaregistry.v1+json"})
             answer = connection.getresponse()
             expect(f"{method} {path}: {answer.read()!r}", answer.status, 200)
-        return SCHEMAS / (time.monotonic() - began)
+        return f"{SCHEMAS / (time.monotonic() - began):,.0f} ({SCHEMAS / (processor_seconds(registry) - used):,.0f})"
 
 
 def register(number: int) -> tuple[str, str, str]:
@@ -44,34 +50,38 @@ def register(number: int) -> tuple[str, str, str]:
     return "POST", f"/subjects/orders-{number}-value/versions", json.dumps({"schema": schema})
 
 
-def started(world: World, folder: Path) -> tuple[float, registries.Registry]:
-    """Seconds until it says that it is ready, and the registry."""
-    began = time.monotonic()
-    registry = registries.start(world, "measured", "-d", folder)
-    return time.monotonic() - began, registry
+def ready_after(start: Callable[[], registries.Registry]) -> str:
+    """Milliseconds until it says that it is ready, and those of processor time."""
+    turns = []
+    for _ in range(STARTS):
+        began = time.monotonic()
+        registry = start()
+        turns.append((time.monotonic() - began, processor_seconds(registry)))
+        registry.stop()
+    seconds, used = (median(column) for column in zip(*turns, strict=True))
+    return f"{seconds * 1000:,.0f} ({used * 1000:,.0f})"
+
+
+def figures(start: Callable[[], registries.Registry]) -> dict[str, str]:
+    """Those of a registry that begins empty, by their rows."""
+    found = {"ms until ready, empty": ready_after(start)}
+    registry = start()
+    try:
+        found["MiB of its own, empty"] = f"{own_mib(registry):.1f}"
+        found["registrations a second"] = rate(registry, register)
+        found["schemas a second by their ids"] = rate(registry, lambda number: ("GET", f"/schemas/ids/{number}", None))
+        found[f"MiB of its own, {SCHEMAS:,} schemas"] = f"{own_mib(registry):.1f}"
+    finally:
+        registry.stop()
+    return found
 
 
 def rows(world: World) -> Iterator[str]:
     """The table, as lines."""
-    folder = world.folder / "schemas-measured"
-    yield f"| | empty | {SCHEMAS:,} schemas |"
+    klamm = partial(registries.start, world, "measured")
+    ours, theirs = figures(klamm), figures(partial(registries.Apicurio, world.folder))
+    yield "| one client; in brackets by the registry's processor time | klamm | Apicurio |"
     yield "|---|---|---|"
-    found: list[tuple[float, float]] = []
-    rates: tuple[float, float] = (0, 0)
-    for _ in range(2):
-        turns = []
-        for _ in range(STARTS):
-            seconds, registry = started(world, folder)
-            turns.append((seconds, own_mib(registry)))
-            registry.stop()
-        found.append((median(seconds for seconds, _ in turns), median(memory for _, memory in turns)))
-        if not rates[0]:
-            _, registry = started(world, folder)
-            rates = rate(registry, register), rate(registry, lambda number: ("GET", f"/schemas/ids/{number}", None))
-            print(f"    {own_mib(registry):.1f} MiB after the last registration", file=sys.stderr, flush=True)
-            registry.stop()
-    (empty, empty_memory), (full, full_memory) = found
-    yield f"| ready after | {empty * 1000:.0f} ms | {full * 1000:.0f} ms |"
-    yield f"| memory of its own | {empty_memory:.1f} MiB | {full_memory:.1f} MiB |"
-    yield f"| registrations a second, one client | | {rates[0]:,.0f} |"
-    yield f"| schemas a second by their ids, one client | | {rates[1]:,.0f} |"
+    for name, figure in ours.items():
+        yield f"| {name} | {figure} | {theirs[name]} |"
+    yield f"| ms until ready, {SCHEMAS:,} schemas | {ready_after(klamm)} | keeps none |"

@@ -1,4 +1,4 @@
-"""Registries of schemas: processes of `klamm registry`, and questions to them as a plain client of HTTP asks."""
+"""Registries of schemas: processes of `klamm registry` and of Apicurio, and questions to them as a plain client of HTTP asks."""
 
 import contextlib
 import http.client
@@ -6,11 +6,12 @@ import json
 import re
 import signal
 import subprocess
+import time
 from pathlib import Path
 from typing import Any
 from urllib.parse import quote, urlsplit
 
-from harness import Mismatch, World, expect, klamm, read_line, tail
+from harness import HERE, Mismatch, World, expect, klamm, read_line, tail
 
 Answer = tuple[int, Any]
 
@@ -30,6 +31,8 @@ LANGUAGES = {
 class Registry:
     """One process. `where` names its cluster or its directory; it is asked at `url`."""
 
+    base = ""  # What the paths of Confluent's API begin with.
+
     def __init__(self, folder: Path, name: str, *where: Any) -> None:
         self.log = folder / f"{name}.out"
         with open(self.log, "ab") as log:
@@ -48,7 +51,7 @@ class Registry:
         connection = http.client.HTTPConnection(self.address, timeout=seconds)
         with contextlib.closing(connection):
             given = body if isinstance(body, bytes) or body is None else json.dumps(body).encode()
-            connection.request(method, path, given, {"Content-Type": "application/vnd.schemaregistry.v1+json", **(headers or {})})
+            connection.request(method, self.base + path, given, {"Content-Type": "application/vnd.schemaregistry.v1+json", **(headers or {})})
             answer = connection.getresponse()
             text = answer.read().decode()
         with contextlib.suppress(ValueError):
@@ -88,6 +91,30 @@ class Registry:
         with contextlib.suppress(ProcessLookupError):
             self.process.kill()
         self.process.wait()
+
+
+class Apicurio(Registry):
+    """Apicurio's registry, asked by its version of Confluent's API. It keeps schemas in memory alone."""
+
+    base = "/apis/ccompat/v6"
+
+    def __init__(self, folder: Path, *options: str) -> None:
+        jar = subprocess.run([HERE / "peers/clients", "apicurio"], stdout=subprocess.PIPE, text=True, check=True).stdout.strip()
+        self.log = folder / "apicurio.out"
+        with open(self.log, "wb") as log:
+            self.process = subprocess.Popen(["java", *options, "-Dquarkus.http.host=127.0.0.1", "-Dquarkus.http.port=0", "-jar", jar],
+                                            stdout=log, stderr=log, cwd=folder, start_new_session=True, text=True)
+        deadline = time.monotonic() + 180
+        while not (found := re.search(r"Listening on: http://(\S+:\d+)", self.log.read_text())):
+            if self.process.poll() is not None or time.monotonic() > deadline:
+                self.kill()
+                raise Mismatch(f"Apicurio does not listen; {tail(self.log)}")
+            time.sleep(0.05)
+        self.address = found[1]
+        self.url = f"http://{self.address}{self.base}"
+
+    def stop(self) -> None:
+        self.kill()
 
 
 def name(subject: str) -> str:

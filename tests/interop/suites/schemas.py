@@ -2,13 +2,14 @@
 Then each reads what all others wrote. Records go through the broker by the Kafka client of the same language."""
 
 import itertools
+import json
 import os
 import subprocess
 from functools import partial
 from pathlib import Path
 from typing import Any
 
-from harness import HERE, PEERS_HOME, Book, Driver, DriverError, Mismatch, World, expect, expect_in
+from harness import HERE, PEERS_HOME, Book, Driver, DriverError, Mismatch, World, expect, expect_in, klamm_out
 from registries import LANGUAGES, Registry, start
 
 # By name: the Kafka clients that write and read for it, the languages that it knows, and its words for a schema that is incompatible.
@@ -19,6 +20,7 @@ CLIENTS: dict[str, tuple[str, str, tuple[str, ...], str]] = {
     "confluentinc": ("kafkajs", "platformatic", ("AVRO", "PROTOBUF", "JSON"), "incompatible"),
     "franz": ("franz", "franz", ("AVRO", "PROTOBUF", "JSON"), "incompatible"),
     "spring": ("java", "java", ("AVRO",), "409"),
+    "apicurio": ("java", "java", ("AVRO", "PROTOBUF", "JSON"), "incompatible"),
 }
 # It does not write which message of the schema a record is: only it reads that.
 NO_MESSAGE_INDEX = "kafkajs-PROTOBUF"
@@ -39,6 +41,9 @@ def make(world: World, peers: Path, client: str, url: str) -> Driver:
         command: list[str | Path] = [binary, url]
     elif client == "spring":
         command = ["java", "-Xmx256m", "-XX:TieredStopAtLevel=1", "-cp", f"{peers}/java/*", drivers / "SchemaClient.java", url]
+    elif client == "apicurio":
+        command = ["java", "-Xmx256m", "-XX:TieredStopAtLevel=1", "-cp", f"{peers}/apicurio/*:{world.folder}", drivers / "ApicurioClient.java",
+                   url, world.folder]
     elif client in ("kafkajs", "confluentinc"):
         command = ["node", drivers / "clients.mjs", client, url]
     else:
@@ -63,13 +68,21 @@ def write(world: World, bootstrap: str, client: str, driver: Driver, language: s
     raise Mismatch("an incompatible schema was registered")
 
 
-def read(world: World, bootstrap: str, client: str, driver: Driver, language: str, topics: list[str]) -> None:
+def read(world: World, bootstrap: str, client: str, driver: Driver, language: str, topics: list[str], **more: Any) -> None:
     for topic in topics:
         arrived = world.client(CLIENTS[client][1], bootstrap).consume(topic=topic, partition=0, count=len(OLD + NEW))["records"]
-        values = driver.decode(topic=topic, language=language, schema=LANGUAGES[language][1], records=arrived)["values"]
+        values = driver.decode(topic=topic, language=language, schema=LANGUAGES[language][1], records=arrived, **more)["values"]
         # What the writer did not know is left out, or empty.
         known = [{name: part for name, part in value.items() if part != ""} for value in values]
         expect(f"what {topic} has", known, OLD + NEW)
+
+
+def by_name(world: World, bootstrap: str, driver: Driver, url: str) -> None:
+    """Apicurio's own way to say which message a record is."""
+    topic = write(world, bootstrap, "apicurio", driver, "PROTOBUF", by_name=True)
+    read(world, bootstrap, "apicurio", driver, "PROTOBUF", [topic], by_name=True)
+    lines = klamm_out("consume", topic, "-e", "-b", bootstrap, "--schemas", url).splitlines()
+    expect("what klamm reads", [json.loads(line) for line in lines], OLD + NEW)
 
 
 def registered(registry: Registry, topics: list[str]) -> None:
@@ -102,5 +115,9 @@ def cases(world: World, book: Book) -> None:
                 book.case(f"{client} reads {language} with ids in headers", read, world, bootstrap, client, drivers[client], language, [topic])
     for client, driver in drivers.items():
         for language in CLIENTS[client][2]:
+            if (client, language) == ("apicurio", "PROTOBUF"):
+                # Its deserializer skips indexes: without a name in the record it needs a generated class.
+                book.case("apicurio and klamm read PROTOBUF with names of messages", by_name, world, bootstrap, driver, registry.url)
+                continue
             topics = [topic for topic in written[language] if topic != NO_MESSAGE_INDEX or client == "kafkajs"]
             book.case(f"{client} reads {language} of all", read, world, bootstrap, client, driver, language, topics)

@@ -1,9 +1,11 @@
 """Several registries before one cluster: one writes, the others hand changes to it. While clients register without a break the writer is
 killed, and stopped, and another one takes over: no schema that a client heard of is lost, and no id means two schemas."""
 
+import contextlib
 import json
 import re
 import signal
+import socket
 import threading
 import time
 from functools import partial
@@ -111,6 +113,27 @@ def at_once(registries: list[Registry]) -> None:
     expect("versions", registries[0].get("/subjects/at-once/versions"), [1])
 
 
+def impatient(world: World) -> None:
+    """Clients hang up while their schemas wait for the broker: no id is given out twice."""
+    broker = world.broker("klamm", "of-impatient")
+    registry = start(world, "impatient", "-b", broker.bootstrap)
+    registry.register("first", '"int"')
+    host, port = registry.address.split(":")
+    broker.process.send_signal(signal.SIGSTOP)
+    try:
+        for number in range(3):
+            body = json.dumps({"schema": f'{{"type":"fixed","name":"F{number}","size":1}}'})
+            with socket.create_connection((host, int(port)), timeout=0.5) as client, contextlib.suppress(TimeoutError):
+                client.sendall(f"POST /subjects/s{number}/versions HTTP/1.1\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
+                client.recv(1)
+    finally:
+        broker.process.send_signal(signal.SIGCONT)
+    registry.register("last", '"long"')
+    ids = sorted(version["id"] for version in registry.get("/schemas"))
+    expect("ids", ids, sorted(set(ids)))
+    registry.stop()
+
+
 def another_takes_over(registries: list[Registry], way: str) -> None:
     """`way` is how the writer ends: kill, or stop."""
     living = [registry for registry in registries if registry.process.poll() is None]
@@ -203,4 +226,5 @@ def cases(world: World, book: Book) -> None:
     book.case("a writer that was suspended wakes up", sleeper, registries)
     for way, name in (("kill", "killed"), ("stop", "stopped")):
         book.case(f"the writer is {name}, and another one takes over", partial(another_takes_over, registries, way))
+    book.case("clients hang up while their schemas are written", impatient, world)
     book.case("the brokers are away for a while", without_brokers, world)
