@@ -17,17 +17,17 @@ pub(super) struct Bounded {
 }
 
 impl Bounded {
-    pub fn build(layers: &BrokerLayers, key: &'static str) -> Result<Self, ConfigError> {
+    pub(super) fn build(layers: &BrokerLayers, key: &'static str) -> Result<Self, ConfigError> {
         let int = |bound| layers.int(&broker_key(key, bound));
         Ok(Self { key, default: int("")?, min: int("min.")?, max: int("max.")? })
     }
 
     /// What holds for a group with these settings: within the bounds, whatever they were when it was set.
-    pub fn of(&self, own: &BTreeMap<String, String>) -> i32 {
+    pub(super) fn of(&self, own: &BTreeMap<String, String>) -> i32 {
         self.set_in(own).map_or(self.default, |number| number.min(self.max).max(self.min))
     }
 
-    pub fn check(&self, own: &BTreeMap<String, String>) -> Result<(), ConfigError> {
+    pub(super) fn check(&self, own: &BTreeMap<String, String>) -> Result<(), ConfigError> {
         let (side, bound, limit) = match self.set_in(own) {
             Some(number) if number < self.min => ("below", "min.", self.min),
             Some(number) if number > self.max => ("above", "max.", self.max),
@@ -74,7 +74,7 @@ pub(super) struct BoundedTimes {
 }
 
 impl BoundedTimes {
-    pub fn of(&self, own: &BTreeMap<String, String>) -> MemberTimes {
+    pub(super) fn of(&self, own: &BTreeMap<String, String>) -> MemberTimes {
         MemberTimes {
             session_timeout_ms: self.session_timeout.of(own),
             heartbeat_interval_ms: self.heartbeat_interval.of(own),
@@ -83,7 +83,7 @@ impl BoundedTimes {
     }
 
     /// Each is within its bounds, and a session is longer than the beats that keep it.
-    pub fn check(&self, own: &BTreeMap<String, String>) -> Result<(), ConfigError> {
+    pub(super) fn check(&self, own: &BTreeMap<String, String>) -> Result<(), ConfigError> {
         let Self { session_timeout: session, heartbeat_interval: beat, assignment_interval } = self;
         [session, beat, assignment_interval].iter().try_for_each(|time| time.check(own))?;
         if session.of(own) <= beat.of(own) {

@@ -241,6 +241,7 @@ async fn the_isolation_level_says_whether_aborted_and_open_records_are_handed_ou
         let (broker, mut client, _) = start(&[], &[("share.isolation.level", level)]).await;
         let topic = client.create_topic("t", 1, &[]).await;
         move_to(&mut client, topic, 1, 0).await;
+        client.create_topic("__transaction_state", 1, &[]).await;
         transactions::script_for(&broker);
         for (sequence, commits) in [(0, Some(false)), (1, Some(true)), (2, None)] {
             let request =

@@ -77,7 +77,7 @@ struct Stretch {
 }
 
 impl<'a> Reader<'a> {
-    pub fn new(node: &'a Node, slot: &'a ShareSlot, reads_committed: bool, room: Room) -> Result<Self, Failure> {
+    pub(super) fn new(node: &'a Node, slot: &'a ShareSlot, reads_committed: bool, room: Room) -> Result<Self, Failure> {
         let (start_offset, end_offset) = slot.with_log(node, |log| {
             let end = if reads_committed { log.last_stable_offset() } else { log.high_watermark() };
             Ok((log.log_start_offset().0, end.0))

@@ -90,8 +90,9 @@ impl SharePartition {
         let records = self.hand_out(log, wanted, terms);
         // Offsets without records have made room.
         has_more |= self.window.count() < count_before;
-        let due_ms = self.delays.next_due_ms().filter(|_| self.room(terms) > 0);
-        let due_after_ms = due_ms.map(|due_ms| due_ms.saturating_sub(terms.due_until_ms()).max(0));
+        // One that is due already waits for room, not for time.
+        let due_ms = self.delays.next_due_ms().filter(|due_ms| *due_ms > terms.due_until_ms());
+        let due_after_ms = due_ms.map(|due_ms| due_ms.saturating_sub(terms.due_until_ms()));
         Acquisition { records, again_after_ms: if has_more { Some(0) } else { due_after_ms } }
     }
 

@@ -34,7 +34,7 @@ pub(super) struct Delays {
 
 impl Delays {
     /// Goes on from a stored mark, under which about `count` records wait.
-    pub fn resume(mark: &DelayMark, count: usize) -> Self {
+    pub(super) fn resume(mark: &DelayMark, count: usize) -> Self {
         Self {
             released: Some(Timed { not_before_ms: mark.released_ms, offset: mark.released_offset }),
             unread: mark.first_waiting..mark.scanned_to,
@@ -44,35 +44,35 @@ impl Delays {
     }
 
     /// The mark that stands for the offsets below `scanned_to`.
-    pub fn mark(&self, scanned_to: i64) -> DelayMark {
+    pub(super) fn mark(&self, scanned_to: i64) -> DelayMark {
         let first_waiting = self.first_offset().unwrap_or(scanned_to);
         let Timed { not_before_ms: released_ms, offset: released_offset } = self.released.unwrap_or(BEFORE_ALL);
         DelayMark { first_waiting, scanned_to, released_ms, released_offset }
     }
 
     /// Whether it is known that nothing waits.
-    pub fn is_empty(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         self.waiting.is_empty() && self.unread.is_empty()
     }
 
     /// How many records wait: an estimate until the log has been read again.
-    pub fn count(&self) -> usize {
+    pub(super) fn count(&self) -> usize {
         self.waiting.len() + if self.unread.is_empty() { 0 } else { self.unread_count }
     }
 
     /// The lowest offset that may wait.
-    pub fn first_offset(&self) -> Option<i64> {
+    pub(super) fn first_offset(&self) -> Option<i64> {
         let known = self.offsets.first_key_value().map(|(word, bits)| word * 64 + i64::from(bits.trailing_zeros()));
         known.into_iter().chain(self.next_unread()).min()
     }
 
     /// When the next record is due; not known until the log has been read again.
-    pub fn next_due_ms(&self) -> Option<i64> {
+    pub(super) fn next_due_ms(&self) -> Option<i64> {
         self.waiting.peek().filter(|_| self.unread.is_empty()).map(|first| first.0.not_before_ms)
     }
 
     /// Has a new record wait, if it has to. While others wait, one that is due takes its turn among them.
-    pub fn hold(&mut self, record: Timed, now_ms: i64) -> bool {
+    pub(super) fn hold(&mut self, record: Timed, now_ms: i64) -> bool {
         if self.is_empty() {
             self.released = None;
             if record.not_before_ms <= now_ms {
@@ -83,7 +83,7 @@ impl Delays {
     }
 
     /// The offset of the next record, if its time has come.
-    pub fn release(&mut self, now_ms: i64) -> Option<i64> {
+    pub(super) fn release(&mut self, now_ms: i64) -> Option<i64> {
         self.next_due_ms().filter(|due_ms| *due_ms <= now_ms)?;
         let Reverse(record) = self.waiting.pop()?;
         if self.waiting.len() < self.waiting.capacity() / 4 {
@@ -95,12 +95,12 @@ impl Delays {
     }
 
     /// Where reading the log again goes on.
-    pub fn next_unread(&self) -> Option<i64> {
+    pub(super) fn next_unread(&self) -> Option<i64> {
         self.unread.clone().next()
     }
 
     /// The log has been read again up to `next`, and had these records.
-    pub fn recall(&mut self, records: &[Timed], next: i64) {
+    pub(super) fn recall(&mut self, records: &[Timed], next: i64) {
         for record in records {
             if self.unread.contains(&record.offset) && self.add(*record) {
                 self.unread_count = self.unread_count.saturating_sub(1);
@@ -110,7 +110,7 @@ impl Delays {
     }
 
     /// Forgets the records that the log has deleted; `true` where there may have been any.
-    pub fn forget_below(&mut self, offset: i64) -> bool {
+    pub(super) fn forget_below(&mut self, offset: i64) -> bool {
         if self.first_offset().is_none_or(|first| first >= offset) {
             return false;
         }

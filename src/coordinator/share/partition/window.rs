@@ -37,22 +37,22 @@ pub(super) struct Run {
 
 impl Run {
     /// Records that nobody has had yet.
-    pub fn fresh(first: i64, last: i64) -> Self {
+    pub(super) fn fresh(first: i64, last: i64) -> Self {
         Self { first, last, state: State::Available, delivery_count: 0, is_written: false }
     }
 
     /// How many offsets.
-    pub fn count(&self) -> i64 {
+    pub(super) fn count(&self) -> i64 {
         self.last - self.first + 1
     }
 
     /// Its lock, while it is acquired.
-    pub fn lock(&self) -> Option<&Lock> {
+    pub(super) fn lock(&self) -> Option<&Lock> {
         if let State::Acquired(lock) = &self.state { Some(lock) } else { None }
     }
 
     /// Whether this member has its lock.
-    pub fn is_held_by(&self, member: &str) -> bool {
+    pub(super) fn is_held_by(&self, member: &str) -> bool {
         self.lock().is_some_and(|lock| &*lock.member == member)
     }
 
@@ -72,32 +72,32 @@ pub(super) struct Window {
 
 impl Window {
     /// How many records it has.
-    pub fn count(&self) -> i64 {
+    pub(super) fn count(&self) -> i64 {
         self.count
     }
 
     /// In the order of offsets.
-    pub fn runs(&self) -> impl Iterator<Item = &Run> {
+    pub(super) fn runs(&self) -> impl Iterator<Item = &Run> {
         self.runs.values()
     }
 
     /// The same, for changes that leave their offsets alone.
-    pub fn runs_mut(&mut self) -> impl Iterator<Item = &mut Run> {
+    pub(super) fn runs_mut(&mut self) -> impl Iterator<Item = &mut Run> {
         self.runs.values_mut()
     }
 
     /// The runs that have any of these offsets.
-    pub fn within(&self, first: i64, last: i64) -> impl Iterator<Item = &Run> {
+    pub(super) fn within(&self, first: i64, last: i64) -> impl Iterator<Item = &Run> {
         self.runs.range(first..).map(|(_, run)| run).take_while(move |run| run.first <= last)
     }
 
     /// The available runs that end at `offset` or behind it.
-    pub fn available_from(&self, offset: i64) -> impl Iterator<Item = &Run> {
+    pub(super) fn available_from(&self, offset: i64) -> impl Iterator<Item = &Run> {
         self.within(offset, i64::MAX).filter(|run| run.state == State::Available)
     }
 
     /// Adds a run whose offsets it does not have.
-    pub fn put(&mut self, mut run: Run) {
+    pub(super) fn put(&mut self, mut run: Run) {
         self.count += run.count();
         let before = run.first - 1;
         if let Some(joined) = self.runs.get(&before).filter(|before| before.is_continued_by(&run)) {
@@ -108,7 +108,7 @@ impl Window {
     }
 
     /// Removes just these offsets.
-    pub fn take(&mut self, first: i64, last: i64) -> Vec<Run> {
+    pub(super) fn take(&mut self, first: i64, last: i64) -> Vec<Run> {
         if first > last {
             return Vec::new();
         }
@@ -119,7 +119,7 @@ impl Window {
     }
 
     /// Removes whole runs.
-    pub fn take_where(&mut self, is_chosen: impl Fn(&Run) -> bool) -> Vec<Run> {
+    pub(super) fn take_where(&mut self, is_chosen: impl Fn(&Run) -> bool) -> Vec<Run> {
         let keys: Vec<i64> = self.runs().filter(|run| is_chosen(run)).map(|run| run.last).collect();
         self.remove(&keys)
     }
