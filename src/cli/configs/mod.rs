@@ -356,8 +356,13 @@ fn print(args: &GetArgs, mut configs: Vec<ConfigView>, output: &mut Output) -> a
             if !configs.iter().any(|config| config.key == *key) {
                 failed = true;
                 let known = KEYS.iter().map(|known| known.name);
-                let nearest = suggest(key, known).map(|near| format!("; did you mean {near}?"));
-                output.error(format_args!("{} has no key {key}{}", args.entity, nearest.unwrap_or_default()));
+                let entity = &args.entity;
+                match suggest(key, known) {
+                    // Brokers list some keys only where they are set.
+                    Some(same) if same == key => output.error(format_args!("{entity} has no value for {key}")),
+                    Some(near) => output.error(format_args!("{entity} has no key {key}; did you mean {near}?")),
+                    None => output.error(format_args!("{entity} has no key {key}")),
+                }
             }
         }
     }
