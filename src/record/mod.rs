@@ -46,6 +46,7 @@ mod not_before;
 mod reader;
 mod rewrite;
 mod stored;
+mod usual;
 mod varint;
 mod walk;
 

@@ -10,6 +10,7 @@ use super::batch::BatchRef;
 use super::compression::{Codec, InflateLimits, Scratch};
 use super::error::{BatchError, RecordFault};
 use super::header::BatchHeader;
+use super::usual::step_usual;
 use super::walk::{step, step_window};
 
 /// What is wrong with a batch in a log.
@@ -114,9 +115,12 @@ fn check_counts(header: &BatchHeader) -> Result<(), StoredFault> {
     Ok(())
 }
 
-fn check_plain(header: &BatchHeader, mut rest: &[u8]) -> Result<(), StoredFault> {
-    let mut deltas = Deltas::new(header);
-    for index in 0..header.record_count {
+#[inline(never)]
+fn check_plain(header: &BatchHeader, records: &[u8]) -> Result<(), StoredFault> {
+    let usual = step_usual(records, header.record_count);
+    let mut rest = &records[usual.size..];
+    let mut deltas = Deltas { least: usual.count, ..Deltas::new(header) };
+    for index in usual.count..header.record_count {
         deltas.add(index, step(&mut rest).map(|record| record.offset_delta))?;
     }
     if rest.is_empty() {

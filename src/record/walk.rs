@@ -13,6 +13,7 @@ use super::compression::{Codec, Compression, InflateLimits, Scratch, Window};
 use super::error::{BatchError, RecordFault};
 use super::header::{BatchFrame, BatchHeader, FRAME_SIZE, NO_TIMESTAMP, TimestampType};
 use super::rewrite::Rewrite;
+use super::usual::step_usual;
 use super::varint::{short_varint, take_varint, take_varlong, unzigzag, unzigzag_32};
 
 /// What a partition asks of the batches that producers send to it.
@@ -279,6 +280,21 @@ impl<'r> Tally<'r> {
         }
     }
 
+    /// Takes over the usual records at the front of the batch, unless one of them may be to blame; returns their size.
+    #[inline(never)]
+    fn usual(&mut self, records: &[u8]) -> usize {
+        let usual = step_usual(records, self.header.record_count);
+        let base_ms = self.header.base_timestamp_ms;
+        let Some(max_ms) = base_ms.checked_add(usual.latest.0) else { return 0 };
+        let is_in_time = base_ms >= self.earliest_ms.max(0) && max_ms <= self.latest_ms;
+        if usual.count == 0 || !is_in_time || (usual.lacks_key && self.rules.key_required) {
+            return 0;
+        }
+        (self.next_index, self.max_timestamp_ms, self.max_timestamp_delta) =
+            (usual.count, max_ms, usual.latest.1);
+        usual.size
+    }
+
     #[inline(always)]
     fn record(&mut self, record: &Stepped) {
         let index = self.next_index;
@@ -337,7 +353,8 @@ impl<'r> Tally<'r> {
 fn walk_plain(mut rest: &[u8], tally: &mut Tally<'_>) -> Result<u64, WalkError> {
     let size = rest.len() as u64;
     let count = tally.header.record_count;
-    for index in 0..count {
+    rest = &rest[tally.usual(rest)..];
+    for index in tally.next_index..count {
         let record = step(&mut rest).map_err(|fault| BatchError::Record { index, fault })?;
         tally.record(&record);
     }
@@ -365,11 +382,7 @@ fn step_short(rest: &[u8]) -> Option<(usize, Stepped)> {
     let record = rest.get(..size).filter(|_| length & 1 == 0)?;
     let (key, at) = short_field(record, length_size + 1 + time_size + offset_size)?;
     let (_, at) = short_field(record, at)?;
-    let mut headers = record.get(at..)?;
-    if headers != [0] {
-        let count = take_varint(&mut headers).ok()?;
-        step_headers(&mut headers, count).ok().filter(|()| headers.is_empty())?;
-    }
+    record.get(at..).filter(|headers| *headers == [0] || are_headers(headers))?;
     let timestamp_delta = unzigzag(time.into());
     Some((size, Stepped { timestamp_delta, offset_delta: unzigzag_32(offset), has_key: key & 1 == 0 }))
 }
@@ -413,6 +426,12 @@ fn step_any(rest: &mut &[u8]) -> Result<Stepped, RecordFault> {
 fn skip(rest: &mut &[u8], length: i32) -> Result<(), RecordFault> {
     *rest = rest.get(length.max(0) as usize..).ok_or(RecordFault::OutOfBytes)?;
     Ok(())
+}
+
+/// Whether `bytes` are a count and so many headers, and nothing else.
+#[inline(never)]
+pub(super) fn are_headers(mut bytes: &[u8]) -> bool {
+    take_varint(&mut bytes).and_then(|count| step_headers(&mut bytes, count)).is_ok() && bytes.is_empty()
 }
 
 fn step_headers(rest: &mut &[u8], count: i32) -> Result<(), RecordFault> {
