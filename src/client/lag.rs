@@ -8,7 +8,7 @@
 //! for all its partitions, with few bytes for each. It sends no batch that is larger than that, but for the first of an
 //! answer: those partitions are asked for again, one a request, and the requests wait for no answers.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::task::JoinSet;
@@ -232,24 +232,24 @@ async fn ask_leader(cluster: Cluster, leader: BrokerId, searches: Vec<Search>) -
 
 /// Shares searches out to requests: a request has a partition once, and what needs a request of its own has it.
 fn in_requests(searches: Vec<Search>) -> Vec<Vec<Search>> {
-    let (alone, mut together): (Vec<Search>, Vec<Search>) =
-        searches.into_iter().partition(|search| search.is_alone);
-    let mut requests: Vec<Vec<Search>> = alone.into_iter().map(|search| vec![search]).collect();
-    while !together.is_empty() {
-        let (mut seen, mut request, mut others) = (BTreeSet::new(), Vec::new(), Vec::new());
-        for search in together {
-            // One request has one isolation level.
-            let is_first: Option<&Search> = request.first();
-            let fits = is_first.is_none_or(|first| first.is_uncommitted == search.is_uncommitted);
-            if fits && request.len() < PARTITIONS_MAX && seen.insert(search.place.0.clone()) {
-                request.push(search);
-            } else {
-                others.push(search);
-            }
+    let mut requests = Vec::new();
+    // The nth search of each partition is in the nth round, and one request has one isolation level.
+    let mut counts: BTreeMap<(bool, TopicPartition), usize> = BTreeMap::new();
+    let mut rounds: BTreeMap<(bool, usize), Vec<Search>> = BTreeMap::new();
+    for search in searches {
+        if search.is_alone {
+            requests.push(vec![search]);
+            continue;
         }
-        requests.push(request);
-        together = others;
+        let count = counts.entry((search.is_uncommitted, search.place.0.clone())).or_default();
+        *count += 1;
+        let request = rounds.entry((search.is_uncommitted, *count)).or_default();
+        if request.len() == PARTITIONS_MAX {
+            requests.push(std::mem::take(request));
+        }
+        request.push(search);
     }
+    requests.extend(rounds.into_values());
     requests
 }
 
