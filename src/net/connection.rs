@@ -251,8 +251,11 @@ impl<S: Service> Connection<S> {
                 Ok(Some(frame)) => {
                     served = true;
                     self.watch.frames += 1;
-                    let reply = self.service.call(&mut self.session, frame);
-                    self.enqueue(context, reply);
+                    let may_join = self.service.may_join(&mut self.session, &frame, self.reader.peek());
+                    match self.service.call(&mut self.session, frame) {
+                        Reply::Later(future) if may_join => self.enqueue_waiting(future),
+                        reply => self.enqueue(context, reply),
+                    }
                 }
                 Ok(None) => break,
                 Err(error) => {
@@ -275,12 +278,14 @@ impl<S: Service> Connection<S> {
             Reply::Now(answer) => self.enqueue_ready(answer),
             Reply::Later(mut future) => match future.as_mut().poll(context) {
                 Poll::Ready(answer) => self.enqueue_ready(answer),
-                Poll::Pending => {
-                    self.waiting_count += 1;
-                    self.answers.push_back(Slot::Waiting(future));
-                }
+                Poll::Pending => self.enqueue_waiting(future),
             },
         }
+    }
+
+    fn enqueue_waiting(&mut self, future: AnswerFuture) {
+        self.waiting_count += 1;
+        self.answers.push_back(Slot::Waiting(future));
     }
 
     fn enqueue_ready(&mut self, answer: Answer) {
@@ -357,7 +362,7 @@ enum State {
     Quiet,
 }
 
-/// Watches the clock with one timer that is set anew only when it fires.
+/// Watches the clock with one timer that is set anew only when it fires, or when a connection wakes up after a rest.
 struct Watch {
     clock: Arc<dyn Clock>,
     timer: Option<Pin<Box<dyn Future<Output = ()> + Send>>>,
@@ -369,6 +374,8 @@ struct Watch {
     /// What was seen last, and since when it has not changed.
     seen: (State, u64, u64),
     since: Duration,
+    /// Nothing moved between two looks, and the timer waits for all of the idle time.
+    is_resting: bool,
 }
 
 impl Watch {
@@ -383,6 +390,7 @@ impl Watch {
             is_stranger: false,
             seen: (State::Quiet, 0, 0),
             since: now,
+            is_resting: false,
         }
     }
 
@@ -394,6 +402,9 @@ impl Watch {
         limits: &Limits,
         reader: &FrameReader,
     ) -> Poll<Closed> {
+        if self.is_resting && self.seen != (state, self.moved, self.frames) {
+            self.timer = None;
+        }
         loop {
             if let Some(timer) = &mut self.timer
                 && timer.as_mut().poll(context).is_pending()
@@ -423,6 +434,7 @@ impl Watch {
             State::Receiving => (state, 0, self.frames),
             _ => (state, self.moved, self.frames),
         };
+        self.is_resting = state == State::Quiet && seen == self.seen;
         if seen != self.seen {
             self.seen = seen;
             self.since = now;
@@ -438,6 +450,7 @@ impl Watch {
         let (allowed, look_again) = match state {
             State::Serving => return Ok(now + limits.idle_max),
             State::Receiving => (reader.time_allowed(limits.partial_frame_max), limits.partial_frame_max),
+            State::Quiet if self.is_resting => (limits.idle_max, limits.idle_max),
             State::Quiet => (limits.idle_max, limits.idle_max.min(limits.partial_frame_max)),
         };
         let quiet = now.saturating_sub(self.since);

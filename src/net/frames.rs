@@ -11,7 +11,7 @@ use bytes::{Buf as _, Bytes, BytesMut};
 use thiserror::Error;
 
 /// What is read at a time while no large frame is being received.
-pub const CHUNK_BYTES: usize = 32 << 10;
+pub const CHUNK_BYTES: usize = 64 << 10;
 /// How much room a large frame gets at first; it doubles when that is full.
 const LARGE_FIRST_BYTES: usize = 1 << 20;
 /// The size prefix.
@@ -94,6 +94,13 @@ impl FrameReader {
             self.buffer = BytesMut::new();
         }
         Ok(Some(frame))
+    }
+
+    /// What follows the frame that was taken last, if it is a whole one. Its size has not been checked.
+    #[must_use]
+    pub fn peek(&self) -> Option<&[u8]> {
+        let (size, rest) = self.buffer.split_first_chunk().filter(|_| self.announced.is_none())?;
+        rest.get(..u32::from_be_bytes(*size) as usize)
     }
 
     /// Where to read to, and how many bytes at most.

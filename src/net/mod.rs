@@ -19,6 +19,7 @@ use klamm_protocol as protocol;
 use klamm_security as security;
 use klamm_types as types;
 
+pub mod backlog;
 pub mod budget;
 pub mod connection;
 pub mod frames;
@@ -116,6 +117,16 @@ pub enum Reply {
     Later(Pin<Box<dyn Future<Output = Answer> + Send>>),
 }
 
+impl Reply {
+    /// The answer, whenever it is there.
+    pub async fn answered(self) -> Answer {
+        match self {
+            Self::Now(answer) => answer,
+            Self::Later(future) => future.await,
+        }
+    }
+}
+
 impl fmt::Debug for Reply {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -157,6 +168,13 @@ pub trait Service: Send + Sync + 'static {
     /// What holds until the peer has proved who it is; `None` once it has, or need not.
     fn stranger(&self, _: &Self::Session) -> Option<Stranger> {
         None
+    }
+
+    /// Asked before each [`Service::call`], with the frame behind it where that is whole already. After `true` the reply is
+    /// first polled when the frames in memory have been called, so that the service can do their work in one go. It keeps their
+    /// order itself then.
+    fn may_join(&self, _: &mut Self::Session, _frame: &[u8], _next: Option<&[u8]>) -> bool {
+        false
     }
 
     /// One frame, without its size prefix. Called in the order of arrival; everything that must happen in

@@ -10,12 +10,12 @@ use std::task::{Context, Poll, ready};
 use bytes::{Buf as _, Bytes};
 
 use super::Piece;
+use super::backlog::Backlog;
 use super::socket::Socket;
 
 /// How many pieces one gathered write takes.
 const SLICES_MAX: usize = 32;
-/// How much one sendfile call is asked for: it blocks the thread on pages that are not in memory, so that
-/// one cold reader must not ask for everything at once.
+/// How much one sendfile call is asked for: before each, klamm looks whether the page cache has its end.
 const SEND_FILE_BYTES_MAX: usize = 1 << 20;
 
 /// How a range of a file reaches a socket.
@@ -41,6 +41,7 @@ pub fn transfer(len: usize) -> Transfer {
 pub struct Outbox {
     pieces: VecDeque<Piece>,
     memory_bytes: usize,
+    backlog: Backlog,
 }
 
 impl Outbox {
@@ -82,7 +83,8 @@ impl Outbox {
             let sent = match (self.pieces.front(), self.pieces.get(1)) {
                 (Some(Piece::File { file, position, len }), _) => {
                     let len = (*len).min(SEND_FILE_BYTES_MAX);
-                    ready!(socket.poll_send_file(context, file, *position, len))?
+                    let send = || socket.poll_send_file(context, file, *position, len);
+                    ready!(self.backlog.send(file, position + len as u64 - 1, send))?
                 }
                 (Some(Piece::Bytes(bytes)), Some(Piece::File { .. })) => {
                     ready!(socket.poll_write_more(context, bytes))?

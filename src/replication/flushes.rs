@@ -1,14 +1,40 @@
 //! The queue of partitions whose logs have to be synced soon.
 //!
 //! A partition enters the queue when its log asks for a sync, at most once. The broker's flushing threads take it
-//! out. Appends continue during a sync; the next sync serves all that wait by then.
+//! out. Appends continue during a sync; the next sync serves all that wait by then. The partition enters the queue
+//! for that one when the sync has ended: a thread that took it sooner could only wait, while other logs need one.
 
 use std::collections::VecDeque;
+use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Arc, Weak};
 
 use parking_lot::{Condvar, Mutex};
 
 use super::partition::Partition;
+
+/// Whether a partition wants a sync, and whether one is on its way.
+#[derive(Debug, Default)]
+pub(super) struct FlushState(AtomicU8);
+
+impl FlushState {
+    const WANTED: u8 = 1;
+    const RUNNING: u8 = 2;
+
+    /// A sync is wanted; `true` where the partition has to enter the queue for it now.
+    pub(super) fn ask(&self) -> bool {
+        self.0.fetch_or(Self::WANTED, Ordering::AcqRel) == 0
+    }
+
+    /// A sync begins, which serves all who have asked so far.
+    pub(super) fn begin(&self) {
+        self.0.swap(Self::RUNNING, Ordering::AcqRel);
+    }
+
+    /// The sync has ended; `true` where somebody has asked meanwhile.
+    pub(super) fn end(&self) -> bool {
+        self.0.fetch_and(!Self::RUNNING, Ordering::AcqRel) & Self::WANTED != 0
+    }
+}
 
 /// See the module.
 #[derive(Debug, Default)]
@@ -64,5 +90,21 @@ impl FlushQueue {
     pub fn close(&self) {
         self.queue.lock().is_closed = true;
         self.filled.notify_all();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn who_asks_during_a_sync_is_queued_once_when_it_ends() {
+        let state = FlushState::default();
+        assert!(state.ask() && !state.ask());
+        state.begin();
+        assert!(!state.ask());
+        assert!(state.end() && !state.ask());
+        state.begin();
+        assert!(!state.end() && state.ask());
     }
 }

@@ -5,22 +5,24 @@
 //! offset, so that nobody reads what a power cut can take back; with followers it is what all replicas in sync have
 //! (`leader`), and a follower's is what its leader said. Waiters are told after the lock is released.
 
+mod append;
+pub(crate) mod read;
+
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU8, Ordering};
+use std::sync::atomic::{AtomicI32, AtomicU8, Ordering};
 use std::sync::{Arc, Weak};
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use thiserror::Error;
 
-use super::divergence::{Relation, relation};
+use super::flushes::FlushState;
 use super::leader::{Leader, Terms};
 use super::role::{Following, Held, Locked, Role, offsets_of};
 use super::settings::compression_of;
 use super::surroundings::Surroundings;
 use super::traffic::Traffic;
 use super::waiters::{Waiter, Waiters};
-use super::writer::Writer;
 use crate::config::{MessageTimestampType, TopicConfig};
 use crate::metadata::PartitionRegistration;
 use crate::record::{TimestampType, WalkRules};
@@ -120,6 +122,8 @@ pub struct ReadSpec {
 pub struct ReadOutcome {
     /// The records, if there are any.
     pub region: Option<Region>,
+    /// Bytes of a batch that did not fit whole, and are not sent. Who waits for so many bytes counts them.
+    pub left_out: usize,
     pub high_watermark: Offset,
     pub last_stable_offset: Offset,
     pub log_start_offset: Offset,
@@ -209,7 +213,7 @@ pub struct Partition {
     replication: Waiters,
     /// DeleteRecords waits for the low watermark.
     trimming: Waiters,
-    flush_queued: AtomicBool,
+    flush_state: FlushState,
     /// Held while a flush is on its way, and taken before `log`: two flushes at once would write the same
     /// epoch file, and one of a folder that is being renamed would look like a failed disk.
     pub(super) flushing: Mutex<()>,
@@ -243,7 +247,7 @@ impl Partition {
             waiters: Waiters::default(),
             replication: Waiters::default(),
             trimming: Waiters::default(),
-            flush_queued: AtomicBool::new(false),
+            flush_state: FlushState::default(),
             flushing: Mutex::new(()),
             directory: ArcSwap::new(directory),
             future: Mutex::default(),
@@ -404,71 +408,6 @@ impl Partition {
         }
     }
 
-    /// Appends one walked batch as leader; its offsets and epoch are written on the way. When this returns it is in
-    /// the page cache, and visible unless the log is flushed first or other replicas must have it.
-    ///
-    /// # Errors
-    /// [`PartitionError`]; nothing was appended then.
-    pub fn append_by(
-        &self,
-        writer: Writer,
-        batch: &[u8],
-        acks: Acks,
-        current_leader_epoch: i32,
-        now_ms: i64,
-    ) -> Result<Accepted, PartitionError> {
-        let mut held = self.lock_in_epoch(current_leader_epoch)?;
-        let Held { log, role: Role::Leader(leader) } = &mut *held else {
-            return Err(PartitionError::NotLeader);
-        };
-        let (leader_epoch, is_alone) = (leader.epoch(), leader.is_alone());
-        if !is_alone && acks == Acks::All && leader.is_under_min_isr(&self.terms()) {
-            let (in_sync, min) = (leader.isr().len(), self.config.load().min_insync_replicas);
-            return Err(PartitionError::TooFewInSync { in_sync, min });
-        }
-        let appended = writer.append(log, batch, leader_epoch, now_ms)?;
-        let is_visible = self.advance(&mut held);
-        let high_watermark = held.log.high_watermark();
-        drop(held);
-        self.traffic.produced(&appended);
-        if is_alone && is_visible {
-            // With a marker all of its transaction becomes stable, however small it is.
-            self.waiters.notify_bytes(if writer.ends_transactions() { usize::MAX } else { appended.size });
-        } else if !is_alone {
-            self.replication.notify_bytes(appended.size);
-            self.settle(is_visible, high_watermark);
-        }
-        Ok(Accepted {
-            base_offset: appended.base_offset,
-            log_append_time_ms: appended.log_append_time_ms,
-            log_start_offset: appended.log_start_offset,
-            durability: Durability {
-                leader_epoch,
-                end_offset: appended.last_offset.next(),
-                must_flush: appended.must_flush_to.is_some(),
-                must_commit: !is_alone && acks == Acks::All,
-            },
-        })
-    }
-
-    /// Reads what a consumer may see. Followers serve it too, unless `spec` says otherwise.
-    ///
-    /// # Errors
-    /// [`PartitionError`].
-    pub fn read(&self, spec: &ReadSpec) -> Result<ReadOutcome, PartitionError> {
-        let mut held = self.lock_in_epoch(spec.current_leader_epoch)?;
-        if spec.leader_only && !matches!(held.role, Role::Leader(_)) {
-            return Err(PartitionError::NotLeader);
-        }
-        let end = match spec.isolation {
-            Isolation::Uncommitted => held.log.high_watermark(),
-            Isolation::Committed => held.log.last_stable_offset(),
-        };
-        let outcome = read_log(&held.log, spec, end);
-        held.spare_files();
-        outcome
-    }
-
     /// The log, for questions that need several answers of one moment.
     ///
     /// # Errors
@@ -561,7 +500,7 @@ impl Partition {
 
     /// Has the log synced soon, by a thread of the broker's.
     pub fn flush_soon(&self) {
-        if !self.flush_queued.swap(true, Ordering::AcqRel) {
+        if self.flush_state.ask() {
             self.surroundings.flushes().put(Weak::clone(&self.this));
         }
     }
@@ -573,7 +512,15 @@ impl Partition {
     /// The disk failed; its directory is to be taken offline.
     pub fn flush(&self) -> Result<(), StorageError> {
         let _one_at_a_time = self.flushing.lock();
-        self.flush_queued.store(false, Ordering::Release);
+        self.flush_state.begin();
+        let synced = self.sync();
+        if self.flush_state.end() {
+            self.surroundings.flushes().put(Weak::clone(&self.this));
+        }
+        synced
+    }
+
+    fn sync(&self) -> Result<(), StorageError> {
         if self.check_online().is_err() {
             return Ok(());
         }
@@ -634,49 +581,5 @@ impl Partition {
             epoch if epoch > current.0 => Err(PartitionError::UnknownLeaderEpoch { requested, current }),
             _ => Ok(()),
         }
-    }
-}
-
-/// Reads up to `end`, all offsets of one moment.
-pub(super) fn read_log(log: &Log, spec: &ReadSpec, end: Offset) -> Result<ReadOutcome, PartitionError> {
-    let mut outcome = ReadOutcome {
-        region: None,
-        high_watermark: log.high_watermark(),
-        last_stable_offset: log.last_stable_offset(),
-        log_start_offset: log.log_start_offset(),
-        diverging: None,
-        aborted: (spec.isolation == Isolation::Committed).then(Vec::new),
-        preferred_replica: None,
-    };
-    if spec.last_fetched_epoch >= 0 {
-        outcome.diverging = diverging(log, spec)?;
-        if outcome.diverging.is_some() {
-            return Ok(outcome);
-        }
-    }
-    let slice = log.read(spec.from, end, spec.max_bytes, spec.at_least_one)?;
-    if slice.region.is_empty() {
-        return Ok(outcome);
-    }
-    if let Some(aborted) = &mut outcome.aborted {
-        let found = log.aborted_transactions(spec.from, slice.upper_bound)?;
-        aborted.extend(found.iter().map(|aborted| (aborted.producer_id, aborted.first_offset)));
-    }
-    outcome.region = Some(slice.region);
-    Ok(outcome)
-}
-
-/// Whether the reader's log, whose last record is of `last_fetched_epoch`, is not a prefix of ours (KIP-595).
-fn diverging(log: &Log, spec: &ReadSpec) -> Result<Option<(LeaderEpoch, Offset)>, PartitionError> {
-    let requested = LeaderEpoch(spec.last_fetched_epoch);
-    let known = log.epoch_end_offset(requested);
-    match relation((spec.from, requested), known, log.log_start_offset()) {
-        Relation::Prefix => Ok(None),
-        Relation::Diverged(at) => Ok(Some((at.epoch, at.end_offset))),
-        Relation::OutOfRange => Err(PartitionError::OffsetOutOfRange {
-            requested: spec.from,
-            start: log.log_start_offset(),
-            end: log.high_watermark(),
-        }),
     }
 }

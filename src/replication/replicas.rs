@@ -5,7 +5,8 @@ use std::future::Future;
 use std::pin::Pin;
 
 use super::leader::{After, FetchRefused, Granted, LogOffsets, Proposal, ReplicaFetch};
-use super::partition::{Durability, Partition, PartitionError, ReadOutcome, ReadSpec, read_log};
+use super::partition::read::read_log;
+use super::partition::{Durability, Partition, PartitionError, ReadOutcome, ReadSpec};
 use super::role::{Held, Role, offsets_of};
 use crate::protocol::ErrorCode;
 use crate::protocol::messages::alter_partition_request::AlterPartitionRequest;
@@ -44,11 +45,11 @@ impl Partition {
         fetch: &ReplicaFetch,
         count: bool,
     ) -> Result<(ReadOutcome, bool), PartitionError> {
-        let mut held = self.lock_in_epoch(spec.current_leader_epoch)?;
+        let (mut held, start) = self.lock_to_read(spec, Log::log_end_offset)?;
         let Held { log, role: Role::Leader(leader) } = &mut *held else {
             return Err(PartitionError::NotLeader);
         };
-        let outcome = read_log(log, spec, log.log_end_offset());
+        let outcome = read_log(log, spec, start, log.log_end_offset());
         log.spare_files();
         let mut outcome = outcome?;
         if !count || outcome.diverging.is_some() {

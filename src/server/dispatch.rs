@@ -163,6 +163,10 @@ impl Service for Node {
         session.stranger()
     }
 
+    fn may_join(&self, session: &mut Session, frame: &[u8], next: Option<&[u8]>) -> bool {
+        session.joined.foresee(frame, next)
+    }
+
     fn call(self: &Arc<Self>, session: &mut Session, frame: Bytes) -> Reply {
         match &self.request_times {
             None => APIS.answer(self, session, frame),

@@ -6,6 +6,7 @@ use tracing::debug;
 
 use super::call::Call;
 use super::client_quotas::{Account, ClientQuotas};
+use super::handlers::produce::joined::Joined;
 use super::intake::Intake;
 use super::lifeline::Lifeline;
 use super::login::Login;
@@ -22,6 +23,8 @@ pub struct Session {
     pub(crate) login: Option<Box<Login>>,
     /// The order of its appends.
     pub intake: Intake,
+    /// Appends that will share a write.
+    pub(crate) joined: Joined,
     /// The broker whose heartbeats come here, if any do.
     pub lifeline: Option<Lifeline>,
     /// Whom its requests are charged to, where clients come in.
@@ -40,6 +43,7 @@ impl Session {
             peer: Arc::new(peer),
             login,
             intake: Intake::default(),
+            joined: Joined::default(),
             lifeline: None,
             account: None,
             shares: None,

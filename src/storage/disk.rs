@@ -12,7 +12,7 @@
 use std::fmt;
 use std::fs;
 use std::io;
-use std::io::IoSlice;
+use std::io::{IoSlice, IoSliceMut};
 use std::ops::Deref;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
@@ -24,6 +24,7 @@ use bytes::Bytes;
 use nix::fcntl::{FallocateFlags, FcntlArg, fallocate, fcntl};
 use nix::libc;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use rustix::io::{Errno, ReadWriteFlags, preadv2};
 use thiserror::Error;
 
 pub use super::disk_stats::{DiskStats, FileKind, KindStats};
@@ -167,6 +168,10 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
             }
         }
         Ok(filled)
+    }
+    /// As [`DiskFile::read_at`], but only as far as the page cache has the bytes, where the system can tell.
+    fn read_cached_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        self.read_at(buffer, position)
     }
     /// Writes all pieces one after another from `position` on, in one call where the system takes them all.
     fn write_at(&self, pieces: &mut [IoSlice<'_>], position: u64) -> io::Result<()>;
@@ -453,6 +458,18 @@ impl DiskFile for RealFile {
         Ok(count)
     }
 
+    fn read_cached_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        let count =
+            match preadv2(&self.file, &mut [IoSliceMut::new(buffer)], position, ReadWriteFlags::NOWAIT) {
+                Ok(count) => count,
+                Err(Errno::AGAIN) => 0,
+                // Old kernels and some file systems cannot tell. A real failure comes again.
+                Err(_) => return self.read_at(buffer, position),
+            };
+        self.stats.of(self.kind).bytes_read.fetch_add(count as u64, Ordering::Relaxed);
+        Ok(count)
+    }
+
     fn write_at(&self, pieces: &mut [IoSlice<'_>], position: u64) -> io::Result<()> {
         let mut rest = pieces;
         let mut at = position;
@@ -538,6 +555,34 @@ pub fn return_large_allocations() {
     }
 }
 
+/// Unmaps the pages of this program's file, most of which only its start has needed. They stay in the page cache, where the
+/// kernel may take them first, and what is used again comes back by itself.
+pub fn release_program_pages() {
+    let (Ok(maps), Ok(program)) = (fs::read_to_string("/proc/self/smaps"), std::env::current_exe()) else {
+        return;
+    };
+    let program = format!(" {}", program.display());
+    let mut read_only = None;
+    for line in maps.lines() {
+        let mut words = line.split_whitespace();
+        match (words.next(), words.next()) {
+            (Some(range), Some("r--p" | "r-xp")) if line.ends_with(&program) => {
+                let address = |text| usize::from_str_radix(text, 16).ok();
+                read_only = range.split_once('-').and_then(|(from, to)| address(from).zip(address(to)));
+            }
+            (Some("Anonymous:" | "Swap:"), Some(kib)) if kib != "0" => read_only = None,
+            (Some("Swap:"), _) => {
+                if let Some((from, to)) = read_only.take() {
+                    // SAFETY: the range is a read-only map of the program, which stays as long as the process. It has no page
+                    // of its own, in memory or swapped (relocations, breakpoints): the file gives the same bytes again.
+                    unsafe { libc::madvise(from as *mut libc::c_void, to - from, libc::MADV_DONTNEED) };
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
 /// Makes a folder and those above it, so that a power cut does not take their names.
 pub fn create_folder_durably(disk: &dyn Disk, path: &Path) -> io::Result<()> {
     let mut made = Vec::new();
@@ -585,80 +630,4 @@ pub fn replace_file(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> io::Result<()
 }
 
 #[cfg(test)]
-mod tests {
-    use std::process::Command;
-    use std::sync::atomic::AtomicBool;
-    use std::thread;
-
-    use super::*;
-
-    #[test]
-    fn a_lock_is_refused_while_another_holds_it() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join(".lock");
-        let disk = RealDisk::new();
-        let held = disk.lock(&path).unwrap();
-        assert!(matches!(disk.lock(&path), Err(LockError::Held { .. })));
-        drop(held);
-        disk.lock(&path).unwrap();
-    }
-
-    #[test]
-    fn a_lock_is_free_once_given_up_though_processes_are_being_started() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join(".lock");
-        let disk = RealDisk::new();
-        let is_done = AtomicBool::new(false);
-        thread::scope(|scope| {
-            scope.spawn(|| {
-                while !is_done.load(Ordering::Relaxed) {
-                    Command::new("true").status().unwrap();
-                }
-            });
-            let refused = (0..20_000).find_map(|_| disk.lock(&path).err());
-            is_done.store(true, Ordering::Relaxed);
-            assert!(refused.is_none(), "{refused:?}");
-        });
-    }
-
-    #[test]
-    fn pieces_are_written_one_after_another_and_counted_by_kind() {
-        let folder = tempfile::tempdir().unwrap();
-        let disk = RealDisk::new();
-        let file = disk.open(&folder.path().join("0.log"), Access::Create).unwrap();
-        file.write_at(&mut [IoSlice::new(b"ab"), IoSlice::new(b""), IoSlice::new(b"cd")], 3).unwrap();
-        let mut buffer = [9; 10];
-        assert_eq!(file.read_at(&mut buffer, 0).unwrap(), 7);
-        assert_eq!(&buffer[..7], b"\0\0\0abcd");
-        let log = disk.stats().of(FileKind::Log);
-        assert_eq!(log.bytes_written.load(Ordering::Relaxed), 4);
-        assert_eq!(log.bytes_read.load(Ordering::Relaxed), 7);
-        assert_eq!(disk.stats().of(FileKind::OffsetIndex).opens.load(Ordering::Relaxed), 0);
-    }
-
-    #[test]
-    fn a_region_outlives_the_name_of_its_file() {
-        let folder = tempfile::tempdir().unwrap();
-        let disk = RealDisk::new();
-        let path = folder.path().join("0.log");
-        let file = disk.open(&path, Access::Create).unwrap();
-        file.write_at(&mut [IoSlice::new(b"0123456789")], 0).unwrap();
-        let region = file.region(2, 3).unwrap();
-        drop(file);
-        disk.remove_file(&path).unwrap();
-        disk.remove_file(&path).unwrap();
-        assert_eq!(&region.read().unwrap()[..], b"234");
-    }
-
-    #[test]
-    fn a_replaced_file_holds_all_of_the_new_bytes() {
-        let folder = tempfile::tempdir().unwrap();
-        let disk = RealDisk::new();
-        let path = folder.path().join("checkpoint");
-        assert_eq!(read_small(&*disk, &path).unwrap(), None);
-        replace_file(&*disk, &path, b"a long first version").unwrap();
-        replace_file(&*disk, &path, b"short").unwrap();
-        assert_eq!(read_small(&*disk, &path).unwrap().as_deref(), Some(&b"short"[..]));
-        assert_eq!(disk.list(folder.path()).unwrap().len(), 1);
-    }
-}
+mod tests;

@@ -164,6 +164,10 @@ impl DiskFile for GuardedFile {
         self.health.look("read", &self.path, || self.inner.read_some_at(buffer, position))
     }
 
+    fn read_cached_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        self.health.look("read", &self.path, || self.inner.read_cached_at(buffer, position))
+    }
+
     fn write_at(&self, pieces: &mut [IoSlice<'_>], position: u64) -> io::Result<()> {
         self.health.change("write", &self.path, || self.inner.write_at(pieces, position))
     }

@@ -5,9 +5,11 @@
 //!                      ^ the newest entries are kept in memory, older ones are read a block at a time
 //! sealed: | entry | entry | … | entry |      cut to its entries, and mapped at the first look-up
 //! ```
-//! An entry is written as soon as it is made: one pwrite, no sync. After an unclean stop indexes are made anew
-//! from the log, so that nothing here has to survive a power cut but sealed files, which a flush syncs.
+//! The newest entries of a long index are written several at a time: a write for each would double the system calls of an
+//! append. Another process that reads the file meanwhile begins a few batches earlier. After an unclean stop indexes are
+//! made anew from the log, so that nothing here has to survive a power cut but sealed files, which a flush syncs.
 
+use std::cell::RefCell;
 use std::io;
 use std::io::IoSlice;
 use std::sync::{Arc, OnceLock};
@@ -20,14 +22,17 @@ const TAIL_ENTRIES_MAX: u32 = 1_024;
 /// How many entries of an active index are read at once.
 const BLOCK_ENTRIES: u32 = 512;
 
-/// The longest entries are the time index's.
-const BLOCK_BYTES_MAX: usize = BLOCK_ENTRIES as usize * 12;
+/// The file lacks at most this part of the entries, and at most so many: they are all in the tail.
+const UNWRITTEN_PART: u32 = 16;
+const UNWRITTEN_MAX: u32 = 32;
 
 /// A file of entries of `N` bytes.
 #[derive(Debug)]
 pub(super) struct IndexFile<const N: usize> {
     file: Arc<dyn DiskFile>,
     entries: u32,
+    /// How many of the newest entries are not in the file yet.
+    unwritten: u32,
     /// Length of the file as we left it: more than the entries while preallocated.
     file_len: u64,
     /// Entries from `entries - tail.len() / N` on.
@@ -35,6 +40,8 @@ pub(super) struct IndexFile<const N: usize> {
     /// The first entry of each block, once somebody has looked before the tail: a reader that is behind then finds its
     /// place with one read.
     marks: OnceLock<Vec<[u8; N]>>,
+    /// The first slot and the entries of the block that was read last: a reader that is behind stays in it for megabytes.
+    block: RefCell<(u32, Vec<[u8; N]>)>,
     map: OnceLock<Mapped>,
     sealed: bool,
 }
@@ -68,7 +75,17 @@ impl<const N: usize> IndexFile<N> {
 
     fn over(file: Arc<dyn DiskFile>, entries: u32, file_len: u64, sealed: bool) -> Self {
         let (marks, map) = (OnceLock::new(), OnceLock::new());
-        Self { file, entries, file_len, tail: Vec::new(), marks, map, sealed }
+        Self {
+            file,
+            entries,
+            unwritten: 0,
+            file_len,
+            tail: Vec::new(),
+            marks,
+            block: RefCell::default(),
+            map,
+            sealed,
+        }
     }
 
     /// The number of entries in front of the zeros: entries grow, so that zeros stand only at the end.
@@ -123,10 +140,22 @@ impl<const N: usize> IndexFile<N> {
         } else if self.sealed {
             let at = slot as usize * N;
             entry.copy_from_slice(&self.mapped()?[at..at + N]);
+        } else if let Some(kept) = self.in_block(slot) {
+            entry = kept;
         } else if self.file.read_at(&mut entry, u64::from(slot) * N as u64)? != N {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
         Ok(entry)
+    }
+
+    fn in_block(&self, slot: u32) -> Option<[u8; N]> {
+        let (first, entries) = &*self.block.borrow();
+        entries.get(slot.checked_sub(*first)? as usize).copied()
+    }
+
+    /// Whether [`Self::last_slot_where`] would look at the tail alone.
+    pub(super) fn is_in_tail(&self, fits: impl Fn(&[u8; N]) -> bool) -> bool {
+        self.tail_start() == 0 || self.tail.first_chunk().is_some_and(fits)
     }
 
     fn mapped(&self) -> io::Result<&Mapped> {
@@ -172,13 +201,17 @@ impl<const N: usize> IndexFile<N> {
         let marks = self.marks()?;
         let Some(block) = marks.partition_point(&fits).checked_sub(1) else { return Ok(None) };
         let first = block as u32 * BLOCK_ENTRIES;
-        let mut bytes = [0; BLOCK_BYTES_MAX];
-        let bytes = &mut bytes[..(end - first).min(BLOCK_ENTRIES) as usize * N];
-        if self.file.read_at(bytes, u64::from(first) * N as u64)? != bytes.len() {
-            return Err(io::ErrorKind::UnexpectedEof.into());
+        // Saturating, because a reader without the log's lock may see the file change.
+        let count = end.saturating_sub(first).min(BLOCK_ENTRIES) as usize;
+        let mut block = self.block.borrow_mut();
+        if (block.0, block.1.len()) != (first, count) {
+            let mut entries = vec![[0; N]; count];
+            if self.file.read_at(entries.as_flattened_mut(), u64::from(first) * N as u64)? != count * N {
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            }
+            *block = (first, entries);
         }
-        let (entries, _) = bytes.as_chunks::<N>();
-        Ok(Some(first + entries.partition_point(fits) as u32 - 1))
+        Ok((first + block.1.partition_point(fits) as u32).checked_sub(1))
     }
 
     fn marks(&self) -> io::Result<&Vec<[u8; N]>> {
@@ -190,16 +223,13 @@ impl<const N: usize> IndexFile<N> {
         Ok(self.marks.get_or_init(|| marks))
     }
 
-    /// Writes one more entry; the file is preallocated to `preallocated_len` first where it is shorter.
+    /// Adds an entry; the file is preallocated to `preallocated_len` first where it is shorter.
     pub(super) fn push(&mut self, entry: &[u8; N], preallocated_len: u64) -> io::Result<()> {
         assert!(!self.sealed, "a sealed index takes no entry");
-        let position = u64::from(self.entries) * N as u64;
         if self.file_len < preallocated_len {
             self.file.set_len(preallocated_len)?;
             self.file_len = preallocated_len;
         }
-        self.file.write_at(&mut [IoSlice::new(entry)], position)?;
-        self.file_len = self.file_len.max(position + N as u64);
         if let Some(marks) = self.marks.get_mut().filter(|_| self.entries.is_multiple_of(BLOCK_ENTRIES)) {
             marks.push(*entry);
         }
@@ -208,21 +238,39 @@ impl<const N: usize> IndexFile<N> {
         if self.tail.len() / N > TAIL_ENTRIES_MAX as usize {
             self.tail.drain(..self.tail.len() / N / 2 * N);
         }
+        self.unwritten += 1;
+        if self.unwritten > (self.entries / UNWRITTEN_PART).min(UNWRITTEN_MAX) {
+            self.write_out()?;
+        }
+        Ok(())
+    }
+
+    /// Gives the file the entries that it lacks.
+    pub(super) fn write_out(&mut self) -> io::Result<()> {
+        // A write that failed is not repeated: its directory is offline.
+        let count = std::mem::take(&mut self.unwritten);
+        if count > 0 {
+            let bytes = &self.tail[self.tail.len() - count as usize * N..];
+            self.file.write_at(&mut [IoSlice::new(bytes)], u64::from(self.entries - count) * N as u64)?;
+            self.file_len = self.file_len.max(u64::from(self.entries) * N as u64);
+        }
         Ok(())
     }
 
     /// Keeps the first `entries` entries; the file stays open for more.
     pub(super) fn truncate(&mut self, entries: u32) -> io::Result<()> {
         assert!(entries <= self.entries, "an index is cut, not stretched");
+        self.write_out()?;
         self.sealed = false;
-        (self.marks, self.map) = (OnceLock::new(), OnceLock::new());
+        (self.marks, self.block, self.map) = Default::default();
         self.entries = entries;
         self.cut()?;
         self.fill_tail()
     }
 
-    /// Cuts the file to its entries. Does nothing where it has no more.
+    /// Leaves all entries in the file, and nothing else.
     pub(super) fn cut(&mut self) -> io::Result<()> {
+        self.write_out()?;
         let len = u64::from(self.entries) * N as u64;
         if self.file_len != len {
             self.file.set_len(len)?;
@@ -235,7 +283,7 @@ impl<const N: usize> IndexFile<N> {
     pub(super) fn seal(&mut self) -> io::Result<()> {
         self.cut()?;
         self.sealed = true;
-        (self.tail, self.marks) = (Vec::new(), OnceLock::new());
+        (self.tail, self.marks, self.block) = Default::default();
         Ok(())
     }
 }
@@ -268,6 +316,7 @@ mod tests {
             assert_eq!(number(&index.last().unwrap().unwrap()), 50_000);
         };
         check(&index);
+        index.write_out().unwrap();
         // Left preallocated, as a killed process leaves it: the zeros do not count.
         let reopened = IndexFile::<8>::load(disk.open(&path, Access::Write).unwrap(), true).unwrap().unwrap();
         assert_eq!(reopened.entries(), 5_000);

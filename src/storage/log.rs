@@ -32,7 +32,7 @@ pub use clean::Dirtiness;
 pub(super) use clean::{Replacement, SourceSegment};
 pub use flush::FlushTicket;
 pub use lifecycle::{LogHome, folder_name_for_delete, folder_name_for_stray};
-pub use read::ReadSlice;
+pub use read::{ReadSlice, ReadStart};
 pub use relocate::{Extract, folder_name_for_future};
 pub use retention::Deleted;
 

@@ -51,13 +51,13 @@ pub use error::{AppendError, DirectoryOffline, ReadError, StorageError, room_hin
 pub use guard::{GuardedDisk, Health};
 pub use leader_epochs::{EpochEnd, LeaderEpochs};
 pub use log::{
-    Appended, Deleted, Dirtiness, Extract, FlushTicket, Log, LogHome, ReadSlice, folder_name_for_delete,
-    folder_name_for_future, folder_name_for_stray,
+    Appended, Deleted, Dirtiness, Extract, FlushTicket, Log, LogHome, ReadSlice, ReadStart,
+    folder_name_for_delete, folder_name_for_future, folder_name_for_stray,
 };
 pub use offset_checkpoints::{Checkpoint, LogPoint, OffsetCheckpoints};
 pub use options::LogOptions;
 pub use producer_state::{ActiveProducer, AppendOrigin};
 pub use recovery::{OpenHints, Recovered};
-pub use segment::TimestampOffset;
+pub use segment::{ColdSeek, TimestampOffset};
 pub use transaction_index::AbortedTransaction;
 pub use verifications::{Opening, VerificationGuard};

@@ -80,14 +80,17 @@ impl OffsetIndex {
         slot.map_or(Ok(0), |slot| Ok(split(&self.file.get(slot)?).1.into()))
     }
 
-    /// The first entry whose batch begins at or behind `position`.
-    pub(super) fn first_at_or_after(&self, position: u64) -> io::Result<Option<OffsetEntry>> {
+    /// Whether [`Self::lookup`] finds `target` without the file.
+    pub(super) fn is_in_memory(&self, target: Offset) -> bool {
+        self.file.is_in_tail(|entry| self.parse(entry).offset <= target)
+    }
+
+    /// The last entry whose batch begins before `position`, and the first whose batch does not.
+    pub(super) fn around(&self, position: u64) -> io::Result<[Option<OffsetEntry>; 2]> {
         let before = self.file.last_slot_where(|entry| u64::from(split(entry).1) < position)?;
-        let slot = before.map_or(0, |slot| slot + 1);
-        if slot >= self.file.entries() {
-            return Ok(None);
-        }
-        Ok(Some(self.parse(&self.file.get(slot)?)))
+        let after = Some(before.map_or(0, |slot| slot + 1)).filter(|slot| *slot < self.file.entries());
+        let entry = |slot| self.file.get(slot).map(|entry| self.parse(&entry));
+        Ok([before.map(entry).transpose()?, after.map(entry).transpose()?])
     }
 
     /// Adds the batch that begins at `position` and ends with `last_offset`.
@@ -105,6 +108,10 @@ impl OffsetIndex {
         let relative = offset - self.base;
         let last = self.file.last_slot_where(|entry| i64::from(split(entry).0) < relative)?;
         self.file.truncate(last.map_or(0, |slot| slot + 1))
+    }
+
+    pub(super) fn write_out(&mut self) -> io::Result<()> {
+        self.file.write_out()
     }
 
     pub(super) fn cut(&mut self) -> io::Result<()> {
@@ -141,8 +148,9 @@ mod tests {
         {
             assert_eq!(index.lookup(Offset(target)).unwrap(), position, "{target}");
         }
-        assert_eq!(index.first_at_or_after(501).unwrap().unwrap().offset, Offset(119));
-        assert_eq!(index.first_at_or_after(1_501).unwrap(), None);
+        let around = |position| index.around(position).unwrap().map(|entry| entry.map(|it| it.position));
+        assert_eq!(around(501), [Some(500), Some(1_000)]);
+        assert_eq!(around(1_501), [Some(1_500), None]);
         index.truncate_to(Offset(119)).unwrap();
         assert_eq!(index.last().unwrap(), Some(OffsetEntry { offset: Offset(109), position: 500 }));
         assert!(!index.is_full(16) && index.is_full(8));

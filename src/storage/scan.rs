@@ -74,12 +74,28 @@ pub(super) struct Scanner<'a> {
     window: &'a mut [u8],
     window_start: u64,
     window_len: usize,
+    waits_for_disk: bool,
 }
 
 impl<'a> Scanner<'a> {
     pub(super) fn new(file: &'a dyn DiskFile, position: u64, end: u64, window: &'a mut [u8]) -> Self {
         assert!(window.len() >= BATCH_HEADER_SIZE, "a window holds a header");
-        Self { file, position, end, window, window_start: 0, window_len: 0 }
+        Self { file, position, end, window, window_start: 0, window_len: 0, waits_for_disk: true }
+    }
+
+    /// The same, but a header that is not in the page cache is the error `WouldBlock`.
+    pub(super) fn cached_only(self) -> Self {
+        Self { waits_for_disk: false, ..self }
+    }
+
+    /// The first entry from here on that ends at or behind `offset`.
+    pub(super) fn seek(&mut self, offset: Offset) -> Result<Option<Scanned>, ScanError> {
+        loop {
+            match self.next()? {
+                Some(scanned) if scanned.last_offset < offset => {}
+                found => return Ok(found),
+            }
+        }
     }
 
     /// Up to `len` bytes from the current position on; fewer only where the file ends.
@@ -91,8 +107,15 @@ impl<'a> Scanner<'a> {
             _ => {
                 let room = self.window.len() as u64;
                 let count = room.min(self.end - self.position) as usize;
-                self.window_len = self.file.read_at(&mut self.window[..count], self.position)?;
+                let window = &mut self.window[..count];
+                self.window_len = match self.waits_for_disk {
+                    true => self.file.read_at(window, self.position)?,
+                    false => self.file.read_cached_at(window, self.position)?,
+                };
                 self.window_start = self.position;
+                if self.window_len < wanted && !self.waits_for_disk {
+                    return Err(io::ErrorKind::WouldBlock.into());
+                }
                 0
             }
         };

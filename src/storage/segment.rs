@@ -8,6 +8,7 @@
 
 mod lookup;
 mod rebuild;
+mod seek;
 
 use std::cell::{Cell, OnceCell};
 use std::io::IoSlice;
@@ -18,11 +19,13 @@ use super::disk::{Access, DiskFile, Region};
 use super::error::StorageError;
 use super::offset_index::OffsetIndex;
 use super::place::{Place, Suffix};
-use super::scan::{LOOKUP_WINDOW, ScanError, Scanned, Scanner};
+use super::scan::{LOOKUP_WINDOW, ScanError, Scanner};
 use super::time_index::{TimeEntry, TimeIndex};
 use super::transaction_index::{AbortedTransaction, TransactionIndex};
 use crate::record::NO_TIMESTAMP;
 use crate::types::{LeaderEpoch, Offset};
+
+pub use seek::ColdSeek;
 
 /// What an index needs to know of a batch that is appended.
 #[derive(Debug, Clone, Copy)]
@@ -73,6 +76,8 @@ pub(super) struct Segment {
     /// Of the first batch; read from the log when first asked.
     first_timestamp_ms: Cell<Option<i64>>,
     bytes_since_index_entry: u64,
+    /// A reader has brought the offset index into the page cache.
+    is_index_warm: Cell<bool>,
 }
 
 impl Segment {
@@ -120,6 +125,7 @@ impl Segment {
             largest: Cell::new(None),
             first_timestamp_ms: Cell::new(None),
             bytes_since_index_entry: 0,
+            is_index_warm: Cell::new(false),
         }
     }
 
@@ -343,33 +349,6 @@ impl Segment {
         Ok(Scanner::new(&**self.log_file(place)?, position, self.size, window))
     }
 
-    /// The first batch that ends at or behind `offset`.
-    pub(super) fn find(&self, place: &Place, offset: Offset) -> Result<Option<Scanned>, StorageError> {
-        if self.size == 0 {
-            return Ok(None);
-        }
-        let index_path = || place.file(self.base, Suffix::OffsetIndex);
-        let position = self
-            .offset_index(place)?
-            .lookup(offset)
-            .map_err(|error| StorageError::io("read", &index_path())(error))?;
-        let mut window = [0; LOOKUP_WINDOW];
-        let mut scanner = self.scan(place, position, &mut window)?;
-        loop {
-            match scanner.next().map_err(|error| error.at(&place.file(self.base, Suffix::Log)))? {
-                Some(scanned) if scanned.last_offset < offset => {}
-                found => return Ok(found),
-            }
-        }
-    }
-
-    /// An offset that no batch beginning before `position` reaches, as near as the index tells.
-    pub(super) fn upper_bound(&self, place: &Place, position: u64) -> Result<Option<Offset>, StorageError> {
-        let path = place.file(self.base, Suffix::OffsetIndex);
-        let entry = self.offset_index(place)?.first_at_or_after(position);
-        Ok(entry.map_err(StorageError::io("read", &path))?.map(|entry| entry.offset))
-    }
-
     pub(super) fn region(&self, place: &Place, position: u64, len: usize) -> Result<Region, StorageError> {
         let path = || place.file(self.base, Suffix::Log);
         let region = self.log_file(place)?.region(position, len);
@@ -443,8 +422,9 @@ impl Segment {
     /// Closes the files; they are opened again when they are needed next.
     pub(super) fn close_files(&mut self) {
         self.log = OnceCell::new();
-        self.offset_index = OnceCell::new();
-        self.time_index = OnceCell::new();
+        // A write that fails takes the directory offline, which its next user is told; recovery makes the indexes again.
+        let _ = self.offset_index.take().map(|mut index| index.write_out());
+        let _ = self.time_index.take().map(|mut index| index.write_out());
     }
 
     /// The largest timestamp behind the time index's last entry, or that entry.

@@ -116,6 +116,10 @@ impl TimeIndex {
         self.file.truncate(last.map_or(0, |slot| slot + 1))
     }
 
+    pub(super) fn write_out(&mut self) -> io::Result<()> {
+        self.file.write_out()
+    }
+
     pub(super) fn cut(&mut self) -> io::Result<()> {
         self.file.cut()
     }

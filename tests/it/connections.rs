@@ -235,13 +235,19 @@ async fn s1_8_bytes_that_are_no_frame_close_that_connection_alone() {
 
 #[tokio::test]
 async fn s1_8_half_a_frame_is_closed_in_time_however_slowly_it_grows() {
-    let fixture = fixture(Limits::default());
-    let mut slow = fixture.connect();
-    slow.write_all(&framed(b"first---")).await.unwrap();
-    read_frame(&mut slow).await;
-    slow.write_all(&100_i32.to_be_bytes()).await.unwrap();
-    let half = fixture.closed_after(&mut slow).await;
-    assert!(half >= Duration::from_secs(30) && half <= Duration::from_secs(62), "{half:?}");
+    for rest_seconds in [0, 200] {
+        let fixture = fixture(Limits::default());
+        let mut slow = fixture.connect();
+        slow.write_all(&framed(b"first---")).await.unwrap();
+        read_frame(&mut slow).await;
+        for _ in 0..rest_seconds {
+            fixture.clock.advance(Duration::from_secs(1));
+            tokio::task::yield_now().await;
+        }
+        slow.write_all(&100_i32.to_be_bytes()).await.unwrap();
+        let half = fixture.closed_after(&mut slow).await;
+        assert!(half >= Duration::from_secs(30) && half <= Duration::from_secs(62), "{half:?}");
+    }
 }
 
 #[tokio::test]

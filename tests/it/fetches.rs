@@ -160,6 +160,19 @@ async fn min_bytes_are_waited_for_over_all_partitions() {
 }
 
 #[tokio::test]
+async fn a_batch_that_does_not_fit_counts_for_min_bytes() {
+    let broker = TestBroker::start().await;
+    let mut client = broker.connect();
+    let id = client.create_topic("t", 1, &[]).await;
+    for _ in 0..2 {
+        client.produce("t", 0, batch([&vec![1; 600_000][..]])).await;
+    }
+    let mut poll = fetch("t", id, &[(0, 0)]);
+    (poll.max_wait_ms, poll.min_bytes) = (i32::MAX, 1 << 20);
+    assert_eq!(offsets(only(&client.ask_latest(&poll).await)), [(0, 0)]);
+}
+
+#[tokio::test]
 async fn a_poll_ends_empty_when_its_time_is_over_or_the_broker_stops() {
     let mut broker = TestBroker::start().await;
     let mut client = broker.connect();

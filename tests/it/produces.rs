@@ -48,6 +48,42 @@ async fn pipelined_batches_get_their_offsets_in_order() {
 }
 
 #[tokio::test]
+async fn requests_that_are_read_together_are_each_answered_as_if_alone() {
+    let broker = TestBroker::start().await;
+    let mut client = broker.connect();
+    client.create_topic("t", 2, &[]).await;
+    // Partition, sequence, and the offset that is answered: runs, a repeat, a gap, and a partition that there is not.
+    let cases = [
+        (0, 0, 0),
+        (1, 0, 0),
+        (0, 1, 1),
+        (0, 2, 2),
+        (1, 1, 1),
+        (0, 3, 3),
+        (0, 2, 2),
+        (0, 9, -1),
+        (0, 4, 4),
+        (5, 0, -1),
+        (0, 5, 5),
+    ];
+    // The broker shares this thread, and reads when the client waits.
+    for (partition, sequence, _) in cases {
+        client.send(12, &produce_request("t", partition, -1, idempotent((7, 0), sequence, &[b"x"]))).await;
+    }
+    for case @ (_, _, offset) in cases {
+        let response = client.receive::<ProduceRequest>().await;
+        assert_eq!(response.responses[0].partition_responses[0].base_offset, offset, "{case:?}");
+    }
+    // More than may wait for their answers; the fetch behind them finds them all.
+    for value in 0..100 {
+        client.send(12, &produce_request("t", 1, 0, batch([&[value][..]]))).await;
+        client.expect_no_answer();
+    }
+    let read = client.read_from("t", 1, 2).await;
+    assert!(read.iter().map(|(_, value)| value[0]).eq(0..100), "{read:?}");
+}
+
+#[tokio::test]
 async fn s1_8_each_kind_of_bad_batch_gets_the_error_that_kafka_gives() {
     let broker = TestBroker::start().await;
     let mut client = broker.connect();

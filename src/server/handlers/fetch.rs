@@ -150,7 +150,7 @@ impl Fetch {
             };
             match &read {
                 Ok(outcome) => {
-                    attempt.bytes += outcome.len();
+                    attempt.bytes += outcome.len() + outcome.left_out;
                     attempt.is_news |= outcome.diverging.is_some() || outcome.preferred_replica.is_some();
                 }
                 Err(_) => attempt.is_news = true,
@@ -198,7 +198,7 @@ impl Fetch {
         if let Some(rack) = &self.rack {
             outcome.preferred_replica = nearest_replica::choose(node, partition, spec.from, rack);
             if outcome.preferred_replica.is_some() {
-                outcome.region = None;
+                (outcome.region, outcome.left_out) = (None, 0);
             }
         }
         Ok(outcome)

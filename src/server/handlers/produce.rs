@@ -8,6 +8,7 @@
 //! The first batch of a transaction waits for the transaction's coordinator (`verification`), and keeps its place in
 //! the order of its connection meanwhile.
 
+pub(crate) mod joined;
 mod objections;
 mod schemas;
 mod verification;
@@ -62,6 +63,9 @@ pub fn handle(node: &Arc<Node>, session: &mut Session, call: Call) -> Result<Rep
     let request: ProduceRequest = call.decode()?;
     let mut job = Job::new(node, call, &request);
     drop(request);
+    if session.joined.admits(node, &job, session.intake.is_empty()) {
+        return Ok(session.joined.hold(node, job));
+    }
     let turn = match job.turn(node, session) {
         Some(turn) => turn,
         None => {
@@ -73,12 +77,7 @@ pub fn handle(node: &Arc<Node>, session: &mut Session, call: Call) -> Result<Rep
         }
     };
     let node = Arc::clone(node);
-    Ok(Reply::Later(Box::pin(async move {
-        match job.append_in_turn(&node, turn).await {
-            Reply::Now(answer) => answer,
-            Reply::Later(future) => future.await,
-        }
-    })))
+    Ok(Reply::Later(Box::pin(async move { job.append_in_turn(&node, turn).await.answered().await })))
 }
 
 /// A topic that a request names, and the cluster may have.
@@ -267,10 +266,14 @@ impl Job {
         self.acknowledge(node)
     }
 
+    fn acks(&self) -> Acks {
+        if self.acks == -1 { Acks::All } else { Acks::Leader }
+    }
+
     /// Appends what is ready.
     fn append(&mut self, node: &Node) {
         self.check_producers();
-        let acks = if self.acks == -1 { Acks::All } else { Acks::Leader };
+        let acks = self.acks();
         for part in &mut self.parts {
             if let State::Ready(batch) = &part.state {
                 part.state = append_one(node, batch, self.call.version, acks);

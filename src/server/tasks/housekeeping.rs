@@ -10,6 +10,7 @@ use tracing::{error, info};
 use crate::node::Node;
 use crate::replication::Partition;
 use crate::storage::Checkpoint;
+use crate::storage::disk::release_program_pages;
 
 /// How often `flush.ms` is looked at where a topic sets it: Kafka's scheduler never runs unless told to.
 const FLUSH_LOOK: Duration = Duration::from_millis(500);
@@ -17,6 +18,8 @@ const FLUSH_LOOK: Duration = Duration::from_millis(500);
 const METADATA_LOOK: Duration = Duration::from_secs(60);
 /// How long nothing waits for longer, so that a clock that jumps is noticed.
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
+/// By then a start is over, and its code is not needed again.
+const SETTLED: Duration = Duration::from_secs(4);
 
 /// The jobs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,6 +51,7 @@ const JOBS: [Job; 9] = [
 pub async fn run(node: Arc<Node>) {
     let first = interval_ms(node.config().log_initial_task_delay_ms);
     let mut due = JOBS.map(|job| node.clock.elapsed() + first.min(interval(&node, job)));
+    let mut settled_at = Some(node.clock.elapsed() + SETTLED);
     loop {
         let next = due.iter().min().copied().unwrap_or_default();
         let now = node.clock.elapsed();
@@ -57,6 +61,9 @@ pub async fn run(node: Arc<Node>) {
             () = node.stopping() => return,
         }
         let now = node.clock.elapsed();
+        if settled_at.take_if(|at| *at <= now).is_some() {
+            release_program_pages();
+        }
         for (due, job) in
             due.iter_mut().zip(JOBS).filter(|(_, job)| matches!(job, Job::Deletions | Job::Flush))
         {

@@ -9,7 +9,7 @@ use std::io::IoSlice;
 use super::Log;
 use crate::error::{AppendError, StorageError};
 use crate::producer_state::{AppendOrigin, Marker};
-use crate::record::{BatchError, BatchHeader, BatchRef, NO_TIMESTAMP, TimestampType, batches};
+use crate::record::{BatchError, BatchHeader, BatchRef, TimestampType, advance_sequence, batches};
 use crate::segment::{BatchMark, RollParams, Segment};
 use crate::types::{LeaderEpoch, Offset};
 
@@ -45,6 +45,10 @@ struct Incoming<'a> {
 }
 
 impl Incoming<'_> {
+    fn log_append_time_ms(&self) -> Option<i64> {
+        (self.header.timestamp_type() == TimestampType::LogAppendTime).then_some(self.header.max_timestamp_ms)
+    }
+
     fn mark(&self) -> BatchMark {
         BatchMark {
             size: self.bytes.len() as u64,
@@ -97,12 +101,82 @@ impl Log {
         }
         self.assign_epoch_start(epoch, self.log_end_offset);
         let rolled = self.roll_for(&incoming, now_ms)?;
+        self.write_as_leader(&incoming, rolled, now_ms)
+    }
+
+    /// Appends walked batches of one producer outside transactions with one write, as [`Log::append_as_leader`] would one
+    /// after the other. `None`, with nothing appended, where one of them needs a decision of its own: it may be a repeat or out
+    /// of order, or need a new segment.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn append_joined(
+        &mut self,
+        batches: &[&[u8]],
+        epoch: LeaderEpoch,
+        now_ms: i64,
+    ) -> Result<Option<Vec<Appended>>, AppendError> {
+        let Some(incoming) = self.joinable(batches, epoch) else { return Ok(None) };
+        let Some(params) = self.roll_params(&incoming, now_ms) else { return Ok(None) };
+        let active = &self.segments[self.segments.len() - 1];
+        if active.size == 0
+            || active.should_roll(&self.place, &params)?
+            || !self.place.disk.has_room(params.batch_bytes)
+        {
+            return Ok(None);
+        }
+        self.assign_epoch_start(epoch, self.log_end_offset);
+        let all = self.write_as_leader(&incoming, false, now_ms)?;
+        let each = incoming.iter().map(|batch| Appended {
+            base_offset: batch.header.base_offset,
+            last_offset: batch.header.last_offset(),
+            log_append_time_ms: batch.log_append_time_ms(),
+            size: batch.bytes.len(),
+            ..all
+        });
+        Ok(Some(each.collect()))
+    }
+
+    /// The batches with their offsets, if the first is due and each continues the one before.
+    fn joinable<'a>(&self, batches: &[&'a [u8]], epoch: LeaderEpoch) -> Option<Vec<Incoming<'a>>> {
+        let mut incoming: Vec<Incoming<'a>> = Vec::with_capacity(batches.len());
+        for &bytes in batches {
+            let mut header = BatchHeader::parse(bytes).ok().filter(|it| it.size() == bytes.len())?;
+            let before = incoming.last().map(|batch| &batch.header);
+            let is_due = match before {
+                _ if header.is_transactional() || header.is_control() => false,
+                _ if !header.has_producer() => true,
+                None => {
+                    self.producers.duplicate(&header).is_none()
+                        && self.producers.check(&header, None, AppendOrigin::Client).is_ok()
+                }
+                Some(before) => {
+                    (before.producer_id, before.producer_epoch) == (header.producer_id, header.producer_epoch)
+                        && advance_sequence(before.last_sequence(), 1) == header.base_sequence
+                }
+            };
+            if !is_due {
+                return None;
+            }
+            header.base_offset = before.map_or(self.log_end_offset, BatchHeader::next_offset);
+            header.leader_epoch = epoch;
+            incoming.push(Incoming { header, marker: None, bytes });
+        }
+        Some(incoming)
+    }
+
+    fn write_as_leader(
+        &mut self,
+        incoming: &[Incoming<'_>],
+        rolled: bool,
+        now_ms: i64,
+    ) -> Result<Appended, AppendError> {
         let heads: Vec<[u8; PATCHED_SIZE]> = incoming.iter().map(|batch| patched(&batch.header)).collect();
         let mut pieces = Vec::with_capacity(heads.len() * 2);
-        for (head, batch) in heads.iter().zip(&incoming) {
+        for (head, batch) in heads.iter().zip(incoming) {
             pieces.extend([IoSlice::new(head), IoSlice::new(&batch.bytes[PATCHED_SIZE..])]);
         }
-        self.write(&mut pieces, &incoming, rolled, now_ms)
+        self.write(&mut pieces, incoming, rolled, now_ms)
     }
 
     /// Appends what a leader sent, offsets and epochs as they are. A batch cut off at the end is ignored, as is
@@ -190,24 +264,29 @@ impl Log {
         }
     }
 
-    /// Begins a new segment where these batches need one.
-    fn roll_for(&mut self, incoming: &[Incoming<'_>], now_ms: i64) -> Result<bool, StorageError> {
-        let (Some(first), Some(last)) = (incoming.first(), incoming.last()) else { return Ok(false) };
-        let youngest = incoming.iter().map(|batch| batch.header.max_timestamp_ms).max();
-        let params = RollParams {
+    /// What decides whether these batches need a new segment; `None` of no batch.
+    fn roll_params(&self, incoming: &[Incoming<'_>], now_ms: i64) -> Option<RollParams> {
+        Some(RollParams {
             segment_bytes: self.options.segment_bytes,
             segment_ms: self.options.segment_ms,
             batch_bytes: incoming.iter().map(|batch| batch.bytes.len() as u64).sum(),
-            max_timestamp_ms: youngest.unwrap_or(NO_TIMESTAMP),
-            last_offset: last.header.last_offset(),
+            max_timestamp_ms: incoming.iter().map(|batch| batch.header.max_timestamp_ms).max()?,
+            last_offset: incoming.last()?.header.last_offset(),
             now_ms,
+        })
+    }
+
+    /// Begins a new segment where these batches need one.
+    fn roll_for(&mut self, incoming: &[Incoming<'_>], now_ms: i64) -> Result<bool, StorageError> {
+        let Some((first, params)) = incoming.first().zip(self.roll_params(incoming, now_ms)) else {
+            return Ok(false);
         };
         let slot = self.segments.len() - 1;
         if !self.segments[slot].should_roll(&self.place, &params)? {
             return Ok(false);
         }
         // Without a hole between the two, so that recovery takes no hole for what it is not.
-        let reaches = last.header.last_offset() - self.log_end_offset <= i64::from(i32::MAX);
+        let reaches = params.last_offset - self.log_end_offset <= i64::from(i32::MAX);
         let base = if reaches { self.log_end_offset } else { first.header.base_offset };
         self.roll_at(base, now_ms)?;
         Ok(true)
@@ -291,11 +370,10 @@ impl Log {
         self.spare_files();
         let must_flush = self.is_flush_due_by_count();
         self.owes_flush |= must_flush;
-        let is_log_append_time = first.header.timestamp_type() == TimestampType::LogAppendTime;
         Ok(Appended {
             base_offset: first.header.base_offset,
             last_offset: last.header.last_offset(),
-            log_append_time_ms: is_log_append_time.then_some(first.header.max_timestamp_ms),
+            log_append_time_ms: first.log_append_time_ms(),
             log_start_offset: self.log_start_offset,
             duplicate: false,
             must_flush_to: must_flush.then_some(self.log_end_offset),

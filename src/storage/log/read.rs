@@ -6,7 +6,8 @@
 use super::Log;
 use crate::disk::Region;
 use crate::error::{ReadError, StorageError};
-use crate::segment::TimestampOffset;
+use crate::scan::Scanned;
+use crate::segment::{ColdSeek, TimestampOffset};
 use crate::types::Offset;
 
 /// Whole batches of one segment; the last one may be cut off by `max_bytes`.
@@ -18,27 +19,58 @@ pub struct ReadSlice {
     pub first_batch_offset: Option<Offset>,
     /// No batch in the region holds this offset or a later one: up to where aborted transactions matter.
     pub upper_bound: Offset,
+    /// Bytes behind the region that `max_bytes` had room for: the front of a large batch, of no use to a reader.
+    pub left_out: usize,
+}
+
+/// Where a read begins. It holds until the log changes.
+#[derive(Debug, Clone, Copy)]
+pub struct ReadStart {
+    offset: Offset,
+    /// The first batch, where it has been found in the offset's own segment already.
+    first: Option<Scanned>,
+}
+
+impl From<Offset> for ReadStart {
+    fn from(offset: Offset) -> Self {
+        Self { offset, first: None }
+    }
 }
 
 impl ReadSlice {
     fn empty(from: Offset) -> Self {
-        Self { region: Region::empty(), first_batch_offset: None, upper_bound: from }
+        Self { region: Region::empty(), first_batch_offset: None, upper_bound: from, left_out: 0 }
     }
 }
 
 impl Log {
-    /// Batches from the one that holds `from` on, all below `upper`: at most `max_bytes`, but where
+    /// Finds where a read of `from` begins, unless that would wait for the disk: the owner then releases its lock, and waits
+    /// with the [`ColdSeek`].
+    ///
+    /// # Errors
+    /// The disk failed, or the log is damaged.
+    pub fn seek(&self, from: Offset, upper: Offset) -> Result<Result<ReadStart, ColdSeek>, ReadError> {
+        if !(self.local_log_start_offset()..upper.min(self.log_end_offset)).contains(&from) {
+            return Ok(Ok(from.into()));
+        }
+        let found = self.segments[self.segment_slot(from)].find_cached(&self.place, from)?;
+        Ok(found.map(|first| ReadStart { offset: from, first }))
+    }
+
+    /// Batches from the one that holds `start` on, all below `upper`: at most `max_bytes`, but where
     /// `at_least_one`, the first batch whole. Empty at `upper` and behind it.
     ///
     /// # Errors
     /// `OutOfRange` before the log start and behind the log's end, `NotLocal` for what only tiered storage has.
     pub fn read(
         &self,
-        from: Offset,
+        start: impl Into<ReadStart>,
         upper: Offset,
         max_bytes: usize,
         at_least_one: bool,
     ) -> Result<ReadSlice, ReadError> {
+        let start = start.into();
+        let from = start.offset;
         if from < self.log_start_offset || from > self.log_end_offset {
             let (start, end) = (self.log_start_offset, self.log_end_offset);
             return Err(ReadError::OutOfRange { requested: from, start, end });
@@ -47,13 +79,13 @@ impl Log {
             return Err(ReadError::NotLocal { requested: from, start: self.local_log_start_offset() });
         }
         let upper = upper.min(self.log_end_offset);
-        let slice = self.slice(from, upper, max_bytes, at_least_one)?;
+        let slice = self.slice(start, upper, max_bytes, at_least_one)?;
         Ok(slice.unwrap_or_else(|| ReadSlice::empty(from)))
     }
 
     fn slice(
         &self,
-        from: Offset,
+        ReadStart { offset: from, first: mut known }: ReadStart,
         upper: Offset,
         max_bytes: usize,
         at_least_one: bool,
@@ -63,8 +95,9 @@ impl Log {
         }
         for slot in self.segment_slot(from)..self.segments.len() {
             let segment = &self.segments[slot];
+            let found = if known.is_some() { known.take() } else { segment.find(&self.place, from)? };
             // Behind the last batch of a segment, the first of the next one is meant.
-            let Some(first) = segment.find(&self.place, from)? else { continue };
+            let Some(first) = found else { continue };
             if first.last_offset >= upper {
                 return Ok(None);
             }
@@ -78,13 +111,17 @@ impl Log {
             } else {
                 segment.find(&self.place, upper)?.map_or(segment.size, |beyond| beyond.position)
             };
-            let len = (wanted as u64).min(limit - first.position);
-            let end = first.position + len;
-            let upper_bound = if end >= limit { None } else { segment.upper_bound(&self.place, end)? };
+            let allowed = first.position + (wanted as u64).min(limit - first.position);
+            let (end, upper_bound) = if allowed < limit {
+                segment.end_of_read(&self.place, &first, allowed)?
+            } else {
+                (allowed, None)
+            };
             return Ok(Some(ReadSlice {
-                region: segment.region(&self.place, first.position, len as usize)?,
+                region: segment.region(&self.place, first.position, (end - first.position) as usize)?,
                 first_batch_offset: Some(first.base_offset),
-                upper_bound: upper_bound.map_or(segment_end.min(upper), |bound| bound.next().min(upper)),
+                upper_bound: upper_bound.map_or(segment_end.min(upper), |bound| bound.min(upper)),
+                left_out: (allowed - end) as usize,
             }));
         }
         Ok(None)

@@ -71,8 +71,17 @@ impl IndexMarks {
         Ok(())
     }
 
-    fn close(&self, place: &Place, times: &mut TimeIndex) -> Result<(), StorageError> {
-        times.push_if_younger(self.largest, 0).map_err(StorageError::io("write index in", &place.folder))
+    fn close(
+        &self,
+        place: &Place,
+        offsets: &mut OffsetIndex,
+        times: &mut TimeIndex,
+    ) -> Result<(), StorageError> {
+        times
+            .push_if_younger(self.largest, 0)
+            .and_then(|()| times.write_out())
+            .and_then(|()| offsets.write_out())
+            .map_err(StorageError::io("write index in", &place.folder))
     }
 }
 
@@ -95,7 +104,7 @@ impl Segment {
         while let Some(scanned) = scanner.next().map_err(|error| error.at(&path))? {
             marks.add(place, &scanned, &mut offsets, &mut times)?;
         }
-        marks.close(place, &mut times)?;
+        marks.close(place, &mut offsets, &mut times)?;
         if self.sealed {
             let sealed = offsets.seal().and_then(|()| times.seal());
             // No flush comes by here again.
@@ -165,8 +174,8 @@ impl Segment {
             found: RecoveredSegment { next_offset: self.base, bytes_cut: self.size, fault: None },
         };
         rebuilt.found.fault = self.check_batches(place, &mut rebuilt, accept)?;
-        let Rebuilt { offsets, mut times, aborted, marks, found } = rebuilt;
-        marks.close(place, &mut times)?;
+        let Rebuilt { mut offsets, mut times, aborted, marks, found } = rebuilt;
+        marks.close(place, &mut offsets, &mut times)?;
         if found.bytes_cut > 0 {
             self.size -= found.bytes_cut;
             self.log_file(place)?.set_len(self.size).map_err(StorageError::io("truncate", &path))?;

@@ -7,4 +7,5 @@ mod kafka_directories;
 mod lifetime;
 mod model;
 mod producers;
+mod shortcuts;
 mod world;

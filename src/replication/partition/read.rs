@@ -1,0 +1,96 @@
+//! Reading a partition: offsets and records of one moment. A reader that has to wait for the disk holds neither the
+//! partition's lock nor a thread of the runtime meanwhile.
+
+use super::{Isolation, Partition, PartitionError, ReadOutcome, ReadSpec};
+use crate::divergence::{Relation, relation};
+use crate::net::backlog::wait_for_disk;
+use crate::role::{Locked, Role};
+use crate::storage::{Log, ReadStart};
+use crate::types::{LeaderEpoch, Offset};
+
+impl Partition {
+    /// Reads what a consumer may see. Followers serve it too, unless `spec` says otherwise.
+    ///
+    /// # Errors
+    /// [`PartitionError`].
+    pub fn read(&self, spec: &ReadSpec) -> Result<ReadOutcome, PartitionError> {
+        let end = match spec.isolation {
+            Isolation::Uncommitted => Log::high_watermark,
+            Isolation::Committed => Log::last_stable_offset,
+        };
+        let (mut held, start) = self.lock_to_read(spec, end)?;
+        if spec.leader_only && !matches!(held.role, Role::Leader(_)) {
+            return Err(PartitionError::NotLeader);
+        }
+        let outcome = read_log(&held.log, spec, start, end(&held.log));
+        held.spare_files();
+        outcome
+    }
+
+    /// Locks the partition once the page cache has the place where a read begins. `end` says how far its reader may see.
+    pub(crate) fn lock_to_read(
+        &self,
+        spec: &ReadSpec,
+        end: fn(&Log) -> Offset,
+    ) -> Result<(Locked<'_>, ReadStart), PartitionError> {
+        let held = self.lock_in_epoch(spec.current_leader_epoch)?;
+        match held.log.seek(spec.from, end(&held.log))? {
+            Ok(start) => Ok((held, start)),
+            Err(cold) => {
+                drop(held);
+                wait_for_disk(|| cold.warm());
+                Ok((self.lock_in_epoch(spec.current_leader_epoch)?, spec.from.into()))
+            }
+        }
+    }
+}
+
+/// Reads up to `end`, all offsets of one moment.
+pub(crate) fn read_log(
+    log: &Log,
+    spec: &ReadSpec,
+    start: ReadStart,
+    end: Offset,
+) -> Result<ReadOutcome, PartitionError> {
+    let mut outcome = ReadOutcome {
+        region: None,
+        left_out: 0,
+        high_watermark: log.high_watermark(),
+        last_stable_offset: log.last_stable_offset(),
+        log_start_offset: log.log_start_offset(),
+        diverging: None,
+        aborted: (spec.isolation == Isolation::Committed).then(Vec::new),
+        preferred_replica: None,
+    };
+    if spec.last_fetched_epoch >= 0 {
+        outcome.diverging = diverging(log, spec)?;
+        if outcome.diverging.is_some() {
+            return Ok(outcome);
+        }
+    }
+    let slice = log.read(start, end, spec.max_bytes, spec.at_least_one)?;
+    if slice.region.is_empty() {
+        return Ok(outcome);
+    }
+    if let Some(aborted) = &mut outcome.aborted {
+        let found = log.aborted_transactions(spec.from, slice.upper_bound)?;
+        aborted.extend(found.iter().map(|aborted| (aborted.producer_id, aborted.first_offset)));
+    }
+    (outcome.region, outcome.left_out) = (Some(slice.region), slice.left_out);
+    Ok(outcome)
+}
+
+/// Whether the reader's log, whose last record is of `last_fetched_epoch`, is not a prefix of ours (KIP-595).
+fn diverging(log: &Log, spec: &ReadSpec) -> Result<Option<(LeaderEpoch, Offset)>, PartitionError> {
+    let requested = LeaderEpoch(spec.last_fetched_epoch);
+    let known = log.epoch_end_offset(requested);
+    match relation((spec.from, requested), known, log.log_start_offset()) {
+        Relation::Prefix => Ok(None),
+        Relation::Diverged(at) => Ok(Some((at.epoch, at.end_offset))),
+        Relation::OutOfRange => Err(PartitionError::OffsetOutOfRange {
+            requested: spec.from,
+            start: log.log_start_offset(),
+            end: log.high_watermark(),
+        }),
+    }
+}

@@ -1,0 +1,117 @@
+//! Finding where a read begins and ends. A reader of old records waits for the disk without the log's lock ([`ColdSeek`]).
+
+use std::io;
+
+use super::Segment;
+use crate::disk::Access;
+use crate::error::StorageError;
+use crate::offset_index::{OffsetEntry, OffsetIndex};
+use crate::place::{Place, Suffix};
+use crate::scan::{LOOKUP_WINDOW, ScanError, Scanned, Scanner};
+use crate::types::Offset;
+
+/// A smaller segment has less than a page of index, which is not worth another thread.
+const COLD_INDEX_FROM_BYTES: u64 = 1 << 20;
+
+/// A search for an offset that would wait for the disk. It holds nothing of its log.
+#[derive(Debug)]
+pub struct ColdSeek {
+    place: Place,
+    base: Offset,
+    size: u64,
+    offset: Offset,
+    /// Where the index points, if it was asked.
+    position: Option<u64>,
+}
+
+impl ColdSeek {
+    /// Waits until the page cache has what the search reads.
+    pub fn warm(&self) {
+        // The segment may be cut or gone by now. What is really wrong, the read under the lock reports.
+        let _ = self.search();
+    }
+
+    fn search(&self) -> Result<Option<Scanned>, ScanError> {
+        let open = |suffix| self.place.disk.open(&self.place.file(self.base, suffix), Access::Read);
+        let position = match self.position {
+            Some(position) => position,
+            // Not as a sealed one: a map of a file that is cut meanwhile would end the process.
+            None => match OffsetIndex::load(self.base, open(Suffix::OffsetIndex)?, false, u64::MAX)? {
+                Some(index) => index.lookup(self.offset)?,
+                None => return Ok(None),
+            },
+        };
+        Scanner::new(&*open(Suffix::Log)?, position, self.size, &mut [0; LOOKUP_WINDOW]).seek(self.offset)
+    }
+}
+
+impl Segment {
+    /// The first batch that ends at or behind `offset`.
+    pub(crate) fn find(&self, place: &Place, offset: Offset) -> Result<Option<Scanned>, StorageError> {
+        if self.size == 0 {
+            return Ok(None);
+        }
+        let position = self.ask_index(place, |index| index.lookup(offset))?;
+        let found = self.scan(place, position, &mut [0; LOOKUP_WINDOW])?.seek(offset);
+        found.map_err(|error| error.at(&place.file(self.base, Suffix::Log)))
+    }
+
+    /// [`Segment::find`], as far as the page cache goes.
+    pub(crate) fn find_cached(
+        &self,
+        place: &Place,
+        offset: Offset,
+    ) -> Result<Result<Option<Scanned>, ColdSeek>, StorageError> {
+        if self.size == 0 {
+            return Ok(Ok(None));
+        }
+        let cold =
+            |position| ColdSeek { place: place.clone(), base: self.base, size: self.size, offset, position };
+        let is_in_memory = self.offset_index.get().is_some_and(|index| index.is_in_memory(offset));
+        if self.size >= COLD_INDEX_FROM_BYTES && !is_in_memory && !self.is_index_warm.replace(true) {
+            return Ok(Err(cold(None)));
+        }
+        let position = self.ask_index(place, |index| index.lookup(offset))?;
+        match self.scan(place, position, &mut [0; LOOKUP_WINDOW])?.cached_only().seek(offset) {
+            Ok(found) => Ok(Ok(found)),
+            Err(ScanError::Io(error)) if error.kind() == io::ErrorKind::WouldBlock => {
+                Ok(Err(cold(Some(position))))
+            }
+            Err(error) => Err(error.at(&place.file(self.base, Suffix::Log))),
+        }
+    }
+
+    /// Where a read from `first` on ends that may go up to `end`, and an offset that none of its batches reaches, as near as
+    /// the index tells. It ends before a large batch that `end` would cut: its reader would throw that part away.
+    pub(crate) fn end_of_read(
+        &self,
+        place: &Place,
+        first: &Scanned,
+        end: u64,
+    ) -> Result<(u64, Option<Offset>), StorageError> {
+        let [before, after] = self.ask_index(place, |index| index.around(end))?;
+        // Every batch begins within an interval of an entry, so that no more than that of whole batches is left out.
+        let is_cut = |entry: &OffsetEntry| {
+            end.saturating_sub(entry.position) > place.index_interval_bytes.saturating_mul(2)
+                && after.is_none_or(|after| after.position > end)
+        };
+        let end =
+            before.filter(is_cut).map(|entry| entry.position).filter(|at| *at >= first.end()).unwrap_or(end);
+        Ok((end, after.map(|entry| entry.offset.next())))
+    }
+
+    /// An offset that no batch beginning before `position` reaches, as near as the index tells.
+    pub(crate) fn upper_bound(&self, place: &Place, position: u64) -> Result<Option<Offset>, StorageError> {
+        let [_, after] = self.ask_index(place, |index| index.around(position))?;
+        Ok(after.map(|entry| entry.offset))
+    }
+
+    fn ask_index<T>(
+        &self,
+        place: &Place,
+        ask: impl FnOnce(&OffsetIndex) -> io::Result<T>,
+    ) -> Result<T, StorageError> {
+        ask(self.offset_index(place)?)
+            .map_err(|error| StorageError::io("read", &place.file(self.base, Suffix::OffsetIndex))(error))
+    }
+}
