@@ -150,9 +150,10 @@ def bench(nodes, load, topic):
     return json.loads(out)
 
 
-def loads(both, runs):
+def loads(both, runs, chosen=LOADS):
     """Rows of speed and of the processor time of all three nodes together, in turns."""
-    for number, (title, load, unit) in enumerate(LOADS):
+    yield "| three nodes | klamm | Apache Kafka | ratio | klamm's CPU | Kafka's CPU | ratio | klamm's p99 | Kafka's p99 |\n|---|---|---|---|---|---|---|---|---|"
+    for number, (title, load, unit) in enumerate(chosen):
         values = defaultdict(list)
         for turn in range(-1, runs):
             for nodes in both:
@@ -320,6 +321,13 @@ def partitions(world):
         yield f"| {title} | {ours:,.1f} {unit} | {theirs:,.1f} {unit} |"
 
 
+def replicated(world, runs):
+    """The row of large batches alone."""
+    with contextlib.ExitStack() as stack:
+        both = [stack.enter_context(contextlib.closing(kind(world.folder / f"{kind.name}-nodes"))) for kind in KINDS]
+        yield from loads(both, runs, LOADS[1:2])
+
+
 def rows(world, runs, kills):
     """The tables of speed and of failovers, as lines."""
     both, idle = [], []
@@ -328,7 +336,6 @@ def rows(world, runs, kills):
             both.append(kind(world.folder / f"{kind.name}-nodes"))
             time.sleep(5)
             idle.append(resident(both[-1]))
-        yield "| three nodes | klamm | Apache Kafka | ratio | klamm's CPU | Kafka's CPU | ratio | klamm's p99 | Kafka's p99 |\n|---|---|---|---|---|---|---|---|---|"
         yield from loads(both, runs)
         yield "\n| three nodes | klamm | Apache Kafka |\n|---|---|---|"
         yield f"| resident memory of an idle node | {idle[0]:.1f} MiB | {idle[1]:.0f} MiB |"

@@ -99,22 +99,23 @@ def timed(command: list[Any]) -> tuple[float, float]:
     return wall, after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
 
 
-def verified(world: World, program: Path, runs: int) -> str:
-    """`klamm verify` beside CRC-32C of the same bytes, mapped: a row of the table."""
+def verified(world: World, program: Path, runs: int) -> Iterator[str]:
+    """`klamm verify` beside CRC-32C of the same bytes, mapped and read: rows of the table."""
     broker = world.broker("klamm")
     create(broker, "filled")
     run(broker, ["produce", "--batch", 128, "-s", 100, "-n", 3_000_000], "filled", "400MiB")
     broker.stop()
     logs = sorted(Path(broker.log_dir).glob("filled-0/*.log"))
     total = sum(path.stat().st_size for path in logs) / 1e9
-    commands = [klamm(), "verify", broker.log_dir], [program, "checksum", *logs]
-    turns = [[timed(command) for command in commands] for _ in range(runs + 1)][1:]
-    ratio, cpu_ratio = (median(ours[at] / theirs[at] for ours, theirs in turns) for at in (0, 1))
-    (speed, cpu), (their_speed, their_cpu) = (
-        (total / median(wall for wall, _ in column), median(used for _, used in column) / total) for column in zip(*turns))
-    title = f"verify of 128 × 100 B batches, {os.cpu_count()} cores, beside CRC-32C of the same bytes"
-    return (f"| {title} | {speed:.2f} GB/s | {their_speed:.2f} GB/s | {1 / ratio:.2f} "
-            f"| {cpu:.2f} s/GB | {their_cpu:.2f} s/GB | {cpu_ratio:.2f} |")
+    for act, way in ("checksum", "mapped"), ("read", "read"):
+        commands = [klamm(), "verify", broker.log_dir], [program, act, *logs]
+        turns = [[timed(command) for command in commands] for _ in range(runs + 1)][1:]
+        ratio, cpu_ratio = (median(ours[at] / theirs[at] for ours, theirs in turns) for at in (0, 1))
+        (speed, cpu), (their_speed, their_cpu) = (
+            (total / median(wall for wall, _ in column), median(used for _, used in column) / total) for column in zip(*turns))
+        title = f"verify of 128 × 100 B batches, {os.cpu_count()} cores, beside CRC-32C of the same bytes, {way}"
+        yield (f"| {title} | {speed:.2f} GB/s | {their_speed:.2f} GB/s | {1 / ratio:.2f} "
+               f"| {cpu:.2f} s/GB | {their_cpu:.2f} s/GB | {cpu_ratio:.2f} |")
 
 
 def rows(world: World, runs: int, args: list[str]) -> Iterator[str]:
@@ -139,4 +140,4 @@ def rows(world: World, runs: int, args: list[str]) -> Iterator[str]:
         unit, cpu_unit = ("/s", "µs") if is_counted else (" MB/s", "s/GB")
         yield (f"| {title} | {speed:,.0f}{unit} | {their_speed:,.0f}{unit} | {ratio:.2f} "
                f"| {cpu:,.2f} {cpu_unit} | {their_cpu:,.2f} {cpu_unit} | {cpu_ratio:.2f} |")
-    yield verified(world, program, runs)
+    yield from verified(world, program, runs)

@@ -1,8 +1,10 @@
 """What `measure --only scale` measures: one node of klamm with a tenth of everything that grows, and with all of it."""
 
+import atexit
 import itertools
 import os
 import re
+import resource
 import shutil
 import struct
 import subprocess
@@ -15,6 +17,7 @@ from typing import Any
 import group_load
 
 from harness import KlammBroker, World, klamm, klamm_out
+from measured_idle import of_status
 
 PARTITIONS, GROUPS, CONNECTIONS, GIGABYTES = 100_000, 10_000, 18_000, 100
 PARTITIONS_PER_TOPIC = 100
@@ -32,15 +35,13 @@ class Node(KlammBroker):
 
     def __init__(self, directory: Path) -> None:
         began = time.monotonic()
-        super().__init__(directory, "--metrics", "127.0.0.1:0")
+        super().__init__(directory, "--metrics", "127.0.0.1:0", "--set", f"max.connections={2 * CONNECTIONS}")
         self.started = time.monotonic() - began
+        atexit.register(self.kill)
 
     def memory(self) -> float:
         """MiB that are its own."""
-        return int(self.of_status("RssAnon")) / 1024
-
-    def of_status(self, word: str) -> str:
-        return re.findall(rf"\n{word}:\s+(\d+)", Path(f"/proc/{self.pid()}/status").read_text())[0]
+        return of_status(Path(f"/proc/{self.pid()}"), "RssAnon") / 1024
 
     def cpu(self) -> float:
         fields = Path(f"/proc/{self.pid()}/stat").read_text().rsplit(")", 1)[1].split()
@@ -85,12 +86,13 @@ def latencies(node: Node, topic: str) -> Measured:
     }
 
 
-def starts(node: Node) -> tuple[Node, Measured]:
+def starts(node: Node, is_verified: bool = True) -> tuple[Node, Measured]:
     """Stops it, verifies what it has left, starts it, kills it, starts it."""
     topic = "many-0"
     measured = {"stop": (seconds(node.stop), "s")}
     verify = [klamm(), "verify", str(node.directory)]
-    measured["`klamm verify`"] = (seconds(lambda: subprocess.run(verify, check=True, capture_output=True)), "s")
+    if is_verified:
+        measured["`klamm verify`"] = (seconds(lambda: subprocess.run(verify, check=True, capture_output=True)), "s")
     for title in ("start after a stop", "start after `kill -9`"):
         node = Node(node.directory)
         measured[title] = (node.started, "s")
@@ -159,13 +161,17 @@ def groups(folder: Path, count: int) -> Measured:
 
 
 def connections(folder: Path, count: int) -> Measured:
+    _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
     node = Node(folder)
     node.command("topics", "create", "many-0")
     empty, used, began = node.memory(), node.cpu(), time.monotonic()
     greeting = group_load.frame(*API_VERSIONS, b"")
-    opened = [group_load.Connection(node.bootstrap) for _ in range(count)]
-    for connection in opened:
-        connection.ask(greeting)
+    opened = []
+    for _ in range(count):
+        # At once: the broker closes a connection that asks nothing, and the kernel lets only 50 wait to be accepted.
+        opened.append(group_load.Connection(node.bootstrap))
+        opened[-1].ask(greeting)
     measured = {
         "connected and greeted": (time.monotonic() - began, "s"),
         "processor time of a connection": ((node.cpu() - used) * 1e6 / count, "µs"),
@@ -173,8 +179,8 @@ def connections(folder: Path, count: int) -> Measured:
     }
     measured |= latencies(node, "many-0")
     used = node.cpu()
-    time.sleep(30)
-    measured["processor time of an idle minute"] = ((node.cpu() - used) * 2, "s")
+    time.sleep(5)
+    measured["processor time of five idle seconds"] = (node.cpu() - used, "s")
     measured["`/metrics`"] = (seconds(node.scrape), "s")
     measured["stop"] = (seconds(node.stop), "s")
     for connection in opened:
@@ -211,7 +217,8 @@ def size(folder: Path, gigabytes: int) -> Measured:
     offsets = itertools.count(gigabytes * 500)
     # Each record has a megabyte: this is the time to send that.
     measured = {"fetch from the middle": (median_ms(lambda: connection.ask(fetch_frame("many-0", next(offsets))), 100), "ms")}
-    node, started = starts(node)
+    # To verify holes would measure how fast the kernel makes zeros.
+    node, started = starts(node, is_verified=False)
     node.kill()
     return measured | started
 
@@ -224,9 +231,11 @@ TABLES: list[tuple[str, Callable[[Path, int], Measured], int]] = [
 ]
 
 
-def rows(world: World) -> Iterator[str]:
-    """A table for each thing that grows."""
+def rows(world: World, words: list[str]) -> Iterator[str]:
+    """A table for each thing that grows, or for those that `words` name."""
     for title, measure, most in TABLES:
+        if words and title.split()[0] not in words:
+            continue
         found = []
         for count in (most // 10, most):
             folder = world.folder / f"{title}-{count}"

@@ -1,10 +1,12 @@
 //! The least that a broker can do: `floor serve DIR` serves produce and fetch until it is ended, and prints its address
-//! first. The least that reading a log can cost: `floor checksum FILE…` takes the CRC-32C of whole files on all cores.
+//! first. The least that reading a log can cost: `floor checksum FILE…` takes the CRC-32C of whole files on all cores,
+//! mapped; `floor read FILE…` does the same with `pread`.
 //! `tests/interop/measure --only floor` puts klamm beside both.
 //!
 //! A thread for each connection reads a frame, holds the batch against its CRC, writes it with one call and answers; what
 //! is fetched is found in a list of positions and sent by the kernel. A topic has one partition and is made when a client
 //! asks for it. There is nothing else: no bad input, limits, rights, other replicas, restarts or second segments.
+//! A topic whose name begins with `synced` is answered after `fdatasync`: one serves all who wait for it.
 
 use std::collections::HashMap;
 use std::fs::File;
@@ -14,7 +16,7 @@ use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::FileExt as _;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Condvar, Mutex};
 use std::thread;
 
 use memmap2::Mmap;
@@ -32,12 +34,16 @@ const API_VERSIONS: i16 = 18;
 const SERVED: [(i16, i16); 5] =
     [(PRODUCE, 7), (FETCH, 4), (LIST_OFFSETS, 2), (METADATA, 4), (API_VERSIONS, 0)];
 
+/// What a thread takes of a file at a time.
+const PIECE_BYTES: usize = 8 << 20;
+
 fn main() {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     match arguments.split_first() {
         Some((act, [folder])) if act == "serve" => serve(folder),
         Some((act, files)) if act == "checksum" => checksum(files),
-        _ => panic!("usage: floor serve DIR, or floor checksum FILE…"),
+        Some((act, files)) if act == "read" => read(files),
+        _ => panic!("usage: floor serve DIR, or floor checksum|read FILE…"),
     }
 }
 
@@ -56,13 +62,30 @@ fn checksum(files: &[String]) {
     // SAFETY: nobody writes to the files meanwhile.
     let map = |path: &String| unsafe { Mmap::map(&File::open(path).unwrap()) }.unwrap();
     let maps: Vec<Mmap> = files.iter().map(map).collect();
-    let pieces: Vec<&[u8]> = maps.iter().flat_map(|map| map.chunks(8 << 20)).collect();
+    let pieces: Vec<&[u8]> = maps.iter().flat_map(|map| map.chunks(PIECE_BYTES)).collect();
+    on_all_cores(&pieces, |piece| crc32c::crc32c(piece));
+}
+
+fn read(files: &[String]) {
+    let files: Vec<File> = files.iter().map(|path| File::open(path).unwrap()).collect();
+    let starts = |file: &File| (0..file.metadata().unwrap().len()).step_by(PIECE_BYTES);
+    let pieces: Vec<_> = files.iter().flat_map(|file| starts(file).map(move |at| (file, at))).collect();
+    on_all_cores(&pieces, |&(file, start)| {
+        let mut window = [0; 256 << 10];
+        (start..start + PIECE_BYTES as u64).step_by(window.len()).fold(0, |crc, at| {
+            let count = file.read_at(&mut window, at).unwrap();
+            crc32c::crc32c_append(crc, &window[..count])
+        })
+    });
+}
+
+fn on_all_cores<T: Sync>(pieces: &[T], crc: impl Fn(&T) -> u32 + Sync) {
     let (next, sum) = (AtomicUsize::new(0), AtomicU32::new(0));
     thread::scope(|scope| {
         for _ in 0..thread::available_parallelism().unwrap().get() {
             scope.spawn(|| {
                 while let Some(piece) = pieces.get(next.fetch_add(1, Ordering::Relaxed)) {
-                    sum.fetch_xor(crc32c::crc32c(piece), Ordering::Relaxed);
+                    sum.fetch_xor(crc(piece), Ordering::Relaxed);
                 }
             });
         }
@@ -79,12 +102,15 @@ struct Floor {
 struct Log {
     file: File,
     end: Mutex<End>,
+    sync_ended: Condvar,
 }
 
 #[derive(Default)]
 struct End {
     offset: i64,
     position: u64,
+    synced_offset: i64,
+    is_syncing: bool,
     /// Base offset and position of a batch in every 4 KiB.
     index: Vec<(i64, u64)>,
 }
@@ -97,7 +123,7 @@ impl Floor {
         }
         let mut options = File::options();
         let file = options.read(true).write(true).create(true).truncate(true).open(self.folder.join(topic));
-        let log = Arc::new(Log { file: file.unwrap(), end: Mutex::default() });
+        let log = Arc::new(Log { file: file.unwrap(), end: Mutex::default(), sync_ended: Condvar::new() });
         logs.insert(topic.to_owned(), Arc::clone(&log));
         log
     }
@@ -164,6 +190,7 @@ impl Floor {
         fields.skip(2 + 4 + 4);
         let topic = fields.text();
         let log = self.log(topic);
+        let is_synced = topic.starts_with("synced");
         answer.partition_of(topic);
         // that there is one partition, and its number
         fields.skip(4 + 4);
@@ -171,8 +198,12 @@ impl Floor {
         let at = frame.len() - fields.0.len();
         let batch = &mut frame[at..at + size];
         assert_eq!(crc32c::crc32c(&batch[21..]).to_be_bytes(), batch[17..21], "the CRC of a batch");
+        let offset = log.append(batch);
+        if is_synced {
+            log.sync(offset);
+        }
         // the error, the offset, the time of the append, where the log begins, and the throttle time
-        answer.int16(0).int64(log.append(batch)).int64(-1).int64(0).int32(0);
+        answer.int16(0).int64(offset).int64(-1).int64(0).int32(0);
     }
 
     fn fetch(&self, socket: &mut TcpStream, mut fields: Fields<'_>, answer: &mut Answer) -> io::Result<()> {
@@ -241,6 +272,22 @@ impl Log {
         end.offset += i64::from(Fields(&batch[23..]).int32()) + 1;
         end.position += batch.len() as u64;
         base
+    }
+
+    /// Waits until the batch at `offset` is on the disk.
+    fn sync(&self, offset: i64) {
+        let waits = |end: &mut End| end.is_syncing && end.synced_offset <= offset;
+        let mut end = self.sync_ended.wait_while(self.end.lock().unwrap(), waits).unwrap();
+        if end.synced_offset > offset {
+            return;
+        }
+        end.is_syncing = true;
+        let up_to = end.offset;
+        drop(end);
+        self.file.sync_data().unwrap();
+        let mut end = self.end.lock().unwrap();
+        (end.synced_offset, end.is_syncing) = (up_to, false);
+        self.sync_ended.notify_all();
     }
 
     /// Where to begin for a reader of `offset`, how many bytes it gets, and the log's end.

@@ -1,0 +1,88 @@
+"""What `measure --only flush` and `measure --only backlog` measure: klamm where it waits for the disk."""
+
+import json
+import os
+import threading
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from statistics import median
+from typing import Any
+
+from harness import World, klamm_out
+from measured_floor import Floor, built
+
+CONNECTIONS = 64
+# Logs, and requests under way on each connection.
+SYNCED_LOADS = [(1, 1), (16, 1), (64, 1), (1, 8)]
+BACKLOG_RECORDS = 500_000
+
+
+def bench(broker: Any, *words: Any) -> dict[str, Any]:
+    return json.loads(klamm_out("bench", *words, "--json", "-b", broker.bootstrap, seconds=300))
+
+
+def topics(kind: str, count: int) -> list[str]:
+    return [f"{kind}-{number}" for number in range(count)]
+
+
+def flushed(world: World, runs: int) -> Iterator[str]:
+    """`flush.messages=1` beside no syncs, and beside the floor, which does little but wait for the disk."""
+    floor, ours = Floor(world.folder / "floor", built()), world.broker("klamm")
+    world.running.append(floor)
+    klamm_out("topics", "create", *topics("cached", CONNECTIONS), "-b", ours.bootstrap)
+    klamm_out("topics", "create", *topics("synced", CONNECTIONS), "--config", "flush.messages=1", "-b", ours.bootstrap)
+    yield (f"| {CONNECTIONS} connections, one record a request | `flush.messages=1` | without syncs | ratio "
+           "| floor with syncs | ratio |\n|---|---|---|---|---|---|")
+    for logs, depth in SYNCED_LOADS:
+        load = ["--batch", 1, "-c", CONNECTIONS, "--depth", depth, "--warm-up", "200ms", "-t", "700ms"]
+        sides = (ours, "synced"), (ours, "cached"), (floor, "synced")
+        turns = [[bench(broker, "produce", *topics(kind, logs), *load)["requests_per_second"] for broker, kind in sides]
+                 for _ in range(runs)]
+        synced, cached, least = map(median, zip(*turns))
+        yield (f"| logs: {logs}, requests under way on each connection: {depth} | {synced:,.0f}/s | {cached:,.0f}/s "
+               f"| {synced / cached:.2f} | {least:,.0f}/s | {synced / least:.2f} |")
+
+
+def evict(folder: Path) -> None:
+    """Takes the sealed segments of one log out of the page cache."""
+    active = max(folder.glob("*.log")).stem
+    for path in (path for path in folder.glob("0*") if path.stem < active):
+        with open(path, "rb") as file:
+            os.fsync(file.fileno())
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
+def beside(broker: Any, source: Any) -> tuple[float, float, float]:
+    """A producer's median and p99 in µs at `broker`, and the MB/s of one who reads the backlog of `source` meanwhile, if any."""
+    is_over = threading.Event()
+
+    def read() -> float:
+        speeds = []
+        while source and not is_over.is_set():
+            evict(source.log_dir / "backlog-0")
+            speeds.append(bench(source, "consume", "backlog")["mb_per_second"])
+        return median(speeds or [0])
+
+    with ThreadPoolExecutor() as pool:
+        reader = pool.submit(read)
+        try:
+            latency = bench(broker, "latency", "backlog", "--rate", 1_000, "--warm-up", "200ms", "-t", "2s")["latency_us"]
+        finally:
+            is_over.set()
+    return latency["p50"], latency["p99"], reader.result()
+
+
+def backlog(world: World, runs: int) -> Iterator[str]:
+    """A reader at another broker takes as much of the disk and the cores: what that costs the producer is not its broker's."""
+    ours, other = world.broker("klamm"), world.broker("klamm")
+    for broker in ours, other:
+        klamm_out("topics", "create", "backlog", "--config", f"segment.bytes={64 << 20}", "-b", broker.bootstrap)
+        bench(broker, "produce", "backlog", "--batch", 16, "-s", 1000, "-n", BACKLOG_RECORDS)
+        evict(broker.log_dir / "backlog-0")
+    sources = {"alone": None, "beside a reader of its partition from the disk": ours, "beside such a reader of another broker": other}
+    turns = [[beside(ours, source) for source in sources.values()] for _ in range(runs)]
+    yield "| a producer of 1,000 records a second | median | p99 | the reader |\n|---|---|---|---|"
+    for title, column in zip(sources, zip(*turns)):
+        middle, p99, speed = map(median, zip(*column))
+        yield f"| {title} | {middle:,.0f} µs | {p99:,.0f} µs | {speed:,.0f} MB/s |"
