@@ -1,11 +1,11 @@
 //! FindCoordinator: what each version of it says; and a coordinator that has just begun.
 
+use klamm::protocol::Str;
 use klamm::protocol::messages::find_coordinator_request::FindCoordinatorRequest;
 use klamm::protocol::messages::offset_commit_request::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
 use klamm::protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestGroup};
-use klamm::protocol::Str;
 
 use crate::harness::{TestBroker, name_of};
 
@@ -29,7 +29,11 @@ async fn coordinators_are_found_as_old_versions_say_it() {
         assert_eq!(found.error_message.as_deref(), Some(""), "{version}");
         let found = client.ask(version, &many(2)).await.coordinators.remove(0);
         assert_eq!(name_of(found.error_code), "INVALID_REQUEST", "{version}");
-        assert_eq!(found.error_message.unwrap().contains("GROUP:TOPIC_ID:PARTITION"), version == 6, "{version}");
+        assert_eq!(
+            found.error_message.unwrap().contains("GROUP:TOPIC_ID:PARTITION"),
+            version == 6,
+            "{version}"
+        );
     }
 }
 

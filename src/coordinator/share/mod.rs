@@ -10,5 +10,8 @@ mod partition;
 mod progress;
 pub mod state;
 
-pub use partition::{AcknowledgeError, Acknowledgement, Acquired, Acquisition, Cause, DeadLetters, InFlight, LogBatch, ShareLog, SharePartition, Terms, Timed, Unfinished, Verdict, Wanted};
+pub use partition::{
+    AcknowledgeError, Acknowledgement, Acquired, Acquisition, Cause, DeadLetters, InFlight, LogBatch,
+    ShareLog, SharePartition, Terms, Timed, Unfinished, Verdict, Wanted,
+};
 pub use progress::{DelayMark, DeliveryState, NO_OFFSET, Progress, ShareKey, StateBatch, Summary};

@@ -28,7 +28,8 @@ const HEADER_OVERHEAD: usize = 4;
 pub(super) async fn write(node: &Node, slot: &ShareSlot, letters: &[DeadLetters]) -> bool {
     let settings = node.delivery_settings(&slot.key.group);
     let Some(topic) = &settings.dead_letter_topic else { return true };
-    let written = async { Post::open(node, slot, topic).await?.write(letters, settings.copies_dead_letters).await };
+    let written =
+        async { Post::open(node, slot, topic).await?.write(letters, settings.copies_dead_letters).await };
     let Err(failure) = written.await else { return true };
     let may_pass = failure.code.is_retriable();
     if node.shares.said.is_new((&slot.key, topic, &failure.message, failure.code.code())) {
@@ -62,13 +63,20 @@ impl<'a> Post<'a> {
         let refuse = |why: String| Err(Failure::new(ErrorCode::InvalidConfig, why));
         let prefix = &config.groups.share.dead_letter_prefix;
         if topic.starts_with("__") || !topic.starts_with(prefix) {
-            return refuse(format!("the topic's name has to begin with {prefix:?} (errors.deadletterqueue.topic.name.prefix)"));
+            return refuse(format!(
+                "the topic's name has to begin with {prefix:?} (errors.deadletterqueue.topic.name.prefix)"
+            ));
         }
         if node.image().topic(topic).is_none() {
             if !config.groups.share.creates_dead_letter_topics {
                 return refuse(format!("there is no such topic; create it with {DEAD_LETTERS_ENABLE}=true"));
             }
-            make_topic(node, topic, &[(DEAD_LETTERS_ENABLE, "true"), ("message.timestamp.type", "CreateTime")]).await?;
+            make_topic(
+                node,
+                topic,
+                &[(DEAD_LETTERS_ENABLE, "true"), ("message.timestamp.type", "CreateTime")],
+            )
+            .await?;
         }
         let image = node.image();
         let partitions = image.topic(topic).and_then(|topic| i32::try_from(topic.partitions.len()).ok());
@@ -98,12 +106,16 @@ impl<'a> Post<'a> {
     /// The records from `first` to `last` as far as one batch has them, and how far that is.
     fn originals(&self, first: i64, last: i64) -> Result<(BTreeMap<i64, Record>, i64), Failure> {
         // A new leader sees them when its followers have fetched.
-        if self.slot.with_log(self.node, |log| Ok((log.high_watermark().0..log.log_end_offset().0).contains(&first)))? {
+        if self.slot.with_log(self.node, |log| {
+            Ok((log.high_watermark().0..log.log_end_offset().0).contains(&first))
+        })? {
             return Err(ErrorCode::OffsetNotAvailable.into());
         }
         let mut reader = Reader::new(self.node, self.slot, false, Room::NONE)?;
         let mut records = BTreeMap::new();
-        let Some(batch) = reader.batch(first).filter(|batch| batch.first <= last) else { return Ok((records, last)) };
+        let Some(batch) = reader.batch(first).filter(|batch| batch.first <= last) else {
+            return Ok((records, last));
+        };
         // What is deleted or damaged gets a letter of headers alone.
         let _ = reader.read_records(batch, (first.max(batch.first), last.min(batch.last)), &mut |record| {
             if (first..=last).contains(&record.offset.0) {
@@ -113,9 +125,15 @@ impl<'a> Post<'a> {
         Ok((records, batch.last))
     }
 
-    async fn add(&mut self, letters: &DeadLetters, offset: i64, original: Option<Record>) -> Result<(), Failure> {
+    async fn add(
+        &mut self,
+        letters: &DeadLetters,
+        offset: i64,
+        original: Option<Record>,
+    ) -> Result<(), Failure> {
         let headers = headers(self.slot, letters, offset);
-        let header_bytes: usize = headers.iter().map(|(key, value)| key.len() + value.len() + HEADER_OVERHEAD).sum();
+        let header_bytes: usize =
+            headers.iter().map(|(key, value)| key.len() + value.len() + HEADER_OVERHEAD).sum();
         let size = |(key, value)| BatchBuilder::record_size_max(key, value) + header_bytes;
         let content = original.as_ref().map(|record| (record.key.as_deref(), record.value.as_deref()));
         let content = content.filter(|content| BATCH_HEADER_SIZE + size(*content) <= self.batch_bytes_max);
@@ -123,7 +141,9 @@ impl<'a> Post<'a> {
         if !self.batch.is_empty() && self.batch.size_estimate() + size((key, value)) > self.batch_bytes_max {
             self.send().await?;
         }
-        let headers = headers.iter().map(|(key, value)| HeaderRef { key: key.as_bytes(), value: Some(value.as_bytes()) });
+        let headers = headers
+            .iter()
+            .map(|(key, value)| HeaderRef { key: key.as_bytes(), value: Some(value.as_bytes()) });
         self.batch.append(self.node.clock.now_ms(), key, value, headers);
         Ok(())
     }

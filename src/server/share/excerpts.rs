@@ -8,7 +8,8 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use crate::record::{
-    BATCH_HEADER_SIZE, BatchHeader, BatchRef, Codec, Excerpt, InflateLimits, Landmarks, Scratch, inflate_to_vec,
+    BATCH_HEADER_SIZE, BatchHeader, BatchRef, Codec, Excerpt, InflateLimits, Landmarks, Scratch,
+    inflate_to_vec,
 };
 use crate::replication::Partition;
 use crate::storage::Region;
@@ -53,14 +54,17 @@ impl Excerpts {
             return None;
         }
         let base = header.base_offset.0;
-        let opened = self.opened((partition.topic_id(), partition.id().partition, base, header.crc), batch)?;
+        let opened =
+            self.opened((partition.topic_id(), partition.id().partition, base, header.crc), batch)?;
         let mut excerpt = Excerpt::of(header);
         for offsets in offsets {
-            let deltas = i32::try_from(offsets.start() - base).ok()?..=i32::try_from(offsets.end() - base).ok()?;
+            let deltas =
+                i32::try_from(offsets.start() - base).ok()?..=i32::try_from(offsets.end() - base).ok()?;
             let around = opened.landmarks.around(&deltas);
             match &opened.inflated {
                 Some(records) => excerpt.add(records.get(around)?, &deltas),
-                None => excerpt.add(&batch.part(BATCH_HEADER_SIZE + around.start, around.len()).read().ok()?, &deltas),
+                None => excerpt
+                    .add(&batch.part(BATCH_HEADER_SIZE + around.start, around.len()).read().ok()?, &deltas),
             }
         }
         Some(Region::Bytes(excerpt.build().into()))
@@ -95,12 +99,16 @@ impl Opened {
         batch.check_crc().ok()?;
         let inflated: Option<Box<[u8]>> = match batch.header.codec().ok()? {
             Codec::None => None,
-            codec => Some(inflate_to_vec(codec, batch.payload(), &INFLATED_MAX, &mut Scratch::default()).ok()?.into()),
+            codec => Some(
+                inflate_to_vec(codec, batch.payload(), &INFLATED_MAX, &mut Scratch::default()).ok()?.into(),
+            ),
         };
         Some(Self { landmarks: Landmarks::of(inflated.as_deref().unwrap_or(batch.payload()))?, inflated })
     }
 
     fn size(&self) -> usize {
-        4 * size_of::<(Key, Self)>() + self.landmarks.size() + self.inflated.as_ref().map_or(0, |records| records.len())
+        4 * size_of::<(Key, Self)>()
+            + self.landmarks.size()
+            + self.inflated.as_ref().map_or(0, |records| records.len())
     }
 }

@@ -58,7 +58,9 @@ impl Keeper {
             };
             slot.waiters.notify_all();
             match outcome {
-                Err(failure) if failure.code == ErrorCode::CoordinatorNotAvailable => node.clock.wait(RETRY).await,
+                Err(failure) if failure.code == ErrorCode::CoordinatorNotAvailable => {
+                    node.clock.wait(RETRY).await
+                }
                 outcome => outcome?,
             }
         }
@@ -105,7 +107,8 @@ impl Keeper {
                 ShareOffsetReset::Earliest => log.log_start_offset(),
                 ShareOffsetReset::Latest => end,
                 ShareOffsetReset::ByDuration(age_ms) => {
-                    let found = log.offset_for_timestamp(self.node.clock.now_ms().saturating_sub(age_ms).max(0))?;
+                    let found =
+                        log.offset_for_timestamp(self.node.clock.now_ms().saturating_sub(age_ms).max(0))?;
                     found.map_or(end, |found| found.offset.min(end))
                 }
             };
@@ -117,7 +120,9 @@ impl Keeper {
         let Self { node, slot } = self;
         let (progress, receipts) = {
             let mut held = slot.held.lock();
-            let Some(progress) = held.share.as_mut().and_then(SharePartition::begin_write) else { return Ok(()) };
+            let Some(progress) = held.share.as_mut().and_then(SharePartition::begin_write) else {
+                return Ok(());
+            };
             (progress, std::mem::take(&mut held.receipts))
         };
         let outcome = persister::write(node, &slot.key, slot.epoch.0, progress).await;
@@ -148,7 +153,8 @@ impl Keeper {
             share.expire_locks(slot.terms(node, &node.delivery_settings(&slot.key.group)));
         }
         // An earlier time stays, so that not every acquisition has to wake this task.
-        held.expiry_ms = held.expiry_ms.filter(|due_ms| *due_ms > now_ms).into_iter().chain(share.next_expiry_ms()).min();
+        held.expiry_ms =
+            held.expiry_ms.filter(|due_ms| *due_ms > now_ms).into_iter().chain(share.next_expiry_ms()).min();
     }
 
     /// In a task of their own: acknowledgements do not wait for another topic.

@@ -122,8 +122,10 @@ async fn ask<A: StateApi>(
                 Err(code) if may_pass(node, key, code) => {
                     node.clock.wait_until(node.clock.elapsed() + pause).await
                 }
-// The state has gone with its topic.
-Err(ErrorCode::InvalidRequest) if !key.is_in(&node.image()) => return Err(ErrorCode::UnknownTopicOrPartition),
+                // The state has gone with its topic.
+                Err(ErrorCode::InvalidRequest) if !key.is_in(&node.image()) => {
+                    return Err(ErrorCode::UnknownTopicOrPartition);
+                }
                 outcome => return outcome,
             }
             pause = PAUSE_MAX.min(pause * 2);

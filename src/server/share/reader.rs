@@ -14,7 +14,9 @@ use crate::coordinator::share::{Acquired, LogBatch, ShareLog, Timed};
 use crate::error_map::Failure;
 use crate::node::Node;
 use crate::protocol::ErrorCode;
-use crate::record::{BATCH_HEADER_SIZE, BatchError, BatchHeader, BatchRef, InflateLimits, RecordRef, Scratch};
+use crate::record::{
+    BATCH_HEADER_SIZE, BatchError, BatchHeader, BatchRef, InflateLimits, RecordRef, Scratch,
+};
 use crate::storage::{AbortedTransaction, Region};
 use crate::types::Offset;
 
@@ -77,7 +79,12 @@ struct Stretch {
 }
 
 impl<'a> Reader<'a> {
-    pub(super) fn new(node: &'a Node, slot: &'a ShareSlot, reads_committed: bool, room: Room) -> Result<Self, Failure> {
+    pub(super) fn new(
+        node: &'a Node,
+        slot: &'a ShareSlot,
+        reads_committed: bool,
+        room: Room,
+    ) -> Result<Self, Failure> {
         let (start_offset, end_offset) = slot.with_log(node, |log| {
             let end = if reads_committed { log.last_stable_offset() } else { log.high_watermark() };
             Ok((log.log_start_offset().0, end.0))
@@ -159,7 +166,13 @@ impl<'a> Reader<'a> {
                 true => log.aborted_transactions(from, slice.upper_bound)?,
                 false => Vec::new(),
             };
-            Ok(Stretch { rest: slice.region, next_offset: offset, size_before: 0, front: Bytes::new(), aborted })
+            Ok(Stretch {
+                rest: slice.region,
+                next_offset: offset,
+                size_before: 0,
+                front: Bytes::new(),
+                aborted,
+            })
         })
     }
 
@@ -177,7 +190,9 @@ impl ShareLog for Reader<'_> {
         if offset >= self.end_offset {
             return None;
         }
-        if let Some((_, known)) = self.found.range(offset..).next().filter(|(_, known)| known.batch.first <= offset) {
+        if let Some((_, known)) =
+            self.found.range(offset..).next().filter(|(_, known)| known.batch.first <= offset)
+        {
             return Some(known.batch);
         }
         let found = self.find(offset);
@@ -219,8 +234,10 @@ impl Stretch {
             return Ok(None);
         }
         if self.front.len() < BATCH_HEADER_SIZE {
-            let ahead = if self.size_before <= SMALL_BATCH_BYTES { HEADERS_AT_ONCE * self.size_before } else { 0 };
-            self.front = self.rest.part(0, ahead + BATCH_HEADER_SIZE).read().map_err(|error| unreadable(&error))?;
+            let ahead =
+                if self.size_before <= SMALL_BATCH_BYTES { HEADERS_AT_ONCE * self.size_before } else { 0 };
+            self.front =
+                self.rest.part(0, ahead + BATCH_HEADER_SIZE).read().map_err(|error| unreadable(&error))?;
         }
         let header = BatchHeader::parse(&self.front).map_err(|error| damaged(self.next_offset, &error))?;
         let (first, last, size) = (header.base_offset.0, header.last_offset().0, header.size());
@@ -237,7 +254,8 @@ impl Stretch {
 
     fn is_aborted(&self, header: &BatchHeader) -> bool {
         // They are in the order of their markers.
-        let later = &self.aborted[self.aborted.partition_point(|aborted| aborted.last_offset < header.base_offset)..];
+        let later =
+            &self.aborted[self.aborted.partition_point(|aborted| aborted.last_offset < header.base_offset)..];
         let own = || later.iter().find(|aborted| aborted.producer_id == header.producer_id);
         header.is_transactional() && own().is_some_and(|aborted| aborted.first_offset <= header.base_offset)
     }

@@ -119,12 +119,14 @@ impl Shares {
         let is_new = groups.get(group.name()).is_none_or(|group| !group.sessions.contains_key(member));
         let max = node.config().groups.share.sessions_max;
         if is_new && groups.values().map(|group| group.sessions.len()).sum::<usize>() >= max {
-            let message = format!("the broker has {max} share sessions; raise group.share.max.share.sessions");
+            let message =
+                format!("the broker has {max} share sessions; raise group.share.max.share.sessions");
             return Err(Failure::new(ErrorCode::ShareSessionLimitReached, message));
         }
         let connection = connection.get_or_insert_with(|| Arc::new(ShareConnection(Arc::downgrade(node))));
         let session = ShareSession {
-            next_epoch: OPENING_EPOCH, fetches: 0,
+            next_epoch: OPENING_EPOCH,
+            fetches: 0,
             partitions: BTreeSet::new(),
             connection: Arc::downgrade(connection),
             turns: watch::Sender::new(()),
@@ -137,7 +139,12 @@ impl Shares {
     ///
     /// # Errors
     /// There is no such session, or it expects another epoch.
-    pub fn turn(&self, node: &Node, (group, member): (AllowedGroup<'_>, &str), epoch: i32) -> Result<Turn, Failure> {
+    pub fn turn(
+        &self,
+        node: &Node,
+        (group, member): (AllowedGroup<'_>, &str),
+        epoch: i32,
+    ) -> Result<Turn, Failure> {
         let settings = node.delivery_settings(group.name());
         let mut groups = self.groups.lock();
         let session = session_of(&mut groups, group.name(), member)?;
@@ -147,20 +154,34 @@ impl Shares {
         }
         session.next_epoch = session.next_epoch.checked_add(1).unwrap_or(1);
         session.turns.send_replace(());
-        Ok(Turn { group: group.name().into(), member: member.into(), settings, fetches: session.fetches, turns: session.turns.subscribe() })
+        Ok(Turn {
+            group: group.name().into(),
+            member: member.into(),
+            settings,
+            fetches: session.fetches,
+            turns: session.turns.subscribe(),
+        })
     }
 
     /// Changes the partitions of a session for a fetch, and gives all that it has then.
     ///
     /// # Errors
     /// The session has ended, or would have too many.
-    pub fn update(&self, turn: &Turn, added: &[PartitionId], forgotten: &[PartitionId]) -> Result<Vec<PartitionId>, Failure> {
+    pub fn update(
+        &self,
+        turn: &Turn,
+        added: &[PartitionId],
+        forgotten: &[PartitionId],
+    ) -> Result<Vec<PartitionId>, Failure> {
         let mut groups = self.groups.lock();
         let ShareSession { partitions, fetches, .. } = session_of(&mut groups, &turn.group, &turn.member)?;
-*fetches = fetches.wrapping_add(1);
+        *fetches = fetches.wrapping_add(1);
         let new: Vec<_> = added.iter().filter(|id| !partitions.contains(id)).copied().collect();
         if partitions.len() + new.len() > PARTITIONS_MAX {
-            return Err(Failure::new(ErrorCode::InvalidRequest, format!("a session has at most {PARTITIONS_MAX} partitions")));
+            return Err(Failure::new(
+                ErrorCode::InvalidRequest,
+                format!("a session has at most {PARTITIONS_MAX} partitions"),
+            ));
         }
         partitions.extend(&new);
         for id in forgotten {
@@ -193,7 +214,12 @@ impl Shares {
     ///
     /// # Errors
     /// This broker does not lead the partition, or the session has ended.
-    pub fn slot(&self, node: &Arc<Node>, turn: &Turn, partition: &Arc<Partition>) -> Result<Arc<ShareSlot>, ErrorCode> {
+    pub fn slot(
+        &self,
+        node: &Arc<Node>,
+        turn: &Turn,
+        partition: &Arc<Partition>,
+    ) -> Result<Arc<ShareSlot>, ErrorCode> {
         let (topic_id, index) = (partition.topic_id(), partition.id().partition);
         let mut groups = self.groups.lock();
         let group = groups.get_mut(&turn.group).filter(|group| !group.sessions.is_empty());
@@ -223,8 +249,11 @@ impl Shares {
 
     /// What is unfinished in those partitions of a group that members fetch from here.
     pub fn in_flight(&self, node: &Node, group: &str) -> Vec<(ShareKey, InFlight)> {
-        let slots: Vec<_> = self.groups.lock().get(group).into_iter().flat_map(|it| it.slots.values().cloned()).collect();
-        let look = |slot: &Arc<ShareSlot>| Some((slot.key.clone(), slot.held.lock().share.as_ref()?.in_flight(now_of(node))));
+        let slots: Vec<_> =
+            self.groups.lock().get(group).into_iter().flat_map(|it| it.slots.values().cloned()).collect();
+        let look = |slot: &Arc<ShareSlot>| {
+            Some((slot.key.clone(), slot.held.lock().share.as_ref()?.in_flight(now_of(node))))
+        };
         slots.iter().filter_map(look).collect()
     }
 
@@ -291,5 +320,8 @@ fn session_of<'a>(
     group: &str,
     member: &str,
 ) -> Result<&'a mut ShareSession, ErrorCode> {
-    groups.get_mut(group).and_then(|group| group.sessions.get_mut(member)).ok_or(ErrorCode::ShareSessionNotFound)
+    groups
+        .get_mut(group)
+        .and_then(|group| group.sessions.get_mut(member))
+        .ok_or(ErrorCode::ShareSessionNotFound)
 }

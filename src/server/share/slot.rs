@@ -66,14 +66,27 @@ impl Receipt {
 
 impl ShareSlot {
     pub(super) fn new(key: ShareKey, partition: Arc<Partition>, epoch: LeaderEpoch) -> Self {
-        Self { key, partition, epoch, held: Mutex::default(), work: Notify::new(), waiters: Waiters::default() }
+        Self {
+            key,
+            partition,
+            epoch,
+            held: Mutex::default(),
+            work: Notify::new(),
+            waiters: Waiters::default(),
+        }
     }
 
     /// Locks records for the member whose turn it is, and gives their batches.
     ///
     /// # Errors
     /// The slot has ended, or the log cannot be read.
-    pub fn acquire(&self, node: &Node, turn: &Turn, wanted: Wanted<'_>, room: Room) -> Result<(Acquisition, Region), Failure> {
+    pub fn acquire(
+        &self,
+        node: &Node,
+        turn: &Turn,
+        wanted: Wanted<'_>,
+        room: Room,
+    ) -> Result<(Acquisition, Region), Failure> {
         let mut guard = self.held.lock();
         let held = &mut *guard;
         held.end.clone().map_or(Ok(()), Err)?;
@@ -84,7 +97,8 @@ impl ShareSlot {
         let mut reader = Reader::new(node, self, turn.settings.reads_committed, room)?;
         let terms = self.terms(node, &turn.settings);
         let acquisition = share.acquire(&mut reader, wanted, terms);
-        let is_first_lock = !acquisition.records.is_empty() && held.expiry_ms.is_none_or(|due_ms| terms.lock_end_ms() < due_ms);
+        let is_first_lock = !acquisition.records.is_empty()
+            && held.expiry_ms.is_none_or(|due_ms| terms.lock_end_ms() < due_ms);
         if is_first_lock || share.is_write_due() {
             self.work.notify_one();
         }
@@ -107,10 +121,16 @@ impl ShareSlot {
     ///
     /// # Errors
     /// None of it counts.
-    pub fn acknowledge(&self, node: &Node, turn: &Turn, said: &[Acknowledgement]) -> Result<Receipt, Failure> {
+    pub fn acknowledge(
+        &self,
+        node: &Node,
+        turn: &Turn,
+        said: &[Acknowledgement],
+    ) -> Result<Receipt, Failure> {
         let mut held = self.held.lock();
         held.end.clone().map_or(Ok(()), Err)?;
-        let lost = || Failure::new(ErrorCode::InvalidRecordState, "the partition's locks went with its last leader");
+        let lost =
+            || Failure::new(ErrorCode::InvalidRecordState, "the partition's locks went with its last leader");
         let share = held.share.as_mut().ok_or_else(lost)?;
         let outcome = share.acknowledge(&turn.member, said, self.terms(node, &turn.settings));
         outcome.map_err(|error| Failure::new(error.code(), error.to_string()))?;
@@ -164,7 +184,11 @@ impl ShareSlot {
     }
 
     pub(super) fn is_settled(&self) -> bool {
-        self.held.lock().share.as_ref().is_none_or(|share| share.is_written() && share.dead_letters().is_empty())
+        self.held
+            .lock()
+            .share
+            .as_ref()
+            .is_none_or(|share| share.is_written() && share.dead_letters().is_empty())
     }
 
     /// Whether this broker still leads the partition in the slot's epoch.
@@ -176,7 +200,11 @@ impl ShareSlot {
         Terms { now: now_of(node), settings, delays: self.partition.config().delays_delivery }
     }
 
-    pub(super) fn with_log<T>(&self, node: &Node, ask: impl FnOnce(&Log) -> Result<T, PartitionError>) -> Result<T, Failure> {
+    pub(super) fn with_log<T>(
+        &self,
+        node: &Node,
+        ask: impl FnOnce(&Log) -> Result<T, PartitionError>,
+    ) -> Result<T, Failure> {
         let outcome = self.partition.with_log(self.epoch.0, |log| {
             let outcome = ask(log);
             log.spare_files();

@@ -6,6 +6,7 @@ use std::future::Future;
 use std::pin::Pin;
 
 use bytes::Bytes;
+use klamm::coordinator::share::state::{State, StateApi};
 use klamm::protocol::messages::add_offsets_to_txn_request::AddOffsetsToTxnRequest;
 use klamm::protocol::messages::add_partitions_to_txn_request::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
@@ -28,6 +29,7 @@ use klamm::protocol::messages::delete_acls_request::{DeleteAclsFilter, DeleteAcl
 use klamm::protocol::messages::delete_groups_request::DeleteGroupsRequest;
 use klamm::protocol::messages::delete_records_request as records;
 use klamm::protocol::messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequest;
+use klamm::protocol::messages::delete_share_group_state_request::DeleteShareGroupStateRequest as DeleteState;
 use klamm::protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
 use klamm::protocol::messages::describe_acls_request::DescribeAclsRequest;
 use klamm::protocol::messages::describe_client_quotas_request::DescribeClientQuotasRequest;
@@ -47,6 +49,7 @@ use klamm::protocol::messages::find_coordinator_request::FindCoordinatorRequest;
 use klamm::protocol::messages::heartbeat_request::HeartbeatRequest;
 use klamm::protocol::messages::incremental_alter_configs_request as incremental;
 use klamm::protocol::messages::init_producer_id_request::InitProducerIdRequest;
+use klamm::protocol::messages::initialize_share_group_state_request::InitializeShareGroupStateRequest as InitializeState;
 use klamm::protocol::messages::join_group_request::{JoinGroupRequest, JoinGroupRequestProtocol};
 use klamm::protocol::messages::leave_group_request::{LeaveGroupRequest, MemberIdentity};
 use klamm::protocol::messages::list_config_resources_request::ListConfigResourcesRequest;
@@ -58,30 +61,27 @@ use klamm::protocol::messages::offset_delete_request as forgotten;
 use klamm::protocol::messages::offset_fetch_request as committed;
 use klamm::protocol::messages::offset_for_leader_epoch_request as epochs;
 use klamm::protocol::messages::produce_request::{ProduceRequest, TopicProduceData};
+use klamm::protocol::messages::read_share_group_state_request::ReadShareGroupStateRequest as ReadState;
+use klamm::protocol::messages::read_share_group_state_summary_request::ReadShareGroupStateSummaryRequest as SummarizeState;
 use klamm::protocol::messages::remove_raft_voter_request::RemoveRaftVoterRequest;
-use klamm::protocol::messages::share_group_describe_request::ShareGroupDescribeRequest;
-use klamm::protocol::messages::share_group_heartbeat_request::ShareGroupHeartbeatRequest;
 use klamm::protocol::messages::share_acknowledge_request::ShareAcknowledgeRequest;
 use klamm::protocol::messages::share_fetch_request::ShareFetchRequest;
+use klamm::protocol::messages::share_group_describe_request::ShareGroupDescribeRequest;
+use klamm::protocol::messages::share_group_heartbeat_request::ShareGroupHeartbeatRequest;
 use klamm::protocol::messages::sync_group_request::SyncGroupRequest;
 use klamm::protocol::messages::txn_offset_commit_request as txn;
 use klamm::protocol::messages::unregister_broker_request::UnregisterBrokerRequest;
 use klamm::protocol::messages::unregister_controller_request::UnregisterControllerRequest;
 use klamm::protocol::messages::update_features_request::UpdateFeaturesRequest;
-use klamm::protocol::messages::write_txn_markers_request as markers;
-use klamm::protocol::messages::initialize_share_group_state_request::InitializeShareGroupStateRequest as InitializeState;
-use klamm::protocol::messages::read_share_group_state_request::ReadShareGroupStateRequest as ReadState;
 use klamm::protocol::messages::write_share_group_state_request::WriteShareGroupStateRequest as WriteState;
-use klamm::protocol::messages::delete_share_group_state_request::DeleteShareGroupStateRequest as DeleteState;
-use klamm::protocol::messages::read_share_group_state_summary_request::ReadShareGroupStateSummaryRequest as SummarizeState;
-use klamm::coordinator::share::state::{State, StateApi};
-use klamm::types::Uuid;
+use klamm::protocol::messages::write_txn_markers_request as markers;
 use klamm::protocol::{ApiKey, ErrorCode, Request};
 use klamm::security::rights::Operation::{
     self, All, Alter, AlterConfigs, ClusterAction, Create, CreateTokens, Delete, Describe, DescribeConfigs,
     IdempotentWrite, Read, Write,
 };
 use klamm::security::rights::ResourceType::{self, Cluster, Group, Topic, TransactionalId, User};
+use klamm::types::Uuid;
 
 use super::{Right, allow, connect, find, guarded, transactional};
 use crate::harness::{Client, batch, name_of, produce_request};

@@ -38,7 +38,9 @@ pub enum AcknowledgeError {
     Type(i8),
     #[error("offset {0} has not been handed out")]
     BeyondEnd(i64),
-    #[error("the member does not hold offset {0}: its lock has expired, or the record is acknowledged already")]
+    #[error(
+        "the member does not hold offset {0}: its lock has expired, or the record is acknowledged already"
+    )]
     NotHeld(i64),
     #[error("the group does not allow renewals: see share.renew.acknowledge.enable")]
     NoRenewal,
@@ -49,7 +51,9 @@ impl AcknowledgeError {
     #[must_use]
     pub fn code(self) -> ErrorCode {
         match self {
-            Self::OutOfOrder(_) | Self::CountOfTypes(_) | Self::Type(_) | Self::BeyondEnd(_) => ErrorCode::InvalidRequest,
+            Self::OutOfOrder(_) | Self::CountOfTypes(_) | Self::Type(_) | Self::BeyondEnd(_) => {
+                ErrorCode::InvalidRequest
+            }
             Self::NotHeld(_) | Self::NoRenewal => ErrorCode::InvalidRecordState,
         }
     }
@@ -137,7 +141,11 @@ impl SharePartition {
         }
         if said.last >= self.end {
             let has_any = self.window.count() > 0;
-            return Err(if has_any { AcknowledgeError::BeyondEnd(said.last) } else { AcknowledgeError::NotHeld(said.first) });
+            return Err(if has_any {
+                AcknowledgeError::BeyondEnd(said.last)
+            } else {
+                AcknowledgeError::NotHeld(said.first)
+            });
         }
         // Offsets without records are finished before anybody gets them; a member may call them gaps all the same.
         let needs_all = said.verdict != Verdict::Gap;

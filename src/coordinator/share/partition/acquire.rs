@@ -112,7 +112,9 @@ impl SharePartition {
     fn recall_delays(&mut self, log: &mut dyn ShareLog) -> bool {
         let mut looked = 0;
         while let Some(batch) = self.delays.next_unread().and_then(|offset| log.batch(offset)) {
-            let Some(times) = (if batch.is_void { Some(Vec::new()) } else { log.times(batch) }) else { break };
+            let Some(times) = (if batch.is_void { Some(Vec::new()) } else { log.times(batch) }) else {
+                break;
+            };
             self.delays.recall(&times, batch.last + 1);
             looked += HEADER_LOOK_BYTES + batch.size;
             if looked >= LOOK_BYTES_MAX {
@@ -214,7 +216,11 @@ impl SharePartition {
             for records in chosen {
                 self.lock(records, wanted.member, terms);
                 left -= records.count();
-                add(&mut acquired, records, if records.first == batch.first { wanted.batch_size } else { i64::MAX });
+                add(
+                    &mut acquired,
+                    records,
+                    if records.first == batch.first { wanted.batch_size } else { i64::MAX },
+                );
             }
             if is_last {
                 break;
@@ -224,7 +230,13 @@ impl SharePartition {
     }
 
     /// Up to `count` available records of a batch, and whether the answer has to end with them.
-    fn choose(&self, batch: LogBatch, mut count: i64, is_first: bool, terms: Terms<'_>) -> (Vec<Acquired>, bool) {
+    fn choose(
+        &self,
+        batch: LogBatch,
+        mut count: i64,
+        is_first: bool,
+        terms: Terms<'_>,
+    ) -> (Vec<Acquired>, bool) {
         let mut chosen = Vec::new();
         for run in self.window.within(batch.first, batch.last).filter(|run| run.state == State::Available) {
             let suspects = suspects_at_a_time(run, batch, terms.settings.delivery_count_limit);

@@ -46,7 +46,8 @@ impl Delays {
     /// The mark that stands for the offsets below `scanned_to`.
     pub(super) fn mark(&self, scanned_to: i64) -> DelayMark {
         let first_waiting = self.first_offset().unwrap_or(scanned_to);
-        let Timed { not_before_ms: released_ms, offset: released_offset } = self.released.unwrap_or(BEFORE_ALL);
+        let Timed { not_before_ms: released_ms, offset: released_offset } =
+            self.released.unwrap_or(BEFORE_ALL);
         DelayMark { first_waiting, scanned_to, released_ms, released_offset }
     }
 
@@ -62,7 +63,8 @@ impl Delays {
 
     /// The lowest offset that may wait.
     pub(super) fn first_offset(&self) -> Option<i64> {
-        let known = self.offsets.first_key_value().map(|(word, bits)| word * 64 + i64::from(bits.trailing_zeros()));
+        let known =
+            self.offsets.first_key_value().map(|(word, bits)| word * 64 + i64::from(bits.trailing_zeros()));
         known.into_iter().chain(self.next_unread()).min()
     }
 

@@ -28,9 +28,9 @@ use crate::config::DeliverySettings;
 use crate::step::Now;
 pub use acknowledge::{AcknowledgeError, Acknowledgement, Verdict};
 use acquire::Ahead;
-pub use delays::Timed;
 pub use acquire::{Acquired, Acquisition, LogBatch, ShareLog, Wanted};
 use delays::Delays;
+pub use delays::Timed;
 use progress::Unwritten;
 pub use window::Cause;
 use window::{Run, State, Window};
@@ -46,7 +46,7 @@ pub struct Terms<'a> {
 
 impl Terms<'_> {
     /// When a lock that begins now expires, by the timer's clock.
-#[must_use]
+    #[must_use]
     pub fn lock_end_ms(self) -> i64 {
         self.now.timer_ms + i64::from(self.settings.lock_duration_ms)
     }
@@ -124,7 +124,8 @@ impl SharePartition {
 
     /// Takes back the records whose locks have expired; `true` where there were any.
     pub fn expire_locks(&mut self, terms: Terms<'_>) -> bool {
-        let expired = self.window.take_where(|run| run.lock().is_some_and(|lock| lock.until_ms <= terms.now.timer_ms));
+        let expired =
+            self.window.take_where(|run| run.lock().is_some_and(|lock| lock.until_ms <= terms.now.timer_ms));
         let has_any = !expired.is_empty();
         expired.into_iter().for_each(|run| self.release(run, terms));
         has_any
@@ -174,7 +175,11 @@ impl SharePartition {
             member: run.lock().map(|lock| Arc::clone(&lock.member)),
             lock_left_ms: run.lock().map_or(0, |lock| (lock.until_ms - now.timer_ms).max(0)),
         });
-        InFlight { records: records.collect(), delayed: self.delays.count(), next_due_ms: self.delays.next_due_ms() }
+        InFlight {
+            records: records.collect(),
+            delayed: self.delays.count(),
+            next_due_ms: self.delays.next_due_ms(),
+        }
     }
 
     fn release(&mut self, run: Run, terms: Terms<'_>) {

@@ -4,10 +4,10 @@
 //! below the mark's `scanned_to`: the unfinished records have batches, and the finished ones between a million that wait
 //! need none.
 
+use super::SharePartition;
 use super::acquire::Ahead;
 use super::delays::Delays;
 use super::window::{Cause, Run, State, Window};
-use super::SharePartition;
 use crate::config::DeliverySettings;
 use crate::share::{DeliveryState, Progress, StateBatch};
 
@@ -56,10 +56,19 @@ impl SharePartition {
             };
             window.put(Run { first: batch.first.max(start), last, state, delivery_count, is_written: true });
         }
-        let waiting = usize::try_from(end - start - window.count() - i64::from(stored.complete_count)).unwrap_or(0);
+        let waiting =
+            usize::try_from(end - start - window.count() - i64::from(stored.complete_count)).unwrap_or(0);
         let delays = stored.delay.map(|mark| Delays::resume(&mark, waiting)).unwrap_or_default();
         let unwritten = Unwritten { lacks_finished, ..Unwritten::default() };
-        Self { state_epoch: stored.state_epoch, end, window, delays, has_delayed: stored.delay.is_some(), ahead: Ahead::default(), unwritten }
+        Self {
+            state_epoch: stored.state_epoch,
+            end,
+            window,
+            delays,
+            has_delayed: stored.delay.is_some(),
+            ahead: Ahead::default(),
+            unwritten,
+        }
     }
 
     /// Has the next [`Self::begin_write`] give a write, even if nothing has changed.
@@ -85,9 +94,10 @@ impl SharePartition {
             return None;
         }
         let start_offset = self.start_offset();
-let is_sparse = !self.delays.is_empty() || (self.has_delayed && self.end - start_offset > SPAN_MAX);
+        let is_sparse = !self.delays.is_empty() || (self.has_delayed && self.end - start_offset > SPAN_MAX);
         let finished = std::mem::take(&mut self.unwritten.finished);
-        let mut batches: Vec<_> = finished.iter().filter(|batch| batch.last >= start_offset).copied().collect();
+        let mut batches: Vec<_> =
+            finished.iter().filter(|batch| batch.last >= start_offset).copied().collect();
         let fills_gaps = self.unwritten.lacks_finished && !is_sparse;
         for run in self.window.runs_mut() {
             let batch = stored_form(run);
@@ -141,7 +151,8 @@ fn with_gaps_finished(batches: &[StateBatch], end: i64) -> Vec<StateBatch> {
 }
 
 fn join(batch: &mut StateBatch, next: &StateBatch) -> bool {
-    let continues = (batch.last + 1, batch.state, batch.delivery_count) == (next.first, next.state, next.delivery_count);
+    let continues =
+        (batch.last + 1, batch.state, batch.delivery_count) == (next.first, next.state, next.delivery_count);
     if continues {
         batch.last = next.last;
     }

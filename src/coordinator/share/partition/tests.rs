@@ -45,7 +45,8 @@ struct Leader {
 impl Leader {
     fn of(end: i64, times: impl IntoIterator<Item = (i64, i64)>) -> Self {
         let settings = GroupSettings::default().share.delivery(&BTreeMap::new());
-        let stored = Progress { state_epoch: 1, start_offset: 0, complete_count: 0, batches: Vec::new(), delay: None };
+        let stored =
+            Progress { state_epoch: 1, start_offset: 0, complete_count: 0, batches: Vec::new(), delay: None };
         let log = TestLog { start: 0, end, times: times.into_iter().collect() };
         let share = SharePartition::resume(&stored, &settings);
         Self { share, delays: !log.times.is_empty(), log, settings, now: Now { wall_ms: 0, timer_ms: 0 } }
@@ -63,7 +64,12 @@ impl Leader {
         }
     }
 
-    fn say(&mut self, member: &str, (first, last): (i64, i64), verdict: Verdict) -> Result<(), AcknowledgeError> {
+    fn say(
+        &mut self,
+        member: &str,
+        (first, last): (i64, i64),
+        verdict: Verdict,
+    ) -> Result<(), AcknowledgeError> {
         let terms = Terms { now: self.now, settings: &self.settings, delays: self.delays };
         self.share.acknowledge(member, &[Acknowledgement { first, last, verdict }], terms)
     }

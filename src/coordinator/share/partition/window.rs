@@ -58,7 +58,8 @@ impl Run {
 
     fn is_continued_by(&self, next: &Self) -> bool {
         self.last + 1 == next.first
-            && (&self.state, self.delivery_count, self.is_written) == (&next.state, next.delivery_count, next.is_written)
+            && (&self.state, self.delivery_count, self.is_written)
+                == (&next.state, next.delivery_count, next.is_written)
     }
 }
 

@@ -31,11 +31,10 @@ fn get<const N: usize>(tags: &UnknownTags, wanted: u32) -> Option<[i64; N]> {
 impl State {
     /// The state that Kafka's fields and klamm's tags make together.
     pub(super) fn tagged(leader_epoch: i32, mut progress: Progress, tags: &UnknownTags) -> Self {
-        progress.delay = get(tags, DELAY_MARK).map(|[first_waiting, scanned_to, released_ms, released_offset]| DelayMark { first_waiting,
-            scanned_to,
-            released_ms,
-            released_offset,
-        });
+        progress.delay =
+            get(tags, DELAY_MARK).map(|[first_waiting, scanned_to, released_ms, released_offset]| {
+                DelayMark { first_waiting, scanned_to, released_ms, released_offset }
+            });
         if let Some(count) = get(tags, COMPLETE_COUNT).and_then(|[count]| i32::try_from(count).ok()) {
             progress.complete_count = count;
         }
@@ -46,7 +45,11 @@ impl State {
     pub(super) fn tags(&self) -> UnknownTags {
         let mut tags = UnknownTags::default();
         if let Some(mark) = self.progress.delay {
-            put(&mut tags, DELAY_MARK, &[mark.first_waiting, mark.scanned_to, mark.released_ms, mark.released_offset]);
+            put(
+                &mut tags,
+                DELAY_MARK,
+                &[mark.first_waiting, mark.scanned_to, mark.released_ms, mark.released_offset],
+            );
         }
         if let Some(sequence) = self.sequence {
             put(&mut tags, SEQUENCE, &[sequence]);

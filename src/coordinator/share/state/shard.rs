@@ -125,8 +125,8 @@ impl Shard {
     ) -> Result<Option<Change>, Refusal> {
         check(around, key, &asked)?;
         match (operation, self.entries.get(key)) {
-(Operation::Read | Operation::Write, None) => Err(Refusal::Uninitialized),
-_ if !key.is_in(around.image) => Err(Refusal::Code(ErrorCode::UnknownTopicOrPartition)),
+            (Operation::Read | Operation::Write, None) => Err(Refusal::Uninitialized),
+            _ if !key.is_in(around.image) => Err(Refusal::Code(ErrorCode::UnknownTopicOrPartition)),
             (Operation::Summarize, _) | (Operation::Delete, None) => Ok(None),
             (Operation::Delete, Some(_)) => Ok(Some(Change::Tombstone)),
             (Operation::Initialize, Some(entry)) => entry.initialize(around, &asked.progress),

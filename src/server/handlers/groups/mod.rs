@@ -2,9 +2,9 @@
 
 mod admin;
 mod consumer;
+mod in_flight;
 mod membership;
 mod offsets;
-mod in_flight;
 pub mod share;
 pub mod share_offsets;
 mod transactional_offsets;

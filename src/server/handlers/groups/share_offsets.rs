@@ -45,9 +45,9 @@ struct Wanted {
 /// The request is malformed.
 pub fn describe(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
     let request: DescribeShareGroupOffsetsRequest = call.decode()?;
-if in_flight::is_asked(&request) {
-return Ok(call.reply(&super::in_flight::answer(node, &call.rights, &request)));
-}
+    if in_flight::is_asked(&request) {
+        return Ok(call.reply(&super::in_flight::answer(node, &call.rights, &request)));
+    }
     let (node, rights, version) = (Arc::clone(node), call.rights.clone(), call.version);
     Ok(Reply::Later(Box::pin(async move {
         let mut response = DescribeShareGroupOffsetsResponse::default();
