@@ -17,7 +17,7 @@ use crate::protocol::ErrorCode;
 use crate::record::{
     BATCH_HEADER_SIZE, BatchError, BatchHeader, BatchRef, InflateLimits, RecordRef, Scratch,
 };
-use crate::storage::{AbortedTransaction, Region};
+use crate::storage::{AbortedTransaction, Log, ReadError, ReadSlice, Region};
 use crate::types::Offset;
 
 /// How much of a segment the log is asked for at a time.
@@ -118,7 +118,8 @@ impl<'a> Reader<'a> {
 
     /// How many bytes there are from `offset` on, up to `bytes_max` and the end of a segment.
     pub fn bytes_from(&self, offset: i64, bytes_max: usize) -> Result<usize, Failure> {
-        Ok(self.stretch_from(offset, bytes_max)?.rest.len())
+        let slice = self.slot.with_log(self.node, |log| Ok(self.slice(log, offset, bytes_max)?))?;
+        Ok(slice.region.len() + slice.left_out)
     }
 
     /// Shows `look` the records of a batch that has been found, at least those from `first` to `last`.
@@ -154,16 +155,20 @@ impl<'a> Reader<'a> {
         {
             return Ok(Some(found));
         }
-        let stretch = self.stretch_from(offset, STRETCH_BYTES)?;
+        let stretch = self.stretch_from(offset)?;
         self.stretch.insert(stretch).next_batch()
     }
 
-    fn stretch_from(&self, offset: i64, bytes_max: usize) -> Result<Stretch, Failure> {
+    fn slice(&self, log: &Log, offset: i64, bytes_max: usize) -> Result<ReadSlice, ReadError> {
+        let from = Offset(offset.min(self.end_offset)).max(log.log_start_offset());
+        log.read(from, Offset(self.end_offset), bytes_max, true)
+    }
+
+    fn stretch_from(&self, offset: i64) -> Result<Stretch, Failure> {
         self.slot.with_log(self.node, |log| {
-            let from = Offset(offset.min(self.end_offset)).max(log.log_start_offset());
-            let slice = log.read(from, Offset(self.end_offset), bytes_max, true)?;
+            let slice = self.slice(log, offset, STRETCH_BYTES)?;
             let aborted = match self.reads_committed {
-                true => log.aborted_transactions(from, slice.upper_bound)?,
+                true => log.aborted_transactions(Offset(offset), slice.upper_bound)?,
                 false => Vec::new(),
             };
             Ok(Stretch {
