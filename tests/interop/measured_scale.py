@@ -207,6 +207,8 @@ def fill(node: Node, gigabytes: int) -> None:
         entries = (struct.pack(">ii", number, number * len(batch)) for number in range(1, 1_000))
         (folder / f"{first:020}.index").write_bytes(b"".join(entries))
         (folder / f"{first:020}.timeindex").write_bytes(struct.pack(">qi", timestamp, 0))
+        # Each roll leaves one. Without them a start reads all headers, to learn of producers.
+        shutil.copy(folder / f"{1:020}.snapshot", folder / f"{first + 1_000:020}.snapshot")
 
 
 def size(folder: Path, gigabytes: int) -> Measured:
@@ -236,11 +238,8 @@ def rows(world: World, words: list[str]) -> Iterator[str]:
     for title, measure, most in TABLES:
         if words and title.split()[0] not in words:
             continue
-        found = []
-        for count in (most // 10, most):
-            folder = world.folder / f"{title}-{count}"
-            found.append(measure(folder, count))
-            shutil.rmtree(folder)
+        # The directories go at the end: to remove them may take longer than all else.
+        found = [measure(world.folder / f"{title}-{count}", count) for count in (most // 10, most)]
         yield f"\n| {title} | {most // 10:,} | {most:,} | ratio |\n|---|---|---|---|"
         for what, (few, unit) in found[0].items():
             many = found[1][what][0]
