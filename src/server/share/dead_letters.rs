@@ -54,6 +54,8 @@ struct Post<'a> {
     topic: &'a str,
     index: i32,
     batch_bytes_max: usize,
+    /// The topic is compacted, and refuses a batch for one record without a key.
+    needs_keys: bool,
     batch: BatchBuilder,
 }
 
@@ -87,7 +89,16 @@ impl<'a> Post<'a> {
             return refuse(format!("the topic needs {DEAD_LETTERS_ENABLE}=true"));
         }
         let batch_bytes_max = settings.max_message_bytes.min(settings.segment_bytes) as usize;
-        Ok(Self { node, slot, topic, index, batch_bytes_max, batch: BatchBuilder::new(Compression::NONE) })
+        let needs_keys = settings.cleanup_policy.compact;
+        Ok(Self {
+            node,
+            slot,
+            topic,
+            index,
+            batch_bytes_max,
+            needs_keys,
+            batch: BatchBuilder::new(Compression::NONE),
+        })
     }
 
     async fn write(mut self, all: &[DeadLetters], copies: bool) -> Result<(), Failure> {
@@ -135,9 +146,12 @@ impl<'a> Post<'a> {
         let header_bytes: usize =
             headers.iter().map(|(key, value)| key.len() + value.len() + HEADER_OVERHEAD).sum();
         let size = |(key, value)| BatchBuilder::record_size_max(key, value) + header_bytes;
-        let content = original.as_ref().map(|record| (record.key.as_deref(), record.value.as_deref()));
+        let place = self.needs_keys.then(|| format!("{}@{offset}", self.slot.partition.id()));
+        let place = place.as_deref().map(str::as_bytes);
+        let content =
+            original.as_ref().map(|record| (record.key.as_deref().or(place), record.value.as_deref()));
         let content = content.filter(|content| BATCH_HEADER_SIZE + size(*content) <= self.batch_bytes_max);
-        let (key, value) = content.unwrap_or_default();
+        let (key, value) = content.unwrap_or((place, None));
         if !self.batch.is_empty() && self.batch.size_estimate() + size((key, value)) > self.batch_bytes_max {
             self.send().await?;
         }
