@@ -112,7 +112,7 @@ impl Member {
         assert_eq!(name_of(response.error_code), "NONE");
         let data = &response.responses[0].partitions[0];
         assert_eq!([data.error_code, data.acknowledge_error_code].map(name_of), ["NONE"; 2]);
-        let Some(Records::Inline(bytes)) = data.records.clone().into() else { panic!("no records field") };
+        let Some(Records::Inline(bytes)) = data.records.clone() else { panic!("no records field") };
         let records = batches(&bytes).flat_map(|batch| {
             let batch = batch.unwrap();
             batch.check_crc().unwrap();

@@ -360,10 +360,10 @@ fn print(args: &GetArgs, mut configs: Vec<ConfigView>, output: &mut Output) -> a
                 match suggest(key, known) {
                     // Brokers list some keys only where they are set.
                     Some(same) if same == key => {
-                        output.error(format_args!("{entity} has no value for {key}"))
+                        output.error(format_args!("{entity} has no value for {key}"));
                     }
                     Some(near) => {
-                        output.error(format_args!("{entity} has no key {key}; did you mean {near}?"))
+                        output.error(format_args!("{entity} has no key {key}; did you mean {near}?"));
                     }
                     None => output.error(format_args!("{entity} has no key {key}")),
                 }

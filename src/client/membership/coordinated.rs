@@ -51,7 +51,7 @@ impl CoordinatedGroup {
                 }
                 Err(code) => {
                     outcome =
-                        BrokerError::check(code.code(), || format!("group {}, {partition}", self.name), None)
+                        BrokerError::check(code.code(), || format!("group {}, {partition}", self.name), None);
                 }
             }
         }

@@ -153,14 +153,14 @@ impl ShareConsumer {
             let code = ErrorCode::from_wire(data.map_or(0, |data| data.acknowledge_error_code));
             match code {
                 ErrorCode::None if said == Acknowledge::Renew => {
-                    self.locks.repeat((span, said), renew_at, false)
+                    self.locks.repeat((span, said), renew_at, false);
                 }
                 ErrorCode::None => self.locks.remove(span, exchange.leader),
                 ErrorCode::InvalidRecordState if exchange.acknowledgements.len() > 1 => {
                     self.locks.repeat((span, said), now, true);
                 }
                 code if code.is_retriable() && !has_moved(code) => {
-                    self.locks.repeat((span, said), now + TICK, false)
+                    self.locks.repeat((span, said), now + TICK, false);
                 }
                 code => {
                     self.is_stale |= has_moved(code);

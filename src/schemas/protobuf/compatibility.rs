@@ -248,7 +248,7 @@ impl<'a> Check<'a> {
             && self.update.has_label(after);
         match (scalar(before), scalar(after)) {
             (Some(before), Some(after)) if before == after && is_relabelled => {
-                self.add("FIELD_NUMERIC_LABEL_CHANGED")
+                self.add("FIELD_NUMERIC_LABEL_CHANGED");
             }
             (Some(before), Some(after)) if before == after => {}
             (Some(_), Some(_)) => self.add("FIELD_SCALAR_KIND_CHANGED"),

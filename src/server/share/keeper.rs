@@ -59,7 +59,7 @@ impl Keeper {
             slot.waiters.notify_all();
             match outcome {
                 Err(failure) if failure.code == ErrorCode::CoordinatorNotAvailable => {
-                    node.clock.wait(RETRY).await
+                    node.clock.wait(RETRY).await;
                 }
                 outcome => outcome?,
             }

@@ -120,7 +120,7 @@ async fn ask<A: StateApi>(
         loop {
             match ask_once(node, lanes, request.clone()).await {
                 Err(code) if may_pass(node, key, code) => {
-                    node.clock.wait_until(node.clock.elapsed() + pause).await
+                    node.clock.wait_until(node.clock.elapsed() + pause).await;
                 }
                 // The state has gone with its topic.
                 Err(ErrorCode::InvalidRequest) if !key.is_in(&node.image()) => {

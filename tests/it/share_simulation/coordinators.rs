@@ -150,9 +150,9 @@ impl World {
             let answer = world.decide_state(request);
             let respond = |world: &mut Self| world.send(|world| hear(world, answer));
             if world.has(Flaw::AnswersBeforeCommit) {
-                respond(world)
+                respond(world);
             } else {
-                world.when_committed(STATES, respond)
+                world.when_committed(STATES, respond);
             }
         });
     }
@@ -234,7 +234,7 @@ impl World {
             );
         }
         self.after(PATIENCE_MS, move |world| {
-            world.step_groups(|shard, around| shard.hear(around, &report.borrow()))
+            world.step_groups(|shard, around| shard.hear(around, &report.borrow()));
         });
     }
 

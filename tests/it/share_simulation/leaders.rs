@@ -106,7 +106,7 @@ impl World {
         let (key, sequence) = (key_of(leader.partition), leader.sequence);
         let state = State { leader_epoch: epoch as i32, sequence: Some(sequence), progress };
         self.ask_states(Request { operation, key, state }, move |world, answer| {
-            world.persisted(epoch, sequence, answer)
+            world.persisted(epoch, sequence, answer);
         });
         let silence = Err(Refusal::Code(ErrorCode::CoordinatorNotAvailable));
         self.after(PATIENCE_MS, move |world| world.persisted(epoch, sequence, silence));
@@ -163,7 +163,7 @@ impl World {
             }
             if is_written || world.has(Flaw::ArchivesWithoutLetter) {
                 world.step(epoch, |share, _, _| {
-                    letters.iter().for_each(|letters| share.archive(&letters.offsets))
+                    letters.iter().for_each(|letters| share.archive(&letters.offsets));
                 });
             }
             world.leaders[epoch].is_writing_dead_letters = false;

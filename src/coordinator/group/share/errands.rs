@@ -161,7 +161,7 @@ impl ShareGroup {
             for (&(topic_id, partition), change) in &changes {
                 match (change, image.topic_by_id(topic_id)) {
                     (StateChange::Initialize(_), Some(topic)) => {
-                        inventory.begin_initializing(topic, partition)
+                        inventory.begin_initializing(topic, partition);
                     }
                     (StateChange::Initialize(_), None) => {}
                     (StateChange::Delete, _) => inventory.begin_deleting(topic_id),
@@ -208,7 +208,7 @@ impl ShareGroup {
                 let is_whole = !failed_topics.contains(&topic_id);
                 match change {
                     StateChange::Initialize(_) if is_whole || counts_alone => {
-                        inventory.end_initializing(topic_id, partition)
+                        inventory.end_initializing(topic_id, partition);
                     }
                     StateChange::Delete if is_whole => inventory.forget(topic_id),
                     _ => continue,

@@ -69,7 +69,7 @@ impl State {
         let Ok(group) = self.share_group(&due.group_id) else { return };
         match &due.timer {
             Timer::Session(member_id) if group.members.contains_key(member_id) => {
-                group.remove(step, member_id)
+                group.remove(step, member_id);
             }
             Timer::Errand => {
                 if let Some(report) = group.report_of_silence() {

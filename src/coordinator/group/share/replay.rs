@@ -57,7 +57,7 @@ impl ShareGroup {
                 (self.group_epoch, self.metadata_hash) = (value.epoch, value.metadata_hash);
             }
             GroupRecord::ShareGroupMemberMetadata(key, value) => {
-                self.apply_description(&key.member_id, value.as_ref())
+                self.apply_description(&key.member_id, value.as_ref());
             }
             GroupRecord::ShareGroupTargetAssignmentMetadata(_, value) => {
                 (self.assignment_epoch, self.assignment_timestamp_ms) = value

@@ -124,7 +124,7 @@ fn members_are_called_back_when_their_partitions_are_about_to_come() {
     world.pass(600);
     assert_eq!((told(beat(&mut world, "b")), told(beat(&mut world, "a"))), (vec![1], vec![0]));
     assert_eq!(told(say(&mut world, "a", 3, None)), [0], "its last answer was lost");
-    assert_eq!(told(say(&mut world, "a", 4, Some(&["other"]))), [], "a topic is left at once");
+    assert_eq!(told(say(&mut world, "a", 4, Some(&["other"]))), [0; 0], "a topic is left at once");
 }
 
 #[test]

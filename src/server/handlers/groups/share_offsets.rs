@@ -136,7 +136,7 @@ impl Wanted {
         match offsets.summary(&key) {
             Ok(summary) => {
                 (described.start_offset, described.leader_epoch) =
-                    (summary.start_offset, summary.leader_epoch)
+                    (summary.start_offset, summary.leader_epoch);
             }
             failed => (described.error_code, described.error_message) = refusal(&failed),
         }
