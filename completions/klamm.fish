@@ -30,6 +30,7 @@ complete -c klamm -n "__fish_klamm_needs_command" -f -a "serve" -d 'Run a broker
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "produce" -d 'Send records from standard input or files to a topic'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "consume" -d 'Print the records of topics'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "pipe" -d 'Run a program between two topics, exactly once: what it prints for a batch of records counts together with the batch'
+complete -c klamm -n "__fish_klamm_needs_command" -f -a "work" -d 'Run a program for each record of a topic: a job queue with retries and dead letters'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "dump-segment" -d 'Show the content of the files of a log directory'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "verify" -d 'Check every byte of log directories, or compare the replicas in a cluster'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "audit" -d 'Compare what was consumed with what was produced'
@@ -37,7 +38,7 @@ complete -c klamm -n "__fish_klamm_needs_command" -f -a "topics" -d 'List, descr
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "configs" -d 'Read and change configurations'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "quotas" -d 'Limit how much users, clients and addresses may use'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "offsets" -d 'Look up offsets, and delete the oldest records of partitions'
-complete -c klamm -n "__fish_klamm_needs_command" -f -a "groups" -d 'List and describe consumer groups, watch their lag, move and delete their offsets'
+complete -c klamm -n "__fish_klamm_needs_command" -f -a "groups" -d 'List and describe consumer and share groups, watch their lag, move and delete their offsets'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "metrics" -d 'Print or serve metrics of any Kafka cluster for Prometheus, by the names of kafka_exporter'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "transactions" -d 'List and describe transactions, find those that hang, and end them'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "schemas" -d 'List, register, check and delete schemas, on any registry that Confluent\'s clients know'
@@ -77,6 +78,8 @@ complete -c klamm -n "__fish_klamm_using_subcommand produce" -s k -l key -d 'The
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s p -l partition -d 'The partition of every record' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s H -l header -d 'A header of every record; without \'=\' its value is null. May be repeated' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l timestamp -d 'The timestamp of every record that has none of its own: ISO 8601, epoch milliseconds, -15m' -r
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l delay -d 'Let share groups (\'klamm work\') get each record no sooner than so long from now; other consumers see it at once. The topic needs klamm.delivery.delay.enable=true, and gets it if it is new' -r
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l at -d 'The same until a time: ISO 8601 (UTC unless it says otherwise), epoch milliseconds, +2h' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s z -l compression -d 'Compress: none, gzip, snappy, lz4 or zstd, with a level if you like: zstd:9' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s a -l acks -d 'When a record counts as sent: 0 (at once), 1 (the leader has it) or all (in-sync replicas have it)' -r -f -a "0\t''
 1\t''
@@ -156,6 +159,23 @@ complete -c klamm -n "__fish_klamm_using_subcommand pipe" -s Z -l null -d 'An em
 complete -c klamm -n "__fish_klamm_using_subcommand pipe" -l json -d 'One JSON object a line, both ways: with key, headers, timestamp'
 complete -c klamm -n "__fish_klamm_using_subcommand pipe" -s e -l exit -d 'Stop at the end as it is now'
 complete -c klamm -n "__fish_klamm_using_subcommand pipe" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klamm -n "__fish_klamm_using_subcommand work" -s g -l group -d 'The share group that remembers what is done, and by which several share the work' -r
+complete -c klamm -n "__fish_klamm_using_subcommand work" -s j -l jobs -d 'Run so many commands at a time' -r
+complete -c klamm -n "__fish_klamm_using_subcommand work" -l batch -d 'At most so many records for one run of the command; its exit code counts for all of them' -r
+complete -c klamm -n "__fish_klamm_using_subcommand work" -l retry-after -d 'Keep a record whose command has failed for so long before it goes back; other records go on meanwhile' -r
+complete -c klamm -n "__fish_klamm_using_subcommand work" -l dead-letters -d 'Let the group copy rejected and given-up records to this topic from now on, and create it. Brokers want its name to begin with dlq' -r
+complete -c klamm -n "__fish_klamm_using_subcommand work" -s D -l delimiter -d 'What stands behind each record; empty: nothing' -r
+complete -c klamm -n "__fish_klamm_using_subcommand work" -s K -l key-delimiter -d 'Give the command the key too, with this between key and value' -r
+complete -c klamm -n "__fish_klamm_using_subcommand work" -s f -l format -d 'Give the command records by a format string of \'klamm consume -f\'' -r
+complete -c klamm -n "__fish_klamm_using_subcommand work" -s c -l count -d 'Stop after so many deliveries' -r
+complete -c klamm -n "__fish_klamm_using_subcommand work" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand work" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand work" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand work" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand work" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand work" -l json -d 'Give the command one JSON object a line: with key, headers, timestamp'
+complete -c klamm -n "__fish_klamm_using_subcommand work" -s e -l exit -d 'Stop when the records that are there now are finished, but for those that are not due. What other workers have is waited for, up to 75 seconds'
+complete -c klamm -n "__fish_klamm_using_subcommand work" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l files -d 'The same, separated by commas' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l from -d 'Only records from this offset or time on' -r
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l to -d 'Only records before this offset or time' -r
@@ -397,6 +417,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -l all-topics -d 'All partitions that the group has committed offsets for'
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -l share -d 'Create a share group, for \'klamm work\', where the group does not exist'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -l to-earliest
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -l to-latest
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -l to-current
@@ -827,12 +848,13 @@ complete -c klamm -n "__fish_klamm_using_subcommand check" -s F -l command-confi
 complete -c klamm -n "__fish_klamm_using_subcommand check" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand check" -l json -d 'One JSON object a line: step, ok, found, remedy'
 complete -c klamm -n "__fish_klamm_using_subcommand check" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klamm -n "__fish_klamm_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency transactions connect" -s h -l help -d 'Print help'
-complete -c klamm -n "__fish_klamm_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency transactions connect" -f -a "produce" -d 'Send batches as fast as the broker takes them'
-complete -c klamm -n "__fish_klamm_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency transactions connect" -f -a "consume" -d 'Read as fast as the broker sends'
-complete -c klamm -n "__fish_klamm_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency transactions connect" -f -a "latency" -d 'Measure how long answers take, one at a time or at a fixed rate'
-complete -c klamm -n "__fish_klamm_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency transactions connect" -f -a "transactions" -d 'Write transactions, one after the other on each connection'
-complete -c klamm -n "__fish_klamm_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency transactions connect" -f -a "connect" -d 'Open and close connections, one after the other on each thread'
+complete -c klamm -n "__fish_klamm_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency transactions share connect" -s h -l help -d 'Print help'
+complete -c klamm -n "__fish_klamm_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency transactions share connect" -f -a "produce" -d 'Send batches as fast as the broker takes them'
+complete -c klamm -n "__fish_klamm_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency transactions share connect" -f -a "consume" -d 'Read as fast as the broker sends'
+complete -c klamm -n "__fish_klamm_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency transactions share connect" -f -a "latency" -d 'Measure how long answers take, one at a time or at a fixed rate'
+complete -c klamm -n "__fish_klamm_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency transactions share connect" -f -a "transactions" -d 'Write transactions, one after the other on each connection'
+complete -c klamm -n "__fish_klamm_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency transactions share connect" -f -a "share" -d 'Measure a share group: records a second, or the time from produce to delivery'
+complete -c klamm -n "__fish_klamm_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency transactions share connect" -f -a "connect" -d 'Open and close connections, one after the other on each thread'
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from produce" -s c -l connections -d 'Number of connections, each with its own thread' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from produce" -s t -l duration -d 'How long to run, without the warm-up [default: 10s, unless another end is given]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from produce" -l warm-up -d 'How long to run before counting' -r
@@ -906,6 +928,22 @@ complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subco
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from transactions" -l abort-every -d 'Abort each N-th transaction instead of committing it' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from transactions" -l json -d 'One JSON object'
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from transactions" -s h -l help -d 'Print help'
+complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from share" -s t -l duration -d 'How long to run, without the warm-up [default: 10s, unless another end is given]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from share" -l warm-up -d 'How long to run before counting' -r
+complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from share" -l warm-memory -d 'Touch so much memory first and give it back: on virtual machines fresh memory costs more than a broker' -r
+complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from share" -l pid -d 'Report the processor time and memory of this process, the broker; may be repeated' -r
+complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from share" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from share" -s d -l dir -d 'Measure a broker in this process on a log directory [env: KLAMM_DIR]' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from share" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from share" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from share" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from share" -l max-records -d 'Records that a member asks for at once' -r
+complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from share" -l rate -d 'Begin at the end, produce so many records a second, and measure how long each takes to a member' -r
+complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from share" -s s -l record-size -d 'With --rate, bytes in a record\'s value, at least 8' -r
+complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from share" -s c -l connections -d 'Number of members, each with its own thread' -r
+complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from share" -l json -d 'One JSON object'
+complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from share" -l record-limit -d 'Take no more than --max-records; without it, brokers give whole batches'
+complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from share" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from connect" -s c -l connections -d 'Number of connections, each with its own thread' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from connect" -s t -l duration -d 'How long to run, without the warm-up [default: 10s, unless another end is given]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from connect" -l warm-up -d 'How long to run before counting' -r

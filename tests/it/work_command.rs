@@ -5,6 +5,7 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::process::{Child, Command, Stdio};
 
+use klamm::client::{Bootstrap, ClientOptions, Cluster, Group};
 use nix::sys::signal::{Signal, kill};
 use nix::sys::stat::Mode;
 use nix::unistd::{Pid, mkfifo};
@@ -18,6 +19,8 @@ const TELL: &str = r#"read job; echo "$job $KLAMM_DELIVERY_COUNT""#;
 /// A broker with these jobs in topic `t`.
 fn queue(jobs: &str, flags: &[&str]) -> Serving {
     let broker = Serving::start(&[
+        "--set=authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "--set=allow.everyone.if.no.acl.found=true",
         "--set=offsets.topic.num.partitions=1",
         "--set=share.coordinator.state.topic.num.partitions=1",
         "--set=group.share.min.record.lock.duration.ms=1000",
@@ -141,6 +144,15 @@ fn a_command_that_cannot_be_started_leaves_the_queue_alone() {
 }
 
 #[test]
+fn a_closed_pipe_ends_the_worker_and_costs_no_job() {
+    let broker = queue("a\nb\n", &[]);
+    let (reader, writer) = std::io::pipe().unwrap();
+    drop(reader);
+    run(worker(&broker, &["-e", "--retry-after=0s"], &["cat"]).stdout(writer)).well();
+    assert_eq!(work(&broker, &["-e"], TELL).well(), "a 2\nb 1\n");
+}
+
+#[test]
 fn an_interrupt_lets_what_runs_end_and_starts_nothing() {
     let broker = queue("a\nb\nc\n", &[]);
     let mut held = Held::start(&broker, 2);
@@ -162,7 +174,10 @@ fn a_second_interrupt_ends_what_runs_and_gives_it_back() {
 
 #[test]
 fn describe_shows_who_has_what_locked_and_what_is_delayed() {
-    let broker = queue("later\n", &["--at", "2100-01-01"]);
+    let broker = queue("", &["--at=now"]);
+    assert!(produce(&broker, "later\n", &["--at=2100-01-01"]).failed(1).contains("keeps records for 7d"));
+    broker.ask(&["configs", "set", "topic:t", "retention.ms=-1"]).well();
+    produce(&broker, "later\n", &["--at=2100-01-01"]).well();
     produce(&broker, "now\n", &[]).well();
     let _held = Held::start(&broker, 1);
     let group = &broker.ask(&["groups", "describe", "g", "--json"]).json()[0];
@@ -174,6 +189,19 @@ fn describe_shows_who_has_what_locked_and_what_is_delayed() {
     let text = broker.ask(&["groups", "describe", "g"]).well();
     assert!(text.ends_with("t-0: 1 delayed, the next until 2100-01-01T00:00:00Z\n"), "{text}");
     assert!(broker.ask(&["groups", "reset", "g", "t", "--to=earliest"]).failed(1).contains("is in use"));
+}
+
+#[tokio::test]
+async fn locks_are_shown_only_to_those_who_may_describe_group_and_topic() {
+    for resource in ["group:g", "topic:t"] {
+        let broker = queue("a\n", &[]);
+        let _held = Held::start(&broker, 1);
+        let cluster = Cluster::connect(Bootstrap::parse(broker.address()).unwrap(), ClientOptions::default());
+        let group = Group::new(&cluster.await.unwrap(), "g");
+        assert_eq!(group.in_flight().await.unwrap().len(), 1);
+        broker.ask(&["acls", "deny", "User:ANONYMOUS", "describe", resource]).well();
+        assert_eq!(group.in_flight().await.unwrap(), [], "{resource}");
+    }
 }
 
 #[test]

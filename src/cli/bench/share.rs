@@ -93,7 +93,9 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Report> {
             output.warn(error);
         }
     }
-    Ok(Report { connections: args.shared.connections, ..report? })
+    let report = report?;
+    let seconds = report.seconds - args.rate.map_or(0.0, |_| LAST_ARRIVAL.as_secs_f64());
+    Ok(Report { connections: args.shared.connections, seconds, ..report })
 }
 
 /// Where the group begins, and how many offsets follow.

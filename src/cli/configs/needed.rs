@@ -53,7 +53,7 @@ impl Settings {
         Self::of(cluster, (ConfigResourceType::Broker, &id.to_string()), Some(id)).await.unwrap_or_default()
     }
 
-    /// `None` where the broker does not know the key.
+    /// `None` where the broker does not describe the key.
     pub(crate) fn value(&self, key: &str) -> Option<&str> {
         self.0.iter().find(|one| one.key == key)?.value.as_deref()
     }
@@ -109,6 +109,16 @@ pub(crate) async fn create_topic_with(cluster: &Cluster, name: &str, key: &str) 
     }
     spread(cluster, (ConfigResourceType::Topic, name), key, "true").await;
     Ok(())
+}
+
+/// Whether the cluster would refuse `key=true` for a topic. klamm describes keys of its own only where they are set.
+pub(crate) async fn is_unknown_key(cluster: &Cluster, topic: &str, key: &str) -> bool {
+    let Ok(entity) = format!("topic:{topic}").parse() else { return false };
+    let change = Change { key: key.to_owned(), operation: Operation::Set, value: Some("true".to_owned()) };
+    let refusal = alter(cluster, &entity, ConfigResourceType::Topic.id(), &[change], true).await.err();
+    refusal
+        .and_then(|error| error.downcast::<BrokerError>().ok())
+        .is_some_and(|error| error.code == ErrorCode::InvalidConfig)
 }
 
 /// Whether a topic exists.

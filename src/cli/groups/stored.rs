@@ -194,7 +194,10 @@ impl Stored {
                 let topics = value.iter().flat_map(|value| &value.initialized_topics);
                 let shared =
                     topics.flat_map(|one| one.partitions.iter().map(|&number| (one.topic_id, number)));
-                self.group(&key.group_id).shared = shared.collect();
+                let group = self.group(&key.group_id);
+                group.shared = shared.collect();
+                // Of a group that a reset has made, Kafka writes no other record.
+                group.is_share |= value.is_some();
             }
             _ => {}
         }
@@ -249,7 +252,11 @@ impl Stored {
 impl StoredGroup {
     /// Whether everything about it has been forgotten.
     fn is_nothing(&self) -> bool {
-        self.offsets.is_empty() && self.classic.is_none() && self.epoch.is_none() && self.foreign.is_none()
+        !self.is_share
+            && self.offsets.is_empty()
+            && self.classic.is_none()
+            && self.epoch.is_none()
+            && self.foreign.is_none()
     }
 
     fn kind(&self) -> &'static str {

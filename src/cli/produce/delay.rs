@@ -6,10 +6,11 @@ use anyhow::bail;
 
 use crate::client::Cluster;
 use crate::config::DELAY_ENABLE;
-use crate::configs::needed::{Settings, create_topic_with, has_topic};
+use crate::configs::needed::{Settings, create_topic_with, has_topic, is_unknown_key};
 use crate::metadata::ConfigResourceType;
 use crate::output::Output;
 use crate::protocol::ErrorCode;
+use crate::types::print_duration;
 
 const NOT_KLAMM: &str = "this cluster would deliver the records at once: only klamm's brokers delay records. Send them \
     when they are due, without '--delay' and '--at'";
@@ -23,18 +24,22 @@ pub(super) enum Due {
 }
 
 impl Due {
-    /// The header's value for a record that is read now.
-    pub(super) fn header(self, now_ms: i64) -> String {
-        let due_ms = match self {
+    /// When a record is due that is read now, in milliseconds since the Unix epoch.
+    pub(super) fn at_ms(self, now_ms: i64) -> i64 {
+        match self {
             Self::After(delay) => now_ms.saturating_add(delay.as_millis().try_into().unwrap_or(i64::MAX)),
-            Self::AtMs(at_ms) => at_ms,
-        };
-        due_ms.max(0).to_string()
+            Self::AtMs(at_ms) => at_ms.max(0),
+        }
     }
 }
 
 /// Creates a missing topic so that it delays, and refuses one that does not: a job that runs early cannot be called back.
-pub(super) async fn prepare_topic(cluster: &Cluster, topic: &str, output: &mut Output) -> anyhow::Result<()> {
+pub(super) async fn prepare_topic(
+    cluster: &Cluster,
+    topic: &str,
+    due: Due,
+    output: &mut Output,
+) -> anyhow::Result<()> {
     if !has_topic(cluster, topic).await? {
         if Settings::of_brokers(cluster).await.is("auto.create.topics.enable", "false") {
             bail!(
@@ -47,15 +52,30 @@ pub(super) async fn prepare_topic(cluster: &Cluster, topic: &str, output: &mut O
         }
     }
     match Settings::of(cluster, (ConfigResourceType::Topic, topic), None).await {
-        Ok(settings) if settings.is(DELAY_ENABLE, "true") => {}
-        Ok(settings) if settings.value(DELAY_ENABLE).is_none() => bail!(NOT_KLAMM),
+        Ok(settings) if settings.is(DELAY_ENABLE, "true") => {
+            let now_ms = cluster.clock().now_ms();
+            if let Some(kept) = retention_ms(&settings).filter(|kept| *kept <= due.at_ms(now_ms) - now_ms) {
+                bail!(
+                    "topic {topic} keeps records for {}, and may delete these before they are due; \
+                     'klamm configs set topic:{topic} retention.ms=MILLISECONDS' keeps them longer",
+                    print_duration(Duration::from_millis(kept.unsigned_abs()))
+                );
+            }
+        }
+        Ok(_) if is_unknown_key(cluster, topic, DELAY_ENABLE).await => bail!(NOT_KLAMM),
         Ok(_) => bail!(
             "topic {topic} would deliver the records at once; 'klamm configs set topic:{topic} {DELAY_ENABLE}=true' lets it delay them"
         ),
         // The right to write does not include the right to look.
         Err(error) => {
-            output.warn(format_args!("{error}; the records wait only if it has {DELAY_ENABLE}=true"))
+            output.warn(format_args!("{error}; the records wait only if it has {DELAY_ENABLE}=true"));
         }
     }
     Ok(())
+}
+
+/// After how long a topic deletes records, if it does.
+fn retention_ms(settings: &Settings) -> Option<i64> {
+    let deletes = settings.value("cleanup.policy")?.contains("delete");
+    settings.value("retention.ms")?.parse().ok().filter(|kept| deletes && *kept >= 0)
 }

@@ -144,8 +144,8 @@ impl Feed {
         tally: Option<Arc<Mutex<Tally>>>,
         output: &mut Output,
     ) -> anyhow::Result<Exit> {
-        if let (Some(_), Some(topic)) = (self.fixed.due, &self.topic) {
-            runtime.block_on(prepare_topic(&cluster, topic, output))?;
+        if let (Some(due), Some(topic)) = (self.fixed.due, &self.topic) {
+            runtime.block_on(prepare_topic(&cluster, topic, due, output))?;
         }
         let _inside = runtime.enter();
         let clock = Arc::clone(&cluster.options().clock);
@@ -372,7 +372,7 @@ impl Run<'_> {
             let given = fixed.headers.iter();
             headers.extend(given.map(|(key, value)| HeaderRef { key, value: value.as_deref() }));
         }
-        let due = fixed.due.map(|due| due.header(self.now_ms));
+        let due = fixed.due.map(|due| due.at_ms(self.now_ms).to_string());
         if let Some(due) = &due {
             // A record that is sent again may bring its old time along.
             let key: &[u8] = NOT_BEFORE_HEADER.as_ref();

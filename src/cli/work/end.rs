@@ -20,14 +20,15 @@ pub(super) type Open = Vec<(TopicPartition, Option<i64>)>;
 pub(super) async fn look(group: Group, ends: BTreeMap<TopicPartition, i64>) -> Result<Open, ClientError> {
     let (clock, options) = (group.cluster().clock(), group.cluster().options());
     let deadline = clock.elapsed() + options.api_timeout;
-    let offsets = loop {
+    let (in_flight, offsets) = loop {
         clock.wait(PAUSE).await;
+        // First, so that every record that counts as delayed counts in the lag too.
+        let in_flight = group.in_flight().await.unwrap_or_default();
         match group.share_offsets().await {
             Err(error) if error.is_retriable() && clock.elapsed() < deadline => {}
-            offsets => break offsets?,
+            offsets => break (in_flight, offsets?),
         }
     };
-    let in_flight = group.in_flight().await.unwrap_or_default();
     let mut open = Open::new();
     for (partition, end) in ends {
         let offset = match offsets.get(&partition) {

@@ -27,10 +27,11 @@ use worker::Worker;
 /// The command gets a record's value on its standard input, and its exit code decides: 0 confirms the record, 2 rejects it,
 /// and anything else gives it back for another try. After 5 deliveries (the group's share.delivery.count.limit) the broker
 /// gives a record up. Rejected and given-up records go to the group's dead letters, if it has any. The command's output is
-/// klamm's.
+/// klamm's; when nobody reads that any more, klamm ends.
 ///
 /// Start the same line on several machines, and they share the records, in no fixed order. A record stays locked for as long
-/// as its command runs. If a worker or a broker dies, the record is delivered again: each is worked on at least once.
+/// as its command runs. If a worker or a broker dies, the record is delivered again: each is worked on at least once. The
+/// broker divides a topic's partitions among the workers: with one partition, every worker can take every record.
 ///
 /// The command finds in its environment KLAMM_GROUP, KLAMM_TOPIC, KLAMM_PARTITION, KLAMM_OFFSET, KLAMM_TIMESTAMP,
 /// KLAMM_DELIVERY_COUNT (from 1), KLAMM_RECORDS, KLAMM_KEY, and each header: trace-id as KLAMM_HEADER_TRACE_ID. What is null is
@@ -100,7 +101,8 @@ pub struct Args {
     #[arg(long, short_alias = 'J')]
     json: bool,
 
-    /// Stop when the records that are there now are finished, but for those that are not due
+    /// Stop when the records that are there now are finished, but for those that are not due. What other workers have is
+    /// waited for, up to 75 seconds
     #[arg(short, long)]
     exit: bool,
 

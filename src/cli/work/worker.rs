@@ -209,6 +209,13 @@ impl<'a> Worker<'a> {
     fn judge(&mut self, records: &[Delivery], status: Option<io::Result<ExitStatus>>) -> anyhow::Result<()> {
         self.running -= 1;
         let (Some(status), Some(first)) = (status.transpose()?, records.first()) else { return Ok(()) };
+        if self.output.reader().is_gone {
+            // Every command that prints would fail from now on, through no fault of its record.
+            self.left = 0;
+            if !status.success() {
+                return Ok(());
+            }
+        }
         if let Some(code) = status.code().filter(|code| !self.has_run && NOT_STARTED.contains(code)) {
             bail!(
                 "{} ended with exit code {code}: it cannot start a program, and every record would fail",
