@@ -5,7 +5,7 @@
 //! answer then has a tagged field 10000, in the flexible encoding. Apache Kafka ignores the tag.
 //!
 //! ```text
-//! []Partition: Topic string, Partition int32, Delayed int64, NextDueMs int64, []Records, tagged fields
+//! []Partition: Topic string, Partition int32, Delayed int64, NextDueMs int64, FirstDueOffset int64, []Records, tagged fields
 //!     Records: FirstOffset int64, LastOffset int64, State int8, DeliveryCount int16, MemberId nullable string,
 //!              LockLeftMs int64, tagged fields
 //! ```
@@ -29,6 +29,8 @@ pub struct InFlight {
     pub delayed: i64,
     /// When the first of them is, in milliseconds since the Unix epoch; -1 where there is none.
     pub next_due_ms: i64,
+    /// Each record below it is finished, or not due.
+    pub first_due_offset: i64,
     pub records: Vec<Unfinished>,
 }
 
@@ -71,6 +73,7 @@ pub fn encode(partitions: &[InFlight]) -> UnknownTags {
         out.int32(one.partition);
         out.int64(one.delayed);
         out.int64(one.next_due_ms);
+        out.int64(one.first_due_offset);
         out.structs(true, version, &one.records, |records, out, _| {
             out.int64(records.first);
             out.int64(records.last);
@@ -96,6 +99,7 @@ pub fn decode(tags: &UnknownTags) -> Vec<InFlight> {
             partition: from.int32(),
             delayed: from.int64(),
             next_due_ms: from.int64(),
+            first_due_offset: from.int64(),
             records: from.structs(true, version, "Records", decode_records),
         };
         from.unknown_tags(true);

@@ -67,7 +67,8 @@ async fn only_what_is_built_is_advertised_in_every_version_of_api_versions() {
         assert_eq!(range(ApiKey::Fetch), Some((4, 18)));
         assert_eq!(range(ApiKey::InitProducerId), Some((0, 5)), "6 is not stable");
         assert_eq!(range(ApiKey::EndTxn), Some((0, 5)));
-        for absent in [ApiKey::ShareFetch, ApiKey::PushTelemetry] {
+        assert_eq!(range(ApiKey::ShareFetch), Some((1, 2)));
+        for absent in [ApiKey::StreamsGroupHeartbeat, ApiKey::PushTelemetry] {
             assert_eq!(range(absent), None);
         }
         if version >= 3 {

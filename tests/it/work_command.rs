@@ -139,8 +139,34 @@ fn a_command_that_cannot_be_started_leaves_the_queue_alone() {
         assert!(run(&mut worker(&broker, &[], &["./job"])).failed(1).contains(why), "{why}");
     }
     // What a shell cannot start shows only with a record in hand.
-    assert!(work(&broker, &[], "./missing").failed(1).contains("exit code 127"));
-    assert_eq!(work(&broker, &["-e"], TELL).well(), "a 2\nb 1\n");
+    assert!(work(&broker, &["--retry-after=1h"], "./missing").failed(1).contains("every record would fail"));
+    assert_eq!(work(&broker, &["-e"], TELL).well(), "a 2\nb 2\n");
+}
+
+#[test]
+fn one_mistyped_job_does_not_end_the_worker() {
+    let broker = queue("./missing\necho done\n", &[]);
+    assert_eq!(work(&broker, &["-c", "2", "--retry-after=1h"], "sh").well(), "done\n");
+}
+
+#[test]
+fn a_bad_job_in_a_batch_takes_none_of_other_partitions_with_it() {
+    let broker = queue("bad\n", &[]);
+    broker.ask(&["topics", "alter", "t", "-p", "4"]).well();
+    for partition in ["1", "2", "3"] {
+        produce(&broker, "good\n", &["-p", partition]).well();
+    }
+    work(&broker, &["-e", "--batch=10", "--retry-after=0s", "--dead-letters=dlq.t"], "! grep -qx bad").well();
+    assert_eq!(broker.ask(&["consume", "dlq.t", "-e"]).well(), "bad\n");
+}
+
+#[test]
+fn exit_ends_behind_a_delayed_record_although_jobs_keep_coming() {
+    let broker = queue("later\n", &["--delay=1h"]);
+    produce(&broker, "now\n", &[]).well();
+    let again = format!("echo; '{}' produce t -b {}", klamm().get_program().display(), broker.address());
+    let runs = work(&broker, &["-e", "-c", "1000"], &again).well().len();
+    assert!((1..1000).contains(&runs), "{runs}");
 }
 
 #[test]

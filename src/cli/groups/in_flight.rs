@@ -27,7 +27,7 @@ pub(super) fn to_json(all: &[InFlight]) -> Value {
             "topic": &*one.topic,
             "partition": one.partition,
             "delayed": one.delayed,
-            "next_due": (one.delayed > 0).then_some(one.next_due_ms),
+            "next_due": (one.next_due_ms >= 0).then_some(one.next_due_ms),
             "records": one.records.iter().map(records).collect::<Value>(),
         })
     };
@@ -71,7 +71,8 @@ pub(super) fn print(view: &GroupView, all: &[InFlight], output: &mut Output) -> 
     output.table(&table)?;
     for InFlight { topic, partition, delayed, next_due_ms, .. } in all.iter().filter(|one| one.delayed > 0) {
         let due = jiff::Timestamp::from_millisecond(*next_due_ms).unwrap_or(jiff::Timestamp::MAX);
-        output.line(format_args!("{topic}-{partition}: {delayed} delayed, the next until {due:.0}"))?;
+        let next = if *next_due_ms < 0 { String::new() } else { format!(", the next until {due:.0}") };
+        output.line(format_args!("{topic}-{partition}: {delayed} delayed{next}"))?;
     }
     Ok(())
 }

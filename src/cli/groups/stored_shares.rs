@@ -63,6 +63,7 @@ fn in_flight(partition: &TopicPartition, progress: &Progress) -> InFlight {
         partition: partition.partition,
         delayed: 0,
         next_due_ms: -1,
+        first_due_offset: progress.start_offset,
         records: records.collect(),
     }
 }

@@ -22,7 +22,6 @@ pub(super) async fn look(group: Group, ends: BTreeMap<TopicPartition, i64>) -> R
     let deadline = clock.elapsed() + options.api_timeout;
     let (in_flight, offsets) = loop {
         clock.wait(PAUSE).await;
-        // First, so that every record that counts as delayed counts in the lag too.
         let in_flight = group.in_flight().await.unwrap_or_default();
         match group.share_offsets().await {
             Err(error) if error.is_retriable() && clock.elapsed() < deadline => {}
@@ -38,8 +37,9 @@ pub(super) async fn look(group: Group, ends: BTreeMap<TopicPartition, i64>) -> R
         };
         let is_own =
             |one: &&InFlight| *one.topic == *partition.topic.as_str() && one.partition == partition.partition;
-        let delayed = in_flight.iter().find(is_own).map_or(0, |one| one.delayed);
-        if offset.start.is_none_or(|start| start < end) && offset.lag.is_none_or(|lag| lag > delayed) {
+        // Delayed records hold the start offset back.
+        let start = offset.start.max(in_flight.iter().find(is_own).map(|one| one.first_due_offset));
+        if start.is_none_or(|start| start < end) && offset.lag.is_none_or(|lag| lag > 0) {
             open.push((partition, offset.lag));
         }
     }

@@ -33,6 +33,9 @@ use worker::Worker;
 /// as its command runs. If a worker or a broker dies, the record is delivered again: each is worked on at least once. The
 /// broker divides a topic's partitions among the workers: with one partition, every worker can take every record.
 ///
+/// A partition hands out 2,000 records from its oldest unfinished one on (share.partition.max.record.locks), so that a slow or
+/// failing job can hold later ones up. In a topic with klamm.delivery.delay.enable=true only unfinished records count.
+///
 /// The command finds in its environment KLAMM_GROUP, KLAMM_TOPIC, KLAMM_PARTITION, KLAMM_OFFSET, KLAMM_TIMESTAMP,
 /// KLAMM_DELIVERY_COUNT (from 1), KLAMM_RECORDS, KLAMM_KEY, and each header: trace-id as KLAMM_HEADER_TRACE_ID. What is null is
 /// not set. What is no text stands in base64, with _BASE64 behind its name. Key and headers beyond 64 KiB are left out, and
@@ -46,7 +49,7 @@ use worker::Worker;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Exit codes: 0 done (-e, -c) or told to end, whatever the commands answered; 1 the cluster failed, or the command cannot be \
-started (also: its first run ends with a shell's 126 or 127); 130 interrupted.
+started (also: its first two runs end with a shell's 126 or 127); 130 interrupted.
 
 Examples:
   klamm work mails -g send -- ./send-mail
@@ -72,7 +75,8 @@ pub struct Args {
     #[arg(short, long, value_name = "N", default_value = "1", value_parser = clap::value_parser!(u64).range(1..))]
     jobs: u64,
 
-    /// At most so many records for one run of the command; its exit code counts for all of them
+    /// At most so many records for one run of the command; its exit code counts for all of them. A record's last
+    /// delivery runs alone
     #[arg(long, value_name = "N", default_value = "1", value_parser = clap::value_parser!(u64).range(1..))]
     batch: u64,
 

@@ -58,8 +58,8 @@ pub(super) struct Worker<'a> {
     /// How many deliveries may still go to a command; 0 once the worker is to end.
     left: u64,
     received: u64,
-    /// Whether a command has shown that it can be started.
-    has_run: bool,
+    /// How many runs have ended with [`NOT_STARTED`], until one has not.
+    false_starts: Option<u32>,
     /// Tells the commands to end.
     stop: watch::Sender<()>,
     signalled: Option<Exit>,
@@ -88,7 +88,7 @@ impl<'a> Worker<'a> {
             running: 0,
             left: args.count.unwrap_or(u64::MAX),
             received: 0,
-            has_run: false,
+            false_starts: Some(0),
             stop: watch::Sender::new(()),
             signalled: None,
             has_failed: false,
@@ -180,7 +180,10 @@ impl<'a> Worker<'a> {
 
     fn start_jobs(&mut self) -> anyhow::Result<()> {
         while self.running < self.args.jobs && self.left > 0 && !self.ready.is_empty() {
-            let count = self.args.batch.min(self.left).min(self.ready.len() as u64);
+            // A last delivery runs alone: no record is given up for another's fault.
+            let most = self.args.batch.min(self.left).try_into().unwrap_or(usize::MAX);
+            let count =
+                self.ready.iter().take(most).take_while(|record| !self.is_last(record)).count().max(1) as u64;
             let mut records: Vec<Delivery> = self.ready.drain(..count as usize).collect();
             let started = job::start(self.args, &mut records);
             let mut command =
@@ -216,13 +219,15 @@ impl<'a> Worker<'a> {
                 return Ok(());
             }
         }
-        if let Some(code) = status.code().filter(|code| !self.has_run && NOT_STARTED.contains(code)) {
+        let not_started = status.code().filter(|code| NOT_STARTED.contains(code));
+        self.false_starts = not_started.and(self.false_starts).map(|count| count + 1);
+        // Once may be the record's fault.
+        if let (Some(code), Some(2..)) = (not_started, self.false_starts) {
             bail!(
                 "{} ended with exit code {code}: it cannot start a program, and every record would fail",
                 self.program()
             );
         }
-        self.has_run = true;
         if let Some(complaint) = complaint(status) {
             self.tell_failure(first, records.len() - 1, &complaint, status.code() == Some(REJECT));
         }

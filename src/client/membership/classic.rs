@@ -290,7 +290,9 @@ impl Classic {
     }
 
     fn error(&self, code: ErrorCode) -> ClientError {
-        BrokerError { code, about: format!("group {}", self.group), message: None }.into()
+        let why = "its members use other assignors, or it is a share group: 'klamm work' joins those";
+        let message = (code == ErrorCode::InconsistentGroupProtocol).then(|| why.into());
+        BrokerError { code, about: format!("group {}", self.group), message }.into()
     }
 
     fn beaten(&mut self, now: Duration, answer: Result<ErrorCode, ClientError>) {

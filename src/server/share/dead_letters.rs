@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use tracing::error;
+use tracing::{error, warn};
 
 use super::reader::{Reader, Room};
 use super::slot::ShareSlot;
@@ -151,6 +151,15 @@ impl<'a> Post<'a> {
         let content =
             original.as_ref().map(|record| (record.key.as_deref().or(place), record.value.as_deref()));
         let content = content.filter(|content| BATCH_HEADER_SIZE + size(*content) <= self.batch_bytes_max);
+        if original.is_some() && content.is_none() {
+            warn!(
+                group = &*self.slot.key.group,
+                partition = %self.slot.partition.id(),
+                offset,
+                topic = self.topic,
+                "a dead letter has no copy of its record, which is too large; raise the topic's max.message.bytes"
+            );
+        }
         let (key, value) = content.unwrap_or((place, None));
         if !self.batch.is_empty() && self.batch.size_estimate() + size((key, value)) > self.batch_bytes_max {
             self.send().await?;

@@ -16,7 +16,6 @@ use super::keeper;
 use super::slot::ShareSlot;
 use crate::config::DeliverySettings;
 use crate::coordinator::share::{InFlight, ShareKey};
-use crate::coordinators::now_of;
 use crate::error_map::Failure;
 use crate::metadata::rights::AllowedGroup;
 use crate::metadata::{ConfigResource, ConfigResourceType};
@@ -251,8 +250,9 @@ impl Shares {
     pub fn in_flight(&self, node: &Node, group: &str) -> Vec<(ShareKey, InFlight)> {
         let slots: Vec<_> =
             self.groups.lock().get(group).into_iter().flat_map(|it| it.slots.values().cloned()).collect();
+        let settings = node.delivery_settings(group);
         let look = |slot: &Arc<ShareSlot>| {
-            Some((slot.key.clone(), slot.held.lock().share.as_ref()?.in_flight(now_of(node))))
+            Some((slot.key.clone(), slot.held.lock().share.as_ref()?.in_flight(slot.terms(node, &settings))))
         };
         slots.iter().filter_map(look).collect()
     }

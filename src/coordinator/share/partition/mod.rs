@@ -87,6 +87,8 @@ pub struct InFlight {
     pub delayed: usize,
     /// When the first of them is due, by the wall clock.
     pub next_due_ms: Option<i64>,
+    /// Each record below it is finished, or not due.
+    pub first_due_offset: i64,
 }
 
 /// Records that are in the same state.
@@ -162,7 +164,7 @@ impl SharePartition {
 
     /// What is locked, has been tried, or waits.
     #[must_use]
-    pub fn in_flight(&self, now: Now) -> InFlight {
+    pub fn in_flight(&self, terms: Terms<'_>) -> InFlight {
         let records = self.window.runs().filter(|run| run.delivery_count > 0).map(|run| Unfinished {
             first: run.first,
             last: run.last,
@@ -173,9 +175,13 @@ impl SharePartition {
             },
             delivery_count: run.delivery_count,
             member: run.lock().map(|lock| Arc::clone(&lock.member)),
-            lock_left_ms: run.lock().map_or(0, |lock| (lock.until_ms - now.timer_ms).max(0)),
+            lock_left_ms: run.lock().map_or(0, |lock| (lock.until_ms - terms.now.timer_ms).max(0)),
         });
+        // A leader that still reads the log again knows of no next time.
+        let is_none_due = self.delays.next_due_ms().is_some_and(|due_ms| due_ms > terms.due_until_ms());
+        let first_unfinished = self.window.runs().next().map_or(self.end, |run| run.first);
         InFlight {
+            first_due_offset: if is_none_due { first_unfinished } else { self.start_offset() },
             records: records.collect(),
             delayed: self.delays.count(),
             next_due_ms: self.delays.next_due_ms(),

@@ -87,6 +87,10 @@ impl Leader {
         count
     }
 
+    fn in_flight(&self) -> InFlight {
+        self.share.in_flight(Terms { now: self.now, settings: &self.settings, delays: self.delays })
+    }
+
     fn write(&mut self) -> Progress {
         self.share.want_write();
         let progress = self.share.begin_write().unwrap();
@@ -144,7 +148,9 @@ fn delayed_records_hold_no_others_up_and_need_no_stored_batches() {
     assert_eq!((stored.start_offset, stored.complete_count, stored.batches.len()), (0, 6000, 0));
 
     leader.share = SharePartition::resume(&stored, &leader.settings);
-    assert_eq!((leader.drain(), leader.share.in_flight(leader.now).delayed), (0, 4000));
+    assert_eq!(leader.in_flight().first_due_offset, 0, "any may be due");
+    assert_eq!((leader.drain(), leader.in_flight().delayed), (0, 4000));
+    assert_eq!(leader.in_flight().first_due_offset, 10_000);
     leader.now.wall_ms = 10_000;
     assert_eq!(leader.drain(), 4000);
     let stored = leader.write();

@@ -49,6 +49,7 @@ fn partitions(node: &Node, rights: &Rights, group: &str) -> Vec<InFlight> {
             partition: key.partition,
             delayed: own.delayed.try_into().unwrap_or(i64::MAX),
             next_due_ms: own.next_due_ms.unwrap_or(-1),
+            first_due_offset: own.first_due_offset,
             records: records.collect(),
         })
     });
