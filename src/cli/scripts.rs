@@ -196,7 +196,7 @@ mod tests {
             let mut names = words.iter().filter(|word| !word.starts_with('-'));
             let command = names.try_fold(&tree, |command, word| command.find_subcommand(word));
             let command = command.unwrap_or_else(|| panic!("{script} {action}: {words:?}"));
-            for flag in words.iter().filter_map(|word| word.strip_prefix("--")) {
+            for flag in words.iter().filter_map(|word| word.strip_prefix("--")?.split('=').next()) {
                 assert!(command.get_arguments().any(|known| known.get_long() == Some(flag)), "{words:?}");
             }
         }

@@ -173,8 +173,9 @@ async fn a_consumer_gets_no_more_than_its_rate_allows() {
     let fixture = Fixture::start().await;
     let mut client = fixture.connect();
     client.create_topic("t", 1, &[]).await;
-    let value = vec![b'x'; 10_000];
-    for _ in 0..20 {
+    // Small enough that an answer is filled up with the front of a batch.
+    let value = vec![b'x'; 4_000];
+    for _ in 0..50 {
         assert_eq!(client.produce("t", 0, batch([&value[..]])).await.error_code, 0);
     }
     let all = client.ask(12, &fetch("t", 1 << 20)).await;
