@@ -161,7 +161,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand pipe" -s e -l exit -d 'Stop 
 complete -c klamm -n "__fish_klamm_using_subcommand pipe" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand work" -s g -l group -d 'The share group that remembers what is done, and by which several share the work' -r
 complete -c klamm -n "__fish_klamm_using_subcommand work" -s j -l jobs -d 'Run so many commands at a time' -r
-complete -c klamm -n "__fish_klamm_using_subcommand work" -l batch -d 'At most so many records for one run of the command; its exit code counts for all of them' -r
+complete -c klamm -n "__fish_klamm_using_subcommand work" -l batch -d 'At most so many records for one run of the command; its exit code counts for all of them. A record\'s last delivery runs alone' -r
 complete -c klamm -n "__fish_klamm_using_subcommand work" -l retry-after -d 'Keep a record whose command has failed for so long before it goes back; other records go on meanwhile' -r
 complete -c klamm -n "__fish_klamm_using_subcommand work" -l dead-letters -d 'Let the group copy rejected and given-up records to this topic from now on, and create it. Brokers want its name to begin with dlq' -r
 complete -c klamm -n "__fish_klamm_using_subcommand work" -s D -l delimiter -d 'What stands behind each record; empty: nothing' -r
