@@ -32,7 +32,7 @@ impl<'a> BatchRef<'a> {
     /// The CRC-32C that the bytes give.
     #[must_use]
     pub fn computed_crc(&self) -> u32 {
-        crc32c::crc32c(&self.bytes[CRC_FROM..])
+        crate::crc32c(&self.bytes[CRC_FROM..])
     }
 
     /// Compares the CRC field with the bytes.

@@ -269,7 +269,7 @@ pub fn assign_offsets(batch: &mut [u8], base_offset: Offset, leader_epoch: Leade
 
 /// Sets the CRC field of a whole batch to what its bytes give.
 pub(super) fn seal(batch: &mut [u8]) {
-    let crc = crc32c::crc32c(&batch[CRC_FROM..]);
+    let crc = crate::crc32c(&batch[CRC_FROM..]);
     batch[CRC_AT..CRC_AT + 4].copy_from_slice(&crc.to_be_bytes());
 }
 

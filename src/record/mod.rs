@@ -36,6 +36,7 @@ use klamm_types as types;
 
 mod batch;
 mod builder;
+mod checksum;
 mod compression;
 mod control;
 mod error;
@@ -52,6 +53,7 @@ mod walk;
 
 pub use batch::{Batch, BatchRef, Batches, batches};
 pub use builder::{BatchBuilder, ProducerState};
+pub use checksum::{crc32c, crc32c_append};
 pub use compression::{
     Codec, Compression, Compressor, InflateLimits, InvalidLevel, Scratch, compress, inflate_to_vec,
 };

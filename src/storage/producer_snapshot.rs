@@ -49,7 +49,7 @@ pub fn render(entries: impl ExactSizeIterator<Item = SnapshotEntry>) -> Vec<u8> 
         out.extend(entry.coordinator_epoch.to_be_bytes());
         out.extend(entry.transaction_first_offset.unwrap_or(Offset::UNKNOWN).0.to_be_bytes());
     }
-    let crc = crc32c::crc32c(&out[CRC_FROM..]);
+    let crc = crate::record::crc32c(&out[CRC_FROM..]);
     out[2..CRC_FROM].copy_from_slice(&crc.to_be_bytes());
     out
 }
@@ -67,7 +67,7 @@ pub fn parse(bytes: &[u8]) -> Result<Vec<SnapshotEntry>, String> {
         return Err(format!("unknown version {version}; klamm supports {VERSION}"));
     }
     let stored = u32::from_be_bytes([header[2], header[3], header[4], header[5]]);
-    let computed = crc32c::crc32c(&bytes[CRC_FROM..]);
+    let computed = crate::record::crc32c(&bytes[CRC_FROM..]);
     if stored != computed {
         return Err(format!("CRC-32C mismatch: the file says {stored}, its bytes give {computed}"));
     }

@@ -234,7 +234,7 @@ fn is_same(one: &Record, other: &Record) -> bool {
 
 fn describe(record: &Record) -> String {
     let part = |part: &Option<bytes::Bytes>| match part {
-        Some(bytes) => format!("{} bytes ({:08x})", bytes.len(), crc32c::crc32c(bytes)),
+        Some(bytes) => format!("{} bytes ({:08x})", bytes.len(), crate::record::crc32c(bytes)),
         None => "null".to_owned(),
     };
     let (key, value) = (part(&record.key), part(&record.value));
