@@ -20,7 +20,7 @@ use super::hold::{Hold, processor_time};
 use super::outbox::Outbox;
 use super::socket::Socket;
 use super::tls::HandshakeError;
-use super::{Answer, Limits, Peer, Piece, Reply, Service};
+use super::{Answer, Limits, Peer, Piece, Reply, Served, Service};
 use crate::types::Clock;
 
 /// Why a connection ended.
@@ -85,13 +85,6 @@ impl Closed {
     }
 }
 
-type AnswerFuture = Pin<Box<dyn Future<Output = Answer> + Send>>;
-
-enum Slot {
-    Ready(Answer),
-    Waiting(AnswerFuture),
-}
-
 /// The bytes of memory an answer holds while it waits for its turn.
 fn memory_bytes(answer: &Answer) -> usize {
     let (Answer::Send(pieces) | Answer::Hold { pieces, .. } | Answer::Last { pieces, .. }) = answer else {
@@ -106,7 +99,9 @@ pub struct Connection<S: Service> {
     reader: FrameReader,
     service: Arc<S>,
     session: S::Session,
-    answers: VecDeque<Slot>,
+    answers: VecDeque<Served>,
+    /// The requests that `answers` stand for.
+    unanswered: usize,
     waiting_count: usize,
     /// The memory of `answers`.
     queued_bytes: usize,
@@ -136,6 +131,7 @@ impl<S: Service> Connection<S> {
             session: service.open(peer),
             service,
             answers: VecDeque::new(),
+            unanswered: 0,
             waiting_count: 0,
             queued_bytes: 0,
             outbox: Outbox::default(),
@@ -215,7 +211,7 @@ impl<S: Service> Connection<S> {
     }
 
     fn owes_enough(&self) -> bool {
-        self.answers.len() >= self.limits.unanswered_max
+        self.unanswered >= self.limits.unanswered_max
             || self.queued_bytes + self.outbox.memory_bytes() > self.limits.answer_bytes_max
     }
 
@@ -243,74 +239,71 @@ impl<S: Service> Connection<S> {
     /// Hands the whole frames that are in the buffer to the service; whether there was any.
     fn serve_frames(&mut self, context: &mut Context<'_>) -> bool {
         let mut served = false;
-        while self.ending.is_none() && self.hold.is_none() && !self.owes_enough() {
-            let stranger = self.service.stranger(&self.session);
-            self.watch.is_stranger = stranger.is_some();
-            self.reader.allow(stranger.map(|stranger| stranger.frame_bytes));
-            match self.reader.next_frame() {
-                Ok(Some(frame)) => {
-                    served = true;
-                    self.watch.frames += 1;
-                    let may_join = self.service.may_join(&mut self.session, &frame, self.reader.peek());
-                    match self.service.call(&mut self.session, frame) {
-                        Reply::Later(future) if may_join => self.enqueue_waiting(future),
-                        reply => self.enqueue(context, reply),
-                    }
-                }
+        while self.reader.is_partial() && self.ending.is_none() && self.hold.is_none() && !self.owes_enough()
+        {
+            match self.serve_next() {
+                Ok(Some(next)) => self.enqueue(context, next),
                 Ok(None) => break,
-                Err(error) => {
-                    self.ending = Some(error.into());
-                    served = true;
-                }
+                Err(error) => self.ending = Some(error.into()),
             }
+            served = true;
         }
+        self.watch.is_stranger = self.service.stranger(&self.session).is_some();
         served
     }
 
-    fn enqueue(&mut self, context: &mut Context<'_>, reply: Reply) {
+    /// Has the next frame served, or a run of frames; `None` until one is whole.
+    fn serve_next(&mut self) -> Result<Option<Served>, FrameError> {
+        let stranger = self.service.stranger(&self.session);
+        let frames = self.reader.frames(self.limits.unanswered_max - self.unanswered);
+        if stranger.is_none()
+            && let Some(run) = self.service.call_run(&mut self.session, frames)
+        {
+            self.reader.skip(run.frames);
+            return Ok(Some(run));
+        }
+        self.reader.allow(stranger.map(|stranger| stranger.frame_bytes));
+        let frame = self.reader.next_frame()?;
+        Ok(frame.map(|frame| Served { frames: 1, reply: self.service.call(&mut self.session, frame) }))
+    }
+
+    fn enqueue(&mut self, context: &mut Context<'_>, Served { frames, mut reply }: Served) {
+        self.watch.frames += frames as u64;
+        if let Reply::Later(future) = &mut reply
+            && let Poll::Ready(answer) = future.as_mut().poll(context)
+        {
+            reply = Reply::Now(answer);
+        }
         match reply {
-            Reply::Now(Answer::Silence) => {}
-            Reply::Now(Answer::Send(pieces)) if self.answers.is_empty() => self.outbox.push(pieces),
+            Reply::Now(Answer::Silence) => return,
+            Reply::Now(Answer::Send(pieces)) if self.answers.is_empty() => return self.outbox.push(pieces),
             Reply::Now(Answer::Hold { pieces, pause }) if self.answers.is_empty() => {
                 self.outbox.push(pieces);
-                self.hold_for(pause);
+                return self.hold_for(pause);
             }
-            Reply::Now(answer) => self.enqueue_ready(answer),
-            Reply::Later(mut future) => match future.as_mut().poll(context) {
-                Poll::Ready(answer) => self.enqueue_ready(answer),
-                Poll::Pending => self.enqueue_waiting(future),
-            },
+            Reply::Now(ref answer) => self.queued_bytes += memory_bytes(answer),
+            Reply::Later(_) => self.waiting_count += 1,
         }
-    }
-
-    fn enqueue_waiting(&mut self, future: AnswerFuture) {
-        self.waiting_count += 1;
-        self.answers.push_back(Slot::Waiting(future));
-    }
-
-    fn enqueue_ready(&mut self, answer: Answer) {
-        self.queued_bytes += memory_bytes(&answer);
-        self.answers.push_back(Slot::Ready(answer));
+        self.unanswered += frames;
+        self.answers.push_back(Served { frames, reply });
     }
 
     /// Polls what waits and moves the answers whose turn has come to the outbox.
     fn collect_answers(&mut self, context: &mut Context<'_>) {
         if self.waiting_count > 0 {
-            for slot in &mut self.answers {
-                if let Slot::Waiting(future) = slot
+            for Served { reply, .. } in &mut self.answers {
+                if let Reply::Later(future) = reply
                     && let Poll::Ready(answer) = future.as_mut().poll(context)
                 {
                     self.queued_bytes += memory_bytes(&answer);
-                    *slot = Slot::Ready(answer);
+                    *reply = Reply::Now(answer);
                     self.waiting_count -= 1;
                 }
             }
         }
-        while let Some(slot) = self.answers.pop_front() {
-            let answer = match slot {
-                Slot::Waiting(_) => return self.answers.push_front(slot),
-                Slot::Ready(answer) => answer,
-            };
+        while let Some(served) = self.answers.pop_front() {
+            let Reply::Now(answer) = served.reply else { return self.answers.push_front(served) };
+            self.unanswered -= served.frames;
             self.queued_bytes -= memory_bytes(&answer);
             match answer {
                 Answer::Send(pieces) => self.outbox.push(pieces),
@@ -332,7 +325,7 @@ impl<S: Service> Connection<S> {
     fn end(&mut self, reason: String) {
         self.ending = Some(Closed::Refused(reason));
         self.answers.clear();
-        (self.waiting_count, self.queued_bytes) = (0, 0);
+        (self.unanswered, self.waiting_count, self.queued_bytes) = (0, 0, 0);
     }
 
     fn state(&self) -> State {

@@ -51,11 +51,33 @@ pub enum FrameError {
 #[derive(Debug)]
 pub struct FrameReader {
     buffer: BytesMut,
-    /// The size of the frame whose prefix has been read.
+    /// The size of the frame at the front, its prefix included, once that has been checked.
     announced: Option<usize>,
     size_max: usize,
     /// What holds instead while it is set.
     allowed: Option<RangeInclusive<usize>>,
+}
+
+/// The whole frames at the front of a buffer, without their prefixes.
+#[derive(Debug)]
+pub struct Frames<'a> {
+    rest: &'a [u8],
+    count_max: usize,
+    size_max: usize,
+}
+
+impl<'a> Iterator for Frames<'a> {
+    type Item = &'a [u8];
+
+    fn next(&mut self) -> Option<&'a [u8]> {
+        self.count_max = self.count_max.checked_sub(1)?;
+        let (size, rest) = self.rest.split_first_chunk()?;
+        let (frame, rest) = rest.split_at_checked(u32::from_be_bytes(*size) as usize)?;
+        (REQUEST_BYTES_MIN..=self.size_max).contains(&frame.len()).then(|| {
+            self.rest = rest;
+            frame
+        })
+    }
 }
 
 impl FrameReader {
@@ -79,7 +101,7 @@ impl FrameReader {
             Some(size) => size,
             None if self.buffer.len() < SIZE_BYTES => return Ok(None),
             None => {
-                let size = self.read_size()?;
+                let size = SIZE_BYTES + self.read_size()?;
                 self.announced = Some(size);
                 size
             }
@@ -88,7 +110,8 @@ impl FrameReader {
             return Ok(None);
         }
         self.announced = None;
-        let frame = self.buffer.split_to(size).freeze();
+        self.buffer.advance(SIZE_BYTES);
+        let frame = self.buffer.split_to(size - SIZE_BYTES).freeze();
         if self.buffer.is_empty() {
             // Lets the frame be the only owner of its memory, and an idle connection own none.
             self.buffer = BytesMut::new();
@@ -96,11 +119,21 @@ impl FrameReader {
         Ok(Some(frame))
     }
 
-    /// What follows the frame that was taken last, if it is a whole one. Its size has not been checked.
+    /// Up to `count_max` frames, which stay in the buffer. They end before one that [`FrameReader::next_frame`] would refuse
+    /// of a peer that has logged in.
     #[must_use]
-    pub fn peek(&self) -> Option<&[u8]> {
-        let (size, rest) = self.buffer.split_first_chunk().filter(|_| self.announced.is_none())?;
-        rest.get(..u32::from_be_bytes(*size) as usize)
+    pub fn frames(&self, count_max: usize) -> Frames<'_> {
+        Frames { rest: &self.buffer, count_max, size_max: self.size_max }
+    }
+
+    /// Takes so many of [`FrameReader::frames`] out.
+    pub fn skip(&mut self, count: usize) {
+        let size = self.frames(count).map(|frame| SIZE_BYTES + frame.len()).sum();
+        self.buffer.advance(size);
+        // The buffer of a large frame goes with it, whether or not the peer is read again soon.
+        if self.announced.take().is_some_and(|size| size > CHUNK_BYTES) {
+            self.release_room();
+        }
     }
 
     /// Where to read to, and how many bytes at most.
@@ -147,7 +180,7 @@ impl FrameReader {
         grace + Duration::from_secs(self.buffer.len() as u64 / SLOWEST_BYTES_PER_SECOND)
     }
 
-    fn read_size(&mut self) -> Result<usize, FrameError> {
+    fn read_size(&self) -> Result<usize, FrameError> {
         let prefix = [self.buffer[0], self.buffer[1], self.buffer[2], self.buffer[3]];
         let announced = i32::from_be_bytes(prefix);
         let size = usize::try_from(announced).map_err(|_| FrameError::Negative(announced))?;
@@ -165,7 +198,6 @@ impl FrameReader {
         if size < min {
             return Err(FrameError::TooShort(size));
         }
-        self.buffer.advance(SIZE_BYTES);
         Ok(size)
     }
 
@@ -223,6 +255,22 @@ mod tests {
             assert!(seen == payloads, "cut into pieces of {step}");
             assert!(!reader.is_partial());
         }
+    }
+
+    #[test]
+    fn frames_in_place_end_before_one_that_is_partial_or_too_large() {
+        let mut reader = FrameReader::new(20);
+        let wire =
+            [frame(&[1; 8]), frame(&[2; 20]), frame(&[3; 9]), frame(&[4; 21]), frame(&[5; 8])].concat();
+        let firsts =
+            |reader: &FrameReader, most| reader.frames(most).map(|frame| frame[0]).collect::<Vec<_>>();
+        feed(&mut reader, &wire[..11]);
+        assert_eq!((firsts(&reader, 9), reader.next_frame()), (vec![], Ok(None)));
+        feed(&mut reader, &wire[11..]);
+        assert_eq!((firsts(&reader, 9), firsts(&reader, 2)), (vec![1, 2, 3], vec![1, 2]));
+        reader.skip(2);
+        assert_eq!(reader.next_frame().unwrap().unwrap(), [3; 9][..]);
+        assert_eq!(reader.next_frame(), Err(FrameError::TooLarge { size: 21, max: 20 }));
     }
 
     #[test]

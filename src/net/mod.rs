@@ -136,6 +136,15 @@ impl fmt::Debug for Reply {
     }
 }
 
+/// What [`Service::call_run`] has served.
+#[derive(Debug)]
+pub struct Served {
+    /// How many frames: at least one.
+    pub frames: usize,
+    /// The answers to all of them.
+    pub reply: Reply,
+}
+
 /// Who is on the other end, and through which door it came.
 #[derive(Debug, Clone)]
 pub struct Peer {
@@ -170,11 +179,10 @@ pub trait Service: Send + Sync + 'static {
         None
     }
 
-    /// Asked before each [`Service::call`], with the frame behind it where that is whole already. After `true` the reply is
-    /// first polled when the frames in memory have been called, so that the service can do their work in one go. It keeps their
-    /// order itself then.
-    fn may_join(&self, _: &mut Self::Session, _frame: &[u8], _next: Option<&[u8]>) -> bool {
-        false
+    /// Offers the whole frames that have been read, before the first of them is given to [`Service::call`]. A service may
+    /// serve some at the front together, where they lie.
+    fn call_run(self: &Arc<Self>, _: &mut Self::Session, _: frames::Frames<'_>) -> Option<Served> {
+        None
     }
 
     /// One frame, without its size prefix. Called in the order of arrival; everything that must happen in

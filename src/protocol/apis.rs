@@ -231,7 +231,16 @@ impl fmt::Display for ApiKey {
 /// The row of a key.
 #[must_use]
 pub fn find(key: i16) -> Option<&'static Api> {
-    TABLE.binary_search_by_key(&key, |api| api.key.key()).ok().map(|index| &TABLE[index])
+    /// Where each key stands in the table; beyond it where there is no such key.
+    static PLACES: [u8; 128] = {
+        let (mut places, mut place) = ([u8::MAX; 128], 0);
+        while place < TABLE.len() {
+            places[TABLE[place].key as usize] = place as u8;
+            place += 1;
+        }
+        places
+    };
+    TABLE.get(usize::from(*PLACES.get(usize::try_from(key).ok()?)?))
 }
 
 /// The header version of a request ([`Api::request_header_version`]).

@@ -15,6 +15,7 @@ pub mod frame;
 pub mod in_flight;
 pub mod messages;
 pub mod schema;
+pub mod single_batch;
 mod text;
 
 pub use apis::{Api, ApiKey};

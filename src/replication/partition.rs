@@ -177,6 +177,12 @@ impl Durability {
     pub fn is_immediate(&self) -> bool {
         !self.must_flush && !self.must_commit
     }
+
+    /// Whether it is reached wherever `other` is.
+    #[must_use]
+    pub fn follows_from(&self, other: &Self) -> bool {
+        self.end_offset <= other.end_offset && *other == Self { end_offset: other.end_offset, ..*self }
+    }
 }
 
 /// A batch that is in the log.

@@ -73,16 +73,26 @@ impl Call {
         let header = RequestHeader::decode(&mut decoder)?;
         let key = ApiKey::from_key(header.api_key).ok_or(Refusal::UnknownApi(header.api_key))?;
         Ok(Self {
-            key,
-            version: header.api_version,
-            correlation_id: header.correlation_id,
             body_at: decoder.position(),
             frame,
             from_admin_client: header.client_id.as_deref() == Some(ADMIN_CLIENT_ID),
+            ..Self::without_frame(key, header.api_version, header.correlation_id, peer)
+        })
+    }
+
+    /// A request whose frame somebody else has read.
+    pub(crate) fn without_frame(key: ApiKey, version: i16, correlation_id: i32, peer: &Arc<Peer>) -> Self {
+        Self {
+            key,
+            version,
+            correlation_id,
+            body_at: 0,
+            frame: Bytes::new(),
+            from_admin_client: false,
             peer: Arc::clone(peer),
             charge: None,
             rights: Rights::ALL,
-        })
+        }
     }
 
     /// Has `authorizer` decide what the client may do, by the entries of `image`. Without one that is everything.

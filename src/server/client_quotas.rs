@@ -129,7 +129,7 @@ impl Account {
 
     /// What a request will be charged with; nothing where nobody has a quota, or a node of the cluster asks.
     pub fn charge(&mut self, call: &Call) -> Option<Charge> {
-        if self.quotas.limits.load().is_none() || call.key.api().cluster_action {
+        if self.is_free() || call.key.api().cluster_action {
             return None;
         }
         let (principal, id) = (&call.peer.principal, call.client_id());
@@ -139,6 +139,11 @@ impl Account {
         };
         self.client = Some(Arc::clone(&client));
         Some(Charge { quotas: Arc::clone(&self.quotas), client, request_bytes: call.frame.len() })
+    }
+
+    /// Whether there is no quota for anybody.
+    pub(crate) fn is_free(&self) -> bool {
+        self.quotas.limits.load().is_none()
     }
 
     /// The connection took processor time, which counts when the next request is answered.

@@ -19,7 +19,8 @@ use super::refusals::Refusable;
 use super::session::Session;
 use crate::controller::Controller;
 use crate::coordinator::share::state::StateApi;
-use crate::net::{Peer, Reply, Service, Stranger};
+use crate::net::frames::Frames;
+use crate::net::{Peer, Reply, Served, Service, Stranger};
 use crate::protocol::ApiKey;
 use crate::protocol::messages::add_raft_voter_request::AddRaftVoterRequest;
 use crate::protocol::messages::alter_client_quotas_request::AlterClientQuotasRequest;
@@ -163,8 +164,12 @@ impl Service for Node {
         session.stranger()
     }
 
-    fn may_join(&self, session: &mut Session, frame: &[u8], next: Option<&[u8]>) -> bool {
-        session.joined.foresee(frame, next)
+    fn call_run(self: &Arc<Self>, session: &mut Session, frames: Frames<'_>) -> Option<Served> {
+        let serve = || produce::run::serve(self, session, frames);
+        match &self.request_times {
+            None => serve(),
+            Some(times) => times.measure_run(ApiKey::Produce, serve),
+        }
     }
 
     fn call(self: &Arc<Self>, session: &mut Session, frame: Bytes) -> Reply {

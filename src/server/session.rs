@@ -6,7 +6,6 @@ use tracing::debug;
 
 use super::call::Call;
 use super::client_quotas::{Account, ClientQuotas};
-use super::handlers::produce::joined::Joined;
 use super::intake::Intake;
 use super::lifeline::Lifeline;
 use super::login::Login;
@@ -23,8 +22,6 @@ pub struct Session {
     pub(crate) login: Option<Box<Login>>,
     /// The order of its appends.
     pub intake: Intake,
-    /// Appends that will share a write.
-    pub(crate) joined: Joined,
     /// The broker whose heartbeats come here, if any do.
     pub lifeline: Option<Lifeline>,
     /// Whom its requests are charged to, where clients come in.
@@ -43,7 +40,6 @@ impl Session {
             peer: Arc::new(peer),
             login,
             intake: Intake::default(),
-            joined: Joined::default(),
             lifeline: None,
             account: None,
             shares: None,
@@ -55,6 +51,13 @@ impl Session {
     #[must_use]
     pub fn stranger(&self) -> Option<Stranger> {
         self.login.as_ref()?.stranger()
+    }
+
+    /// Whether nothing comes between its next requests and the logs: no login that is due, no quota, no append that waits.
+    pub(crate) fn is_unhindered(&self) -> bool {
+        self.login.as_ref().is_none_or(|login| login.holds())
+            && self.account.as_ref().is_none_or(Account::is_free)
+            && self.intake.is_empty()
     }
 
     /// The same for a client, which is held to its quotas.

@@ -94,6 +94,14 @@ pub struct Encoder {
     fault: Option<EncodeFault>,
 }
 
+pub(crate) fn put_unsigned_varint(out: &mut Vec<u8>, mut value: u32) {
+    while value >= 0x80 {
+        out.push(value as u8 | 0x80);
+        value >>= 7;
+    }
+    out.push(value as u8);
+}
+
 impl Encoder {
     /// An empty message.
     #[must_use]
@@ -257,12 +265,8 @@ impl Encoder {
     }
 
     /// An unsigned variable-length integer.
-    pub fn unsigned_varint(&mut self, mut value: u32) {
-        while value >= 0x80 {
-            self.buffer.push(value as u8 | 0x80);
-            value >>= 7;
-        }
-        self.buffer.push(value as u8);
+    pub fn unsigned_varint(&mut self, value: u32) {
+        put_unsigned_varint(&mut self.buffer, value);
     }
 
     /// A length in front of text (`short`: 16 bits), bytes or elements; `None` is null.
@@ -451,6 +455,9 @@ impl Encoder {
 
     /// The unknown tagged fields from `low` to below `high` (`u32::MAX` included as the last).
     pub fn unknown_tags_between(&mut self, unknown: &UnknownTags, low: u32, high: u32) {
+        if unknown.is_empty() {
+            return;
+        }
         for (tag, value) in unknown.iter().filter(|(tag, _)| *tag >= low && (*tag < high || high == u32::MAX))
         {
             self.unsigned_varint(tag);

@@ -14,6 +14,7 @@ use bytes::Bytes;
 use thiserror::Error;
 
 pub use decoder::{DecodeFault, Decoder};
+pub(crate) use encoder::put_unsigned_varint;
 pub use encoder::{EncodeFault, EncodedPiece, Encoder};
 pub use tags::{Tags, UnknownTags};
 

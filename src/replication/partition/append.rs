@@ -1,5 +1,7 @@
 //! Appending as a partition's leader: who may, who is told, and what the acknowledgement waits for.
 
+use std::borrow::Cow;
+
 use super::{Accepted, Acks, Durability, Partition, PartitionError};
 use crate::role::{Held, Locked, Role};
 use crate::storage::Appended;
@@ -42,7 +44,7 @@ impl Partition {
     /// [`PartitionError`], for all of them.
     pub fn append_joined(
         &self,
-        batches: &[&[u8]],
+        batches: &[Cow<'_, [u8]>],
         acks: Acks,
         now_ms: i64,
     ) -> Result<Option<Vec<Accepted>>, PartitionError> {

@@ -6,19 +6,21 @@
 //! then ends the connection, as it does in Kafka. Whoever asks the wrong broker is told who leads.
 //!
 //! The first batch of a transaction waits for the transaction's coordinator (`verification`), and keeps its place in
-//! the order of its connection meanwhile.
+//! the order of its connection meanwhile. Most requests of a single batch take the shorter way of `run`.
 
-pub(crate) mod joined;
+mod check;
 mod objections;
+pub(crate) mod run;
 mod schemas;
 mod verification;
 
-use std::cell::RefCell;
+use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 
+use self::check::Check;
 use super::leader_hints::{LeaderHint, LeaderHints};
 use crate::acknowledgement::until_safe;
 use crate::call::{Call, text};
@@ -32,28 +34,20 @@ use crate::protocol::messages::produce_response::{
     BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse, ProduceResponse,
     TopicProduceResponse,
 };
+use crate::protocol::single_batch::TOPIC_IDS_FROM;
 use crate::protocol::{DecodeError, ErrorCode, Records, Str};
-use crate::record::{BatchHeader, Rewrite, Scratch, rewrite, walk};
+use crate::record::BatchHeader;
 use crate::replication::{Accepted, Acks, Partition, PartitionError, Topic, Writer};
 use crate::security::rights::Operation;
 use crate::session::Session;
 use crate::storage::{AppendError, Opening, VerificationGuard};
 use crate::types::{TopicName, Uuid};
 
-/// From this version on batches may be packed with zstd.
-const ZSTD_FROM: i16 = 7;
 /// From this version on answers say who leads.
 const HINTS_FROM: i16 = 10;
-/// From this version on topics are named by id.
-const TOPIC_IDS_FROM: i16 = 13;
 
 /// Producers do not say which leader epoch they know.
 const ANY_EPOCH: i32 = -1;
-
-thread_local! {
-    /// The window that compressed batches stream through: one a thread, whatever the number of connections.
-    static SCRATCH: RefCell<Scratch> = RefCell::new(Scratch::default());
-}
 
 /// Appends, or queues the append behind those that wait.
 ///
@@ -63,9 +57,6 @@ pub fn handle(node: &Arc<Node>, session: &mut Session, call: Call) -> Result<Rep
     let request: ProduceRequest = call.decode()?;
     let mut job = Job::new(node, call, &request);
     drop(request);
-    if session.joined.admits(node, &job, session.intake.is_empty()) {
-        return Ok(session.joined.hold(node, job));
-    }
     let turn = match job.turn(node, session) {
         Some(turn) => turn,
         None => {
@@ -131,7 +122,7 @@ impl Job {
         let mut job = Self {
             transactional_id: request.transactional_id.as_ref().map(Str::detached),
             acks: request.acks,
-            timeout: Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0)),
+            timeout: timeout_of(request.timeout_ms),
             topics: Vec::with_capacity(request.topic_data.len()),
             parts: Vec::with_capacity(request.topic_data.len()),
             call,
@@ -199,28 +190,14 @@ impl Job {
     }
 
     fn walk(&self, node: &Node, partition: &Arc<Partition>, batch: &Bytes) -> State {
-        let mut rules = partition.walk_rules(node.clock.now_ms());
-        rules.zstd_allowed = self.call.version >= ZSTD_FROM;
-        SCRATCH.with_borrow_mut(|scratch| {
-            let walked = match walk(batch, &rules, scratch) {
-                Ok(walked) => walked,
-                Err(error) => return refused(partition, error.into()),
-            };
-            let bytes = match walked.rewrite {
-                Rewrite::None => batch.slice(..walked.header.size()),
-                _ => match rewrite(batch, &walked, &rules, scratch) {
-                    Ok(rewritten) => rewritten.into(),
-                    Err(error) => return refused(partition, error.into()),
-                },
-            };
-            let objection = schemas::check(node, partition, &bytes, scratch);
-            if let Some(failure) = objection.or_else(|| objections::check_delays(partition, &bytes, scratch))
-            {
-                return refused(partition, failure);
-            }
-            let opening = verification::opening(self.call.version, &walked.header);
-            State::Ready(Batch { partition: Arc::clone(partition), bytes, opening, guard: None })
-        })
+        let check = Check::new(node, partition, self.call.version, node.clock.now_ms());
+        let (bytes, header) = match check.batch(batch) {
+            Ok((Cow::Borrowed(bytes), header)) => (batch.slice_ref(bytes), header),
+            Ok((Cow::Owned(bytes), header)) => (bytes.into(), header),
+            Err(failure) => return State::Refused(failure),
+        };
+        let opening = verification::opening(self.call.version, &header);
+        State::Ready(Batch { partition: Arc::clone(partition), bytes, opening, guard: None })
     }
 
     /// The partitions of those parts that are `chosen`, as the connection's order knows them.
@@ -266,14 +243,10 @@ impl Job {
         self.acknowledge(node)
     }
 
-    fn acks(&self) -> Acks {
-        if self.acks == -1 { Acks::All } else { Acks::Leader }
-    }
-
     /// Appends what is ready.
     fn append(&mut self, node: &Node) {
         self.check_producers();
-        let acks = self.acks();
+        let acks = acks_of(self.acks);
         for part in &mut self.parts {
             if let State::Ready(batch) = &part.state {
                 part.state = append_one(node, batch, self.call.version, acks);
@@ -386,11 +359,19 @@ impl From<LeaderHint> for LeaderIdAndEpoch {
 }
 
 /// Only what is wrong counts as a failure: that another broker leads by now is not.
-fn refused(partition: &Partition, failure: Failure) -> State {
+fn counted(partition: &Partition, failure: Failure) -> Failure {
     if failure.code != ErrorCode::NotLeaderOrFollower {
         partition.traffic().refused_batch();
     }
-    State::Refused(failure)
+    failure
+}
+
+fn acks_of(acks: i16) -> Acks {
+    if acks == -1 { Acks::All } else { Acks::Leader }
+}
+
+fn timeout_of(timeout_ms: i32) -> Duration {
+    Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0))
 }
 
 fn append_one(node: &Node, batch: &Batch, version: i16, acks: Acks) -> State {
@@ -406,7 +387,7 @@ fn append_one(node: &Node, batch: &Batch, version: i16, acks: Acks) -> State {
         }
         Err(error) => {
             node.note_failure(partition, &error);
-            refused(partition, error.into())
+            State::Refused(counted(partition, error.into()))
         }
     }
 }

@@ -169,6 +169,12 @@ impl Login {
         }
     }
 
+    /// Whether the client has logged in, and that has not run out.
+    pub(crate) fn holds(&self) -> bool {
+        let State::Known(known) = &self.state else { return false };
+        known.until.is_none_or(|until| self.logins.clock.elapsed() <= until)
+    }
+
     /// The client names its mechanism.
     fn shake_hands(&mut self, before: Option<Known>, peer: &Arc<Peer>, frame: &Bytes) -> Taken {
         let (call, request) = match read::<SaslHandshakeRequest>(peer, frame) {

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use crate::net::Reply;
+use crate::net::{Reply, Served};
 use crate::protocol::ApiKey;
 use crate::types::Clock;
 
@@ -71,28 +71,43 @@ impl RequestTimes {
     pub fn measure(self: &Arc<Self>, frame: Bytes, serve: impl FnOnce(Bytes) -> Reply) -> Reply {
         let api = frame.first_chunk().map_or(usize::MAX, |key| usize::from(u16::from_be_bytes(*key)));
         let begun = self.clock.elapsed();
-        match serve(frame) {
+        self.until_answered(api, 1, begun, serve(frame))
+    }
+
+    /// The same for requests of one API that are served together: each takes as long as all.
+    pub fn measure_run(
+        self: &Arc<Self>,
+        api: ApiKey,
+        serve: impl FnOnce() -> Option<Served>,
+    ) -> Option<Served> {
+        let begun = self.clock.elapsed();
+        let Served { frames, reply } = serve()?;
+        Some(Served { frames, reply: self.until_answered(api as usize, frames as u64, begun, reply) })
+    }
+
+    fn until_answered(self: &Arc<Self>, api: usize, count: u64, begun: Duration, reply: Reply) -> Reply {
+        match reply {
             Reply::Now(answer) => {
-                self.note(api, self.clock.elapsed().saturating_sub(begun));
+                self.note(api, count, self.clock.elapsed().saturating_sub(begun));
                 Reply::Now(answer)
             }
             Reply::Later(future) => {
                 let times = Arc::clone(self);
                 Reply::Later(Box::pin(async move {
                     let answer = future.await;
-                    times.note(api, times.clock.elapsed().saturating_sub(begun));
+                    times.note(api, count, times.clock.elapsed().saturating_sub(begun));
                     answer
                 }))
             }
         }
     }
 
-    fn note(&self, api: usize, took: Duration) {
+    fn note(&self, api: usize, count: u64, took: Duration) {
         let Some(times) = self.parts[part(self.parts.len())].get(api) else { return };
         let nanos = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
         let bucket = BOUNDS_MICROS.partition_point(|bound| bound * 1_000 < nanos);
-        times.buckets[bucket].fetch_add(1, Ordering::Relaxed);
-        times.sum_nanos.fetch_add(nanos, Ordering::Relaxed);
+        times.buckets[bucket].fetch_add(count, Ordering::Relaxed);
+        times.sum_nanos.fetch_add(nanos.saturating_mul(count), Ordering::Relaxed);
     }
 
     /// The APIs that were asked for.
@@ -145,7 +160,7 @@ mod tests {
     fn a_bucket_includes_its_upper_end() {
         let times = RequestTimes::new(SystemClock::new());
         for micros in [50, 51, 10_000_000, 10_000_001] {
-            times.note(0, Duration::from_micros(micros));
+            times.note(0, 1, Duration::from_micros(micros));
         }
         let (_, histogram) = times.by_api().remove(0);
         let filled: Vec<usize> = (0..17).filter(|at| histogram.buckets[*at] > 0).collect();

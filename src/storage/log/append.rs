@@ -4,6 +4,7 @@
 //! sequence check, the offsets, and one write call: base offset and leader epoch stand outside the CRC, so that
 //! the bytes go from the request to the page cache as they came.
 
+use std::borrow::Cow;
 use std::io::IoSlice;
 
 use super::Log;
@@ -15,6 +16,8 @@ use crate::types::{LeaderEpoch, Offset};
 
 /// The bytes of a batch that a leader writes itself: base offset, length, leader epoch.
 const PATCHED_SIZE: usize = 16;
+/// Smaller batches are copied into one piece: the kernel takes longer for two more pieces of a write than that copy does.
+const COPIED_BATCH_BYTES_MAX: usize = 2 << 10;
 
 /// What became of an append.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -112,7 +115,7 @@ impl Log {
     /// The disk failed.
     pub fn append_joined(
         &mut self,
-        batches: &[&[u8]],
+        batches: &[Cow<'_, [u8]>],
         epoch: LeaderEpoch,
         now_ms: i64,
     ) -> Result<Option<Vec<Appended>>, AppendError> {
@@ -138,9 +141,9 @@ impl Log {
     }
 
     /// The batches with their offsets, if the first is due and each continues the one before.
-    fn joinable<'a>(&self, batches: &[&'a [u8]], epoch: LeaderEpoch) -> Option<Vec<Incoming<'a>>> {
+    fn joinable<'a>(&self, batches: &'a [Cow<'_, [u8]>], epoch: LeaderEpoch) -> Option<Vec<Incoming<'a>>> {
         let mut incoming: Vec<Incoming<'a>> = Vec::with_capacity(batches.len());
-        for &bytes in batches {
+        for bytes in batches {
             let mut header = BatchHeader::parse(bytes).ok().filter(|it| it.size() == bytes.len())?;
             let before = incoming.last().map(|batch| &batch.header);
             let is_due = match before {
@@ -171,6 +174,15 @@ impl Log {
         rolled: bool,
         now_ms: i64,
     ) -> Result<Appended, AppendError> {
+        let size: usize = incoming.iter().map(|batch| batch.bytes.len()).sum();
+        if size <= incoming.len() * COPIED_BATCH_BYTES_MAX {
+            let mut whole = Vec::with_capacity(size);
+            for batch in incoming {
+                whole.extend_from_slice(&patched(&batch.header));
+                whole.extend_from_slice(&batch.bytes[PATCHED_SIZE..]);
+            }
+            return self.write(&mut [IoSlice::new(&whole)], incoming, rolled, now_ms);
+        }
         let heads: Vec<[u8; PATCHED_SIZE]> = incoming.iter().map(|batch| patched(&batch.header)).collect();
         let mut pieces = Vec::with_capacity(heads.len() * 2);
         for (head, batch) in heads.iter().zip(incoming) {

@@ -20,7 +20,7 @@ fn joined_batches_leave_the_answers_and_files_of_single_ones() {
     let all: Vec<_> = (0..200).map(|at| batch_of(producer(7, 0, at * 30), 30)).collect();
     assert_eq!(append(&mut single, &all[0]), append(&mut joined, &all[0]));
     for run in all[1..].chunks(7) {
-        let run: Vec<&[u8]> = run.iter().map(|batch| &batch[..]).collect();
+        let run: Vec<_> = run.iter().map(|batch| std::borrow::Cow::from(&batch[..])).collect();
         let expected = run.iter().map(|batch| append(&mut single, batch)).collect();
         assert_eq!(joined.append_joined(&run, EPOCH, NOW).unwrap(), Some(expected));
     }
@@ -47,7 +47,11 @@ fn batches_that_need_a_decision_of_their_own_are_not_joined() {
         ("another producer", of(8, 1, 4), of(7, 1, 5)),
         ("a full segment", sized(450), sized(450)),
     ] {
-        assert_eq!(log.append_joined(&[&first, &second], EPOCH, NOW).unwrap(), None, "{why}");
+        assert_eq!(
+            log.append_joined(&[first[..].into(), second[..].into()], EPOCH, NOW).unwrap(),
+            None,
+            "{why}"
+        );
         assert_eq!(log.log_end_offset(), Offset(1), "{why}");
     }
 }

@@ -3,14 +3,10 @@
 use crate::error_map::Failure;
 use crate::protocol::ErrorCode;
 use crate::record::{BatchRef, InflateLimits, NoTime, RECORD_ERRORS_MAX, RecordError, RecordRef, Scratch};
-use crate::replication::Partition;
 
 /// Why a walked batch is refused, where the topic delays records and one has a time that cannot be read: it would come
 /// out too early.
-pub(super) fn check_delays(partition: &Partition, batch: &[u8], scratch: &mut Scratch) -> Option<Failure> {
-    if !partition.config().delays_delivery {
-        return None;
-    }
+pub(super) fn check_delays(batch: &[u8], scratch: &mut Scratch) -> Option<Failure> {
     check(batch, scratch, &NoTime, &|record| record.not_before_ms().err().map(|error| error.to_string()))
 }
 

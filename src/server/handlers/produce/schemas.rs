@@ -14,13 +14,10 @@ const HEADERS: [&[u8]; 2] = [b"__key_schema_id", b"__value_schema_id"];
 pub(super) fn check(
     node: &Node,
     partition: &Partition,
+    wanted: [bool; 2],
     batch: &[u8],
     scratch: &mut Scratch,
 ) -> Option<Failure> {
-    let wanted = partition.config().schemas_wanted;
-    if wanted == [false; 2] {
-        return None;
-    }
     let Some(known) = node.schemas.known.get() else {
         if node.schemas.is_awaited() {
             // Producers send again after this code; after INVALID_RECORD they give their records up.

@@ -1,0 +1,72 @@
+//! Everything that a produced batch is held to before its partition's lock is taken.
+
+use std::borrow::Cow;
+use std::cell::RefCell;
+
+use super::{counted, objections, schemas};
+use crate::error_map::Failure;
+use crate::node::Node;
+use crate::record::{BatchHeader, Rewrite, Scratch, WalkRules, rewrite, walk};
+use crate::replication::Partition;
+
+/// From this version on batches may be packed with zstd.
+const ZSTD_FROM: i16 = 7;
+
+thread_local! {
+    /// The window that compressed batches stream through: one a thread, whatever the number of connections.
+    static SCRATCH: RefCell<Scratch> = RefCell::new(Scratch::default());
+}
+
+/// What one partition asks of batches at one moment.
+pub(super) struct Check<'a> {
+    node: &'a Node,
+    partition: &'a Partition,
+    rules: WalkRules,
+    /// Of keys, and of values.
+    schemas_wanted: [bool; 2],
+    delays_delivery: bool,
+}
+
+/// A batch as it is to be stored, and its header as it came.
+type Checked<'a> = (Cow<'a, [u8]>, BatchHeader);
+
+impl<'a> Check<'a> {
+    /// For requests of this version.
+    pub(super) fn new(node: &'a Node, partition: &'a Partition, version: i16, now_ms: i64) -> Self {
+        let rules = WalkRules { zstd_allowed: version >= ZSTD_FROM, ..partition.walk_rules(now_ms) };
+        let config = partition.config();
+        Self {
+            node,
+            partition,
+            rules,
+            schemas_wanted: config.schemas_wanted,
+            delays_delivery: config.delays_delivery,
+        }
+    }
+
+    /// Walks a batch, and rewrites it where that is due.
+    pub(super) fn batch<'b>(&self, bytes: &'b [u8]) -> Result<Checked<'b>, Failure> {
+        let checked = SCRATCH.with_borrow_mut(|scratch| self.with(bytes, scratch));
+        checked.map_err(|failure| counted(self.partition, failure))
+    }
+
+    fn with<'b>(&self, bytes: &'b [u8], scratch: &mut Scratch) -> Result<Checked<'b>, Failure> {
+        let walked = walk(bytes, &self.rules, scratch)?;
+        let bytes = match walked.rewrite {
+            Rewrite::None => Cow::Borrowed(&bytes[..walked.header.size()]),
+            _ => Cow::Owned(rewrite(bytes, &walked, &self.rules, scratch)?),
+        };
+        if self.schemas_wanted != [false; 2]
+            && let Some(failure) =
+                schemas::check(self.node, self.partition, self.schemas_wanted, &bytes, scratch)
+        {
+            return Err(failure);
+        }
+        if self.delays_delivery
+            && let Some(failure) = objections::check_delays(&bytes, scratch)
+        {
+            return Err(failure);
+        }
+        Ok((bytes, walked.header))
+    }
+}

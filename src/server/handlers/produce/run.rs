@@ -1,0 +1,173 @@
+//! A run: requests of one batch each for the same partition, which a connection has read together. They share the search for the
+//! partition, one write, one wait and the buffer of their answers, and each is decided and answered as if it were alone.
+//!
+//! Nothing waits for company: a single request is a run, too.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use super::check::Check;
+use super::{ANY_EPOCH, Job, Part, State, acks_of, counted, timeout_of};
+use crate::acknowledgement::until_safe;
+use crate::call::Call;
+use crate::error_map::Failure;
+use crate::net::frames::Frames;
+use crate::net::{Answer, Piece, Reply, Served};
+use crate::node::Node;
+use crate::protocol::ApiKey;
+use crate::protocol::single_batch::{Receipt, SingleBatch, TOPIC_IDS_FROM, Terms};
+use crate::record::BatchHeader;
+use crate::replication::{Accepted, Partition, PartitionError, Topic, Writer};
+use crate::security::rights::Operation;
+use crate::session::Session;
+
+/// Requests that have been appended or refused.
+struct Run {
+    call: Call,
+    /// Without the topic's name, which the frames had.
+    terms: Terms<'static>,
+    topic: Arc<Topic>,
+    partition: Arc<Partition>,
+    /// By correlation id, in their order.
+    outcomes: Vec<(i32, Result<Accepted, Failure>)>,
+}
+
+/// Serves the run at the front of `frames`. `None`, with nothing done, where the first frame is for [`super::handle`] or for
+/// another handler.
+pub fn serve(node: &Arc<Node>, session: &Session, mut frames: Frames<'_>) -> Option<Served> {
+    let first = read(frames.next()?)?;
+    if !session.is_unhindered() || !(-1..=1).contains(&first.terms.acks) {
+        return None;
+    }
+    let mut run = Run::begin(node, session, &first.terms)?;
+    let mut requests = Vec::with_capacity(8);
+    requests.push(first);
+    while let Some(next) = frames.next().and_then(read).filter(|next| next.terms == first.terms) {
+        requests.push(next);
+    }
+    run.take(node, &requests);
+    Some(Served { frames: run.outcomes.len(), reply: run.acknowledge(node) })
+}
+
+fn read(frame: &[u8]) -> Option<SingleBatch<'_>> {
+    let request = SingleBatch::read(frame)?;
+    BatchHeader::parse(request.batch).is_ok_and(|header| !header.is_transactional()).then_some(request)
+}
+
+impl Run {
+    /// `None` unless the partition is here, and one for clients.
+    fn begin(node: &Node, session: &Session, terms: &Terms<'_>) -> Option<Self> {
+        // Whether the client may have it is asked for each request, as the audit log expects.
+        let topic = match terms.version {
+            ..TOPIC_IDS_FROM => node.partitions.topic(terms.topic),
+            _ => node.partitions.topic_by_id(terms.topic_id),
+        };
+        let topic = topic.filter(|topic| !topic.name.is_internal())?;
+        let partition = Arc::clone(topic.partition(terms.partition)?);
+        let mut call = Call::without_frame(ApiKey::Produce, terms.version, 0, &session.peer);
+        call.judge_by(node.authorizer.as_ref(), || node.controller.image());
+        Some(Self { call, terms: Terms { topic: "", ..*terms }, topic, partition, outcomes: Vec::new() })
+    }
+
+    /// Appends the batches in their order. The first one that its check refuses ends the run.
+    fn take(&mut self, node: &Node, requests: &[SingleBatch<'_>]) {
+        let now_ms = node.clock.now_ms();
+        let check = Check::new(node, &self.partition, self.terms.version, now_ms);
+        let mut batches = Vec::with_capacity(requests.len());
+        let refusal = requests.iter().try_for_each(|request| {
+            self.call.rights.topic_with(Operation::Write, &self.topic.text, 1)?;
+            batches.push(check.batch(request.batch)?.0);
+            Ok::<_, Failure>(())
+        });
+        let outcomes = self.append(node, &batches, now_ms).into_iter().chain(refusal.err().map(Err));
+        self.outcomes = requests.iter().map(|request| request.correlation_id).zip(outcomes).collect();
+    }
+
+    fn append(&self, node: &Node, batches: &[Cow<'_, [u8]>], now_ms: i64) -> Vec<Result<Accepted, Failure>> {
+        let (partition, acks) = (&*self.partition, acks_of(self.terms.acks));
+        let failed = |error: PartitionError| {
+            node.note_failure(partition, &error);
+            Failure::from(error)
+        };
+        let joined =
+            if batches.len() > 1 { partition.append_joined(batches, acks, now_ms) } else { Ok(None) };
+        match joined.map_err(failed) {
+            Ok(Some(accepted)) => accepted.into_iter().map(Ok).collect(),
+            Ok(None) => batches
+                .iter()
+                .map(|batch| partition.append_by(Writer::Producer, batch, acks, ANY_EPOCH, now_ms))
+                .map(|outcome| outcome.map_err(|error| counted(partition, failed(error))))
+                .collect(),
+            Err(failure) => batches.iter().map(|_| Err(counted(partition, failure.clone()))).collect(),
+        }
+    }
+
+    /// The answers come now, or when what has to be synced or replicated is.
+    fn acknowledge(mut self, node: &Arc<Node>) -> Reply {
+        let mut accepted = self.outcomes.iter().flat_map(|(_, outcome)| outcome);
+        if self.terms.acks == 0 || accepted.all(|accepted| accepted.durability.is_immediate()) {
+            return Reply::Now(self.answer(node));
+        }
+        let node = Arc::clone(node);
+        Reply::Later(Box::pin(async move {
+            let deadline = node.clock.elapsed() + timeout_of(self.terms.timeout_ms);
+            // The last one first: most often that says it of all.
+            let mut safe = None;
+            for (_, outcome) in self.outcomes.iter_mut().rev() {
+                let Ok(Accepted { durability, .. }) = *outcome else { continue };
+                if durability.is_immediate() || safe.is_some_and(|safe| durability.follows_from(&safe)) {
+                    continue;
+                }
+                match until_safe(&node, &self.partition, &durability, deadline).await {
+                    Ok(()) => safe = Some(durability),
+                    Err(failure) => *outcome = Err(failure),
+                }
+            }
+            self.answer(&node)
+        }))
+    }
+
+    fn answer(&self, node: &Node) -> Answer {
+        let terms = Terms { topic: &self.topic.text, ..self.terms };
+        let mut pieces = Vec::with_capacity(1);
+        let mut out = Vec::with_capacity(self.outcomes.len() * terms.answer_bytes_max());
+        for (correlation_id, outcome) in &self.outcomes {
+            match outcome {
+                Ok(_) if terms.acks == 0 => {}
+                Ok(accepted) => terms.acknowledge(&receipt(*correlation_id, accepted), &mut out),
+                Err(failure) => {
+                    pieces.push(Piece::Bytes(std::mem::take(&mut out).into()));
+                    match self.refusal(node, *correlation_id, failure) {
+                        Answer::Send(refusal) => pieces.extend(refusal),
+                        end => return end,
+                    }
+                }
+            }
+        }
+        pieces.push(Piece::Bytes(out.into()));
+        if terms.acks == 0 { Answer::Silence } else { Answer::Send(pieces) }
+    }
+
+    #[cold]
+    fn refusal(&self, node: &Node, correlation_id: i32, failure: &Failure) -> Answer {
+        let Terms { version, acks, timeout_ms, topic_id, partition: index, .. } = self.terms;
+        let job = Job {
+            call: Call::without_frame(ApiKey::Produce, version, correlation_id, &self.call.peer),
+            transactional_id: None,
+            acks,
+            timeout: timeout_of(timeout_ms),
+            topics: vec![(self.topic.text.clone(), topic_id)],
+            parts: vec![Part { topic: 0, index, state: State::Refused(failure.clone()) }],
+        };
+        job.answer(node)
+    }
+}
+
+fn receipt(correlation_id: i32, accepted: &Accepted) -> Receipt {
+    Receipt {
+        correlation_id,
+        base_offset: accepted.base_offset.0,
+        log_append_time_ms: accepted.log_append_time_ms.unwrap_or(-1),
+        log_start_offset: accepted.log_start_offset.0,
+    }
+}
