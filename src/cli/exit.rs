@@ -8,6 +8,8 @@ use std::process::ExitCode;
 use thiserror::Error;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
+use crate::runtime::Runtime;
+
 /// The exit codes, one meaning each. A command returns one, or an error: errors are [`Exit::Failed`] but for
 /// [`Usage`] and a closed stdout. An `Exit` may also be raised as an error, from deep inside, after everything
 /// was said.
@@ -108,16 +110,9 @@ pub fn block_on(threads: usize, work: impl Future<Output = anyhow::Result<Exit>>
     run(threads, pin!(work))
 }
 
-/// One copy of the runtime's code is enough for all commands.
+/// One copy of this code is enough for all commands.
 fn run(threads: usize, work: Pin<&mut dyn Future<Output = anyhow::Result<Exit>>>) -> anyhow::Result<Exit> {
-    let mut builder = match threads {
-        0 => tokio::runtime::Builder::new_current_thread(),
-        _ => tokio::runtime::Builder::new_multi_thread(),
-    };
-    if threads > 0 {
-        builder.worker_threads(threads);
-    }
-    let runtime = builder.enable_all().build()?;
+    let runtime = Runtime::new(threads)?;
     runtime.block_on(async {
         tokio::select! {
             outcome = work => outcome,

@@ -50,6 +50,7 @@ pub mod queries;
 pub mod quotas;
 pub mod reassign;
 pub mod registry;
+mod runtime;
 pub mod saved;
 pub mod schemas;
 #[cfg(test)]

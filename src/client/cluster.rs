@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use crate::net::outgoing::{Address, Connection, ConnectionError, Target};
 use crate::protocol::messages::sasl_handshake_request::SaslHandshakeRequest;
 use crate::protocol::{ApiKey, ErrorCode, Request};
-use crate::types::{BrokerId, Clock, LeaderEpoch, TopicPartition};
+use crate::types::{Boxed, BrokerId, Clock, LeaderEpoch, TopicPartition};
 
 use super::address::Bootstrap;
 use super::error::{BrokerError, ClientError};
@@ -97,29 +97,34 @@ impl Cluster {
     ///
     /// # Errors
     /// Where no broker answers. A topic's own error stands in its [`TopicMetadata::error`].
-    pub async fn metadata(&self, topics: Topics<'_>) -> Result<Arc<ClusterMetadata>, ClientError> {
-        let request = topics.to_request();
-        let response = self.retrying(|| async {
-            let answer = self.any(&request).await;
-            let hung_up =
-                matches!(answer, Err(ClientError::Connection(ConnectionError::Disconnected { .. })));
-            // Somebody who has never said anything may wait for a login.
-            match hung_up && self.latest().brokers.is_empty() {
-                true => self.wants_login().await.map_or(answer, Err),
-                false => answer,
+    pub fn metadata<'a>(
+        &'a self,
+        topics: Topics<'a>,
+    ) -> Boxed<'a, Result<Arc<ClusterMetadata>, ClientError>> {
+        Box::pin(async move {
+            let request = topics.to_request();
+            let response = self.retrying(|| async {
+                let answer = self.any(&request).await;
+                let hung_up =
+                    matches!(answer, Err(ClientError::Connection(ConnectionError::Disconnected { .. })));
+                // Somebody who has never said anything may wait for a login.
+                match hung_up && self.latest().brokers.is_empty() {
+                    true => self.wants_login().await.map_or(answer, Err),
+                    false => answer,
+                }
+            });
+            let response = response.await?;
+            BrokerError::check(response.error_code, || "metadata".to_owned(), None)?;
+            let metadata = Arc::new(ClusterMetadata::new(&response));
+            let now = self.clock().elapsed();
+            let mut known = self.inner.topics.lock();
+            for (name, topic) in &metadata.topics {
+                known.insert(name.clone(), (Arc::clone(topic), now));
             }
-        });
-        let response = response.await?;
-        BrokerError::check(response.error_code, || "metadata".to_owned(), None)?;
-        let metadata = Arc::new(ClusterMetadata::new(&response));
-        let now = self.clock().elapsed();
-        let mut known = self.inner.topics.lock();
-        for (name, topic) in &metadata.topics {
-            known.insert(name.clone(), (Arc::clone(topic), now));
-        }
-        drop(known);
-        *self.inner.latest.lock() = Arc::clone(&metadata);
-        Ok(metadata)
+            drop(known);
+            *self.inner.latest.lock() = Arc::clone(&metadata);
+            Ok(metadata)
+        })
     }
 
     /// That the listener asks for a login, where nobody has given one.
@@ -148,34 +153,40 @@ impl Cluster {
     ///
     /// # Errors
     /// The topic's error code, or that no broker answers.
-    pub async fn topic(&self, name: &str, create: bool) -> Result<Arc<TopicMetadata>, ClientError> {
-        let known = self.inner.topics.lock().get(name).cloned();
-        if let Some((topic, asked)) = known {
-            let age = self.clock().elapsed().saturating_sub(asked);
-            if topic.error == ErrorCode::None && age < self.inner.options.metadata_age_max {
-                return Ok(topic);
+    pub fn topic<'a>(
+        &'a self,
+        name: &'a str,
+        create: bool,
+    ) -> Boxed<'a, Result<Arc<TopicMetadata>, ClientError>> {
+        Box::pin(async move {
+            let known = self.inner.topics.lock().get(name).cloned();
+            if let Some((topic, asked)) = known {
+                let age = self.clock().elapsed().saturating_sub(asked);
+                if topic.error == ErrorCode::None && age < self.inner.options.metadata_age_max {
+                    return Ok(topic);
+                }
             }
-        }
-        let deadline = self.clock().elapsed() + self.inner.options.bootstrap_timeout;
-        let mut failures = 0;
-        loop {
-            let metadata = self.metadata(Topics::Named { names: &[name], create }).await?;
-            let topic = metadata.topics.get(name).cloned();
-            let code = topic.as_ref().map_or(ErrorCode::UnknownTopicOrPartition, |topic| topic.error);
-            let may_come = match code {
-                ErrorCode::None => match topic {
-                    Some(topic) => return Ok(topic),
-                    None => false,
-                },
-                ErrorCode::UnknownTopicOrPartition => create,
-                code => code.is_retriable(),
-            };
-            if !may_come || self.clock().elapsed() >= deadline {
-                return Err(BrokerError { code, about: format!("topic {name}"), message: None }.into());
+            let deadline = self.clock().elapsed() + self.inner.options.bootstrap_timeout;
+            let mut failures = 0;
+            loop {
+                let metadata = self.metadata(Topics::Named { names: &[name], create }).await?;
+                let topic = metadata.topics.get(name).cloned();
+                let code = topic.as_ref().map_or(ErrorCode::UnknownTopicOrPartition, |topic| topic.error);
+                let may_come = match code {
+                    ErrorCode::None => match topic {
+                        Some(topic) => return Ok(topic),
+                        None => false,
+                    },
+                    ErrorCode::UnknownTopicOrPartition => create,
+                    code => code.is_retriable(),
+                };
+                if !may_come || self.clock().elapsed() >= deadline {
+                    return Err(BrokerError { code, about: format!("topic {name}"), message: None }.into());
+                }
+                failures += 1;
+                self.pause(failures).await;
             }
-            failures += 1;
-            self.pause(failures).await;
-        }
+        })
     }
 
     /// Forgets what is known about a topic: its leader turned out to be another.
@@ -309,22 +320,24 @@ impl Cluster {
     ///
     /// # Errors
     /// [`ClientError::NoSuchBroker`], or why it cannot be reached.
-    pub async fn connection(&self, broker: BrokerId, lane: Lane) -> Result<Connection, ClientError> {
-        let slot = Arc::clone(self.inner.slots.lock().entry((broker, lane)).or_default());
-        let mut slot = slot.lock().await;
-        if let Some(connection) = slot.as_ref().filter(|connection| connection.broken().is_none()) {
-            return Ok(connection.clone());
-        }
-        let address = match self.address_of(broker) {
-            Some(address) => address,
-            None => {
-                self.metadata(Topics::None).await?;
-                self.address_of(broker).ok_or(ClientError::NoSuchBroker(broker))?
+    pub fn connection(&self, broker: BrokerId, lane: Lane) -> Boxed<'_, Result<Connection, ClientError>> {
+        Box::pin(async move {
+            let slot = Arc::clone(self.inner.slots.lock().entry((broker, lane)).or_default());
+            let mut slot = slot.lock().await;
+            if let Some(connection) = slot.as_ref().filter(|connection| connection.broken().is_none()) {
+                return Ok(connection.clone());
             }
-        };
-        let connection = self.open(&address).await?;
-        *slot = Some(connection.clone());
-        Ok(connection)
+            let address = match self.address_of(broker) {
+                Some(address) => address,
+                None => {
+                    self.metadata(Topics::None).await?;
+                    self.address_of(broker).ok_or(ClientError::NoSuchBroker(broker))?
+                }
+            };
+            let connection = self.open(&address).await?;
+            *slot = Some(connection.clone());
+            Ok(connection)
+        })
     }
 
     /// Runs `attempt` until it succeeds, fails for good, or [`ClientOptions::timeout_after`] its failure is up.
@@ -376,56 +389,58 @@ impl Cluster {
     ///
     /// # Errors
     /// Where none answers within [`ClientOptions::bootstrap_timeout`].
-    pub async fn home(&self) -> Result<Connection, ClientError> {
-        let mut home = self.inner.home.lock().await;
-        if let Some(connection) = home.as_ref().filter(|connection| connection.broken().is_none()) {
-            return Ok(connection.clone());
-        }
-        let start = self.clock().elapsed();
-        let deadline = start + self.inner.options.bootstrap_timeout;
-        let mut failures = 0;
-        loop {
-            let (mut why, mut refused) = ("no address is known".to_owned(), None);
-            // The last attempt begins when the time is up: a broker that came meanwhile is still met.
-            let until = deadline.max(self.clock().elapsed() + LAST_ATTEMPT);
-            let mut candidates = self.candidates();
-            let mut is_hopeless = !candidates.is_empty();
-            // Who failed last is asked last.
-            if let Some(failed) = home.as_ref().map(|connection| connection.peer().to_owned()) {
-                candidates.sort_by_key(|address| address.to_string() == failed);
+    pub fn home(&self) -> Boxed<'_, Result<Connection, ClientError>> {
+        Box::pin(async move {
+            let mut home = self.inner.home.lock().await;
+            if let Some(connection) = home.as_ref().filter(|connection| connection.broken().is_none()) {
+                return Ok(connection.clone());
             }
-            for (tried, address) in candidates.iter().enumerate() {
-                // One that takes the connection and says nothing must leave the others their share of the time.
-                let now = self.clock().elapsed();
-                let left = u32::try_from(candidates.len() - tried).unwrap_or(u32::MAX);
-                let share = until.saturating_sub(now) / left;
-                match self.open_until(address, now + share.max(LAST_ATTEMPT)).await {
-                    Ok(connection) => return Ok(home.insert(connection).clone()),
-                    // The others know the same users.
-                    Err(ClientError::Connection(error @ ConnectionError::Login { .. })) => {
-                        return Err(error.into());
-                    }
-                    Err(error) => {
-                        is_hopeless &=
-                            matches!(error, ClientError::Connection(ConnectionError::Security { .. }));
-                        why = error.to_string();
-                        refused = Some(error);
+            let start = self.clock().elapsed();
+            let deadline = start + self.inner.options.bootstrap_timeout;
+            let mut failures = 0;
+            loop {
+                let (mut why, mut refused) = ("no address is known".to_owned(), None);
+                // The last attempt begins when the time is up: a broker that came meanwhile is still met.
+                let until = deadline.max(self.clock().elapsed() + LAST_ATTEMPT);
+                let mut candidates = self.candidates();
+                let mut is_hopeless = !candidates.is_empty();
+                // Who failed last is asked last.
+                if let Some(failed) = home.as_ref().map(|connection| connection.peer().to_owned()) {
+                    candidates.sort_by_key(|address| address.to_string() == failed);
+                }
+                for (tried, address) in candidates.iter().enumerate() {
+                    // One that takes the connection and says nothing must leave the others their share of the time.
+                    let now = self.clock().elapsed();
+                    let left = u32::try_from(candidates.len() - tried).unwrap_or(u32::MAX);
+                    let share = until.saturating_sub(now) / left;
+                    match self.open_until(address, now + share.max(LAST_ATTEMPT)).await {
+                        Ok(connection) => return Ok(home.insert(connection).clone()),
+                        // The others know the same users.
+                        Err(ClientError::Connection(error @ ConnectionError::Login { .. })) => {
+                            return Err(error.into());
+                        }
+                        Err(error) => {
+                            is_hopeless &=
+                                matches!(error, ClientError::Connection(ConnectionError::Security { .. }));
+                            why = error.to_string();
+                            refused = Some(error);
+                        }
                     }
                 }
+                if let Some(error) = refused.filter(|_| is_hopeless) {
+                    return Err(error);
+                }
+                failures += 1;
+                let now = self.clock().elapsed();
+                let pause = self.inner.options.backoff.after(failures);
+                if now >= deadline {
+                    let bootstrap = self.inner.bootstrap.to_string();
+                    let after = now.saturating_sub(start);
+                    return Err(ClientError::NoBroker { bootstrap, why, after });
+                }
+                self.clock().wait(pause.min(deadline.saturating_sub(now))).await;
             }
-            if let Some(error) = refused.filter(|_| is_hopeless) {
-                return Err(error);
-            }
-            failures += 1;
-            let now = self.clock().elapsed();
-            let pause = self.inner.options.backoff.after(failures);
-            if now >= deadline {
-                let bootstrap = self.inner.bootstrap.to_string();
-                let after = now.saturating_sub(start);
-                return Err(ClientError::NoBroker { bootstrap, why, after });
-            }
-            self.clock().wait(pause.min(deadline.saturating_sub(now))).await;
-        }
+        })
     }
 
     /// Where a broker may be: those of the command line, then those the cluster named.

@@ -1,6 +1,7 @@
 //! What every decision is made of: what is asked about ([`Context`]), what is refused ([`Refusal`]), and what
 //! comes out ([`Decision`]): records that must be in the log before the answer is true.
 
+use std::any::Any;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -135,7 +136,7 @@ pub(super) struct Decision<A> {
 }
 
 /// An answer that can be turned into a refusal of everything in it, for when its records cannot be written.
-pub(super) trait Answer: Send + 'static {
+pub(super) trait Answer: Any + Send {
     /// Refuses every item that was not refused already.
     fn refuse(&mut self, refusal: &Refusal);
 

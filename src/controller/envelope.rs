@@ -7,11 +7,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::metadata::Origin;
-use crate::protocol::frame::{ResponseHeader, SIZE_PREFIX, encode_request, join};
+use crate::protocol::frame::{ResponseHeader, SIZE_PREFIX, encode_any_request, join};
 use crate::protocol::messages::default_principal::DefaultPrincipal;
 use crate::protocol::messages::envelope_request::EnvelopeRequest;
 use crate::protocol::{
-    ApiKey, DecodeError, Decoder, EncodeError, ErrorCode, Message, Request, Str, encode_to_bytes,
+    AnyMessage, ApiKey, DecodeError, Decoder, EncodeError, ErrorCode, Message, Request, Str, encode_to_bytes,
 };
 use crate::security::Principal;
 
@@ -39,12 +39,13 @@ impl Client {
 ///
 /// # Errors
 /// The request cannot be said in this version.
-pub(super) fn seal<R: Request>(
+pub(super) fn seal(
     client: &Client,
+    key: ApiKey,
     version: i16,
-    request: &R,
+    request: &dyn AnyMessage,
 ) -> Result<EnvelopeRequest, EncodeError> {
-    let pieces = encode_request(0, Some(&client.client_id), version, request)?;
+    let pieces = encode_any_request(0, Some(&client.client_id), key, version, request)?;
     let frame = join(&pieces).unwrap_or_default();
     let address = match client.origin.host {
         IpAddr::V4(address) => Bytes::copy_from_slice(&address.octets()),
@@ -116,7 +117,7 @@ mod tests {
     fn what_is_sealed_says_who_sent_it_and_what() {
         for host in ["10.1.2.3", "2001:db8::1"] {
             let client = client(host);
-            let sealed = seal(&client, 7, &CreateTopicsRequest::default()).unwrap();
+            let sealed = seal(&client, ApiKey::CreateTopics, 7, &CreateTopicsRequest::default()).unwrap();
             let (principal, host) = client_of(&sealed).unwrap();
             assert_eq!((principal, host), (client.origin.principal, client.origin.host));
             let mut decoder = Decoder::new(sealed.request_data);
@@ -136,7 +137,8 @@ mod tests {
 
     #[test]
     fn an_envelope_without_a_sender_is_refused() {
-        let sealed = seal(&client("10.1.2.3"), 7, &CreateTopicsRequest::default()).unwrap();
+        let sealed =
+            seal(&client("10.1.2.3"), ApiKey::CreateTopics, 7, &CreateTopicsRequest::default()).unwrap();
         for request_principal in
             [None, Some(Bytes::from_static(b"\0")), Some(Bytes::from_static(b"\0\x09ab"))]
         {

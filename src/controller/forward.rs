@@ -5,14 +5,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use tokio::sync::oneshot;
 
 use crate::net::outgoing::{Address, Connection, ConnectionError, ConnectionOptions};
-use crate::protocol::{ErrorCode, Request};
+use crate::protocol::{AnyMessage, ApiKey, DecodeError, ErrorCode, Request};
 use crate::security::Principal;
-use crate::types::Clock;
+use crate::types::{Boxed, Clock};
 
-use super::decision::{Answer, Context, Decision, Needs, Refusal, on_behalf_of};
+use super::any_request::{AnyAnswer, AnyRequest};
+use super::decision::{Answer, Context, Decision, Needs, on_behalf_of};
 use super::driver::{Command, Pending};
 use super::envelope::{Client, seal, unseal};
 use super::quorum::Endpoint;
@@ -70,25 +72,31 @@ impl Channel {
         Ok(connection)
     }
 
-    /// Asks the controller at `to`; for somebody else in an envelope.
-    async fn call<R: Request>(
+    /// Asks the controller at `to`; for somebody else in an envelope. `read` gets the frame of the answer, and its version.
+    async fn call<A>(
         &self,
         to: &Endpoint,
         client: Option<&Client>,
-        request: &R,
-    ) -> Result<R::Response, ConnectionError> {
+        (api, request): (ApiKey, &(dyn AnyMessage + Sync)),
+        read: fn(Bytes, i16) -> Result<A, DecodeError>,
+    ) -> Result<A, ConnectionError> {
         let connection = self.connection(to).await?;
-        let Some(client) = client else { return connection.call(request).await };
-        let version = connection.version_of::<R>(client.version_max(R::KEY))?;
-        let peer = || connection.peer().into();
-        let envelope = seal(client, version, request);
-        let envelope = envelope.map_err(|source| ConnectionError::Encode { api: R::KEY, version, source })?;
-        let answer = connection.call(&envelope).await?;
-        match (ErrorCode::from_wire(answer.error_code), answer.response_data) {
-            (ErrorCode::None, Some(inside)) => unseal::<R>(inside, version)
-                .map_err(|source| ConnectionError::Decode { peer: peer(), api: R::KEY, version, source }),
-            (code, _) => Err(ConnectionError::Refused { peer: peer(), code }),
-        }
+        let peer = connection.peer().into();
+        let version_max = client.map_or(i16::MAX, |client| client.version_max(api));
+        let version = connection.versions().choose(api, version_max, &peer)?;
+        let frame = match client {
+            None => connection.call_any(api, request, version).await?,
+            Some(client) => {
+                let envelope = seal(client, api, version, request);
+                let envelope = envelope.map_err(|source| ConnectionError::Encode { api, version, source })?;
+                let answer = connection.call(&envelope).await?;
+                match (ErrorCode::from_wire(answer.error_code), answer.response_data) {
+                    (ErrorCode::None, Some(inside)) => inside,
+                    (code, _) => return Err(ConnectionError::Refused { peer, code }),
+                }
+            }
+        };
+        read(frame, version).map_err(|source| ConnectionError::Decode { peer, api, version, source })
     }
 }
 
@@ -127,18 +135,40 @@ impl Controller {
         R: Request + Send + Sync + 'static,
         R::Response: Answer,
     {
-        let request = Arc::new(request);
-        let decide = on_behalf_of(self.client.clone(), needs, decide);
-        if !self.is_member {
-            return self.decide(move |context| decide(context, &request)).await;
-        }
+        let request = AnyRequest::new(request, on_behalf_of(self.client.clone(), needs, decide));
+        self.answer(request).await.into_response()
+    }
+
+    fn answer(&self, request: AnyRequest) -> Boxed<'_, AnyAnswer> {
+        Box::pin(async move {
+            if self.is_member {
+                return self.ask_leaders(&request).await;
+            }
+            let answer = self.decide_here(&request).await;
+            answer.unwrap_or_else(|| {
+                self.refuse(&request, ErrorCode::NotController, "The controller is shutting down.")
+            })
+        })
+    }
+
+    /// Hands a request to the thread. One that could not be sent, or was not decided, is gone and its answer with it.
+    async fn decide_here(&self, request: &AnyRequest) -> Option<AnyAnswer> {
+        let (reply, answer) = oneshot::channel();
+        let decide = Arc::clone(&request.decide);
+        let job = Pending::new(move |context: &mut Context<'_>| decide(context), reply);
+        self.send(Command::Decide(Box::new(job)));
+        answer.await.ok()
+    }
+
+    /// Asks one leader of the quorum after the other, until one decides or the time is over.
+    async fn ask_leaders(&self, request: &AnyRequest) -> AnyAnswer {
         let deadline = self.channel.options.clock.elapsed() + PATIENCE;
         let mut changes = self.leader();
         loop {
             let leader = changes.borrow_and_update().clone();
             let answer = tokio::select! {
                 biased;
-                answer = self.ask_once(&leader, &request, decide.clone()) => answer,
+                answer = self.ask_once(&leader, request) => answer,
                 // Whoever was asked may have been cut off: nobody waits for its answer.
                 _ = changes.wait_for(|known| known.epoch != leader.epoch) => continue,
             };
@@ -146,21 +176,21 @@ impl Controller {
                 Ok(answer) if !answer.codes().contains(&ErrorCode::NotController.code()) => return answer,
                 Err(ConnectionError::UnsupportedVersion { peer, .. }) => {
                     let why = format!("The controller at {peer} does not support this request.");
-                    return self.refuse(&*request, decide, ErrorCode::UnsupportedVersion, &why);
+                    return self.refuse(request, ErrorCode::UnsupportedVersion, &why);
                 }
                 Err(ConnectionError::Refused { peer, code }) if !code.is_retriable() => {
                     let why = format!(
                         "The controller at {peer} takes no requests from this broker: {}",
                         code.message()
                     );
-                    return self.refuse(&*request, decide, code, &why);
+                    return self.refuse(request, code, &why);
                 }
                 _ => {}
             }
             let clock = &self.channel.options.clock;
             if !self.forwards || clock.elapsed() >= deadline {
                 let why = nobody_in_office(&leader, self.forwards);
-                return self.refuse(&*request, decide, ErrorCode::NotController, &why);
+                return self.refuse(request, ErrorCode::NotController, &why);
             }
             tokio::select! {
                 _ = changes.changed() => {}
@@ -189,52 +219,26 @@ impl Controller {
     }
 
     /// The leader's own answer to what is not a decision; `None` where that is this node, or nobody is known.
-    pub async fn pass_on<R: Request>(&self, request: &R) -> Option<R::Response> {
+    pub async fn pass_on<R: Request + Sync>(&self, request: &R) -> Option<R::Response> {
         let leader = self.leader().borrow().clone();
         let endpoint = leader.endpoint.filter(|_| self.forwards && leader.id != Some(self.node_id))?;
-        self.channel.call(&endpoint, self.client.as_deref(), request).await.ok()
+        self.channel.call(&endpoint, self.client.as_deref(), (R::KEY, request), unseal::<R>).await.ok()
     }
 
     /// Asks whoever is in office, if somebody is.
-    async fn ask_once<R>(
-        &self,
-        leader: &Leader,
-        request: &Arc<R>,
-        decide: impl Fn(&mut Context<'_>, &R) -> Decision<R::Response> + Send + Sync + 'static,
-    ) -> Result<R::Response, ConnectionError>
-    where
-        R: Request + Send + Sync + 'static,
-        R::Response: Answer,
-    {
+    async fn ask_once(&self, leader: &Leader, request: &AnyRequest) -> Result<AnyAnswer, ConnectionError> {
         let nobody =
             || ConnectionError::Disconnected { peer: "controller".into(), why: "not in office".into() };
         if leader.is_active {
-            let (reply, answer) = oneshot::channel();
-            let asked = Arc::clone(request);
-            let job = Pending::new(move |context: &mut Context<'_>| decide(context, &asked), reply);
-            self.send(Command::Decide(Box::new(job)));
-            return answer.await.map_err(|_| nobody());
+            return self.decide_here(request).await.ok_or_else(nobody);
         }
         match &leader.endpoint {
             Some(endpoint) if self.forwards && leader.id != Some(self.node_id) => {
-                self.channel.call(endpoint, self.client.as_deref(), &**request).await
+                self.channel
+                    .call(endpoint, self.client.as_deref(), (request.key, &*request.message), request.read)
+                    .await
             }
             _ => Err(nobody()),
         }
-    }
-
-    /// The answer that refuses all of a request.
-    fn refuse<R>(
-        &self,
-        request: &R,
-        decide: impl Fn(&mut Context<'_>, &R) -> Decision<R::Response>,
-        code: ErrorCode,
-        why: &str,
-    ) -> R::Response
-    where
-        R: Request,
-        R::Response: Answer,
-    {
-        self.refuse_all(&|context: &mut Context<'_>| decide(context, request), &Refusal::new(code, why))
     }
 }

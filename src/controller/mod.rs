@@ -20,6 +20,7 @@ use klamm_types as types;
 
 mod acls;
 mod alter_partition;
+mod any_request;
 mod brokers;
 mod client_quotas;
 mod configs;
@@ -138,8 +139,9 @@ pub use question::{Decided, Question, Reply};
 pub use tally::Tally;
 pub use term::{Around, Term};
 
+use any_request::{AnyAnswer, AnyRequest};
 use brokers::NodeIdentity;
-use decision::{Answer, Context, Decision, Needs};
+use decision::{Answer, Context, Needs};
 use deferred_sync::DeferredSync;
 use driver::{Command, Driver, DriverThread, Pending, Shared};
 use envelope::Client;
@@ -586,31 +588,6 @@ impl Controller {
         closed.await.unwrap_or(Ok(()))
     }
 
-    /// Hands a decision to the thread and waits for its answer.
-    async fn decide<A: Answer>(
-        &self,
-        decide: impl Fn(&mut Context<'_>) -> Decision<A> + Send + Sync + 'static,
-    ) -> A {
-        let decide = Arc::new(decide);
-        let (reply, answer) = oneshot::channel();
-        let job = Pending::new(
-            {
-                let decide = Arc::clone(&decide);
-                move |context: &mut Context<'_>| decide(context)
-            },
-            reply,
-        );
-        self.send(Command::Decide(Box::new(job)));
-        // A job that could not be sent, or was not decided, is gone and its reply with it.
-        match answer.await {
-            Ok(answer) => answer,
-            Err(_) => {
-                let why = "The controller is shutting down.";
-                self.refuse_all(&*decide, &Refusal::new(ErrorCode::NotController, why))
-            }
-        }
-    }
-
     fn send(&self, command: Command) {
         if let Some(commands) = &*self.commands.lock() {
             let _ = commands.send(command);
@@ -618,11 +595,7 @@ impl Controller {
     }
 
     /// The answer that refuses everything: decided as ever, and then not done.
-    fn refuse_all<A: Answer>(
-        &self,
-        decide: &(impl Fn(&mut Context<'_>) -> Decision<A> + ?Sized),
-        refusal: &Refusal,
-    ) -> A {
+    fn refuse(&self, request: &AnyRequest, code: ErrorCode, why: &str) -> AnyAnswer {
         let mut builder = self.image().builder();
         let config = self.broker_config();
         let mut context = Context {
@@ -641,8 +614,8 @@ impl Controller {
             client: None,
             throttle_time_ms: 0,
         };
-        let mut answer = decide(&mut context).answer;
-        answer.refuse(refusal);
+        let mut answer = (request.decide)(&mut context).answer;
+        answer.refuse(&Refusal::new(code, why));
         answer
     }
 }

@@ -21,7 +21,7 @@ use super::socket::Socket;
 use super::tls::TlsServer;
 use super::{Limits, Peer, Service};
 use crate::config::ListenAddress;
-use crate::types::Clock;
+use crate::types::{Clock, task};
 
 /// How long to wait when the process has no file descriptor left for a connection.
 const NO_DESCRIPTORS_WAIT: Duration = Duration::from_millis(200);
@@ -275,7 +275,7 @@ impl<S: Service> Gate<S> {
     pub fn open(&self, listener: Listener) {
         let shared = Arc::clone(&self.shared);
         let alive = self.shared.alive.clone();
-        tokio::spawn(async move {
+        task::spawn(async move {
             let mut stop = shared.stop.subscribe();
             tokio::select! {
                 () = accept_forever(&shared, &listener) => {}
@@ -341,7 +341,7 @@ fn turn_away<S>(shared: &Shared<S>, socket: Socket, peer: &Peer, refused: Refuse
     debug!(peer, "refused: its address makes connections too fast (connection_creation_rate)");
     let Ok(held) = Arc::clone(&shared.held).try_acquire_owned() else { return };
     let (clock, mut stop) = (Arc::clone(&shared.clock.0), shared.stop.subscribe());
-    tokio::spawn(async move {
+    task::spawn(async move {
         tokio::select! {
             () = clock.wait(pause) => {}
             () = reading_stops(&mut stop) => {}
@@ -368,7 +368,7 @@ fn serve<S: Service>(shared: &Arc<Shared<S>>, socket: Socket, peer: Peer, place:
     let connection = open(shared, socket, &peer);
     let mut stop = shared.stop.subscribe();
     let alive = shared.alive.clone();
-    tokio::spawn(async move {
+    task::spawn(async move {
         let closed = connection.run(reading_stops(&mut stop)).await;
         say(&closed, &peer);
         drop((place, alive));
@@ -386,7 +386,7 @@ fn greet<S: Service>(
 ) {
     let mut stop = shared.stop.subscribe();
     let (shared, alive) = (Arc::clone(shared), shared.alive.clone());
-    tokio::spawn(async move {
+    task::spawn(async move {
         let patience = shared.limits.first_request_max;
         let greeted = tokio::select! {
             greeted = tls.greet(stream) => greeted.map_err(Closed::from),

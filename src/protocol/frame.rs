@@ -9,7 +9,8 @@ use thiserror::Error;
 
 use super::apis::{self, ApiKey};
 use super::codec::{
-    DecodeError, Decoder, EncodeError, EncodeFault, EncodedPiece, Encoder, Message, Request, UnknownTags,
+    AnyMessage, DecodeError, Decoder, EncodeError, EncodeFault, EncodedPiece, Encoder, Message, Request,
+    UnknownTags,
 };
 use super::messages::request_header::RequestHeader as WireRequestHeader;
 use super::messages::response_header::ResponseHeader as WireResponseHeader;
@@ -146,28 +147,42 @@ pub fn encode_request<R: Request>(
     version: i16,
     request: &R,
 ) -> Result<Vec<EncodedPiece>, EncodeError> {
+    encode_any_request(correlation_id, client_id, R::KEY, version, request)
+}
+
+/// [`encode_request`] of a request whose type is not known.
+///
+/// # Errors
+/// [`EncodeError`].
+pub fn encode_any_request(
+    correlation_id: i32,
+    client_id: Option<&Str>,
+    key: ApiKey,
+    version: i16,
+    request: &dyn AnyMessage,
+) -> Result<Vec<EncodedPiece>, EncodeError> {
     let mut encoder = framed();
     let header = RequestHeader {
-        api_key: R::KEY.key(),
+        api_key: key.key(),
         api_version: version,
         correlation_id,
         client_id: client_id.cloned(),
         unknown_tags: UnknownTags::default(),
     };
-    header.write(&mut encoder, apis::request_header_version(R::KEY, version));
-    request.encode(&mut encoder, version)?;
-    finish::<R>(encoder, version)
+    header.write(&mut encoder, apis::request_header_version(key, version));
+    request.encode_into(&mut encoder, version)?;
+    finish(encoder, request, version)
 }
 
 /// A whole response of this API with its size, ready to be sent.
 ///
 /// # Errors
 /// [`EncodeError`].
-pub fn encode_response<M: Message>(
+pub fn encode_response(
     correlation_id: i32,
     key: ApiKey,
     version: i16,
-    response: &M,
+    response: &dyn AnyMessage,
 ) -> Result<Vec<EncodedPiece>, EncodeError> {
     encode_throttled(correlation_id, key, version, response, |_| 0).map(|(pieces, _)| pieces)
 }
@@ -178,20 +193,20 @@ pub fn encode_response<M: Message>(
 ///
 /// # Errors
 /// [`EncodeError`].
-pub fn encode_throttled<M: Message>(
+pub fn encode_throttled(
     correlation_id: i32,
     key: ApiKey,
     version: i16,
-    response: &M,
+    response: &dyn AnyMessage,
     least_ms: impl FnOnce(usize) -> i32,
 ) -> Result<(Vec<EncodedPiece>, i32), EncodeError> {
     let mut encoder = framed();
     let header = WireResponseHeader { correlation_id, ..WireResponseHeader::default() };
     header.write(&mut encoder, apis::response_header_version(key, version));
-    response.encode(&mut encoder, version)?;
+    response.encode_into(&mut encoder, version)?;
     let hold_ms = least_ms(encoder.len());
     let hold_ms = encoder.hold_back(hold_ms);
-    Ok((finish::<M>(encoder, version)?, hold_ms))
+    Ok((finish(encoder, response, version)?, hold_ms))
 }
 
 /// An encoder that begins with room for the size.
@@ -201,10 +216,14 @@ fn framed() -> Encoder {
     encoder
 }
 
-fn finish<M: Message>(mut encoder: Encoder, version: i16) -> Result<Vec<EncodedPiece>, EncodeError> {
+fn finish(
+    mut encoder: Encoder,
+    message: &dyn AnyMessage,
+    version: i16,
+) -> Result<Vec<EncodedPiece>, EncodeError> {
     let length = encoder.len() - SIZE_PREFIX;
     let size = i32::try_from(length).map_err(|_| EncodeError {
-        message: M::NAME,
+        message: message.schema().name,
         version,
         fault: EncodeFault::TooLong { length },
     })?;

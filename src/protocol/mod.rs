@@ -20,8 +20,8 @@ mod text;
 
 pub use apis::{Api, ApiKey};
 pub use codec::{
-    DecodeError, DecodeFault, Decoder, EncodeError, EncodeFault, EncodedPiece, Encoder, Message, Records,
-    Request, UnknownTags, decode_whole, encode_to_bytes,
+    AnyMessage, DecodeError, DecodeFault, Decoder, EncodeError, EncodeFault, EncodedPiece, Encoder, Message,
+    Records, Request, UnknownTags, decode_whole, encode_to_bytes,
 };
 pub use errors::ErrorCode;
 pub use text::Str;

@@ -20,6 +20,7 @@ mod users;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use klamm_types::Boxed;
 use parking_lot::RwLock;
 use thiserror::Error;
 use tokio::net::TcpListener;
@@ -129,29 +130,34 @@ impl RunningRegistry {
     ///
     /// # Errors
     /// [`RegistryError`]: the topic cannot be read or written.
-    pub async fn start(options: RegistryOptions, listener: TcpListener) -> Result<Self, RegistryError> {
-        let address = listener.local_addr()?;
-        let RegistryOptions { cluster, logins, tls, host, topic, group, is_alone } = options;
-        topic::prepare(&cluster, &topic).await?;
-        let mut tasks = JoinSet::new();
-        let (log, reading) = Log::open(&cluster, &topic).await?;
-        tasks.spawn(reading);
-        log.catch_up().await?;
-        let identity = Identity {
-            host: host.unwrap_or_else(|| reached_at(address)),
-            port: address.port(),
-            scheme: if tls.is_some() { "https" } else { "http" },
-        };
-        let office = Arc::new(Office::new(identity, is_alone));
-        if !is_alone {
-            tasks.spawn(Arc::clone(&office).run(cluster.clone(), group));
-        }
-        let users = logins.map(|config| Users::new(config, cluster.bootstrap().clone(), topic));
-        let turn = tokio::sync::Mutex::default();
-        let state = log.shared();
-        let service = Service { log, office: Arc::clone(&office), users, tls, cluster, turn };
-        tasks.spawn(Arc::new(service).accept(listener));
-        Ok(Self { address, tasks, office, state })
+    pub fn start(
+        options: RegistryOptions,
+        listener: TcpListener,
+    ) -> Boxed<'static, Result<Self, RegistryError>> {
+        Box::pin(async move {
+            let address = listener.local_addr()?;
+            let RegistryOptions { cluster, logins, tls, host, topic, group, is_alone } = options;
+            topic::prepare(&cluster, &topic).await?;
+            let mut tasks = JoinSet::new();
+            let (log, reading) = Log::open(&cluster, &topic).await?;
+            tasks.spawn(reading);
+            log.catch_up().await?;
+            let identity = Identity {
+                host: host.unwrap_or_else(|| reached_at(address)),
+                port: address.port(),
+                scheme: if tls.is_some() { "https" } else { "http" },
+            };
+            let office = Arc::new(Office::new(identity, is_alone));
+            if !is_alone {
+                tasks.spawn(Arc::clone(&office).run(cluster.clone(), group));
+            }
+            let users = logins.map(|config| Users::new(config, cluster.bootstrap().clone(), topic));
+            let turn = tokio::sync::Mutex::default();
+            let state = log.shared();
+            let service = Service { log, office: Arc::clone(&office), users, tls, cluster, turn };
+            tasks.spawn(Arc::new(service).accept(listener));
+            Ok(Self { address, tasks, office, state })
+        })
     }
 
     /// Where it listens.

@@ -13,7 +13,7 @@ use super::partition::{Partition, PartitionError};
 use super::throttle::Throttle;
 use crate::config::BrokerConfig;
 use crate::net::outgoing::{Address, ConnectionOptions};
-use crate::types::{BrokerId, Clock};
+use crate::types::{BrokerId, Clock, task};
 
 /// What fetchers need of the broker that they run in.
 pub trait Sources: Send + Sync + 'static {
@@ -97,7 +97,7 @@ impl Inner {
             let inbox = Arc::new(Inbox::default());
             let (sources, throttle) = (Arc::clone(&fetchers.sources), Arc::clone(&fetchers.throttle));
             let fetcher = Fetcher::new(BrokerId(slot.0), sources, throttle, Arc::clone(&inbox));
-            Worker { inbox, task: tokio::spawn(fetcher.run()), partitions: 0 }
+            Worker { inbox, task: task::spawn(fetcher.run()), partitions: 0 }
         });
         worker.partitions += 1;
         worker.inbox.put(Order::Begin(Arc::clone(partition)));

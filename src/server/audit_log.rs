@@ -25,7 +25,7 @@ use tracing::{info, warn};
 use crate::metadata::audit::{self, Journal, Wish};
 use crate::protocol::ApiKey;
 use crate::security::rights::{Operation, ResourceType, Rule};
-use crate::types::{Clock, SystemClock, TopicName};
+use crate::types::{Clock, SystemClock, TopicName, task};
 
 /// How much waits to be written.
 const BYTES_MAX: usize = 4 << 20;
@@ -126,7 +126,7 @@ impl AuditLog {
     pub(super) fn into_file(self) -> Option<AuditFile> {
         let AuditTarget::File(path) = self.target else { return None };
         let lines = Arc::clone(&self.lines);
-        let task = tokio::spawn(async move { lines.write_to(&File(path)).await });
+        let task = task::spawn(async move { lines.write_to(&File(path)).await });
         Some(AuditFile { lines: self.lines, task })
     }
 }

@@ -12,7 +12,7 @@ use crate::controller::envelope::Client;
 use crate::metadata::{BrokerEndpoint, BrokerRegistration, Image, Origin, Rights};
 use crate::net::{Answer, Peer, Piece, Reply};
 use crate::protocol::frame::{RequestHeader, encode_throttled};
-use crate::protocol::{ApiKey, DecodeError, Decoder, EncodedPiece, ErrorCode, Message, Request, Str};
+use crate::protocol::{AnyMessage, ApiKey, DecodeError, Decoder, EncodedPiece, ErrorCode, Request, Str};
 use crate::security::rights::Authorizer;
 use crate::storage::Region;
 
@@ -129,7 +129,11 @@ impl Call {
     /// # Errors
     /// [`DecodeError`]: the bytes are not a request of this API and version.
     pub fn decode<R: Request>(&self) -> Result<R, DecodeError> {
-        R::decode(&mut Decoder::new(self.frame.slice(self.body_at..)), self.version)
+        R::decode(&mut self.body(), self.version)
+    }
+
+    fn body(&self) -> Decoder {
+        Decoder::new(self.frame.slice(self.body_at..))
     }
 
     /// What the client calls itself, in a buffer of its own.
@@ -145,12 +149,12 @@ impl Call {
     }
 
     /// The answer, in the request's own version.
-    pub fn answer<M: Message>(&self, response: &M) -> Answer {
+    pub fn answer(&self, response: &dyn AnyMessage) -> Answer {
         self.answer_in_version(self.version, response, Vec::new())
     }
 
     /// The answer in a given version, its gaps filled with `regions` in order.
-    pub fn answer_in_version<M: Message>(&self, version: i16, response: &M, regions: Vec<Region>) -> Answer {
+    pub fn answer_in_version(&self, version: i16, response: &dyn AnyMessage, regions: Vec<Region>) -> Answer {
         let least_ms = |bytes| self.charge.as_ref().map_or(0, |charge| charge.settle(self.key, bytes));
         match encode_throttled(self.correlation_id, self.key, version, response, least_ms) {
             Ok((pieces, hold_ms)) => hold(fill(pieces, regions), hold_ms),
@@ -176,7 +180,7 @@ impl Call {
     }
 
     /// The answer, ready at once.
-    pub fn reply<M: Message>(&self, response: &M) -> Reply {
+    pub fn reply(&self, response: &dyn AnyMessage) -> Reply {
         Reply::Now(self.answer(response))
     }
 }

@@ -1,11 +1,16 @@
-//! How many connections the broker takes, by its configuration.
+//! How many connections the broker takes, and what each may use, by its configuration.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
+use std::time::Duration;
 
 use super::start::StartError;
 use crate::config::{self, BrokerConfig, SecurityProtocol};
+use crate::net::Limits;
 use crate::net::quotas::{ConnectionLimit, ConnectionLimits};
+
+/// A time that does not come, and can be added to another all the same.
+const NEVER_MS: u64 = i64::MAX as u64;
 
 /// The limits of clients and brokers.
 ///
@@ -23,6 +28,18 @@ pub(super) fn of(config: &BrokerConfig) -> Result<ConnectionLimits, StartError> 
         overrides: overrides(config)?,
         window: config.quota_windows.clients,
     })
+}
+
+/// What one connection may use.
+pub(super) fn of_each(config: &BrokerConfig) -> Limits {
+    let defaults = Limits::default();
+    Limits {
+        request_bytes_max: config.socket_request_max_bytes as usize,
+        idle_max: Duration::from_millis(u64::try_from(config.connections_max_idle_ms).unwrap_or(NEVER_MS)),
+        send_buffer_bytes: config.socket_send_buffer_bytes.map(|bytes| bytes as usize),
+        receive_buffer_bytes: config.socket_receive_buffer_bytes.map(|bytes| bytes as usize),
+        ..defaults
+    }
 }
 
 /// The listener by which other brokers come, where clients have another one.

@@ -18,7 +18,7 @@ use crate::net::Reply;
 use crate::net::outgoing::{Address, knock};
 use crate::protocol::messages::broker_heartbeat_request::BrokerHeartbeatRequest;
 use crate::protocol::{DecodeError, ErrorCode};
-use crate::types::{Clock as _, SystemClock};
+use crate::types::{Clock as _, SystemClock, task};
 
 /// How long a port may take to answer; one that takes longer refuses nothing.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -77,7 +77,7 @@ pub(super) async fn watch(controller: Controller, own: i32) {
     loop {
         if leader.borrow_and_update().is_active {
             for broker in controller.image().brokers().values().filter(|broker| broker.id != own) {
-                tokio::spawn(probe(controller.clone(), broker.id, broker.epoch));
+                task::spawn(probe(controller.clone(), broker.id, broker.epoch));
             }
         }
         if leader.changed().await.is_err() {

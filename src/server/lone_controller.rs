@@ -14,7 +14,7 @@ use super::quorum::door::Door;
 use super::running_node::{DRAIN_PATIENCE, StopError, mark_clean};
 use crate::controller::Controller;
 use crate::storage::LogDirectories;
-use crate::types::Clock;
+use crate::types::{Clock, task};
 
 /// How often the metadata log is looked at: its retention, snapshots by time, and whether its disk works.
 const METADATA_LOOK: Duration = Duration::from_secs(60);
@@ -46,12 +46,12 @@ impl LoneController {
     ) -> Self {
         let node_id = registration.node_id;
         let tasks = vec![
-            tokio::spawn(register(controller.clone(), registration, Arc::clone(&clock))),
-            tokio::spawn(maintain(controller.clone(), Arc::clone(&clock))),
-            tokio::spawn(controller.clone().remove_expired_tokens()),
-            tokio::spawn(lifeline::watch(controller.clone(), node_id)),
-            tokio::spawn(waiting),
-            tokio::spawn(Arc::clone(&certificates).watch(Arc::clone(&clock))),
+            task::spawn(register(controller.clone(), registration, Arc::clone(&clock))),
+            task::spawn(maintain(controller.clone(), Arc::clone(&clock))),
+            task::spawn(controller.clone().remove_expired_tokens()),
+            task::spawn(lifeline::watch(controller.clone(), node_id)),
+            task::spawn(waiting),
+            task::spawn(Arc::clone(&certificates).watch(Arc::clone(&clock))),
         ];
         Self { controller, door, directories, clock, certificates, tasks }
     }

@@ -6,12 +6,11 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use crate::acknowledgement::until_safe;
+use crate::coordinators::setting;
 use crate::error_map::{self, Failure};
 use crate::metadata::rights::Allowed;
 use crate::node::Node;
-use crate::protocol::messages::create_topics_request::{
-    CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
-};
+use crate::protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
 use crate::protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use crate::protocol::messages::produce_response::ProduceResponse;
 use crate::protocol::{ErrorCode, Records, Str};
@@ -67,14 +66,9 @@ async fn write_here(node: &Node, topic: &str, index: i32, mut records: Bytes) ->
 /// # Errors
 /// The controller refuses.
 pub async fn make_topic(node: &Node, topic: &str, settings: &[(&str, &str)]) -> Result<(), ErrorCode> {
-    let setting = |&(name, value): &(&str, &str)| CreatableTopicConfig {
-        name: name.into(),
-        value: Some(value.into()),
-        ..CreatableTopicConfig::default()
-    };
     let topic = CreatableTopic {
         name: topic.into(),
-        configs: settings.iter().map(setting).collect(),
+        configs: settings.iter().map(|(name, value)| setting(name, value)).collect(),
         num_partitions: -1,
         replication_factor: -1,
         ..CreatableTopic::default()

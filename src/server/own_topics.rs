@@ -19,7 +19,7 @@ use crate::protocol::messages::create_topics_request::{
 };
 use crate::protocol::messages::create_topics_response::CreatableTopicResult;
 use crate::protocol::{ErrorCode, Str};
-use crate::types::TopicName;
+use crate::types::{TopicName, task};
 
 /// The pause before the cluster is asked again.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -59,7 +59,7 @@ impl RunningNode {
             info!("topic {} waits until there are {} brokers", topic.name, brokers_needed(node, topic));
         }
         if !waiting.is_empty() {
-            serving.tasks.push(tokio::spawn(make_later(Arc::clone(node), waiting)));
+            serving.tasks.push(task::spawn(make_later(Arc::clone(node), waiting)));
         }
         Ok(())
     }

@@ -24,6 +24,7 @@ use crate::net::socket::Socket;
 use crate::schema_check::KnowSchemas;
 use crate::security::Principal;
 use crate::storage::{LogDirectories, LogPoint};
+use crate::types::{Boxed, task};
 
 /// How long a stop waits for clients to take the answers they are owed.
 pub(super) const DRAIN_PATIENCE: Duration = Duration::from_secs(5);
@@ -167,7 +168,7 @@ impl RunningNode {
     pub fn write_audit(&mut self, log: AuditLog) -> Option<AuditFile> {
         if let (Part::Broker(serving), Some((topic, lines))) = (&mut self.part, log.for_topic()) {
             let node = Arc::clone(&serving.node);
-            serving.workers.push(tokio::spawn(audit_topic::run(node, topic, lines)));
+            serving.workers.push(task::spawn(audit_topic::run(node, topic, lines)));
         }
         log.into_file()
     }
@@ -188,14 +189,16 @@ impl RunningNode {
     ///
     /// # Errors
     /// [`StopError`]: not every directory is clean.
-    pub async fn shutdown(self) -> Result<(), StopError> {
-        let Self { part, ready: _, watched } = self;
-        let stopped = match part {
-            Part::Broker(serving) => serving.shutdown().await,
-            Part::Controller(controller) => controller.shutdown().await,
-        };
-        drop(watched);
-        stopped
+    pub fn shutdown(self) -> Boxed<'static, Result<(), StopError>> {
+        Box::pin(async move {
+            let Self { part, ready: _, watched } = self;
+            let stopped = match part {
+                Part::Broker(serving) => serving.shutdown().await,
+                Part::Controller(controller) => controller.shutdown().await,
+            };
+            drop(watched);
+            stopped
+        })
     }
 }
 

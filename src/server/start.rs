@@ -44,7 +44,6 @@ use crate::coordinator::share::state::Shard as ShareShard;
 use crate::coordinator::transactions::Shard as TransactionShard;
 use crate::metadata::BrokerEndpoint;
 use crate::metadata::rights::authorizer_of;
-use crate::net::Limits;
 use crate::net::budget::Budget;
 use crate::net::listener::{BindError, Gate, Listener};
 use crate::net::quotas::{ConnectionLimits, ConnectionQuotas};
@@ -53,10 +52,8 @@ use crate::protocol::ErrorCode;
 use crate::replication::{Fetchers, Partitions, SessionCache, Throttle};
 use crate::security::quotas::AddressRates;
 use crate::storage::{DirectoryError, Disk, LogDirectories, RealDisk, StorageError};
-use crate::types::{BrokerId, Clock, SystemClock, print_duration, random};
+use crate::types::{Boxed, BrokerId, Clock, SystemClock, print_duration, random, task};
 
-/// A time that does not come, and can be added to another all the same.
-const NEVER_MS: u64 = i64::MAX as u64;
 /// The node id of a directory that has none, where nobody gives one.
 const DEFAULT_NODE_ID: i32 = 1;
 /// How many connections may wait to be accepted at least. Thousands of clients come back at once after a start, and one that
@@ -159,7 +156,11 @@ impl RunningNode {
     ///
     /// # Errors
     /// [`StartError`], with what to do about it.
-    pub async fn start(options: NodeOptions) -> Result<Self, StartError> {
+    pub fn start(options: NodeOptions) -> Boxed<'static, Result<Self, StartError>> {
+        Box::pin(Self::open(options))
+    }
+
+    async fn open(options: NodeOptions) -> Result<Self, StartError> {
         let NodeOptions { config, clock, disk, listens, awaits_schemas } = options;
         let threads = available_parallelism().map_or(2, usize::from);
         let (config, watched) = if listens {
@@ -202,7 +203,7 @@ impl RunningNode {
         let config = node.config();
         node.schemas.set_awaited(awaits_schemas);
         let node_id = node.id.0;
-        let limits = limits(&config);
+        let limits = connection_limits::of_each(&config);
         let rates = AddressRates::of(node.image().client_quotas());
         let quotas = ConnectionQuotas::new(Arc::clone(&node.clock), connection_limits, rates);
         limit_connections(&quotas, &config);
@@ -221,29 +222,29 @@ impl RunningNode {
             untold.tell(&node).await;
         }
         let mut tasks = vec![
-            tokio::spawn(coordinators::run::<GroupShard>(Arc::clone(&node))),
-            tokio::spawn(coordinators::run::<TransactionShard>(Arc::clone(&node))),
-            tokio::spawn(coordinators::run::<ShareShard>(Arc::clone(&node))),
-            tokio::spawn(Arc::clone(&node.certificates).watch(Arc::clone(&node.clock))),
-            tokio::spawn(node.controller.clone().remove_expired_tokens()),
-            tokio::spawn(Arc::clone(&node.logins).keep_keys()),
+            task::spawn(coordinators::run::<GroupShard>(Arc::clone(&node))),
+            task::spawn(coordinators::run::<TransactionShard>(Arc::clone(&node))),
+            task::spawn(coordinators::run::<ShareShard>(Arc::clone(&node))),
+            task::spawn(Arc::clone(&node.certificates).watch(Arc::clone(&node.clock))),
+            task::spawn(node.controller.clone().remove_expired_tokens()),
+            task::spawn(Arc::clone(&node.logins).keep_keys()),
         ];
         node.groups.follow(&node);
         node.transactions.follow(&node);
         node.share_states.follow(&node);
         let mut workers = vec![
-            tokio::spawn(follow(Arc::clone(&node), quotas)),
-            tokio::spawn(housekeeping::run(Arc::clone(&node))),
-            tokio::spawn(cleaner::run(Arc::clone(&node))),
-            tokio::spawn(mover::run(Arc::clone(&node))),
-            tokio::spawn(isr::run(Arc::clone(&node))),
-            tokio::spawn(replica_directories::run(Arc::clone(&node), untold)),
+            task::spawn(follow(Arc::clone(&node), quotas)),
+            task::spawn(housekeeping::run(Arc::clone(&node))),
+            task::spawn(cleaner::run(Arc::clone(&node))),
+            task::spawn(mover::run(Arc::clone(&node))),
+            task::spawn(isr::run(Arc::clone(&node))),
+            task::spawn(replica_directories::run(Arc::clone(&node), untold)),
         ];
         if let Some(registration) = registration.clone() {
-            workers.push(tokio::spawn(lifecycle::run(Arc::clone(&node), registration)));
-            tasks.push(tokio::spawn(lifeline::watch(node.controller.clone(), node_id)));
+            workers.push(task::spawn(lifecycle::run(Arc::clone(&node), registration)));
+            tasks.push(task::spawn(lifeline::watch(node.controller.clone(), node_id)));
             let calls = node.calls.controllers.clone();
-            tasks.push(tokio::spawn(leaderless::watch(node.controller.clone(), node.config(), calls)));
+            tasks.push(task::spawn(leaderless::watch(node.controller.clone(), node.config(), calls)));
         }
         listeners.into_iter().for_each(|listener| gate.open(listener));
         if registration.is_some() {
@@ -403,7 +404,7 @@ fn open_logs(opened: Opened, threads: usize) -> Result<Arc<Node>, StartError> {
 fn open_quorum(opened: &Opened, listeners: Vec<Listener>, runtime: DoorRuntime) -> Door {
     let Opened { controller, cluster_id, node_id, config, logins, .. } = opened;
     let service = QuorumService::new(controller, cluster_id, *node_id, config, logins);
-    let limits = limits(&opened.config);
+    let limits = connection_limits::of_each(&opened.config);
     let clock = Arc::clone(&opened.clock);
     let quotas = ConnectionQuotas::new(clock, ConnectionLimits::none(), AddressRates::default());
     let gate = Gate::new(service, limits, quotas, Budget::new(usize::MAX / 2), Arc::clone(&opened.clock));
@@ -685,15 +686,4 @@ fn endpoint(advertised: &AdvertisedListener, bound: Option<&ListenAddress>) -> B
 pub(super) fn host_name() -> String {
     let name = nix::unistd::gethostname().ok().and_then(|name| name.into_string().ok());
     name.unwrap_or_else(|| "localhost".to_owned())
-}
-
-fn limits(config: &BrokerConfig) -> Limits {
-    let defaults = Limits::default();
-    Limits {
-        request_bytes_max: config.socket_request_max_bytes as usize,
-        idle_max: Duration::from_millis(u64::try_from(config.connections_max_idle_ms).unwrap_or(NEVER_MS)),
-        send_buffer_bytes: config.socket_send_buffer_bytes.map(|bytes| bytes as usize),
-        receive_buffer_bytes: config.socket_receive_buffer_bytes.map(|bytes| bytes as usize),
-        ..defaults
-    }
 }

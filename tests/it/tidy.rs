@@ -9,7 +9,7 @@ const SERVER_DOORS: &[&str] = &["cli/serve.rs", "cli/embedded.rs"];
 
 /// Modules that decide and do not act, and the files among them that may act.
 const PURE: &[(&str, &[&str])] = &[
-    ("types", &["types/clock.rs", "types/random.rs"]),
+    ("types", &["types/clock.rs", "types/random.rs", "types/task.rs"]),
     ("config", &[]),
     ("security", &[]),
     ("record", &[]),

@@ -14,6 +14,7 @@ use crate::client::{
     Bootstrap, ClientOptions, Cluster, Delivery, NewRecord, Producer, ProducerOptions, TopicHandle,
 };
 use crate::exit::usage;
+use crate::runtime::Runtime;
 use crate::types::{TopicName, random};
 
 /// How often counts are written.
@@ -78,7 +79,7 @@ impl Auditor {
         let (ready, is_ready) = std::sync::mpsc::channel();
         let counted = Arc::clone(&tally);
         let work = move || {
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+            let runtime = Runtime::new(0)?;
             runtime.block_on(async {
                 let mut writer = match Writer::open(bootstrap, client, &topic, identity).await {
                     Ok(writer) => writer,

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{bail, ensure};
-use tokio::runtime::Runtime;
 use tokio::sync::watch;
 
 use super::latency::stamping_senders;
@@ -18,6 +17,7 @@ use crate::client::{
 };
 use crate::groups::delete_group;
 use crate::output::Output;
+use crate::runtime::Runtime;
 use crate::types::{ByteSize, TopicName, TopicPartition, random};
 
 /// How long the members may take to get their partitions.
@@ -152,7 +152,7 @@ impl<'a> Member<'a> {
         left: &Arc<watch::Sender<u64>>,
         origin: Instant,
     ) -> anyhow::Result<Self> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let runtime = Runtime::new(0)?;
         let mut connection = args.shared.connection();
         // A cluster's first share group waits for two internal topics.
         connection.timeout.is_given = false;

@@ -17,7 +17,7 @@ use crate::record::{
     BatchError, BatchHeader, BatchRef, ControlKey, ControlType, InflateLimits, Scratch, batches,
 };
 use crate::storage::reader::{LogCursor, LogReader};
-use crate::types::{Clock, Offset, TopicPartition, Uuid};
+use crate::types::{Clock, Offset, TopicPartition, Uuid, task};
 
 /// So much is read at once, and so much where one record is wanted.
 const READ_BYTES: usize = 1 << 20;
@@ -52,7 +52,7 @@ pub(super) fn start(
     }
     let (tell, pulled) = mpsc::channel(WAITING_MAX);
     let count = readers.len();
-    tokio::spawn(run(directory, readers, is_committed_only, clock, tell));
+    task::spawn(run(directory, readers, is_committed_only, clock, tell));
     Ok(Consumer::of(pulled, count))
 }
 

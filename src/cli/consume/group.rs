@@ -11,7 +11,6 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
-use tokio::runtime::Runtime;
 
 use crate::args::Target;
 use crate::client::{
@@ -22,6 +21,7 @@ use crate::exit::{Exit, StdoutClosed, usage};
 use crate::output::Output;
 use crate::protocol::ErrorCode;
 use crate::queries::{EARLIEST, LATEST, offsets_at};
+use crate::runtime::Runtime;
 use crate::types::{Clock, TopicName, TopicPartition, random};
 
 use super::positions::Positions;
@@ -61,7 +61,7 @@ pub(super) fn run(
         true => CommitWhen::After,
         false => CommitWhen::Never,
     });
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
+    let runtime = Runtime::new(2)?;
     let _inside = runtime.enter();
     let cluster = runtime.block_on(Cluster::connect(bootstrap, config.client.clone()))?;
     runtime.block_on(check_topics(&cluster, &subscription))?;

@@ -17,7 +17,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use tokio::runtime::Runtime;
 use tokio::sync::Notify;
 
 use crate::args::{Connection, Target};
@@ -30,6 +29,7 @@ use crate::format::{JSON, has_no_verb};
 use crate::output::Output;
 use crate::partitions::parse_ranges;
 use crate::query::Query;
+use crate::runtime::Runtime;
 use crate::schemas::{Decoder, RegistryArgs};
 use crate::types::{Clock, SystemClock, TopicName, TopicPartition, Uuid, parse_duration};
 
@@ -162,7 +162,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     }
     let mut printer = printer(args)?;
     // Schemas are asked for between two records, by the thread that prints them.
-    let asking = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
+    let asking = Runtime::new(1)?;
     if args.registry.named().is_some() || !args.conditions.is_empty() {
         let found = asking.block_on(args.registry.found(&args.connection, output))?;
         let registry = found.named().map(|_| found.registry(&config)).transpose()?;
@@ -202,7 +202,7 @@ fn read(
     if printer.is_done() {
         return Ok(Exit::Done);
     }
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
+    let runtime = Runtime::new(2)?;
     let _inside = runtime.enter();
     let source = match args.connection.target()? {
         Target::Cluster(list) => runtime.block_on(Source::cluster(&list, config))?,

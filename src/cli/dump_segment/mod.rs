@@ -26,6 +26,7 @@ use crate::dump_segment::range::{Bound, Range};
 use crate::exit::{Exit, usage};
 use crate::output::Output;
 use crate::query::Query;
+use crate::runtime::Runtime;
 use crate::schemas::{Decoder, RegistryArgs};
 use crate::storage::{Disk, RealDisk};
 use crate::types::{Clock, SystemClock};
@@ -198,7 +199,7 @@ pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
         .iter()
         .map(|text| Query::compile(text).map_err(|why| usage(format!("'--where {text}': {why}"))));
     let conditions = conditions.collect::<anyhow::Result<_>>()?;
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
+    let runtime = Runtime::new(1)?;
     let registry =
         args.registry.named().map(|_| args.registry.registry(&ClientConfig::default())).transpose()?;
     let mut dump = Dump::new(RealDisk::new(), &args.kafka, args.json, range, output);

@@ -19,6 +19,7 @@ use crate::format::output::OutputFormat;
 use crate::format::{JSON, has_no_verb};
 use crate::output::Output;
 use crate::record::Codec;
+use crate::runtime::Runtime;
 use crate::types::{TopicName, parse_duration, random};
 
 use shares::Pace;
@@ -149,7 +150,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         return Err(usage("a consumer group needs a server: say which with '-b HOST:PORT'"));
     };
     let bootstrap = Bootstrap::parse(&list).map_err(|error| usage(format!("'--bootstrap': {error}")))?;
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
+    let runtime = Runtime::new(2)?;
     let interrupt = Interrupt::listen(&runtime, true);
     let heard = Arc::clone(&interrupt);
     let outcome = runtime.block_on(async {

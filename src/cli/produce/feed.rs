@@ -11,7 +11,6 @@ use std::time::Duration;
 use anyhow::Context as _;
 use indicatif::ProgressBar;
 use parking_lot::Mutex;
-use tokio::runtime::Runtime;
 use tokio::sync::{Notify, mpsc};
 
 use crate::audit::Tally;
@@ -21,6 +20,7 @@ use crate::format::InputRecord;
 use crate::format::input::{Resume, Splitter, Take};
 use crate::output::Output;
 use crate::record::{HeaderRef, NOT_BEFORE_HEADER};
+use crate::runtime::Runtime;
 use crate::schemas::Encoder;
 use crate::types::Clock;
 

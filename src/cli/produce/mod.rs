@@ -23,6 +23,7 @@ use crate::format::input::{Delimited, InputFormat, Splitter};
 use crate::format::{JSON, has_no_verb};
 use crate::output::Output;
 use crate::record::Codec;
+use crate::runtime::Runtime;
 use crate::schemas::{Encoder, RegistryArgs};
 use crate::types::{Clock, SystemClock, TopicName, parse_duration, parse_time};
 
@@ -195,7 +196,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         .then(|| Commits { every: args.commit_every, timeout: config.producer.transaction_timeout() });
     let auditor = Auditor::start(&args.audit, Side::Produced, None, &args.connection, &config.client)?;
     let tally = auditor.as_ref().map(Auditor::tally);
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
+    let runtime = Runtime::new(2)?;
     if args.schema.is_some() || args.key_schema.is_some() {
         let named = runtime.block_on(args.registry.found(&args.connection, output))?;
         let registry = named.registry(&config)?;

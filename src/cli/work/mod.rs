@@ -18,6 +18,7 @@ use crate::exit::{Exit, Signals, usage};
 use crate::format::JSON;
 use crate::output::Output;
 use crate::pipe::look_of;
+use crate::runtime::Runtime;
 use crate::types::{TopicName, parse_duration};
 
 use worker::Worker;
@@ -131,7 +132,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     if let Target::Dir(dir) = args.connection.target()? {
         Directory::open(&dir)?;
     }
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
+    let runtime = Runtime::new(2)?;
     runtime.block_on(async {
         let (cluster, embedded) = args.connection.open(output).await?;
         let outcome = work(args, look, &config, &cluster, output).await;

@@ -28,7 +28,7 @@ use tokio::sync::mpsc;
 
 use crate::protocol::ErrorCode;
 use crate::record::BatchError;
-use crate::types::{TopicPartition, Uuid, print_duration};
+use crate::types::{TopicPartition, Uuid, print_duration, task};
 
 use super::cluster::Cluster;
 use super::config::ConsumerOptions;
@@ -141,7 +141,7 @@ impl Consumer {
     pub fn start(cluster: &Cluster, options: &ConsumerOptions, assignments: Vec<Assignment>) -> Self {
         let (tell, pulled) = mpsc::channel(WAITING_MAX);
         let left = assignments.len();
-        tokio::spawn(router::run(cluster.clone(), options.clone(), assignments, tell));
+        task::spawn(router::run(cluster.clone(), options.clone(), assignments, tell));
         Self { pulled, left }
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 
 use crate::protocol::ErrorCode;
-use crate::types::BrokerId;
+use crate::types::{BrokerId, task};
 
 use super::super::cluster::{Cluster, Lane};
 use super::super::config::ConsumerOptions;
@@ -200,7 +200,7 @@ fn hand_over(
     let _ = puller.send(places);
     pullers.insert(leader, puller);
     let setting = setting.clone();
-    tokio::spawn(async move {
+    task::spawn(async move {
         match setting.cluster.connection(leader, Lane::Fetch).await {
             Ok(connection) => puller::run(setting, (leader, connection), inbox).await,
             Err(error) => puller::give_back(&setting, inbox, &error).await,

@@ -32,7 +32,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
 use crate::protocol::Str;
-use crate::types::TopicPartition;
+use crate::types::{TopicPartition, task};
 
 use super::config::{GroupOptions, GroupProtocol};
 use super::error::ClientError;
@@ -155,7 +155,7 @@ impl Membership {
         let reader = driver::Reader { busy_since: Arc::clone(&busy_since), patience };
         let driver =
             driver::Driver::new(group.clone(), protocol, subscription, Arc::clone(&identity), reader);
-        let task = tokio::spawn(driver.run(tell, given));
+        let task = task::spawn(driver.run(tell, given));
         Self { events, commands, identity, busy_since, group: group.clone(), task }
     }
 

@@ -24,7 +24,7 @@ use thiserror::Error;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::record::{BATCH_HEADER_SIZE, BatchBuilder, HeaderRef};
-use crate::types::random;
+use crate::types::{random, task};
 
 use super::cluster::Cluster;
 use super::config::{Acks, ConfigError, ProducerOptions};
@@ -143,7 +143,7 @@ impl Producer {
             deliveries,
             events.downgrade(),
         );
-        tokio::spawn(sender.run(heard));
+        task::spawn(sender.run(heard));
         let producer = Self {
             transactions: Transactions::new(&cluster, &options),
             cluster,

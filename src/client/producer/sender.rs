@@ -18,7 +18,7 @@ use crate::net::outgoing::{Connection, Pending, Written};
 use crate::protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use crate::protocol::messages::produce_response::ProduceResponse;
 use crate::protocol::{ErrorCode, Records};
-use crate::types::{BrokerId, Uuid};
+use crate::types::{BrokerId, Uuid, task};
 
 use super::super::cluster::{Cluster, Lane};
 use super::super::config::{Acks, ProducerOptions};
@@ -234,7 +234,7 @@ impl Sender {
     fn beside(&self, work: impl Future<Output = Event> + Send + 'static) {
         // A producer that is gone has nothing more to be told, but for batches: they end in `run`.
         if let Some(events) = self.events.upgrade() {
-            tokio::spawn(async move {
+            task::spawn(async move {
                 let _ = events.send(work.await);
             });
         }
@@ -384,7 +384,7 @@ impl Sender {
         let before = link.newest.replace(heard);
         let Some(events) = self.events.upgrade() else { return };
         let (cluster, connection) = (self.cluster.clone(), connection.clone());
-        tokio::spawn(async move {
+        task::spawn(async move {
             let answer = match waiting {
                 Started::Answered(pending) => cluster.answer((broker, &connection), pending.answer()).await,
                 Started::Unanswered(written) => written.done().await.map(|()| ProduceResponse::default()),

@@ -22,7 +22,8 @@ use tokio::task::{AbortHandle, JoinSet};
 use crate::protocol::frame::{self, ResponseHeader};
 use crate::protocol::messages::api_versions_request::ApiVersionsRequest;
 use crate::protocol::messages::api_versions_response::ApiVersionsResponse;
-use crate::protocol::{ApiKey, Decoder, EncodedPiece, ErrorCode, Message, Request, Str};
+use crate::protocol::{AnyMessage, ApiKey, Decoder, EncodedPiece, ErrorCode, Message, Request, Str};
+use crate::types::{Boxed, task};
 
 use super::address::Address;
 use super::error::ConnectionError;
@@ -105,26 +106,29 @@ impl Connection {
     ///
     /// # Errors
     /// As [`Connection::connect`].
-    pub async fn connect_until(
-        target: &Target<'_>,
-        options: &ConnectionOptions,
+    pub fn connect_until<'a>(
+        target: &'a Target<'a>,
+        options: &'a ConnectionOptions,
         deadline: Duration,
-    ) -> Result<Self, ConnectionError> {
-        let peer: Arc<str> = target.to_string().into();
-        let mut options = options.clone();
-        if matches!(target, Target::Dial(_)) {
-            // Whoever is in this process need not prove who it is.
-            options.login = None;
-        }
-        let connecting = async {
-            let ways =
-                stream::ways(target, options.tls.as_ref()).await.map_err(|error| refused(&peer, error))?;
-            Self::connect_by_any(&peer, ways, &options, deadline).await
-        };
-        tokio::select! {
-            outcome = connecting => outcome,
-            () = options.clock.wait_until(deadline) => Err(refused(&peer, io::ErrorKind::TimedOut.into())),
-        }
+    ) -> Boxed<'a, Result<Self, ConnectionError>> {
+        Box::pin(async move {
+            let peer: Arc<str> = target.to_string().into();
+            let mut options = options.clone();
+            if matches!(target, Target::Dial(_)) {
+                // Whoever is in this process need not prove who it is.
+                options.login = None;
+            }
+            let connecting = async {
+                let ways = stream::ways(target, options.tls.as_ref())
+                    .await
+                    .map_err(|error| refused(&peer, error))?;
+                Self::connect_by_any(&peer, ways, &options, deadline).await
+            };
+            tokio::select! {
+                outcome = connecting => outcome,
+                () = options.clock.wait_until(deadline) => Err(refused(&peer, io::ErrorKind::TimedOut.into())),
+            }
+        })
     }
 
     /// The first connection that comes about. Who refuses, and who says nothing for a while, has the next way tried as
@@ -218,8 +222,8 @@ impl Connection {
             keeper: OnceLock::new(),
         });
         // The tasks hold the shared state weakly: what nobody waits for need not be read.
-        let reader = tokio::spawn(read_answers(Arc::downgrade(&shared), halves.0));
-        let writer = tokio::spawn(write_requests(Arc::downgrade(&shared), halves.1, queued));
+        let reader = task::spawn(read_answers(Arc::downgrade(&shared), halves.0));
+        let writer = task::spawn(write_requests(Arc::downgrade(&shared), halves.1, queued));
         let _ = shared.tasks.set([reader.abort_handle(), writer.abort_handle()]);
         Self { shared }
     }
@@ -242,7 +246,7 @@ impl Connection {
     /// # Errors
     /// [`ConnectionError::UnsupportedVersion`] where there is none.
     pub fn version_of<R: Request>(&self, at_most: i16) -> Result<i16, ConnectionError> {
-        self.versions().choose::<R>(at_most, &self.shared.peer)
+        self.versions().choose(R::KEY, at_most, &self.shared.peer)
     }
 
     /// Why this connection is of no more use; `None` while it is.
@@ -262,7 +266,7 @@ impl Connection {
 
     /// Runs `keeper` for as long as somebody has the connection.
     pub(super) fn keep_by(&self, keeper: impl Future<Output = ()> + Send + 'static) {
-        let _ = self.shared.keeper.set(tokio::spawn(keeper).abort_handle());
+        let _ = self.shared.keeper.set(task::spawn(keeper).abort_handle());
     }
 
     /// Sends nothing but a login from now on, or everything that has waited for it.
@@ -293,6 +297,15 @@ impl Connection {
         self.start(request, version, self.shared.options.request_timeout)?.answer().await
     }
 
+    /// Sends a request of any type, and waits for the frame of its answer.
+    ///
+    /// # Errors
+    /// As [`Connection::call`].
+    pub async fn call_any(&self, api: ApiKey, request: &(dyn AnyMessage + Sync), version: i16) -> Answer {
+        let asked = self.start_any(api, request, version, self.shared.options.request_timeout)?;
+        asked.frame().await
+    }
+
     /// Queues `request` and returns before it is answered. Requests go out in the order of these calls.
     ///
     /// # Errors
@@ -303,9 +316,19 @@ impl Connection {
         version: i16,
         timeout: Duration,
     ) -> Result<Pending<R>, ConnectionError> {
+        Ok(Pending { asked: self.start_any(R::KEY, request, version, timeout)?, request: PhantomData })
+    }
+
+    fn start_any(
+        &self,
+        api: ApiKey,
+        request: &dyn AnyMessage,
+        version: i16,
+        timeout: Duration,
+    ) -> Result<Asked, ConnectionError> {
         let (answer, receiver) = oneshot::channel();
-        self.shared.queue_request(request, version, Some(answer), None)?;
-        Ok(Pending { shared: Arc::clone(&self.shared), receiver, version, timeout, request: PhantomData })
+        self.shared.queue_request(api, request, version, Some(answer), None)?;
+        Ok(Asked { shared: Arc::clone(&self.shared), receiver, api, version, timeout })
     }
 
     /// Queues a request that the broker does not answer: Produce with acks=0.
@@ -315,7 +338,7 @@ impl Connection {
         version: i16,
     ) -> Result<Written, ConnectionError> {
         let (written, receiver) = oneshot::channel();
-        self.shared.queue_request(request, version, None, Some(written))?;
+        self.shared.queue_request(R::KEY, request, version, None, Some(written))?;
         Ok(Written { shared: Arc::clone(&self.shared), receiver })
     }
 
@@ -330,7 +353,7 @@ impl Connection {
         loop {
             let timeout = self.shared.options.connect_timeout;
             let pending = self.start(&request, version, timeout)?;
-            let frame = pending.raw().await?;
+            let frame = pending.asked.frame().await?;
             let (code, response) = self.decode_api_versions(&frame, version)?;
             if code == ErrorCode::UnsupportedVersion && version > 0 {
                 let theirs = ApiVersions::new(&response).range(ApiKey::ApiVersions);
@@ -360,18 +383,24 @@ impl Connection {
 
 /// A request that was queued and not yet answered. Dropping it is fine: the answer is then thrown away.
 pub struct Pending<R: Request> {
+    asked: Asked,
+    request: PhantomData<fn() -> R>,
+}
+
+/// What is the same for all types of requests.
+struct Asked {
+    api: ApiKey,
     shared: Arc<Shared>,
     receiver: oneshot::Receiver<Answer>,
     version: i16,
     timeout: Duration,
-    request: PhantomData<fn() -> R>,
 }
 
 impl<R: Request> Pending<R> {
     /// The version that was sent.
     #[must_use]
     pub fn version(&self) -> i16 {
-        self.version
+        self.asked.version
     }
 
     /// Waits for the answer.
@@ -380,26 +409,30 @@ impl<R: Request> Pending<R> {
     /// Where the connection breaks, the answer is none, or does not come in time (which breaks the
     /// connection: later answers would have to wait behind it).
     pub async fn answer(self) -> Result<R::Response, ConnectionError> {
-        let (peer, version) = (Arc::clone(&self.shared.peer), self.version);
-        let frame = self.raw().await?;
+        let (peer, version) = (Arc::clone(&self.asked.shared.peer), self.version());
+        let frame = self.asked.frame().await?;
         decode::<R>(&peer, frame, version)
     }
+}
 
-    async fn raw(self) -> Answer {
-        let clock = &self.shared.options.clock;
-        tokio::select! {
-            biased;
-            answer = self.receiver => answer.unwrap_or_else(|_| Err(self.shared.gone())),
-            () = clock.wait(self.timeout) => {
-                let late = ConnectionError::TimedOut {
-                    peer: Arc::clone(&self.shared.peer),
-                    api: R::KEY,
-                    after: self.timeout,
-                };
-                self.shared.break_with(&late);
-                Err(late)
+impl Asked {
+    fn frame(self) -> Boxed<'static, Answer> {
+        Box::pin(async move {
+            let clock = &self.shared.options.clock;
+            tokio::select! {
+                biased;
+                answer = self.receiver => answer.unwrap_or_else(|_| Err(self.shared.gone())),
+                () = clock.wait(self.timeout) => {
+                    let late = ConnectionError::TimedOut {
+                        peer: Arc::clone(&self.shared.peer),
+                        api: self.api,
+                        after: self.timeout,
+                    };
+                    self.shared.break_with(&late);
+                    Err(late)
+                }
             }
-        }
+        })
     }
 }
 
@@ -428,9 +461,10 @@ impl Queue {
 }
 
 impl Shared {
-    fn queue_request<R: Request>(
+    fn queue_request(
         &self,
-        request: &R,
+        api: ApiKey,
+        request: &dyn AnyMessage,
         version: i16,
         answer: Option<oneshot::Sender<Answer>>,
         written: Option<oneshot::Sender<()>>,
@@ -440,12 +474,12 @@ impl Shared {
             return Err(error.clone());
         }
         let correlation_id = queue.next_correlation_id;
-        let pieces = frame::encode_request(correlation_id, Some(&self.client_id), version, request)
-            .map_err(|source| ConnectionError::Encode { api: R::KEY, version, source })?;
+        let pieces = frame::encode_any_request(correlation_id, Some(&self.client_id), api, version, request)
+            .map_err(|source| ConnectionError::Encode { api, version, source })?;
         queue.next_correlation_id = correlation_id.wrapping_add(1) & i32::MAX;
         let (request, waiting) =
             (Outgoing { pieces, written }, answer.map(|answer| Waiting { correlation_id, answer }));
-        let is_of_login = matches!(R::KEY, ApiKey::SaslHandshake | ApiKey::SaslAuthenticate);
+        let is_of_login = matches!(api, ApiKey::SaslHandshake | ApiKey::SaslAuthenticate);
         if let Some(held) = queue.held.as_mut().filter(|_| !is_of_login) {
             held.push((request, waiting));
             return Ok(());

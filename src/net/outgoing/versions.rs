@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use crate::protocol::ApiKey;
 use crate::protocol::messages::api_versions_response::ApiVersionsResponse;
-use crate::protocol::{ApiKey, Request};
 
 use super::error::ConnectionError;
 
@@ -44,20 +44,20 @@ impl ApiVersions {
         self.finalized_features.iter().map(|(name, &(min, max))| (name.as_str(), min, max))
     }
 
-    /// The highest version of `R` that both know and that is at most `at_most`.
+    /// The highest version of an API that both know and that is at most `at_most`.
     ///
     /// # Errors
     /// [`ConnectionError::UnsupportedVersion`] where there is none.
-    pub fn choose<R: Request>(&self, at_most: i16, peer: &Arc<str>) -> Result<i16, ConnectionError> {
-        let ours = R::KEY.api().versions();
-        let theirs = self.range(R::KEY);
+    pub fn choose(&self, key: ApiKey, at_most: i16, peer: &Arc<str>) -> Result<i16, ConnectionError> {
+        let ours = key.api().versions();
+        let theirs = self.range(key);
         let common = theirs.as_ref().and_then(|theirs| {
             let highest = *ours.end().min(theirs.end()).min(&at_most);
             (highest >= *ours.start().max(theirs.start())).then_some(highest)
         });
         common.ok_or_else(|| ConnectionError::UnsupportedVersion {
             peer: Arc::clone(peer),
-            api: R::KEY,
+            api: key,
             theirs: theirs.map_or_else(|| "has none".to_owned(), |range| in_words(&range)),
             ours: in_words(&ours),
         })

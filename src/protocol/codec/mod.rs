@@ -109,14 +109,9 @@ pub trait Message: Default {
     /// [`DecodeError`]: unknown version, bytes that end early, lengths that lie, null where none is allowed,
     /// text that is not UTF-8, tags out of order, more elements than a frame of this size may hold.
     fn decode(decoder: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
-        if !Self::VERSIONS.contains(&version) {
-            decoder.fail(DecodeFault::UnsupportedVersion);
-        }
+        check_version(Self::SCHEMA, decoder, version);
         let message = Self::read(decoder, version);
-        match decoder.take_fault() {
-            None => Ok(message),
-            Some((position, fault)) => Err(DecodeError { message: Self::NAME, version, position, fault }),
-        }
+        check_decoded(Self::SCHEMA, decoder, version).map(|()| message)
     }
 
     /// Writes the message.
@@ -125,15 +120,7 @@ pub trait Message: Default {
     /// [`EncodeError`]: a version that does not exist, a field that this version cannot carry and that may not
     /// be left out, null where none is allowed, text over 32,767 bytes. What was written by then is of no use.
     fn encode(&self, encoder: &mut Encoder, version: i16) -> Result<(), EncodeError> {
-        if !Self::VERSIONS.contains(&version) {
-            encoder.fail(EncodeFault::UnsupportedVersion);
-        } else {
-            self.write(encoder, version);
-        }
-        match encoder.take_fault() {
-            None => Ok(()),
-            Some(fault) => Err(EncodeError { message: Self::NAME, version, fault }),
-        }
+        <dyn AnyMessage>::encode_into(self, encoder, version)
     }
 
     /// Kafka's JSON form: camelCase names, bytes in base64, record batches as an empty string, tagged fields
@@ -142,6 +129,50 @@ pub trait Message: Default {
         let mut encoder = Encoder::lenient();
         self.write(&mut encoder, version);
         schema::json_of_encoded(Self::SCHEMA, encoder.into_bytes_with_empty_gaps(), version)
+    }
+}
+
+fn check_version(schema: &Schema, decoder: &mut Decoder, version: i16) {
+    if !schema.versions().contains(&version) {
+        decoder.fail(DecodeFault::UnsupportedVersion);
+    }
+}
+
+fn check_decoded(schema: &Schema, decoder: &mut Decoder, version: i16) -> Result<(), DecodeError> {
+    match decoder.take_fault() {
+        None => Ok(()),
+        Some((position, fault)) => Err(DecodeError { message: schema.name, version, position, fault }),
+    }
+}
+
+/// A [`Message`] of any type, to be written: who takes it is compiled once, not for each of two hundred messages.
+pub trait AnyMessage {
+    /// [`Message::SCHEMA`].
+    fn schema(&self) -> &'static Schema;
+
+    /// [`Message::write`].
+    fn write_fields(&self, encoder: &mut Encoder, version: i16);
+}
+
+impl<M: Message> AnyMessage for M {
+    fn schema(&self) -> &'static Schema {
+        M::SCHEMA
+    }
+
+    fn write_fields(&self, encoder: &mut Encoder, version: i16) {
+        self.write(encoder, version);
+    }
+}
+
+impl dyn AnyMessage + '_ {
+    pub(crate) fn encode_into(&self, encoder: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+        let schema = self.schema();
+        if schema.versions().contains(&version) {
+            self.write_fields(encoder, version);
+        } else {
+            encoder.fail(EncodeFault::UnsupportedVersion);
+        }
+        encoder.take_fault().map_or(Ok(()), |fault| Err(EncodeError { message: schema.name, version, fault }))
     }
 }
 
@@ -157,10 +188,10 @@ pub trait Request: Message {
 ///
 /// # Errors
 /// As [`Message::encode`]; and [`EncodeFault::RecordsOutside`].
-pub fn encode_to_bytes<M: Message>(message: &M, version: i16) -> Result<Bytes, EncodeError> {
+pub fn encode_to_bytes(message: &dyn AnyMessage, version: i16) -> Result<Bytes, EncodeError> {
     let mut encoder = Encoder::new();
-    message.encode(&mut encoder, version)?;
-    encoder.into_bytes().map_err(|fault| EncodeError { message: M::NAME, version, fault })
+    message.encode_into(&mut encoder, version)?;
+    encoder.into_bytes().map_err(|fault| EncodeError { message: message.schema().name, version, fault })
 }
 
 /// A message that is all that the decoder still holds.

@@ -11,7 +11,7 @@ use crate::coordinator::{self, Answer, LogError, Request, StateErrand, StateRepo
 use crate::metadata::rights::named;
 use crate::node::Node;
 use crate::record::{Codec, Compression};
-use crate::types::{Offset, random};
+use crate::types::{Offset, random, task};
 
 /// The coordinators of groups.
 pub type Groups = Coordinators<coordinator::Shard>;
@@ -74,7 +74,7 @@ impl Shard for coordinator::Shard {
 
     fn run(node: &Arc<Node>, slot: &Arc<Slot<Self>>, errands: Vec<StateErrand>) {
         for errand in errands {
-            tokio::spawn(share_errands::run(Arc::clone(node), Arc::clone(slot), errand));
+            task::spawn(share_errands::run(Arc::clone(node), Arc::clone(slot), errand));
         }
     }
 }

@@ -38,7 +38,7 @@ pub use groups::Groups;
 pub use shard::{Asked, Shard};
 pub use share_states::ShareStates;
 pub use slot::{Slot, code_of as code_for_clients};
-pub use topics::make_topic;
+pub use topics::{make_topic, setting};
 pub use transactions::Transactions;
 
 /// The topic of groups and their offsets.

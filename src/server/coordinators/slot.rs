@@ -18,7 +18,7 @@ use crate::error_map;
 use crate::node::Node;
 use crate::protocol::ErrorCode;
 use crate::replication::{Accepted, Acks, Durability, Partition, PartitionError, Writer};
-use crate::types::{LeaderEpoch, Offset};
+use crate::types::{LeaderEpoch, Offset, task};
 
 /// No deadline.
 const NEVER_MS: i64 = i64::MAX;
@@ -341,7 +341,7 @@ impl<S: Shard> Slot<S> {
             return S::run(node, self, errands);
         }
         let (slot, node) = (Arc::clone(self), Arc::clone(node));
-        tokio::spawn(async move {
+        task::spawn(async move {
             if slot.committed(&node, end).await.is_ok() {
                 S::run(&node, &slot, errands);
             }

@@ -81,9 +81,10 @@ impl StateTopic for crate::coordinator::share::state::Shard {
     }
 }
 
-fn setting(name: &'static str, value: &(impl ToString + ?Sized)) -> CreatableTopicConfig {
+/// One key of a new topic.
+pub fn setting(name: &str, value: &(impl ToString + ?Sized)) -> CreatableTopicConfig {
     CreatableTopicConfig {
-        name: Str::from_static(name),
+        name: name.into(),
         value: Some(Str::from(value.to_string())),
         ..CreatableTopicConfig::default()
     }

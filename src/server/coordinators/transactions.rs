@@ -14,7 +14,7 @@ use crate::coordinator::transactions::{
 use crate::metadata::rights::named;
 use crate::node::Node;
 use crate::protocol::ErrorCode;
-use crate::types::Offset;
+use crate::types::{Offset, task};
 
 /// The coordinators of transactions.
 pub type Transactions = Coordinators<transactions::Shard>;
@@ -98,7 +98,9 @@ impl Shard for transactions::Shard {
                 Errand::DrawProducerIds => {
                     let node = Arc::clone(node);
                     // Where there are none to be had, the next one who needs one asks again.
-                    tokio::spawn(async move { node.producer_ids.refill(&node).await });
+                    task::spawn(async move {
+                        let _ = node.producer_ids.refill(&node).await;
+                    });
                 }
             }
         }

@@ -28,7 +28,7 @@ use crate::observe::pages::{Page, Pages, serve};
 use crate::observe::shared::Shared;
 use crate::share_offsets::ShareOffsets;
 use crate::storage::LogDirectories;
-use crate::types::Clock;
+use crate::types::{Clock, task};
 
 pub use census::{Census, Counted};
 pub use request_times::RequestTimes;
@@ -93,7 +93,7 @@ impl Watched {
             page: Shared::default(),
             unread: Arc::default(),
         });
-        let serving = tokio::spawn(serve(listener, Arc::clone(&desk), Arc::clone(clock)));
+        let serving = task::spawn(serve(listener, Arc::clone(&desk), Arc::clone(clock)));
         Ok((config.with_metrics_listener(address.clone()), Some(Self { address, desk, serving })))
     }
 

@@ -15,6 +15,7 @@ use crate::coordinator::share::SharePartition;
 use crate::error_map::Failure;
 use crate::node::Node;
 use crate::protocol::ErrorCode;
+use crate::types::task;
 
 /// The pause before the share coordinator is asked again.
 const RETRY: Duration = Duration::from_millis(200);
@@ -165,7 +166,7 @@ impl Keeper {
             return;
         }
         let (node, slot) = (Arc::clone(&self.node), Arc::clone(&self.slot));
-        tokio::spawn(async move {
+        task::spawn(async move {
             let is_done = dead_letters::write(&node, &slot, &letters).await;
             let mut held = slot.held.lock();
             held.is_writing_dead_letters = false;

@@ -24,7 +24,7 @@ use crate::own_producer::OwnProducer;
 use crate::protocol::ErrorCode;
 use crate::replication::Partition;
 use crate::said_once::SaidOnce;
-use crate::types::Uuid;
+use crate::types::{Uuid, task};
 
 /// The epoch of the request that opens a session.
 pub const OPENING_EPOCH: i32 = 0;
@@ -235,7 +235,7 @@ impl Shares {
         if let Some(replaced) = slots.insert((topic_id, index), Arc::clone(&slot)) {
             replaced.work.notify_one();
         }
-        tokio::spawn(keeper::run(Arc::clone(node), Arc::clone(&slot)));
+        task::spawn(keeper::run(Arc::clone(node), Arc::clone(&slot)));
         Ok(slot)
     }
 

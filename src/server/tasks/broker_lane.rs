@@ -16,6 +16,7 @@ use crate::metadata::{BrokerRegistration, Image};
 use crate::net::outgoing::{Address, Connection, ConnectionError, ConnectionOptions};
 use crate::node::Node;
 use crate::protocol::{ErrorCode, Request};
+use crate::types::task;
 
 /// Something that brokers are asked, many at a time.
 pub trait Gathered: Send + Sized + 'static {
@@ -144,7 +145,7 @@ impl<G: Gathered> Lane<G> {
         let (answer, receiver) = oneshot::channel();
         if self.enqueue(question, answer) {
             // A task of its own: whoever asked first may go before the others have their answers.
-            tokio::spawn(Arc::clone(self).serve(options.clone(), changes));
+            task::spawn(Arc::clone(self).serve(options.clone(), changes));
         }
         receiver.await.unwrap_or(Err(ErrorCode::NetworkException))
     }

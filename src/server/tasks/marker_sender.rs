@@ -16,6 +16,7 @@ use crate::protocol::messages::write_txn_markers_request::{
 };
 use crate::protocol::messages::write_txn_markers_response::WriteTxnMarkersResponse;
 use crate::protocol::{ErrorCode, Str};
+use crate::types::task;
 
 /// The way of markers to their partitions.
 #[derive(Default)]
@@ -38,7 +39,7 @@ impl MarkerSender {
                 if leader == node.id.0 {
                     known.extend(write_here(node, slot, &marker, &partitions));
                 } else if image.broker(leader).is_some_and(|broker| !broker.fenced) {
-                    tokio::spawn(send_there(
+                    task::spawn(send_there(
                         Arc::clone(node),
                         Arc::clone(slot),
                         marker.clone(),
@@ -68,7 +69,7 @@ fn write_here(
         return Some(marked(marker, written.into_iter().map(result_of)));
     }
     let (node, slot, marker) = (Arc::clone(node), Arc::clone(slot), marker.clone());
-    tokio::spawn(async move {
+    task::spawn(async move {
         end_markers::until_committed(&node, &mut written).await;
         let results = written.into_iter().map(result_of);
         slot.hear(&node, vec![marked(&marker, results)]);
