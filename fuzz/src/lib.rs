@@ -8,11 +8,11 @@ use std::io::IoSlice;
 use std::path::Path;
 
 use bytes::Bytes;
-use klamm::protocol::Decoder;
-use klamm::protocol::schema::Kind;
-use klamm::record::{BatchFrame, BatchRef, InflateLimits, stamp};
-use klamm::storage::Disk;
-use klamm::storage::disk::Access;
+use klamm_protocol::Decoder;
+use klamm_protocol::schema::Kind;
+use klamm_record::{BatchFrame, BatchRef, InflateLimits, stamp};
+use klamm_storage::Disk;
+use klamm_storage::disk::Access;
 
 use every_message::{Entry, RecodeError};
 pub use seeds::{

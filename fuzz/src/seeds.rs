@@ -3,10 +3,10 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use klamm::protocol::apis;
-use klamm::protocol::messages;
-use klamm::protocol::schema::Kind;
-use klamm::record::{BatchFrame, BatchRef, Scratch};
+use klamm_protocol::apis;
+use klamm_protocol::messages;
+use klamm_protocol::schema::Kind;
+use klamm_record::{BatchFrame, BatchRef, Scratch};
 
 use crate::{LIMITS, SMALL_FILES};
 

@@ -2,15 +2,15 @@
 //! gets past them. What the walk accepts can be read, lent and owned alike, and packed anew with any codec.
 #![no_main]
 
-use klamm::record::{
+use klamm_record::{
     Batch, BatchRef, Codec, Compression, MAGIC, Rewrite, Scratch, WalkRules, recompress, stamp, walk,
 };
-use klamm::types::{LeaderEpoch, Offset};
+use klamm_types::{LeaderEpoch, Offset};
 use libfuzzer_sys::fuzz_target;
 
 const RULES: WalkRules = WalkRules {
     now_ms: 1_700_000_000_000,
-    timestamp_type: klamm::record::TimestampType::CreateTime,
+    timestamp_type: klamm_record::TimestampType::CreateTime,
     timestamp_before_max_ms: i64::MAX,
     timestamp_after_max_ms: i64::MAX,
     key_required: false,
@@ -45,13 +45,13 @@ fuzz_target!(init: klamm_fuzz::write_batch_seeds("batch", |batch| Some(batch.to_
 
 /// Makes header and bytes agree; false where there is no whole header.
 fn seal(bytes: &mut [u8]) -> bool {
-    if bytes.len() < klamm::record::BATCH_HEADER_SIZE {
+    if bytes.len() < klamm_record::BATCH_HEADER_SIZE {
         return false;
     }
-    let length = (bytes.len() - klamm::record::LOG_OVERHEAD) as i32;
+    let length = (bytes.len() - klamm_record::LOG_OVERHEAD) as i32;
     bytes[8..12].copy_from_slice(&length.to_be_bytes());
     bytes[16] = MAGIC as u8;
-    klamm::record::assign_offsets(bytes, Offset::ZERO, LeaderEpoch::UNKNOWN);
+    klamm_record::assign_offsets(bytes, Offset::ZERO, LeaderEpoch::UNKNOWN);
     let header = BatchRef::first(bytes).expect("a whole batch").header;
     stamp(bytes, header.timestamp_type(), header.max_timestamp_ms);
     true

@@ -6,13 +6,13 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use klamm::cli::dump_segment::dump_all;
-use klamm::cli::output::Output;
-use klamm::cli::verify::{Pass, repair};
-use klamm::storage::Disk;
-use klamm::storage::hostile::HostileDisk;
-use klamm::storage::reader::{DirectoryReader, LogReader};
-use klamm::types::Offset;
+use klamm_cli::dump_segment::dump_all;
+use klamm_cli::output::Output;
+use klamm_cli::verify::{Pass, repair};
+use klamm_storage::Disk;
+use klamm_storage::hostile::HostileDisk;
+use klamm_storage::reader::{DirectoryReader, LogReader};
+use klamm_types::Offset;
 use libfuzzer_sys::fuzz_target;
 
 /// The files, in the order of the pieces.

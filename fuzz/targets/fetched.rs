@@ -6,8 +6,8 @@
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use klamm::client::{Fetched, Reading, read_assignment, read_subscribed_topics};
-use klamm::record::BatchError;
+use klamm_client::{Fetched, Reading, read_assignment, read_subscribed_topics};
+use klamm_record::BatchError;
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(

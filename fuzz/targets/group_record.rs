@@ -3,8 +3,8 @@
 #![no_main]
 
 use bytes::Bytes;
-use klamm::coordinator::{GroupRecord, Shard};
-use klamm::types::{Offset, ProducerId};
+use klamm_coordinator::{GroupRecord, Shard};
+use klamm_types::{Offset, ProducerId};
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(

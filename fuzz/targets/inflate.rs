@@ -1,8 +1,8 @@
 //! A compressed piece: a byte that picks the codec, then the piece. What inflates, packs and inflates to the same.
 #![no_main]
 
-use klamm::record::{Codec, Scratch, compress, inflate_to_vec};
 use klamm_fuzz::LIMITS;
+use klamm_record::{Codec, Scratch, compress, inflate_to_vec};
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(init: klamm_fuzz::write_batch_seeds("inflate", klamm_fuzz::packed), |data: &[u8]| {

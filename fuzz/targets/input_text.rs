@@ -3,17 +3,17 @@
 //! then the input. What a format prints, the same format reads without a panic.
 #![no_main]
 
-use klamm::cli::args::parse_property;
-use klamm::cli::format::input::{InputFormat, Splitter, Take};
-use klamm::cli::format::output::OutputFormat;
-use klamm::cli::format::{BatchFacts, InputRecord, LogFacts, RecordView, escape, json};
-use klamm::cli::groups::read_offsets;
-use klamm::cli::partitions::Partitions;
-use klamm::cli::reassign::read_assignment;
-use klamm::client::{Bootstrap, Partitioner};
-use klamm::config::{BrokerConfig, Layers, properties};
-use klamm::record::TimestampType;
-use klamm::types::{ByteSize, TopicName, TopicPartition, Uuid, parse_duration, parse_time};
+use klamm_cli::args::parse_property;
+use klamm_cli::format::input::{InputFormat, Splitter, Take};
+use klamm_cli::format::output::OutputFormat;
+use klamm_cli::format::{BatchFacts, InputRecord, LogFacts, RecordView, escape, json};
+use klamm_cli::groups::read_offsets;
+use klamm_cli::partitions::Partitions;
+use klamm_cli::reassign::read_assignment;
+use klamm_client::{Bootstrap, Partitioner};
+use klamm_config::{BrokerConfig, Layers, properties};
+use klamm_record::TimestampType;
+use klamm_types::{ByteSize, TopicName, TopicPartition, Uuid, parse_duration, parse_time};
 use libfuzzer_sys::fuzz_target;
 
 /// One of each.

@@ -6,12 +6,12 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use klamm::record::{BatchRef, FRAME_SIZE};
-use klamm::storage::hostile::HostileDisk;
-use klamm::storage::reader::FolderKind;
-use klamm::storage::verify::{LogCheck, Tools};
-use klamm::storage::{Disk, Log, LogHome, LogOptions, OpenHints};
-use klamm::types::{Offset, TopicPartition};
+use klamm_record::{BatchRef, FRAME_SIZE};
+use klamm_storage::hostile::HostileDisk;
+use klamm_storage::reader::FolderKind;
+use klamm_storage::verify::{LogCheck, Tools};
+use klamm_storage::{Disk, Log, LogHome, LogOptions, OpenHints};
+use klamm_types::{Offset, TopicPartition};
 use libfuzzer_sys::fuzz_target;
 
 /// The files of a folder, in the order of the pieces.

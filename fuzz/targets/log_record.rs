@@ -3,7 +3,7 @@
 #![no_main]
 
 use bytes::Bytes;
-use klamm::protocol::Decoder;
+use klamm_protocol::Decoder;
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(init: klamm_fuzz::write_seeds("log_record"), |data: &[u8]| {

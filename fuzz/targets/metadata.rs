@@ -4,10 +4,10 @@
 #![no_main]
 
 use bytes::Bytes;
-use klamm::metadata::snapshot::{SnapshotHead, SnapshotId, SnapshotWriter};
-use klamm::metadata::{MetadataRecord, Replay, records_of_file};
-use klamm::record::{Batch, BatchBuilder, Compression};
-use klamm::types::{LeaderEpoch, Offset};
+use klamm_metadata::snapshot::{SnapshotHead, SnapshotId, SnapshotWriter};
+use klamm_metadata::{MetadataRecord, Replay, records_of_file};
+use klamm_record::{Batch, BatchBuilder, Compression};
+use klamm_types::{LeaderEpoch, Offset};
 use libfuzzer_sys::fuzz_target;
 
 const ID: SnapshotId = SnapshotId { end_offset: Offset(9), epoch: LeaderEpoch(1) };

@@ -5,10 +5,10 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use klamm::controller::{Claimant, Controller};
-use klamm::storage::Disk;
-use klamm::storage::hostile::HostileDisk;
-use klamm::types::Uuid;
+use klamm_controller::{Claimant, Controller};
+use klamm_storage::Disk;
+use klamm_storage::hostile::HostileDisk;
+use klamm_types::Uuid;
 use libfuzzer_sys::fuzz_target;
 
 /// The files of the folder, in the order of the pieces; the last lies above it.

@@ -1,7 +1,7 @@
 //! A message of format 0 or 1, as an old directory may hold it.
 #![no_main]
 
-use klamm::record::{LegacyMessage, Scratch};
+use klamm_record::{LegacyMessage, Scratch};
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(init: klamm_fuzz::write_batch_seeds("old_message", old), |data: &[u8]| {

@@ -3,9 +3,9 @@
 #![no_main]
 
 use bytes::Bytes;
-use klamm::protocol::frame::ResponseHeader;
-use klamm::protocol::schema::Kind;
-use klamm::protocol::{ApiKey, Decoder};
+use klamm_protocol::frame::ResponseHeader;
+use klamm_protocol::schema::Kind;
+use klamm_protocol::{ApiKey, Decoder};
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(init: klamm_fuzz::write_seeds("response"), |data: &[u8]| {

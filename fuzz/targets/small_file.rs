@@ -2,12 +2,12 @@
 //! and written again reads as the same.
 #![no_main]
 
-use klamm::config::properties;
-use klamm::metadata::snapshot::{SnapshotName, last_contained_timestamp};
-use klamm::storage::checkpoint::{self, MetaProperties};
-use klamm::storage::place::{file_name, parse_file_name};
-use klamm::storage::{producer_snapshot, transaction_index};
-use klamm::types::{Offset, TopicPartition};
+use klamm_config::properties;
+use klamm_metadata::snapshot::{SnapshotName, last_contained_timestamp};
+use klamm_storage::checkpoint::{self, MetaProperties};
+use klamm_storage::place::{file_name, parse_file_name};
+use klamm_storage::{producer_snapshot, transaction_index};
+use klamm_types::{Offset, TopicPartition};
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(init: klamm_fuzz::write_file_seeds("small_file"), |data: &[u8]| {

@@ -3,9 +3,9 @@
 use std::sync::LazyLock;
 
 use bytes::Bytes;
-use klamm::protocol::messages::{self, Visitor};
-use klamm::protocol::schema::Schema;
-use klamm::protocol::{DecodeError, Decoder, EncodeError, Message, decode_whole, encode_to_bytes};
+use klamm_protocol::messages::{self, Visitor};
+use klamm_protocol::schema::Schema;
+use klamm_protocol::{DecodeError, Decoder, EncodeError, Message, decode_whole, encode_to_bytes};
 
 /// In the order of the tables.
 pub static ALL: LazyLock<Vec<Entry>> = LazyLock::new(|| {
