@@ -25,7 +25,7 @@ use crate::reader::FolderKind;
 use crate::types::{LeaderEpoch, Offset, TopicPartition, Uuid};
 
 /// Segments that are larger are read in pieces, so that several cores work on one.
-const UNIT_BYTES: u64 = 32 << 20;
+const UNIT_BYTES: u64 = 8 << 20;
 /// The id of the topic of the metadata log.
 const METADATA_TOPIC_ID: Uuid = Uuid::ONE;
 /// What `--repair` puts its side files' names together with.

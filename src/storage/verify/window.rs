@@ -7,7 +7,7 @@ use std::sync::Arc;
 use crate::disk::DiskFile;
 
 /// Small enough to stay in a core's cache between the copy, the checksum and the walk.
-const WINDOW_SIZE: usize = 256 << 10;
+const WINDOW_SIZE: usize = 128 << 10;
 /// A batch that is larger is believed only after its checksum was taken piece by piece.
 pub(super) const TRUSTED_SIZE_MAX: usize = 8 << 20;
 
