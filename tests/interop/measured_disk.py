@@ -2,8 +2,10 @@
 
 import json
 import os
+import subprocess
 import threading
-from collections.abc import Iterator
+import time
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from statistics import median
@@ -14,7 +16,7 @@ from measured_floor import Floor, built
 
 CONNECTIONS = 64
 # Logs, and requests under way on each connection.
-SYNCED_LOADS = [(1, 1), (16, 1), (64, 1), (1, 8)]
+SYNCED_LOADS = [(1, 1), (16, 1), (64, 1), (1, 8), (1, 64)]
 BACKLOG_RECORDS = 500_000
 
 
@@ -33,15 +35,15 @@ def flushed(world: World, runs: int) -> Iterator[str]:
     klamm_out("topics", "create", *topics("cached", CONNECTIONS), "-b", ours.bootstrap)
     klamm_out("topics", "create", *topics("synced", CONNECTIONS), "--config", "flush.messages=1", "-b", ours.bootstrap)
     yield (f"| {CONNECTIONS} connections, one record a request | `flush.messages=1` | without syncs | ratio "
-           "| floor with syncs | ratio |\n|---|---|---|---|---|---|")
+           "| floor with syncs | without | ratio |\n|---|---|---|---|---|---|---|")
     for logs, depth in SYNCED_LOADS:
         load = ["--batch", 1, "-c", CONNECTIONS, "--depth", depth, "--warm-up", "200ms", "-t", "700ms"]
-        sides = (ours, "synced"), (ours, "cached"), (floor, "synced")
+        sides = (ours, "synced"), (ours, "cached"), (floor, "synced"), (floor, "cached")
         turns = [[bench(broker, "produce", *topics(kind, logs), *load)["requests_per_second"] for broker, kind in sides]
                  for _ in range(runs)]
-        synced, cached, least = map(median, zip(*turns))
+        synced, cached, least, least_cached = map(median, zip(*turns))
         yield (f"| logs: {logs}, requests under way on each connection: {depth} | {synced:,.0f}/s | {cached:,.0f}/s "
-               f"| {synced / cached:.2f} | {least:,.0f}/s | {synced / least:.2f} |")
+               f"| {synced / cached:.2f} | {least:,.0f}/s | {least_cached:,.0f}/s | {least / least_cached:.2f} |")
 
 
 def evict(folder: Path) -> None:
@@ -53,7 +55,19 @@ def evict(folder: Path) -> None:
             os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
 
-def beside(broker: Any, source: Any) -> tuple[float, float, float]:
+def consumed(broker: Any) -> float:
+    """MB/s of a consumer of the backlog."""
+    return bench(broker, "consume", "backlog")["mb_per_second"]
+
+
+def copied(broker: Any) -> float:
+    """MB/s of `cat` on the backlog's files."""
+    logs, began = sorted((broker.log_dir / "backlog-0").glob("*.log")), time.monotonic()
+    subprocess.run(["cat", *logs], check=True, stdout=subprocess.DEVNULL)
+    return sum(log.stat().st_size for log in logs) / (time.monotonic() - began) / 1e6
+
+
+def beside(broker: Any, source: Any, reader_of: Callable[[Any], float]) -> tuple[float, float, float]:
     """A producer's median and p99 in µs at `broker`, and the MB/s of one who reads the backlog of `source` meanwhile, if any."""
     is_over = threading.Event()
 
@@ -61,7 +75,7 @@ def beside(broker: Any, source: Any) -> tuple[float, float, float]:
         speeds = []
         while source and not is_over.is_set():
             evict(source.log_dir / "backlog-0")
-            speeds.append(bench(source, "consume", "backlog")["mb_per_second"])
+            speeds.append(reader_of(source))
         return median(speeds or [0])
 
     with ThreadPoolExecutor() as pool:
@@ -80,8 +94,13 @@ def backlog(world: World, runs: int) -> Iterator[str]:
         klamm_out("topics", "create", "backlog", "--config", f"segment.bytes={64 << 20}", "-b", broker.bootstrap)
         bench(broker, "produce", "backlog", "--batch", 16, "-s", 1000, "-n", BACKLOG_RECORDS)
         evict(broker.log_dir / "backlog-0")
-    sources = {"alone": None, "beside a reader of its partition from the disk": ours, "beside such a reader of another broker": other}
-    turns = [[beside(ours, source) for source in sources.values()] for _ in range(runs)]
+    sources = {
+        "alone": (None, consumed),
+        "beside a reader of its partition from the disk": (ours, consumed),
+        "beside such a reader of another broker": (other, consumed),
+        "beside `cat` of that broker's files": (other, copied),
+    }
+    turns = [[beside(ours, *source) for source in sources.values()] for _ in range(runs)]
     yield "| a producer of 1,000 records a second | median | p99 | the reader |\n|---|---|---|---|"
     for title, column in zip(sources, zip(*turns)):
         middle, p99, speed = map(median, zip(*column))

@@ -18,14 +18,19 @@ from typing import Any
 
 from harness import HERE, ROOT, World, klamm, klamm_out, read_line, wait_until
 
-# Title, what `klamm bench` does, memory to warm up, and whether its speed is that of requests or of bytes.
+# Turns are short and many: a virtual machine changes its speed within seconds, and gives warmed memory back to its host.
+TURNS_PER_RUN = 5
+SMALL = ["produce", "--batch", 128, "-s", 100, "-n", 1_500_000]
+LARGE = ["produce", "--batch", 900, "-s", 1000, "-n", 200_000]
+FETCH = ["consume", "--repeat", "-t", "500ms"]
+# Title, what `klamm bench` does, its topic, and whether its speed is that of requests or of bytes.
 LOADS: list[tuple[str, list[Any], str, bool]] = [
-    ("produce, batches of 128 × 100 B", ["produce", "--batch", 128, "-s", 100, "-n", 2_000_000], "300MiB", False),
-    ("produce, batches of 900 × 1 KB", ["produce", "--batch", 900, "-s", 1000, "-n", 400_000], "500MiB", False),
-    ("produce, one record a request", ["produce", "--batch", 1, "-s", 100, "-n", 200_000], "50MiB", True),
-    ("fetch of cached data, 1 MiB a request", ["consume", "--repeat", "-t", "2s"], "50MiB", False),
+    ("produce, batches of 128 × 100 B", SMALL, "written", False),
+    ("produce, batches of 900 × 1 KB", LARGE, "written", False),
+    ("produce, one record a request", ["produce", "--batch", 1, "-s", 100, "-n", 80_000], "written", True),
+    ("fetch of cached batches of 128 × 100 B, 1 MiB a request", FETCH, "small", False),
+    ("fetch of cached batches of 900 × 1 KB, 1 MiB a request", FETCH, "large", False),
 ]
-FILL = ["produce", "--batch", 900, "-s", 1000, "-n", 300_000]
 
 
 class Floor:
@@ -69,19 +74,19 @@ def delete(broker: Any, topic: str) -> None:
         os.truncate(broker.log_dir / topic, 0)
 
 
-def run(broker: Any, load: list[Any], topic: str, memory: str) -> dict[str, Any]:
-    args = ["--warm-memory", memory, "--pid", broker.pid(), "--json", "-b", broker.bootstrap]
+def run(broker: Any, load: list[Any], topic: str) -> dict[str, Any]:
+    args = ["--warm-memory", "400MiB" if load in (SMALL, LARGE) else "30MiB", "--pid", broker.pid(), "--json", "-b", broker.bootstrap]
     return json.loads(klamm_out("bench", load[0], topic, *load[1:], *args, seconds=300))
 
 
-def measure(broker: Any, title: str, load: list[Any], memory: str, is_counted: bool) -> tuple[float, float]:
+def measure(broker: Any, title: str, load: list[Any], topic: str, is_counted: bool) -> tuple[float, float]:
     """Speed, and processor time of the broker: each for a request or for a gigabyte."""
     if load[0] == "consume":
-        report = run(broker, load, "filled", memory)
+        report = run(broker, load, topic)
     else:
-        create(broker, "written")
-        report = run(broker, load, "written", memory)
-        delete(broker, "written")
+        create(broker, topic)
+        report = run(broker, load, topic)
+        delete(broker, topic)
     used = report["processes"][0]["cpu_seconds"]
     if is_counted:
         speed, cost, units = report["requests_per_second"], used / report["requests"] * 1e6, ("requests/s", "CPU µs each")
@@ -103,7 +108,7 @@ def verified(world: World, program: Path, runs: int) -> Iterator[str]:
     """`klamm verify` beside CRC-32C of the same bytes, mapped and read: rows of the table."""
     broker = world.broker("klamm")
     create(broker, "filled")
-    run(broker, ["produce", "--batch", 128, "-s", 100, "-n", 3_000_000], "filled", "400MiB")
+    run(broker, ["produce", "--batch", 128, "-s", 100, "-n", 9_000_000], "filled")
     broker.stop()
     logs = sorted(Path(broker.log_dir).glob("filled-0/*.log"))
     total = sum(path.stat().st_size for path in logs) / 1e9
@@ -120,13 +125,15 @@ def verified(world: World, program: Path, runs: int) -> Iterator[str]:
 
 def rows(world: World, runs: int, args: list[str]) -> Iterator[str]:
     """The table, as lines."""
-    program = built()
+    program, runs = built(), runs * TURNS_PER_RUN
     floor = Floor(world.folder / "floor", program)
     world.running.append(floor)
     brokers = [world.broker("klamm", args=args), floor]
     for broker in brokers:
-        create(broker, "filled")
-        run(broker, FILL, "filled", "400MiB")
+        for topic, fill in ("small", SMALL), ("large", LARGE):
+            create(broker, topic)
+            run(broker, fill, topic)
+    os.sync()
     values = defaultdict(list)
     for turn in range(runs):
         for load in LOADS:
