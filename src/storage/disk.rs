@@ -233,6 +233,18 @@ impl Region {
             Self::Bytes(bytes) => Ok(bytes.clone()),
         }
     }
+
+    /// [`Region::read`]; `None` where the system says that it would wait for the disk.
+    #[must_use]
+    pub fn read_cached(&self) -> Option<io::Result<Bytes>> {
+        let Self::File { file, position, len } = self else { return Some(self.read()) };
+        let mut bytes = vec![0; *len];
+        match preadv2(file, &mut [IoSliceMut::new(&mut bytes)], *position, ReadWriteFlags::NOWAIT) {
+            Ok(count) if count == *len => Some(Ok(bytes.into())),
+            Ok(_) | Err(Errno::AGAIN) => None,
+            Err(_) => Some(self.read()),
+        }
+    }
 }
 
 /// The machine's own file system.
@@ -552,6 +564,15 @@ pub fn return_large_allocations() {
             libc::mallopt(libc::M_MMAP_THRESHOLD, FROM_BYTES);
             libc::mallopt(libc::M_TRIM_THRESHOLD, 2 * FROM_BYTES);
         }
+    }
+}
+
+/// Gives the memory back that a start has allocated and freed.
+pub fn release_freed_memory() {
+    #[cfg(target_env = "gnu")]
+    // SAFETY: the allocator guards itself, and gives up only pages that nothing is allocated in.
+    unsafe {
+        libc::malloc_trim(0);
     }
 }
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
+use super::reader::read;
 use crate::record::{
     BATCH_HEADER_SIZE, BatchHeader, BatchRef, Codec, Excerpt, InflateLimits, Landmarks, Scratch,
     inflate_to_vec,
@@ -64,7 +65,7 @@ impl Excerpts {
             match &opened.inflated {
                 Some(records) => excerpt.add(records.get(around)?, &deltas),
                 None => excerpt
-                    .add(&batch.part(BATCH_HEADER_SIZE + around.start, around.len()).read().ok()?, &deltas),
+                    .add(&read(&batch.part(BATCH_HEADER_SIZE + around.start, around.len())).ok()?, &deltas),
             }
         }
         Some(Region::Bytes(excerpt.build().into()))
@@ -79,7 +80,7 @@ impl Excerpts {
         if let Some(known) = self.0.lock().by_key.get(&key) {
             return Some(Arc::clone(known));
         }
-        let opened = Arc::new(Opened::new(&batch.read().ok()?)?);
+        let opened = Arc::new(Opened::new(&read(batch).ok()?)?);
         let kept = &mut *self.0.lock();
         if kept.by_key.insert(key, Arc::clone(&opened)).is_none() {
             kept.oldest_first.push_back(key);

@@ -30,7 +30,7 @@ pub(super) async fn run(node: Arc<Node>, slot: Arc<ShareSlot>) {
         () = node.stopping() => None,
     };
     node.shares.forget(slot);
-    let mut held = slot.held.lock();
+    let mut held = slot.lock();
     (held.share, held.end) = (None, Some(end.unwrap_or_else(|| ErrorCode::NotLeaderOrFollower.into())));
     held.receipts.clear();
     drop(held);
@@ -48,7 +48,7 @@ impl Keeper {
         while slot.is_in_office() && !self.is_retired() {
             self.expire_locks();
             self.begin_dead_letters();
-            let is_write_due = slot.held.lock().share.as_ref().map(SharePartition::is_write_due);
+            let is_write_due = slot.lock().share.as_ref().map(SharePartition::is_write_due);
             let outcome = match is_write_due {
                 None => self.load().await,
                 Some(true) => self.write().await,
@@ -69,7 +69,7 @@ impl Keeper {
     }
 
     fn is_retired(&self) -> bool {
-        let may_be_unused = self.slot.held.lock().may_be_unused;
+        let may_be_unused = self.slot.lock().may_be_unused;
         may_be_unused && self.node.shares.retire(&self.slot)
     }
 
@@ -96,7 +96,7 @@ impl Keeper {
             // "Latest" must mean the same offset to the next leader.
             share.want_write();
         }
-        let mut held = slot.held.lock();
+        let mut held = slot.lock();
         (held.share, held.is_confirmed) = (Some(share), !is_new);
         Ok(())
     }
@@ -120,14 +120,14 @@ impl Keeper {
     async fn write(&self) -> Result<(), Failure> {
         let Self { node, slot } = self;
         let (progress, receipts) = {
-            let mut held = slot.held.lock();
+            let mut held = slot.lock();
             let Some(progress) = held.share.as_mut().and_then(SharePartition::begin_write) else {
                 return Ok(());
             };
             (progress, std::mem::take(&mut held.receipts))
         };
         let outcome = persister::write(node, &slot.key, slot.epoch.0, progress).await;
-        let mut held = slot.held.lock();
+        let mut held = slot.lock();
         held.is_confirmed = outcome.is_ok();
         if let Some(share) = &mut held.share {
             share.end_write(outcome.is_ok());
@@ -147,7 +147,7 @@ impl Keeper {
 
     fn expire_locks(&self) {
         let Self { node, slot } = self;
-        let held = &mut *slot.held.lock();
+        let held = &mut *slot.lock();
         let Some(share) = &mut held.share else { return };
         let now_ms = node.clock.elapsed_ms();
         if share.next_expiry_ms().is_some_and(|due_ms| due_ms <= now_ms) {
@@ -160,7 +160,7 @@ impl Keeper {
 
     /// In a task of their own: acknowledgements do not wait for another topic.
     fn begin_dead_letters(&self) {
-        let mut held = self.slot.held.lock();
+        let mut held = self.slot.lock();
         let letters = held.share.as_ref().map(SharePartition::dead_letters).unwrap_or_default();
         if letters.is_empty() || std::mem::replace(&mut held.is_writing_dead_letters, true) {
             return;
@@ -168,7 +168,7 @@ impl Keeper {
         let (node, slot) = (Arc::clone(&self.node), Arc::clone(&self.slot));
         task::spawn(async move {
             let is_done = dead_letters::write(&node, &slot, &letters).await;
-            let mut held = slot.held.lock();
+            let mut held = slot.lock();
             held.is_writing_dead_letters = false;
             if let Some(share) = held.share.as_mut().filter(|_| is_done) {
                 letters.iter().for_each(|letters| share.archive(&letters.offsets));
@@ -178,7 +178,7 @@ impl Keeper {
     }
 
     async fn rest(&self) {
-        let expiry_ms = self.slot.held.lock().expiry_ms;
+        let expiry_ms = self.slot.lock().expiry_ms;
         let Some(expiry_ms) = expiry_ms else { return self.slot.work.notified().await };
         tokio::select! {
             biased;

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use super::slot::ShareSlot;
 use crate::coordinator::share::{Acquired, LogBatch, ShareLog, Timed};
 use crate::error_map::Failure;
+use crate::net::backlog::wait_for_disk;
 use crate::node::Node;
 use crate::protocol::ErrorCode;
 use crate::record::{
@@ -107,7 +108,7 @@ impl<'a> Reader<'a> {
     /// All that was sent. A failure is told only where there is nothing else: it comes again with the next fetch.
     pub fn finish(mut self) -> Result<Region, Failure> {
         if self.sent.len() > 1 {
-            let pieces: io::Result<Vec<Bytes>> = self.sent.iter().map(Region::read).collect();
+            let pieces: io::Result<Vec<Bytes>> = self.sent.iter().map(read).collect();
             return Ok(Region::Bytes(pieces.map_err(|error| unreadable(&error))?.concat().into()));
         }
         match (self.sent.pop(), self.failure) {
@@ -118,6 +119,7 @@ impl<'a> Reader<'a> {
 
     /// How many bytes there are from `offset` on, up to `bytes_max` and the end of a segment.
     pub fn bytes_from(&self, offset: i64, bytes_max: usize) -> Result<usize, Failure> {
+        self.warm(offset)?;
         let slice = self.slot.with_log(self.node, |log| Ok(self.slice(log, offset, bytes_max)?))?;
         Ok(slice.region.len() + slice.left_out)
     }
@@ -130,8 +132,8 @@ impl<'a> Reader<'a> {
         look: &mut dyn FnMut(&RecordRef<'_>),
     ) -> Result<(), Failure> {
         let region = self.cut(batch, &[first..=last]).unwrap_or(Region::empty());
-        let bytes = region.read().map_err(|error| unreadable(&error))?;
-        let mut read = || {
+        let bytes = read(&region).map_err(|error| unreadable(&error))?;
+        let mut show = || {
             let batch = BatchRef::first(&bytes)?;
             batch.check_crc()?;
             let mut records = batch.records(&InflateLimits::default(), &mut self.scratch)?;
@@ -140,7 +142,7 @@ impl<'a> Reader<'a> {
             }
             Ok(())
         };
-        read().map_err(|error| damaged(batch.first, &error))
+        show().map_err(|error| damaged(batch.first, &error))
     }
 
     fn cut(&self, batch: LogBatch, offsets: &[RangeInclusive<i64>]) -> Option<Region> {
@@ -164,7 +166,18 @@ impl<'a> Reader<'a> {
         log.read(from, Offset(self.end_offset), bytes_max, true)
     }
 
+    /// Has the page cache fetch the place of `offset`, without the partition's lock.
+    fn warm(&self, offset: i64) -> Result<(), Failure> {
+        let seek =
+            self.slot.with_log(self.node, |log| Ok(log.seek(Offset(offset), Offset(self.end_offset))?));
+        if let Err(cold) = seek? {
+            wait_for_disk(|| cold.warm());
+        }
+        Ok(())
+    }
+
     fn stretch_from(&self, offset: i64) -> Result<Stretch, Failure> {
+        self.warm(offset)?;
         self.slot.with_log(self.node, |log| {
             let slice = self.slice(log, offset, STRETCH_BYTES)?;
             let aborted = match self.reads_committed {
@@ -242,7 +255,7 @@ impl Stretch {
             let ahead =
                 if self.size_before <= SMALL_BATCH_BYTES { HEADERS_AT_ONCE * self.size_before } else { 0 };
             self.front =
-                self.rest.part(0, ahead + BATCH_HEADER_SIZE).read().map_err(|error| unreadable(&error))?;
+                read(&self.rest.part(0, ahead + BATCH_HEADER_SIZE)).map_err(|error| unreadable(&error))?;
         }
         let header = BatchHeader::parse(&self.front).map_err(|error| damaged(self.next_offset, &error))?;
         let (first, last, size) = (header.base_offset.0, header.last_offset().0, header.size());
@@ -264,6 +277,11 @@ impl Stretch {
         let own = || later.iter().find(|aborted| aborted.producer_id == header.producer_id);
         header.is_transactional() && own().is_some_and(|aborted| aborted.first_offset <= header.base_offset)
     }
+}
+
+/// Another thread serves the runtime where this one has to wait for the disk.
+pub(super) fn read(region: &Region) -> io::Result<Bytes> {
+    region.read_cached().unwrap_or_else(|| wait_for_disk(|| region.read()))
 }
 
 fn unreadable(error: &io::Error) -> Failure {

@@ -252,7 +252,7 @@ impl Shares {
             self.groups.lock().get(group).into_iter().flat_map(|it| it.slots.values().cloned()).collect();
         let settings = node.delivery_settings(group);
         let look = |slot: &Arc<ShareSlot>| {
-            Some((slot.key.clone(), slot.held.lock().share.as_ref()?.in_flight(slot.terms(node, &settings))))
+            Some((slot.key.clone(), slot.lock().share.as_ref()?.in_flight(slot.terms(node, &settings))))
         };
         slots.iter().filter_map(look).collect()
     }
@@ -261,7 +261,7 @@ impl Shares {
     pub(super) fn retire(&self, slot: &Arc<ShareSlot>) -> bool {
         let mut groups = self.groups.lock();
         let is_unused = groups.get(&slot.key.group).is_none_or(|group| group.sessions.is_empty());
-        slot.held.lock().may_be_unused = is_unused;
+        slot.lock().may_be_unused = is_unused;
         let is_retired = is_unused && slot.is_settled();
         if is_retired {
             self.remove(&mut groups, slot);

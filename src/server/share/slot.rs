@@ -1,8 +1,9 @@
 //! A share partition that runs: its lock, and the requests that wait for records or for a write. `keeper` is its task.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, oneshot};
 
 use super::reader::{Reader, Room};
@@ -11,6 +12,7 @@ use crate::config::DeliverySettings;
 use crate::coordinator::share::{Acknowledgement, Acquisition, ShareKey, SharePartition, Terms, Wanted};
 use crate::coordinators::now_of;
 use crate::error_map::Failure;
+use crate::net::backlog::wait_for_disk;
 use crate::node::Node;
 use crate::protocol::ErrorCode;
 use crate::replication::waiters::Waiters;
@@ -23,7 +25,7 @@ pub struct ShareSlot {
     pub(super) key: ShareKey,
     pub(super) partition: Arc<Partition>,
     pub(super) epoch: LeaderEpoch,
-    pub(super) held: Mutex<Held>,
+    held: Mutex<Held>,
     /// Wakes the keeper.
     pub(super) work: Notify,
     /// They look again after each change but an acquisition.
@@ -87,7 +89,7 @@ impl ShareSlot {
         wanted: Wanted<'_>,
         room: Room,
     ) -> Result<(Acquisition, Region), Failure> {
-        let mut guard = self.held.lock();
+        let mut guard = self.lock();
         let held = &mut *guard;
         held.end.clone().map_or(Ok(()), Err)?;
         // Under the lock, so that a session that has ended and given its records back gets no new ones.
@@ -110,9 +112,16 @@ impl ShareSlot {
         Ok((acquisition, records))
     }
 
+    /// Whoever holds the lock for long reads a backlog from the disk: another thread then serves the runtime.
+    pub(super) fn lock(&self) -> MutexGuard<'_, Held> {
+        self.held
+            .try_lock_for(Duration::from_micros(200))
+            .unwrap_or_else(|| wait_for_disk(|| self.held.lock()))
+    }
+
     /// About how many bytes of records there are to acquire.
     pub fn bytes_ahead(&self, node: &Node, turn: &Turn, bytes_max: usize) -> usize {
-        let Some(next) = self.held.lock().share.as_ref().map(SharePartition::next_offset) else { return 0 };
+        let Some(next) = self.lock().share.as_ref().map(SharePartition::next_offset) else { return 0 };
         let reader = Reader::new(node, self, turn.settings.reads_committed, Room::NONE);
         reader.and_then(|reader| reader.bytes_from(next, bytes_max)).unwrap_or(usize::MAX)
     }
@@ -127,7 +136,7 @@ impl ShareSlot {
         turn: &Turn,
         said: &[Acknowledgement],
     ) -> Result<Receipt, Failure> {
-        let mut held = self.held.lock();
+        let mut held = self.lock();
         held.end.clone().map_or(Ok(()), Err)?;
         let lost =
             || Failure::new(ErrorCode::InvalidRecordState, "the partition's locks went with its last leader");
@@ -147,7 +156,7 @@ impl ShareSlot {
     /// Has the share coordinator confirm the state before more is handed out. A member is new here, and while the group
     /// had none, its offsets may have been changed.
     pub(super) fn doubt(&self) {
-        let held = &mut *self.held.lock();
+        let held = &mut *self.lock();
         if let Some(share) = &mut held.share {
             share.want_write();
             held.is_confirmed = false;
@@ -157,7 +166,7 @@ impl ShareSlot {
 
     /// Takes back what a member holds.
     pub(super) fn release(&self, node: &Node, member: &str, settings: &DeliverySettings) {
-        let mut held = self.held.lock();
+        let mut held = self.lock();
         if let Some(share) = &mut held.share {
             share.release_member(member, self.terms(node, settings));
         }

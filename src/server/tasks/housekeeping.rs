@@ -10,7 +10,7 @@ use tracing::{error, info};
 use crate::node::Node;
 use crate::replication::Partition;
 use crate::storage::Checkpoint;
-use crate::storage::disk::release_program_pages;
+use crate::storage::disk::{release_freed_memory, release_program_pages};
 
 /// How often `flush.ms` is looked at where a topic sets it: Kafka's scheduler never runs unless told to.
 const FLUSH_LOOK: Duration = Duration::from_millis(500);
@@ -62,6 +62,7 @@ pub async fn run(node: Arc<Node>) {
         }
         let now = node.clock.elapsed();
         if settled_at.take_if(|at| *at <= now).is_some() {
+            release_freed_memory();
             release_program_pages();
         }
         for (due, job) in
