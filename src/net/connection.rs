@@ -212,6 +212,7 @@ impl<S: Service> Connection<S> {
 
     fn owes_enough(&self) -> bool {
         self.unanswered >= self.limits.unanswered_max
+            || self.outbox.is_crowded()
             || self.queued_bytes + self.outbox.memory_bytes() > self.limits.answer_bytes_max
     }
 
@@ -241,9 +242,9 @@ impl<S: Service> Connection<S> {
         let mut served = false;
         while self.reader.is_partial() && self.ending.is_none() && self.hold.is_none() && !self.owes_enough()
         {
-            match self.serve_next() {
-                Ok(Some(next)) => self.enqueue(context, next),
-                Ok(None) => break,
+            match self.serve_next(context) {
+                Ok(true) => {}
+                Ok(false) => break,
                 Err(error) => self.ending = Some(error.into()),
             }
             served = true;
@@ -252,19 +253,24 @@ impl<S: Service> Connection<S> {
         served
     }
 
-    /// Has the next frame served, or a run of frames; `None` until one is whole.
-    fn serve_next(&mut self) -> Result<Option<Served>, FrameError> {
+    /// Has the next frame served, or a run of frames; `false` until one is whole.
+    fn serve_next(&mut self, context: &mut Context<'_>) -> Result<bool, FrameError> {
         let stranger = self.service.stranger(&self.session);
         let frames = self.reader.frames(self.limits.unanswered_max - self.unanswered);
         if stranger.is_none()
             && let Some(run) = self.service.call_run(&mut self.session, frames)
         {
-            self.reader.skip(run.frames);
-            return Ok(Some(run));
+            for served in run {
+                self.reader.skip(served.frames);
+                self.enqueue(context, served);
+            }
+            return Ok(true);
         }
         self.reader.allow(stranger.map(|stranger| stranger.frame_bytes));
-        let frame = self.reader.next_frame()?;
-        Ok(frame.map(|frame| Served { frames: 1, reply: self.service.call(&mut self.session, frame) }))
+        let Some(frame) = self.reader.next_frame()? else { return Ok(false) };
+        let reply = self.service.call(&mut self.session, frame);
+        self.enqueue(context, Served { frames: 1, reply });
+        Ok(true)
     }
 
     fn enqueue(&mut self, context: &mut Context<'_>, Served { frames, mut reply }: Served) {

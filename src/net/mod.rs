@@ -136,7 +136,7 @@ impl fmt::Debug for Reply {
     }
 }
 
-/// What [`Service::call_run`] has served.
+/// Frames that follow each other and share a reply.
 #[derive(Debug)]
 pub struct Served {
     /// How many frames: at least one.
@@ -181,7 +181,7 @@ pub trait Service: Send + Sync + 'static {
 
     /// Offers the whole frames that have been read, before the first of them is given to [`Service::call`]. A service may
     /// serve some at the front together, where they lie.
-    fn call_run(self: &Arc<Self>, _: &mut Self::Session, _: frames::Frames<'_>) -> Option<Served> {
+    fn call_run(self: &Arc<Self>, _: &mut Self::Session, _: frames::Frames<'_>) -> Option<Vec<Served>> {
         None
     }
 

@@ -15,6 +15,8 @@ use super::socket::Socket;
 
 /// How many pieces one gathered write takes.
 const SLICES_MAX: usize = 32;
+/// A piece takes some hundred bytes of memory, however short it is.
+const PIECES_MAX: usize = 16 << 10;
 /// How much one sendfile call is asked for: before each, klamm looks whether the page cache has its end.
 const SEND_FILE_BYTES_MAX: usize = 1 << 20;
 
@@ -59,6 +61,12 @@ impl Outbox {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.pieces.is_empty()
+    }
+
+    /// Whether so many pieces wait that no further request should be read.
+    #[must_use]
+    pub fn is_crowded(&self) -> bool {
+        self.pieces.len() > PIECES_MAX
     }
 
     /// The bytes of memory that wait to be sent.

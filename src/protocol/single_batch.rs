@@ -1,4 +1,4 @@
-//! The most frequent request, read where it lies and answered without an allocation: Produce of one batch for one partition,
+//! The most frequent request, read where it lies and answered from a pattern: Produce of one batch for one partition,
 //! outside transactions and without tagged fields.
 //!
 //! Nothing here names a fault. What is not exactly such a request is left to the codec of the tables, which the tests hold this
@@ -85,40 +85,30 @@ impl<'a> SingleBatch<'a> {
 }
 
 impl Terms<'_> {
-    /// No answer of [`Terms::acknowledge`] is longer.
+    /// What acknowledges batches on these terms.
     #[must_use]
-    pub fn answer_bytes_max(&self) -> usize {
-        72 + self.topic.len()
-    }
-
-    /// Appends the whole frame that acknowledges a batch.
-    pub fn acknowledge(&self, receipt: &Receipt, out: &mut Vec<u8>) {
+    pub fn acknowledgement(&self) -> Acknowledgement {
         let is_flexible = self.version >= ProduceRequest::FLEXIBLE_FROM;
-        let start = out.len();
-        out.extend_from_slice(&[0; SIZE_PREFIX]);
-        out.extend_from_slice(&receipt.correlation_id.to_be_bytes());
-        if is_flexible {
-            out.push(0);
-        }
         let one = if is_flexible { COMPACT_ONE } else { ONE };
-        out.extend_from_slice(one);
-        self.write_topic(is_flexible, out);
-        out.extend_from_slice(one);
-        out.extend_from_slice(&self.partition.to_be_bytes());
-        out.extend_from_slice(&[0; 2]);
-        out.extend_from_slice(&receipt.base_offset.to_be_bytes());
-        out.extend_from_slice(&receipt.log_append_time_ms.to_be_bytes());
-        if self.version >= LOG_START_FROM {
-            out.extend_from_slice(&receipt.log_start_offset.to_be_bytes());
-        }
+        let mut frame = Vec::with_capacity(80 + self.topic.len());
+        // Size and correlation id, and no tagged field in the header.
+        frame.resize(SIZE_PREFIX + 4 + usize::from(is_flexible), 0);
+        frame.extend_from_slice(one);
+        self.write_topic(is_flexible, &mut frame);
+        frame.extend_from_slice(one);
+        frame.extend_from_slice(&self.partition.to_be_bytes());
+        // Behind an error code of 0.
+        let (numbers_at, has_log_start) = (frame.len() + 2, self.version >= LOG_START_FROM);
+        frame.resize(numbers_at + if has_log_start { 24 } else { 16 }, 0);
         // No record errors, no message, no throttle time, and no tagged fields between and behind them.
-        out.extend_from_slice(match self.version {
+        frame.extend_from_slice(match self.version {
             _ if is_flexible => &[1, 0, 0, 0, 0, 0, 0, 0, 0],
             RECORD_ERRORS_FROM.. => &[0, 0, 0, 0, 0xff, 0xff, 0, 0, 0, 0],
             _ => &[0, 0, 0, 0],
         });
-        let size = (out.len() - start - SIZE_PREFIX) as u32;
-        out[start..][..SIZE_PREFIX].copy_from_slice(&size.to_be_bytes());
+        let size = (frame.len() - SIZE_PREFIX) as u32;
+        put(&mut frame, 0, size.to_be_bytes());
+        Acknowledgement { frame, numbers_at, has_log_start }
     }
 
     fn write_topic(&self, is_flexible: bool, out: &mut Vec<u8>) {
@@ -132,6 +122,40 @@ impl Terms<'_> {
         }
         out.extend_from_slice(self.topic.as_bytes());
     }
+}
+
+/// The whole frame of an answer without an error, in which only a [`Receipt`] is missing.
+#[derive(Debug)]
+pub struct Acknowledgement {
+    frame: Vec<u8>,
+    /// Where the base offset stands.
+    numbers_at: usize,
+    has_log_start: bool,
+}
+
+impl Acknowledgement {
+    /// The bytes of the frame.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        self.frame.len()
+    }
+
+    /// The frame for one batch.
+    pub fn of(&mut self, receipt: &Receipt) -> &[u8] {
+        let (frame, at) = (&mut self.frame[..], self.numbers_at);
+        put(frame, SIZE_PREFIX, receipt.correlation_id.to_be_bytes());
+        put(frame, at, receipt.base_offset.to_be_bytes());
+        put(frame, at + 8, receipt.log_append_time_ms.to_be_bytes());
+        if self.has_log_start {
+            put(frame, at + 16, receipt.log_start_offset.to_be_bytes());
+        }
+        frame
+    }
+}
+
+#[inline(always)]
+fn put<const N: usize>(frame: &mut [u8], at: usize, bytes: [u8; N]) {
+    frame[at..at + N].copy_from_slice(&bytes);
 }
 
 /// The length of an array of one element.
@@ -284,13 +308,8 @@ mod tests {
             let response = ProduceResponse { responses, ..Default::default() };
             let expected =
                 encode_response(correlation_id, ApiKey::Produce, terms.version, &response).unwrap();
-            let mut out = vec![1];
-            terms.acknowledge(
-                &Receipt { correlation_id, base_offset, log_append_time_ms, log_start_offset },
-                &mut out,
-            );
-            assert_eq!(out[1..], join(&expected).unwrap(), "{terms:?}");
-            assert!(out.len() <= terms.answer_bytes_max());
+            let receipt = Receipt { correlation_id, base_offset, log_append_time_ms, log_start_offset };
+            assert_eq!(terms.acknowledgement().of(&receipt), join(&expected).unwrap(), "{terms:?}");
         });
     }
 }

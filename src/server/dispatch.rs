@@ -164,7 +164,7 @@ impl Service for Node {
         session.stranger()
     }
 
-    fn call_run(self: &Arc<Self>, session: &mut Session, frames: Frames<'_>) -> Option<Served> {
+    fn call_run(self: &Arc<Self>, session: &mut Session, frames: Frames<'_>) -> Option<Vec<Served>> {
         let serve = || produce::run::serve(self, session, frames);
         match &self.request_times {
             None => serve(),

@@ -84,6 +84,35 @@ async fn requests_that_are_read_together_are_each_answered_as_if_alone() {
 }
 
 #[tokio::test]
+async fn a_bad_batch_among_those_read_together_costs_the_others_nothing() {
+    let broker = TestBroker::start().await;
+    let mut client = broker.connect();
+    let good = batch([&b"x"[..]]);
+    let bad = changed(&good, 57, &3_i32.to_be_bytes());
+    let settings =
+        [("flush.messages", "1"), ("message.timestamp.type", "LogAppendTime"), ("compression.type", "gzip")];
+    for (topic, value) in settings {
+        client.create_topic(topic, 1, &[(topic, value)]).await;
+        let mut offsets = 0..;
+        for version in 3..=12 {
+            let sent = [&good, &good, &bad, &bad, &good, &good];
+            for batch in sent {
+                client.send(version, &produce_request(topic, 0, -1, batch.clone())).await;
+            }
+            for batch in sent {
+                let response = client.receive::<ProduceRequest>().await;
+                let answer = &response.responses[0].partition_responses[0];
+                let expected =
+                    if *batch == good { ("NONE", offsets.next().unwrap()) } else { ("INVALID_RECORD", -1) };
+                assert_eq!((code(answer), answer.base_offset), expected, "{topic}, version {version}");
+                assert_eq!(answer.log_append_time_ms > 0, *batch == good && value == "LogAppendTime");
+            }
+        }
+        assert_eq!(client.read_from(topic, 0, 0).await.len(), 40, "{topic}");
+    }
+}
+
+#[tokio::test]
 async fn s1_8_each_kind_of_bad_batch_gets_the_error_that_kafka_gives() {
     let broker = TestBroker::start().await;
     let mut client = broker.connect();

@@ -74,15 +74,18 @@ impl RequestTimes {
         self.until_answered(api, 1, begun, serve(frame))
     }
 
-    /// The same for requests of one API that are served together: each takes as long as all.
+    /// The same for requests of one API that are served together.
     pub fn measure_run(
         self: &Arc<Self>,
         api: ApiKey,
-        serve: impl FnOnce() -> Option<Served>,
-    ) -> Option<Served> {
+        serve: impl FnOnce() -> Option<Vec<Served>>,
+    ) -> Option<Vec<Served>> {
         let begun = self.clock.elapsed();
-        let Served { frames, reply } = serve()?;
-        Some(Served { frames, reply: self.until_answered(api as usize, frames as u64, begun, reply) })
+        let timed = |Served { frames, reply }| Served {
+            frames,
+            reply: self.until_answered(api as usize, frames as u64, begun, reply),
+        };
+        Some(serve()?.into_iter().map(timed).collect())
     }
 
     fn until_answered(self: &Arc<Self>, api: usize, count: u64, begun: Duration, reply: Reply) -> Reply {

@@ -4,8 +4,12 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
+use std::time::Duration;
+
+use nix::sys::signal::Signal;
 
 use super::nodes::Nodes;
+use crate::harness::{idempotent, name_of, produce_request};
 
 const PARTITIONS: i32 = 3;
 
@@ -66,6 +70,30 @@ async fn s1_3_replication_replica_failure_test_records_survive_a_killed_leader_a
         assert!(nodes.stop(index).success());
     }
     assert_same_bytes(&nodes, "kept");
+}
+
+#[tokio::test]
+async fn a_committed_batch_is_acknowledged_while_the_one_sent_with_it_waits_for_a_follower() {
+    let nodes = Nodes::start();
+    nodes.done(&["topics", "create", "t", "-p", "1", "-r", "3", "--config", "min.insync.replicas=3"], "");
+    nodes.done(&["produce", "t"], "the leader takes records\n");
+    all_in_sync(&nodes, "t").await;
+    let leader =
+        nodes.place(nodes.partitions(0, "t", "has a leader", |it| it.leader_id > 0).await[0].leader_id);
+    let client = nodes.client(leader).await;
+    let send = |sequence| {
+        let mut request = produce_request("t", 0, -1, idempotent((77, 0), sequence, &[b"x"]));
+        request.timeout_ms = i32::MAX;
+        client.start(&request, 12, Duration::from_secs(60)).unwrap()
+    };
+    send(0).answer().await.unwrap();
+    nodes.signal((leader + 1) % 3, Signal::SIGSTOP);
+    // The client shares this thread, and writes both at once.
+    let (repeat, _waiting) = (send(0), send(1));
+    let response = repeat.answer().await;
+    nodes.signal((leader + 1) % 3, Signal::SIGCONT);
+    let answer = &response.unwrap().responses[0].partition_responses[0];
+    assert_eq!((name_of(answer.error_code), answer.base_offset), ("NONE", 1));
 }
 
 #[tokio::test]

@@ -1,5 +1,5 @@
 //! A run: requests of one batch each for the same partition, which a connection has read together. They share the search for the
-//! partition, one write, one wait and the buffer of their answers, and each is decided and answered as if it were alone.
+//! partition, one write, one sync and the buffer of their answers, and each is decided as if it were alone.
 //!
 //! Nothing waits for company: a single request is a run, too.
 
@@ -12,18 +12,19 @@ use crate::acknowledgement::until_safe;
 use crate::call::Call;
 use crate::error_map::Failure;
 use crate::net::frames::Frames;
-use crate::net::{Answer, Piece, Reply, Served};
+use crate::net::{Answer, Peer, Piece, Reply, Served};
 use crate::node::Node;
 use crate::protocol::ApiKey;
 use crate::protocol::single_batch::{Receipt, SingleBatch, TOPIC_IDS_FROM, Terms};
 use crate::record::BatchHeader;
-use crate::replication::{Accepted, Partition, PartitionError, Topic, Writer};
+use crate::replication::{Accepted, Durability, Partition, PartitionError, Topic, Writer};
 use crate::security::rights::Operation;
 use crate::session::Session;
 
 /// Requests that have been appended or refused.
+#[derive(Clone)]
 struct Run {
-    call: Call,
+    peer: Arc<Peer>,
     /// Without the topic's name, which the frames had.
     terms: Terms<'static>,
     topic: Arc<Topic>,
@@ -34,7 +35,7 @@ struct Run {
 
 /// Serves the run at the front of `frames`. `None`, with nothing done, where the first frame is for [`super::handle`] or for
 /// another handler.
-pub fn serve(node: &Arc<Node>, session: &Session, mut frames: Frames<'_>) -> Option<Served> {
+pub fn serve(node: &Arc<Node>, session: &Session, mut frames: Frames<'_>) -> Option<Vec<Served>> {
     let first = read(frames.next()?)?;
     if !session.is_unhindered() || !(-1..=1).contains(&first.terms.acks) {
         return None;
@@ -46,7 +47,7 @@ pub fn serve(node: &Arc<Node>, session: &Session, mut frames: Frames<'_>) -> Opt
         requests.push(next);
     }
     run.take(node, &requests);
-    Some(Served { frames: run.outcomes.len(), reply: run.acknowledge(node) })
+    Some(run.replies(node))
 }
 
 fn read(frame: &[u8]) -> Option<SingleBatch<'_>> {
@@ -64,18 +65,19 @@ impl Run {
         };
         let topic = topic.filter(|topic| !topic.name.is_internal())?;
         let partition = Arc::clone(topic.partition(terms.partition)?);
-        let mut call = Call::without_frame(ApiKey::Produce, terms.version, 0, &session.peer);
-        call.judge_by(node.authorizer.as_ref(), || node.controller.image());
-        Some(Self { call, terms: Terms { topic: "", ..*terms }, topic, partition, outcomes: Vec::new() })
+        let peer = Arc::clone(&session.peer);
+        Some(Self { peer, terms: Terms { topic: "", ..*terms }, topic, partition, outcomes: Vec::new() })
     }
 
     /// Appends the batches in their order. The first one that its check refuses ends the run.
     fn take(&mut self, node: &Node, requests: &[SingleBatch<'_>]) {
+        let mut call = Call::without_frame(ApiKey::Produce, self.terms.version, 0, &self.peer);
+        call.judge_by(node.authorizer.as_ref(), || node.controller.image());
         let now_ms = node.clock.now_ms();
         let check = Check::new(node, &self.partition, self.terms.version, now_ms);
         let mut batches = Vec::with_capacity(requests.len());
         let refusal = requests.iter().try_for_each(|request| {
-            self.call.rights.topic_with(Operation::Write, &self.topic.text, 1)?;
+            call.rights.topic_with(Operation::Write, &self.topic.text, 1)?;
             batches.push(check.batch(request.batch)?.0);
             Ok::<_, Failure>(())
         });
@@ -102,16 +104,29 @@ impl Run {
         }
     }
 
+    /// Followers may fetch the front of a run and never get its end: each request that waits for them has a reply of its own.
+    fn replies(mut self, node: &Arc<Node>) -> Vec<Served> {
+        let served = |run: Self| Served { frames: run.outcomes.len(), reply: run.acknowledge(node) };
+        if !self.durabilities().any(|durability| durability.must_commit) {
+            return vec![served(self)];
+        }
+        let outcomes = std::mem::take(&mut self.outcomes);
+        outcomes.into_iter().map(|outcome| served(Self { outcomes: vec![outcome], ..self.clone() })).collect()
+    }
+
+    fn durabilities(&self) -> impl Iterator<Item = &Durability> {
+        self.outcomes.iter().flat_map(|(_, outcome)| outcome).map(|accepted| &accepted.durability)
+    }
+
     /// The answers come now, or when what has to be synced or replicated is.
     fn acknowledge(mut self, node: &Arc<Node>) -> Reply {
-        let mut accepted = self.outcomes.iter().flat_map(|(_, outcome)| outcome);
-        if self.terms.acks == 0 || accepted.all(|accepted| accepted.durability.is_immediate()) {
+        if self.terms.acks == 0 || self.durabilities().all(Durability::is_immediate) {
             return Reply::Now(self.answer(node));
         }
         let node = Arc::clone(node);
         Reply::Later(Box::pin(async move {
             let deadline = node.clock.elapsed() + timeout_of(self.terms.timeout_ms);
-            // The last one first: most often that says it of all.
+            // The last one first: its sync is that of all before it.
             let mut safe = None;
             for (_, outcome) in self.outcomes.iter_mut().rev() {
                 let Ok(Accepted { durability, .. }) = *outcome else { continue };
@@ -129,12 +144,15 @@ impl Run {
 
     fn answer(&self, node: &Node) -> Answer {
         let terms = Terms { topic: &self.topic.text, ..self.terms };
+        let mut acknowledgement = terms.acknowledgement();
         let mut pieces = Vec::with_capacity(1);
-        let mut out = Vec::with_capacity(self.outcomes.len() * terms.answer_bytes_max());
+        let mut out = Vec::with_capacity(self.outcomes.len() * acknowledgement.size());
         for (correlation_id, outcome) in &self.outcomes {
             match outcome {
                 Ok(_) if terms.acks == 0 => {}
-                Ok(accepted) => terms.acknowledge(&receipt(*correlation_id, accepted), &mut out),
+                Ok(accepted) => {
+                    out.extend_from_slice(acknowledgement.of(&receipt(*correlation_id, accepted)));
+                }
                 Err(failure) => {
                     pieces.push(Piece::Bytes(std::mem::take(&mut out).into()));
                     match self.refusal(node, *correlation_id, failure) {
@@ -152,7 +170,7 @@ impl Run {
     fn refusal(&self, node: &Node, correlation_id: i32, failure: &Failure) -> Answer {
         let Terms { version, acks, timeout_ms, topic_id, partition: index, .. } = self.terms;
         let job = Job {
-            call: Call::without_frame(ApiKey::Produce, version, correlation_id, &self.call.peer),
+            call: Call::without_frame(ApiKey::Produce, version, correlation_id, &self.peer),
             transactional_id: None,
             acks,
             timeout: timeout_of(timeout_ms),
