@@ -20,3 +20,13 @@ mod slot;
 pub use reader::Room;
 pub use sessions::{CLOSING_EPOCH, OPENING_EPOCH, PartitionId, ShareConnection, Shares, Turn};
 pub use slot::{Receipt, ShareSlot};
+
+/// What a client is told where [`is_switched_on`] does not hold.
+pub const SWITCHED_OFF: &str =
+    "share groups are switched off; `klamm cluster set-feature share.version=2 --execute` switches them on";
+
+/// Whether the cluster has share groups.
+#[must_use]
+pub fn is_switched_on(node: &crate::node::Node) -> bool {
+    node.image().feature("share.version") > 0
+}

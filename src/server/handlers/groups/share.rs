@@ -22,6 +22,7 @@ use crate::protocol::messages::share_group_heartbeat_request::ShareGroupHeartbea
 use crate::protocol::messages::share_group_heartbeat_response::ShareGroupHeartbeatResponse;
 use crate::protocol::{DecodeError, ErrorCode, Str};
 use crate::security::rights::{Operation, ResourceType};
+use crate::share::{SWITCHED_OFF, is_switched_on};
 
 /// ShareGroupHeartbeat, version 1.
 ///
@@ -119,7 +120,7 @@ pub fn delete_offsets(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError
 
 /// Whether the cluster has share groups switched on.
 pub(super) fn check_served(node: &Node) -> Outcome<()> {
-    if node.image().feature("share.version") > 0 { Ok(()) } else { Err(ErrorCode::UnsupportedVersion) }
+    if is_switched_on(node) { Ok(()) } else { Err(ErrorCode::UnsupportedVersion) }
 }
 
 fn ask(
@@ -138,9 +139,7 @@ fn ask(
 pub(super) fn refusal<A>(outcome: &Outcome<A>) -> (i16, Option<Str>) {
     let code = ErrorCode::from_wire(failure(outcome));
     let message = match code {
-        ErrorCode::UnsupportedVersion => {
-            "share groups are switched off; `klamm cluster set-feature share.version=1 --execute` switches them on"
-        }
+        ErrorCode::UnsupportedVersion => SWITCHED_OFF,
         code => code.message(),
     };
     (code.code(), text(message))

@@ -17,7 +17,7 @@ use crate::metadata::rights::AllowedGroup;
 use crate::node::Node;
 use crate::protocol::{ErrorCode, Str};
 use crate::security::rights::Operation;
-use crate::share::{CLOSING_EPOCH, PartitionId, Receipt, ShareSlot, Turn};
+use crate::share::{CLOSING_EPOCH, PartitionId, Receipt, SWITCHED_OFF, ShareSlot, Turn, is_switched_on};
 pub use acknowledge::acknowledge;
 pub use fetch::fetch;
 
@@ -37,10 +37,8 @@ fn identify<'a>(
     group: Option<&'a str>,
     member: Option<&'a str>,
 ) -> Result<(AllowedGroup<'a>, &'a str), Failure> {
-    if node.image().feature("share.version") == 0 {
-        let message =
-            "the cluster has no share groups; turn them on with `klamm cluster set-feature share.version=2`";
-        return Err(Failure::new(ErrorCode::UnsupportedVersion, message));
+    if !is_switched_on(node) {
+        return Err(Failure::new(ErrorCode::UnsupportedVersion, SWITCHED_OFF));
     }
     let group =
         group.filter(|group| !group.is_empty()).ok_or_else(|| invalid("the request names no group"))?;
