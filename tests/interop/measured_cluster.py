@@ -325,10 +325,6 @@ def replicated(world, runs):
     """The row of large batches alone."""
     with contextlib.ExitStack() as stack:
         both = [stack.enter_context(contextlib.closing(kind(world.folder / f"{kind.name}-nodes"))) for kind in KINDS]
-        # A turn has some 200 requests, and Kafka's JVM compiles its code only after many thousands.
-        for nodes in both:
-            for number in range(2):
-                bench(nodes, ["produce", "--batch", 16, "-s", 1000, "-n", 600_000], f"warm-up-{number}")
         yield from loads(both, runs, LOADS[1:2])
 
 
