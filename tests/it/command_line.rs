@@ -6,10 +6,9 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use nix::sys::signal::Signal;
 
-use crate::serving::{Serving, klamm, run};
+use crate::serving::{Serving, klamm, run, send_signal};
 
 /// A log with records.
 const FIRST_SEGMENT: &[u8] = include_bytes!("../../testdata/kafka/clean/segments-0/00000000000000000000.log");
@@ -53,7 +52,7 @@ fn an_interrupt_is_130() {
     // The handler is there before the first byte is sent.
     let (mut connection, _) = mute.accept().unwrap();
     connection.read_exact(&mut [0; 4]).unwrap();
-    kill(Pid::from_raw(child.id() as i32), Signal::SIGINT).unwrap();
+    send_signal(child.id(), Signal::SIGINT);
     assert_eq!(child.wait().unwrap().code(), Some(130));
 }
 

@@ -11,11 +11,11 @@ use std::time::Duration;
 use klamm::protocol::messages::init_producer_id_request::InitProducerIdRequest;
 use klamm::protocol::messages::produce_request::ProduceRequest;
 use klamm::storage::{Disk as _, FileKind};
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use nix::sys::signal::Signal;
 use tokio::net::UnixStream;
 
 use crate::harness::{Client, TestBroker, batch, idempotent, name_of, produce_request};
+use crate::serving::send_signal;
 
 /// A `klamm serve` that dies with its test.
 struct Server {
@@ -68,7 +68,7 @@ impl Server {
     }
 
     fn signal(&self, signal: Signal) {
-        kill(Pid::from_raw(self.child.id() as i32), signal).unwrap();
+        send_signal(self.child.id(), signal);
     }
 
     fn wait(&mut self) -> Option<i32> {
@@ -267,7 +267,7 @@ async fn signals_repeated_while_it_stops_change_nothing_and_a_kill_is_recovered_
         let mut command = Server::command(&dir, &["--listen", &listen]);
         let mut child = command.env("KLAMM_LOG", "info").spawn().unwrap();
         BufReader::new(child.stdout.take().unwrap()).read_line(&mut String::new()).unwrap();
-        kill(Pid::from_raw(child.id() as i32), end).unwrap();
+        send_signal(child.id(), end);
         let mut said = String::new();
         child.stderr.take().unwrap().read_to_string(&mut said).unwrap();
         child.wait().unwrap();
@@ -327,7 +327,7 @@ fn s1_8_a_tls_hello_on_a_plain_port_costs_one_log_line() {
     let mut stream = TcpStream::connect(address).unwrap();
     stream.write_all(&[0x16, 0x03, 0x01, 0x02, 0x00, 0x01, 0x00, 0x01, 0xfc, 0x03, 0x03]).unwrap();
     assert!(!matches!(stream.read(&mut [0]), Ok(1..)));
-    kill(Pid::from_raw(child.id() as i32), Signal::SIGTERM).unwrap();
+    send_signal(child.id(), Signal::SIGTERM);
     let mut said = String::new();
     child.stderr.take().unwrap().read_to_string(&mut said).unwrap();
     child.wait().unwrap();

@@ -4,10 +4,9 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::process::{Child, Stdio};
 
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use nix::sys::signal::Signal;
 
-use crate::serving::{Serving, klamm};
+use crate::serving::{Serving, klamm, send_signal};
 
 /// A broker with five records in `orders`, of which group `billing` has read two.
 fn broker() -> Serving {
@@ -99,6 +98,6 @@ fn a_scrape_has_the_figures_of_now_and_outlives_the_broker() {
     assert!(without.starts_with("HTTP/1.1 503 ") && without.contains("no broker answers"), "{without}");
     assert!(exporter.get("/healthz").starts_with("HTTP/1.1 200 "));
     assert!(exporter.get("/other").starts_with("HTTP/1.1 404 "));
-    kill(Pid::from_raw(i32::try_from(exporter.child.id()).unwrap()), Signal::SIGTERM).unwrap();
+    send_signal(exporter.child.id(), Signal::SIGTERM);
     assert_eq!(exporter.child.wait().unwrap().code(), Some(0));
 }

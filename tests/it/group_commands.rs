@@ -3,10 +3,9 @@
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Child, Stdio};
 
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use nix::sys::signal::Signal;
 
-use crate::serving::{Said, Serving, klamm, run};
+use crate::serving::{Said, Serving, klamm, run, send_signal};
 
 const PROTOCOLS: [&str; 2] = ["group.protocol=classic", "group.protocol=consumer"];
 
@@ -111,7 +110,7 @@ fn a_reader_that_takes_its_time_keeps_neither_commits_nor_signals_waiting() {
         let size = stdout.read(&mut piece).unwrap();
         seen.extend_from_slice(&piece[..size]);
     }
-    kill(Pid::from_raw(i32::try_from(child.id()).unwrap()), Signal::SIGTERM).unwrap();
+    send_signal(child.id(), Signal::SIGTERM);
     stdout.read_to_end(&mut seen).unwrap();
     assert_eq!(child.wait().unwrap().code(), Some(0));
     assert!(seen.len() < lines.len(), "everything was written first");
@@ -135,7 +134,7 @@ fn signals_leave_the_group_with_everything_committed() {
             let refused =
                 broker.ask(&["groups", "reset", "g", "t", "--to", "earliest", "--execute"]).failed(1);
             assert!(refused.contains("stop its members first"), "{refused}");
-            kill(Pid::from_raw(i32::try_from(child.id()).unwrap()), signal).unwrap();
+            send_signal(child.id(), signal);
             assert_eq!(child.wait().unwrap().code(), Some(code), "{signal} {protocol}");
             let described = broker.ask(&["groups", "describe", "g", "--json"]).json();
             assert_eq!((&described[0]["state"], total_lag(&broker)), (&"Empty".into(), 0));
@@ -152,10 +151,10 @@ fn a_second_signal_does_not_wait_for_a_broker_that_stands_still() {
     for _ in 0..5 {
         lines.read_line(&mut String::new()).unwrap();
     }
-    kill(Pid::from_raw(i32::try_from(broker.pid()).unwrap()), Signal::SIGSTOP).unwrap();
+    send_signal(broker.pid(), Signal::SIGSTOP);
     // Of two that are the same, one may be all that comes.
     for signal in [Signal::SIGTERM, Signal::SIGINT] {
-        kill(Pid::from_raw(i32::try_from(child.id()).unwrap()), signal).unwrap();
+        send_signal(child.id(), signal);
     }
     let ended = child.wait_with_output().unwrap();
     assert_eq!(ended.status.code(), Some(130));
@@ -183,7 +182,7 @@ fn two_members_share_and_the_second_takes_over_what_the_first_left() {
         for _ in 0..50 {
             lines.read_line(&mut String::new()).unwrap();
         }
-        kill(Pid::from_raw(i32::try_from(first.id()).unwrap()), Signal::SIGTERM).unwrap();
+        send_signal(first.id(), Signal::SIGTERM);
         let mut rest = String::new();
         lines.read_to_string(&mut rest).unwrap();
         assert_eq!((rest.as_str(), first.wait().unwrap().code()), ("", Some(0)));
@@ -224,7 +223,7 @@ fn a_topic_that_is_deleted_under_a_pattern_is_no_failure() {
         let mut words = String::new();
         said.read_line(&mut words).unwrap();
         assert!(words.starts_with("warning: topic t2 was deleted"), "{protocol}: {words}");
-        kill(Pid::from_raw(i32::try_from(child.id()).unwrap()), Signal::SIGTERM).unwrap();
+        send_signal(child.id(), Signal::SIGTERM);
         let mut rest = String::new();
         said.read_to_string(&mut rest).unwrap();
         assert_eq!((rest.as_str(), child.wait().unwrap().code()), ("", Some(0)), "{protocol}");

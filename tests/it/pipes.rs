@@ -7,11 +7,10 @@ use std::path::Path;
 use std::process::{Child, Output, Stdio};
 use std::time::{Duration, Instant};
 
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use nix::sys::signal::Signal;
 
 use crate::random::Random;
-use crate::serving::{Serving, klamm};
+use crate::serving::{Serving, klamm, send_signal};
 
 /// Records with all that a record can have, lengths first: what it prints it reads.
 const EVERYTHING: &str = "%T{big64}%K{big32}%k%V{big32}%v%H{big16}%h{%K{big32}%k%V{big32}%v}";
@@ -302,7 +301,7 @@ fn a_pause_of_the_input_sends_what_came_and_a_follower_prints_it() {
     }
     drop(input);
     assert_eq!(producer.wait().unwrap().code(), Some(0));
-    kill(Pid::from_raw(follower.id() as i32), Signal::SIGINT).unwrap();
+    send_signal(follower.id(), Signal::SIGINT);
     assert_eq!(follower.wait().unwrap().code(), Some(130));
 }
 
@@ -316,8 +315,8 @@ fn an_interrupted_producer_flushes_what_it_read() {
     let mut echoed = BufReader::new(producer.stdout.take().unwrap());
     let mut line = String::new();
     echoed.read_line(&mut line).unwrap();
-    let pid = Pid::from_raw(producer.id() as i32);
-    kill(pid, Signal::SIGINT).unwrap();
+    let pid = producer.id();
+    send_signal(pid, Signal::SIGINT);
     assert_eq!(producer.wait().unwrap().code(), Some(130));
     assert_eq!(serving.ask(&["consume", "t", "-e"]).well(), "one\ntwo\n");
 }

@@ -4,6 +4,9 @@ use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
+use nix::sys::signal::{Signal, kill};
+use nix::sys::wait::{WaitPidFlag, waitpid};
+use nix::unistd::Pid;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -118,5 +121,14 @@ impl Drop for Serving {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
+    }
+}
+
+/// Sends a signal to a child process. SIGSTOP is waited for: threads go on for a moment after it was sent.
+pub fn send_signal(child: u32, signal: Signal) {
+    let child = Pid::from_raw(i32::try_from(child).unwrap());
+    kill(child, signal).unwrap();
+    if signal == Signal::SIGSTOP {
+        waitpid(child, Some(WaitPidFlag::WUNTRACED)).unwrap();
     }
 }

@@ -6,11 +6,10 @@ use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
 use nix::pty::{OpenptyResult, Winsize, openpty};
-use nix::sys::signal::{Signal, kill};
+use nix::sys::signal::Signal;
 use nix::sys::termios::{Termios, tcgetattr};
-use nix::unistd::Pid;
 
-use crate::serving::{Serving, klamm};
+use crate::serving::{Serving, klamm, send_signal};
 
 #[test]
 fn each_round_is_a_json_object() {
@@ -108,7 +107,7 @@ fn the_terminal_is_given_back_by_keys_and_by_signals() {
     for (signal, code) in [(Signal::SIGTERM, 0), (Signal::SIGINT, 130)] {
         let mut shown = Shown::start(&broker);
         shown.await_text("orders");
-        kill(Pid::from_raw(shown.child.id().cast_signed()), signal).unwrap();
+        send_signal(shown.child.id(), signal);
         shown.ends(code);
     }
 }

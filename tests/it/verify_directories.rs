@@ -7,11 +7,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::LazyLock;
 
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use nix::sys::signal::Signal;
 use tempfile::TempDir;
 
-use crate::serving::{Said, klamm, run};
+use crate::serving::{Said, klamm, run, send_signal};
 
 /// `klamm serve`, which is killed with its owner.
 struct Server {
@@ -37,7 +36,7 @@ impl Server {
     }
 
     fn stop(mut self) {
-        kill(Pid::from_raw(self.child.id().cast_signed()), Signal::SIGTERM).unwrap();
+        send_signal(self.child.id(), Signal::SIGTERM);
         assert!(self.child.wait().unwrap().success());
     }
 }

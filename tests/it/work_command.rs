@@ -6,12 +6,12 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::{Child, Command, Stdio};
 
 use klamm::client::{Bootstrap, ClientOptions, Cluster, Group};
-use nix::sys::signal::{Signal, kill};
+use nix::sys::signal::Signal;
 use nix::sys::stat::Mode;
-use nix::unistd::{Pid, mkfifo};
+use nix::unistd::mkfifo;
 use serde_json::{Value, json};
 
-use crate::serving::{Said, Serving, klamm, run};
+use crate::serving::{Said, Serving, klamm, run, send_signal};
 
 /// Prints a record with its delivery count, and leaves the record in `$job`.
 const TELL: &str = r#"read job; echo "$job $KLAMM_DELIVERY_COUNT""#;
@@ -71,7 +71,7 @@ impl Held {
 
     /// Returns what the worker says to it.
     fn interrupt(&mut self) -> String {
-        kill(Pid::from_raw(self.child.id() as i32), Signal::SIGINT).unwrap();
+        send_signal(self.child.id(), Signal::SIGINT);
         let mut line = String::new();
         BufReader::new(self.child.stderr.as_mut().unwrap()).read_line(&mut line).unwrap();
         line

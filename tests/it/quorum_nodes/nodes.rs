@@ -15,11 +15,13 @@ use klamm::protocol::messages::describe_quorum_request::{
     DescribeQuorumRequest, PartitionData as Asked, TopicData,
 };
 use klamm::protocol::messages::describe_quorum_response::PartitionData;
+use klamm::protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsRequest;
 use klamm::protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
 use klamm::protocol::messages::metadata_response::{MetadataResponse, MetadataResponsePartition};
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use nix::sys::signal::Signal;
 use tempfile::TempDir;
+
+use crate::serving::send_signal;
 
 pub const METADATA_TOPIC: &str = "__cluster_metadata";
 /// How long anything may take that is waited for.
@@ -176,8 +178,7 @@ impl Nodes {
 
     /// Sends a signal to one that runs.
     pub fn signal(&self, index: usize, signal: Signal) {
-        let process = self.nodes[index].process.as_ref().unwrap();
-        kill(Pid::from_raw(i32::try_from(process.id()).unwrap()), signal).unwrap();
+        send_signal(self.nodes[index].process.as_ref().unwrap().id(), signal);
     }
 
     /// SIGTERM, and how it ended.
@@ -265,7 +266,7 @@ impl Nodes {
         self.client(index).await.call(&request).await.unwrap()
     }
 
-    /// The topic's partitions, once this broker knows them so.
+    /// The topic's partitions, once this broker knows them so and its replicas act on it.
     pub async fn partitions(
         &self,
         index: usize,
@@ -273,13 +274,28 @@ impl Nodes {
         what: &str,
         is_so: impl Fn(&MetadataResponsePartition) -> bool,
     ) -> Vec<MetadataResponsePartition> {
-        eventually(what, || async {
+        let partitions = eventually(what, || async {
             let mut answer = self.metadata(index, topic).await;
             let mut partitions = answer.topics.remove(0).partitions;
             partitions.sort_by_key(|partition| partition.partition_index);
             (!partitions.is_empty() && partitions.iter().all(&is_so)).then_some(partitions)
         })
-        .await
+        .await;
+        // Metadata is ahead of the replicas. A request for the controller is answered when they have followed.
+        self.client(index).await.call(&ListPartitionReassignmentsRequest::default()).await.unwrap();
+        partitions
+    }
+
+    /// The topic's partitions, once every node knows all their replicas to be in sync.
+    pub async fn all_in_sync(&self, topic: &str) -> Vec<MetadataResponsePartition> {
+        let is_in_sync = |it: &MetadataResponsePartition| {
+            it.leader_id >= 0 && it.isr_nodes.len() == it.replica_nodes.len()
+        };
+        let mut partitions = Vec::new();
+        for index in 0..self.nodes.len() {
+            partitions = self.partitions(index, topic, "all replicas are in sync", is_in_sync).await;
+        }
+        partitions
     }
 
     /// The place of the node with this id.

@@ -26,12 +26,6 @@ fn consumed(nodes: &Nodes, topic: &str) -> BTreeSet<u32> {
     distinct
 }
 
-async fn all_in_sync(nodes: &Nodes, topic: &str) {
-    for index in 0..3 {
-        nodes.partitions(index, topic, "all three are in sync", |it| it.isr_nodes.len() == 3).await;
-    }
-}
-
 /// Compares what the stopped nodes have of a topic.
 fn assert_same_bytes(nodes: &Nodes, topic: &str) {
     let log = |dir: &Path, partition: i32| {
@@ -61,7 +55,7 @@ async fn s1_3_replication_replica_failure_test_records_survive_a_killed_leader_a
         nodes.kill(leader);
         nodes.done(&produce, &lines(from..from + 300));
         nodes.start_all();
-        all_in_sync(&nodes, "kept").await;
+        nodes.all_in_sync("kept").await;
     }
     assert_eq!(consumed(&nodes, "kept"), (0..1_200).collect());
     // A node of several knows its own directory again.
@@ -77,9 +71,7 @@ async fn a_committed_batch_is_acknowledged_while_the_one_sent_with_it_waits_for_
     let nodes = Nodes::start();
     nodes.done(&["topics", "create", "t", "-p", "1", "-r", "3", "--config", "min.insync.replicas=3"], "");
     nodes.done(&["produce", "t"], "the leader takes records\n");
-    all_in_sync(&nodes, "t").await;
-    let leader =
-        nodes.place(nodes.partitions(0, "t", "has a leader", |it| it.leader_id > 0).await[0].leader_id);
+    let leader = nodes.place(nodes.all_in_sync("t").await[0].leader_id);
     let client = nodes.client(leader).await;
     let send = |sequence| {
         let mut request = produce_request("t", 0, -1, idempotent((77, 0), sequence, &[b"x"]));
@@ -102,7 +94,7 @@ async fn a_node_that_stops_hands_over_first_and_one_with_an_emptied_disk_is_fill
     nodes.done(&["topics", "create", "moved", "-p", "3", "-r", "3"], "");
     let produce = ["produce", "moved", "--partitioner", "round-robin"];
     nodes.done(&produce, &lines(0..300));
-    all_in_sync(&nodes, "moved").await;
+    nodes.all_in_sync("moved").await;
     let (stopped, other) = (0, 1);
     let id = nodes.nodes[stopped].id;
     assert!(nodes.stop(stopped).success());
@@ -113,7 +105,7 @@ async fn a_node_that_stops_hands_over_first_and_one_with_an_emptied_disk_is_fill
     nodes.done(&produce, &lines(300..600));
     fs::remove_dir_all(nodes.dir(stopped)).unwrap();
     nodes.start_all();
-    all_in_sync(&nodes, "moved").await;
+    nodes.all_in_sync("moved").await;
     // It does not vote any more: with another directory it is another replica of the quorum, until it is added.
     let quorum = nodes.describe(other).await;
     assert_eq!(quorum.observers.iter().map(|it| it.replica_id).collect::<Vec<_>>(), [id]);

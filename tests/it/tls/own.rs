@@ -7,11 +7,10 @@ use std::path::Path;
 use std::process::{Child, Stdio};
 use std::{fs, io};
 
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use nix::sys::signal::Signal;
 
 use crate::quorum_nodes::nodes::Nodes;
-use crate::serving::{klamm, run};
+use crate::serving::{klamm, run, send_signal};
 
 pub struct Server {
     process: Child,
@@ -41,7 +40,7 @@ impl Server {
 
     /// What it has said on stderr until it ended cleanly.
     pub fn stop(mut self) -> String {
-        kill(Pid::from_raw(i32::try_from(self.process.id()).unwrap()), Signal::SIGTERM).unwrap();
+        send_signal(self.process.id(), Signal::SIGTERM);
         let mut said = String::new();
         self.process.stderr.take().unwrap().read_to_string(&mut said).unwrap();
         assert!(self.process.wait().unwrap().success(), "{said}");
