@@ -18,7 +18,7 @@ use crate::protocol::ErrorCode;
 use crate::protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
 use crate::protocol::messages::fetch_response::{FetchResponse, PartitionData};
 use crate::record::{BatchError, batches};
-use crate::types::{BrokerId, TopicPartition};
+use crate::types::{BrokerId, TopicPartition, duration_of_ms};
 
 use super::cluster::{Cluster, Lane};
 use super::consumer::{Fetched, in_batches, is_remote};
@@ -105,9 +105,7 @@ impl Unread {
         match self {
             Self::Nothing => Ok(Duration::ZERO),
             // A producer's clock may be ahead of ours.
-            Self::Since(written_ms) => {
-                Ok(Duration::from_millis(u64::try_from(now_ms.saturating_sub(*written_ms)).unwrap_or(0)))
-            }
+            Self::Since(written_ms) => Ok(duration_of_ms(now_ms.saturating_sub(*written_ms))),
             Self::Unknown(why) => Err(why),
         }
     }

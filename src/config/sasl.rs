@@ -9,6 +9,7 @@ use super::key::Value;
 use super::layers::{BrokerLayers, key};
 use super::listeners::SecurityProtocol;
 use super::password::Password;
+use crate::types::duration_of_ms;
 
 /// The key that says how brokers log in to each other.
 pub const INTER_BROKER_MECHANISM: &str = "sasl.mechanism.inter.broker.protocol";
@@ -121,7 +122,7 @@ impl SaslMechanism {
         };
         let time = |name: &str| -> Result<Duration, ConfigError> {
             let ms = integer(&format!("sasl.oauthbearer.jwks.endpoint.{name}.ms"))?;
-            Ok(Duration::from_millis(u64::try_from(ms).unwrap_or(0)))
+            Ok(duration_of_ms(ms))
         };
         let boolean = |name: &str| Ok(value(name)? == Some(Value::Boolean(true)));
         Ok(Self {

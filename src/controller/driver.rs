@@ -11,7 +11,6 @@ use std::sync::atomic::AtomicI16;
 use std::sync::mpsc::{Receiver, RecvError, RecvTimeoutError, Sender};
 use std::sync::{Arc, Weak};
 use std::thread::JoinHandle;
-use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
@@ -24,7 +23,7 @@ use crate::metadata::{Image, ImageBuilder, METADATA_VERSION, MetadataRecord, Rig
 use crate::protocol::ErrorCode;
 use crate::protocol::messages::begin_transaction_record::BeginTransactionRecord;
 use crate::protocol::messages::end_transaction_record::EndTransactionRecord;
-use crate::types::{Clock, Offset, Uuid, random};
+use crate::types::{Clock, Offset, Uuid, duration_of_ms, random};
 
 use super::brokers::{
     NodeIdentity, elect_after_return, fence, min_isr_record, register_broker, register_controller, unfence,
@@ -278,7 +277,7 @@ impl Driver {
         let deadline_ms = self.sessions.next_deadline_ms(&self.image).filter(|_| self.failure.is_none());
         let Some(deadline_ms) = deadline_ms else { return commands.recv() };
         let wait_ms = deadline_ms.saturating_sub(self.clock.elapsed_ms());
-        let wait = Duration::from_millis(u64::try_from(wait_ms).unwrap_or(0));
+        let wait = duration_of_ms(wait_ms);
         match commands.recv_timeout(wait) {
             Ok(command) => Ok(command),
             Err(RecvTimeoutError::Timeout) => Ok(Command::Tick),

@@ -65,7 +65,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::Sender;
-use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
@@ -127,7 +126,7 @@ use crate::protocol::messages::update_features_response::UpdateFeaturesResponse;
 use crate::security::TokenKey;
 use crate::security::rights::Operation;
 use crate::storage::{Disk, LogHome};
-use crate::types::{Clock, Uuid, random};
+use crate::types::{Clock, Uuid, duration_of_ms, random};
 
 pub use brokers::supported as supported_features;
 pub use decision::Refusal;
@@ -440,10 +439,9 @@ impl Controller {
     /// once where there are none.
     pub async fn remove_expired_tokens(self) {
         let settings = &self.config.tokens;
-        let interval_ms = u64::try_from(settings.expiry_check_interval_ms).unwrap_or(0);
         while settings.secret_key.is_some() {
             let clock = Arc::clone(self.channel.clock());
-            clock.wait(Duration::from_millis(interval_ms)).await;
+            clock.wait(duration_of_ms(settings.expiry_check_interval_ms)).await;
             let job = move |context: &mut Context<'_>| tokens::remove_expired(context, clock.now_ms());
             self.send(Command::Decide(Box::new(Pending::unasked(job))));
         }

@@ -31,7 +31,7 @@ use crate::protocol::messages::list_offsets_request::{
 };
 use crate::protocol::{ErrorCode, Records};
 use crate::storage::EpochEnd;
-use crate::types::{BrokerId, LeaderEpoch, Offset};
+use crate::types::{BrokerId, LeaderEpoch, Offset, duration_of_ms};
 
 /// The special times of ListOffsets.
 const LATEST: i64 = -1;
@@ -208,7 +208,7 @@ impl Fetcher {
 
     fn backoff(&self) -> Duration {
         let ms = self.sources.config().replication.fetch_backoff_ms;
-        Duration::from_millis(u64::try_from(ms).unwrap_or(0))
+        duration_of_ms(ms)
     }
 
     fn delay(&mut self, key: Key) {
@@ -261,7 +261,7 @@ impl Fetcher {
         } else {
             request.replica_state = Default::default();
         }
-        let timeout = Duration::from_millis(u64::try_from(settings.socket_timeout_ms).unwrap_or(0));
+        let timeout = duration_of_ms(settings.socket_timeout_ms);
         let pending = connection.start(&request, version, timeout)?;
         let response = tokio::select! {
             response = pending.answer() => response?,

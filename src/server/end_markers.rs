@@ -5,7 +5,6 @@
 //! transaction hold, or are dropped.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use super::acknowledgement::until_safe;
 use super::coordinators::{EndOfTransaction, OFFSETS_TOPIC};
@@ -16,7 +15,7 @@ use crate::protocol::messages::write_txn_markers_request::WritableTxnMarker;
 use crate::protocol::{ErrorCode, Str};
 use crate::record::BatchBuilder;
 use crate::replication::{Accepted, Acks, Partition, Writer};
-use crate::types::{ProducerEpoch, ProducerId};
+use crate::types::{ProducerEpoch, ProducerId, duration_of_ms};
 
 /// What became of a marker in one partition.
 pub struct Written {
@@ -74,7 +73,7 @@ pub fn is_waiting(written: &[Written]) -> bool {
 /// Waits until all of these are committed, or have failed.
 pub async fn until_committed(node: &Node, written: &mut [Written]) {
     let timeout_ms = node.config().request_timeout_ms;
-    let deadline = node.clock.elapsed() + Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0));
+    let deadline = node.clock.elapsed() + duration_of_ms(timeout_ms);
     for Written { outcome, .. } in written {
         if let Ok((partition, accepted)) = outcome
             && let Err(failure) = until_safe(node, partition, &accepted.durability, deadline).await

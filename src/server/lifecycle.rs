@@ -19,7 +19,7 @@ use crate::protocol::messages::broker_registration_request::{BrokerRegistrationR
 use crate::protocol::messages::controller_registration_request::{
     ControllerRegistrationRequest, Feature as ControllerFeature, Listener as ControllerListener,
 };
-use crate::types::{Clock, Uuid};
+use crate::types::{Clock, Uuid, duration_of_ms};
 
 /// The pause before a registration that was refused for now is tried again.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
@@ -108,14 +108,14 @@ pub(super) async fn register(
     config: &BrokerConfig,
     clock: &dyn Clock,
 ) -> Result<i64, StartError> {
-    let patience_ms = u64::try_from(config.cluster.registration_timeout_ms).unwrap_or(0);
-    let deadline = clock.elapsed() + Duration::from_millis(patience_ms);
+    let patience = duration_of_ms(config.cluster.registration_timeout_ms);
+    let deadline = clock.elapsed() + patience;
     let mut last = None;
     loop {
         let answer = tokio::select! {
             answer = controller.register_broker(registration.of_broker()) => answer,
             () = clock.wait_until(deadline) => {
-                return Err(given_up(last.unwrap_or(ErrorCode::NotController), patience_ms));
+                return Err(given_up(last.unwrap_or(ErrorCode::NotController), patience));
             }
         };
         let code = ErrorCode::from_wire(answer.error_code);
@@ -153,15 +153,15 @@ pub(super) async fn register(
             code => return Err(StartError::Registration(code)),
         }
         if clock.elapsed() >= deadline {
-            return Err(given_up(code, patience_ms));
+            return Err(given_up(code, patience));
         }
         clock.wait(RETRY_PAUSE).await;
     }
 }
 
-fn given_up(code: ErrorCode, patience_ms: u64) -> StartError {
+fn given_up(code: ErrorCode, patience: Duration) -> StartError {
     match has_no_leader(code) {
-        true => StartError::NoLeader(Duration::from_millis(patience_ms)),
+        true => StartError::NoLeader(patience),
         false => StartError::Registration(code),
     }
 }

@@ -1,7 +1,6 @@
 //! The broker as a producer to topics of users: of its audit log and of dead letters. It writes with acks=all.
 
 use std::collections::HashMap;
-use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -17,7 +16,7 @@ use crate::protocol::{ErrorCode, Records, Str};
 use crate::record::{Rewrite, Scratch, rewrite, walk};
 use crate::replication::Acks;
 use crate::tasks::broker_lane::{BrokerLanes, Gathered};
-use crate::types::Uuid;
+use crate::types::{Uuid, duration_of_ms};
 
 /// See the module.
 #[derive(Default)]
@@ -56,8 +55,7 @@ async fn write_here(node: &Node, topic: &str, index: i32, mut records: Bytes) ->
         node.note_failure(&partition, &error);
         error_map::of_partition(&error)
     })?;
-    let timeout_ms = u64::try_from(node.config().request_timeout_ms).unwrap_or(0);
-    let deadline = node.clock.elapsed() + Duration::from_millis(timeout_ms);
+    let deadline = node.clock.elapsed() + duration_of_ms(node.config().request_timeout_ms);
     until_safe(node, &partition, &accepted.durability, deadline).await
 }
 

@@ -18,7 +18,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
 use nix::fcntl::{FallocateFlags, FcntlArg, fallocate, fcntl};
@@ -26,6 +26,8 @@ use nix::libc;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
 use thiserror::Error;
+
+use crate::types::duration_of_ms;
 
 pub use super::disk_stats::{DiskStats, FileKind, KindStats};
 pub use super::region::Region;
@@ -517,7 +519,7 @@ impl DiskFile for RealFile {
     }
 
     fn set_modified_ms(&self, modified_ms: i64) -> io::Result<()> {
-        let since_epoch = Duration::from_millis(u64::try_from(modified_ms).unwrap_or(0));
+        let since_epoch = duration_of_ms(modified_ms);
         self.file.set_modified(UNIX_EPOCH + since_epoch)
     }
 

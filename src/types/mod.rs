@@ -18,5 +18,5 @@ pub use ids::{BrokerId, LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 pub use rate::{Rate, RateWindow};
 pub use task::Boxed;
 pub use topic::{InvalidTopicName, TopicName, TopicPartition};
-pub use units::{ByteSize, UnitError, parse_duration, parse_time, print_duration};
+pub use units::{ByteSize, UnitError, duration_of_ms, parse_duration, parse_time, print_duration};
 pub use uuid::{InvalidUuid, Uuid};

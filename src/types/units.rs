@@ -159,6 +159,12 @@ pub fn parse_time(text: &str, now_ms: i64) -> Result<i64, UnitError> {
     civil.to_zoned(TimeZone::UTC).map(|zoned| zoned.timestamp().as_millisecond()).map_err(|_| error())
 }
 
+/// Milliseconds as requests and settings count them, with a sign. Fewer than none are no time.
+#[must_use]
+pub fn duration_of_ms(ms: impl Into<i64>) -> Duration {
+    Duration::from_millis(ms.into().max(0).unsigned_abs())
+}
+
 fn millis(duration: Duration) -> i64 {
     i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
 }

@@ -8,7 +8,7 @@ use crate::args::Connection;
 use crate::exit::{Exit, block_on};
 use crate::output::{Output, Table};
 use crate::partitions::{Partitions, expand_in_cluster, in_words};
-use crate::types::{BrokerId, Clock, SystemClock, parse_duration, print_duration};
+use crate::types::{BrokerId, Clock, SystemClock, duration_of_ms, parse_duration, print_duration};
 
 use super::ask::{self, Active, Described, Wanted};
 
@@ -160,7 +160,7 @@ pub(super) fn described_table(described: &[Described]) -> Table {
 
 /// `3.5m`.
 pub(super) fn print_millis(millis: i64) -> String {
-    print_duration(Duration::from_millis(u64::try_from(millis).unwrap_or(0)))
+    print_duration(duration_of_ms(millis))
 }
 
 /// Show the producers that partitions remember, and where their open transactions begin.

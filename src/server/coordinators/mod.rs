@@ -32,7 +32,7 @@ use crate::coordinator::{Client, Now, Token, TopicChanges, group_partition};
 use crate::metadata::rights::{Allowed, Denied};
 use crate::metadata::{BrokerRegistration, Image};
 use crate::protocol::ErrorCode;
-use crate::types::LeaderEpoch;
+use crate::types::{LeaderEpoch, duration_of_ms};
 pub use group_transactions::EndOfTransaction;
 pub use groups::Groups;
 pub use shard::{Asked, Shard};
@@ -229,7 +229,7 @@ pub async fn run<S: Shard>(node: Arc<Node>) {
         let slots = coordinators.all();
         let next_ms = slots.iter().filter_map(|slot| slot.next_deadline_ms()).min();
         let now = node.clock.elapsed();
-        let due = next_ms.map(|next_ms| Duration::from_millis(u64::try_from(next_ms).unwrap_or(0)));
+        let due = next_ms.map(duration_of_ms);
         let due = due.unwrap_or(now + LONGEST_WAIT).min(now + LONGEST_WAIT);
         tokio::select! {
             () = coordinators.wake.notified() => {}

@@ -3,7 +3,6 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -18,7 +17,7 @@ use crate::error_map;
 use crate::node::Node;
 use crate::protocol::ErrorCode;
 use crate::replication::{Accepted, Acks, Durability, Partition, PartitionError, Writer};
-use crate::types::{LeaderEpoch, Offset, task};
+use crate::types::{LeaderEpoch, Offset, duration_of_ms, task};
 
 /// No deadline.
 const NEVER_MS: i64 = i64::MAX;
@@ -237,7 +236,7 @@ impl<S: Shard> Slot<S> {
     /// Waits until everything below `end` is committed.
     async fn committed(&self, node: &Node, end: Offset) -> Result<(), ErrorCode> {
         let timeout_ms = S::commit_timeout_ms(&node.config());
-        let deadline = node.clock.elapsed() + Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0));
+        let deadline = node.clock.elapsed() + duration_of_ms(timeout_ms);
         match until_durable(node, &self.partition, &self.commit_at(end), deadline).await {
             Ok(true) => Ok(()),
             Ok(false) => Err(ErrorCode::CoordinatorNotAvailable),

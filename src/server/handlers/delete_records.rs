@@ -17,7 +17,7 @@ use crate::protocol::messages::delete_records_response::{
 use crate::protocol::{DecodeError, ErrorCode};
 use crate::replication::{Partition, Waiter};
 use crate::security::rights::Operation;
-use crate::types::{Offset, TopicName};
+use crate::types::{Offset, TopicName, duration_of_ms};
 
 /// "Everything that can be read now."
 const HIGH_WATERMARK: i64 = -1;
@@ -35,8 +35,7 @@ pub fn handle(node: &Arc<Node>, mut call: Call) -> Result<Reply, DecodeError> {
     let topics: Vec<_> = topics.collect();
     call.forget_frame();
     let node = Arc::clone(node);
-    let deadline =
-        node.clock.elapsed() + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
+    let deadline = node.clock.elapsed() + duration_of_ms(request.timeout_ms);
     Ok(Reply::Later(Box::pin(async move {
         let storing = Arc::clone(&node);
         let is_stored = spawn_blocking(move || storing.store_log_starts()).await.is_ok();

@@ -35,7 +35,7 @@ use crate::replication::{
 use crate::security::rights::Operation;
 use crate::session::Session;
 use crate::storage::Region;
-use crate::types::{Offset, Uuid};
+use crate::types::{Offset, Uuid, duration_of_ms};
 
 /// From this version on topics are named by id.
 const TOPIC_IDS_FROM: i16 = 13;
@@ -136,7 +136,7 @@ impl Fetch {
             max_bytes,
             is_negative: request.max_bytes < 0,
             min_bytes: usize::try_from(request.min_bytes).unwrap_or(0).min(max_bytes),
-            max_wait: Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0)),
+            max_wait: duration_of_ms(request.max_wait_ms),
         }
     }
 

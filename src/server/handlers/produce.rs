@@ -41,7 +41,7 @@ use crate::replication::{Accepted, Acks, Partition, PartitionError, Topic, Write
 use crate::security::rights::Operation;
 use crate::session::Session;
 use crate::storage::{AppendError, Opening, VerificationGuard};
-use crate::types::{TopicName, Uuid};
+use crate::types::{TopicName, Uuid, duration_of_ms};
 
 /// From this version on answers say who leads.
 const HINTS_FROM: i16 = 10;
@@ -122,7 +122,7 @@ impl Job {
         let mut job = Self {
             transactional_id: request.transactional_id.as_ref().map(Str::detached),
             acks: request.acks,
-            timeout: timeout_of(request.timeout_ms),
+            timeout: duration_of_ms(request.timeout_ms),
             topics: Vec::with_capacity(request.topic_data.len()),
             parts: Vec::with_capacity(request.topic_data.len()),
             call,
@@ -368,10 +368,6 @@ fn counted(partition: &Partition, failure: Failure) -> Failure {
 
 fn acks_of(acks: i16) -> Acks {
     if acks == -1 { Acks::All } else { Acks::Leader }
-}
-
-fn timeout_of(timeout_ms: i32) -> Duration {
-    Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0))
 }
 
 fn append_one(node: &Node, batch: &Batch, version: i16, acks: Acks) -> State {

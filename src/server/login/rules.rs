@@ -17,7 +17,7 @@ use crate::security::client::Proof;
 use crate::security::jaas::{self, Entry, JaasError, Module};
 use crate::security::scram::{Credential, Hash, ITERATIONS};
 use crate::security::{Mechanism, Secret, jwt};
-use crate::types::{Clock, random};
+use crate::types::{Clock, duration_of_ms, random};
 
 /// Kerberos, by its names in SASL and in people's mouths.
 const KERBEROS: &str = "GSSAPI";
@@ -239,7 +239,7 @@ impl MechanismRules {
 
     /// How long a login holds whose proof expires after so many milliseconds; `None` is for ever.
     pub(super) fn lifetime(&self, expires_after_ms: Option<i64>) -> Option<Duration> {
-        let expires_after = expires_after_ms.map(|ms| Duration::from_millis(u64::try_from(ms).unwrap_or(0)));
+        let expires_after = expires_after_ms.map(duration_of_ms);
         self.reauthentication.into_iter().chain(expires_after).min()
     }
 }

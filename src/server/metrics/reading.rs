@@ -22,6 +22,7 @@ use crate::protocol::Str;
 use crate::replication::{Counts, Partition};
 use crate::share_offsets::ShareOffsets;
 use crate::storage::disk::DiskSpace;
+use crate::types::duration_of_ms;
 
 /// A node.
 pub struct NodeReading {
@@ -222,7 +223,7 @@ impl BrokerReading {
         let Some(written_ms) = found.written_ms else { return Some(Duration::ZERO) };
         // A producer's clock may be ahead of ours.
         let waited_ms = self.now_ms.saturating_sub(written_ms);
-        (written_ms >= 0).then(|| Duration::from_millis(u64::try_from(waited_ms).unwrap_or(0)))
+        (written_ms >= 0).then(|| duration_of_ms(waited_ms))
     }
 
     /// Partitions that groups read, and that are not led here.

@@ -5,7 +5,6 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::hash::Hash;
 use std::sync::Arc;
-use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
@@ -16,7 +15,7 @@ use crate::metadata::{BrokerRegistration, Image};
 use crate::net::outgoing::{Address, Connection, ConnectionError, ConnectionOptions};
 use crate::node::Node;
 use crate::protocol::{ErrorCode, Request};
-use crate::types::task;
+use crate::types::{duration_of_ms, task};
 
 /// Something that brokers are asked, many at a time.
 pub trait Gathered: Send + Sized + 'static {
@@ -75,10 +74,9 @@ impl<G: Gathered> BrokerLanes<G> {
     ) -> Result<G::Answer, ErrorCode> {
         let config = node.config();
         let address = inter_broker_address(&config, broker).ok_or(ErrorCode::NetworkException)?;
-        let timeout_ms = u64::try_from(config.request_timeout_ms).unwrap_or(0);
         let options = ConnectionOptions {
             client_id: format!("broker-{}-{}", node.id.0, G::PURPOSE).into(),
-            request_timeout: Duration::from_millis(timeout_ms),
+            request_timeout: duration_of_ms(config.request_timeout_ms),
             ..node.calls.brokers.clone()
         };
         let end = End { broker: broker.id, epoch: broker.epoch, address };

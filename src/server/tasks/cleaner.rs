@@ -20,7 +20,7 @@ use crate::storage::cleaner::{
     CleanError, Cleaned, Cleaning, CleaningLimits, CompactionRules, Progress, Throttle,
 };
 use crate::storage::{Checkpoint, Dirtiness, StorageError};
-use crate::types::{Uuid, random};
+use crate::types::{Uuid, duration_of_ms, random};
 
 /// Half a thread's share of `log.cleaner.io.buffer.size` is read at a time, within these bounds.
 const BUFFER_BYTES: (u64, u64) = (16 << 10, 16 << 20);
@@ -65,7 +65,7 @@ pub async fn run(node: Arc<Node>) {
                 }
             }
         }
-        let backoff = Duration::from_millis(u64::try_from(config.cleaner.backoff_ms).unwrap_or(0));
+        let backoff = duration_of_ms(config.cleaner.backoff_ms);
         tokio::select! {
             () = node.stopping() => break,
             Some(_) = running.join_next(), if !running.is_empty() => {}

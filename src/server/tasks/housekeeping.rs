@@ -11,6 +11,7 @@ use crate::node::Node;
 use crate::replication::Partition;
 use crate::storage::Checkpoint;
 use crate::storage::disk::{release_freed_memory, release_program_pages};
+use crate::types::duration_of_ms;
 
 /// How often `flush.ms` is looked at where a topic sets it: Kafka's scheduler never runs unless told to.
 const FLUSH_LOOK: Duration = Duration::from_millis(500);
@@ -49,7 +50,7 @@ const JOBS: [Job; 9] = [
 
 /// Runs until the broker begins to stop, and ends what it is at: nobody else writes when this returns.
 pub async fn run(node: Arc<Node>) {
-    let first = interval_ms(node.config().log_initial_task_delay_ms);
+    let first = duration_of_ms(node.config().log_initial_task_delay_ms);
     let mut due = JOBS.map(|job| node.clock.elapsed() + first.min(interval(&node, job)));
     let mut settled_at = Some(node.clock.elapsed() + SETTLED);
     loop {
@@ -107,16 +108,12 @@ fn has_work(node: &Node, job: Job) -> bool {
     }
 }
 
-fn interval_ms(ms: i64) -> Duration {
-    Duration::from_millis(u64::try_from(ms).unwrap_or(0))
-}
-
 fn interval(node: &Node, job: Job) -> Duration {
     let config = node.config();
     let ms = match job {
         Job::Retention => config.log_retention_check_interval_ms,
         Job::Flush if !node.partitions.flushes_by_time() => return LONGEST_WAIT,
-        Job::Flush => return interval_ms(config.log_flush_scheduler_interval_ms).min(FLUSH_LOOK),
+        Job::Flush => return duration_of_ms(config.log_flush_scheduler_interval_ms).min(FLUSH_LOOK),
         Job::RecoveryPoints => config.log_flush_offset_checkpoint_interval_ms,
         Job::LogStartOffsets | Job::CleanerPoints => config.log_flush_start_offset_checkpoint_interval_ms,
         Job::HighWatermarks => config.replica_high_watermark_checkpoint_interval_ms,
@@ -124,13 +121,13 @@ fn interval(node: &Node, job: Job) -> Duration {
         Job::Deletions => return deletions_due(node),
         Job::Metadata => return METADATA_LOOK,
     };
-    interval_ms(ms)
+    duration_of_ms(ms)
 }
 
 fn deletions_due(node: &Node) -> Duration {
     const SHORTEST: Duration = Duration::from_millis(100);
     next_deletion_ms(node).map_or(LONGEST_WAIT, |due_ms| {
-        interval_ms(due_ms - node.clock.now_ms()).clamp(SHORTEST, LONGEST_WAIT)
+        duration_of_ms(due_ms - node.clock.now_ms()).clamp(SHORTEST, LONGEST_WAIT)
     })
 }
 

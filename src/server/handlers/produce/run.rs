@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use super::check::Check;
-use super::{ANY_EPOCH, Job, Part, State, acks_of, counted, timeout_of};
+use super::{ANY_EPOCH, Job, Part, State, acks_of, counted};
 use crate::acknowledgement::until_safe;
 use crate::call::Call;
 use crate::error_map::Failure;
@@ -20,6 +20,7 @@ use crate::record::BatchHeader;
 use crate::replication::{Accepted, Durability, Partition, PartitionError, Topic, Writer};
 use crate::security::rights::Operation;
 use crate::session::Session;
+use crate::types::duration_of_ms;
 
 /// Requests that have been appended or refused.
 #[derive(Clone)]
@@ -125,7 +126,7 @@ impl Run {
         }
         let node = Arc::clone(node);
         Reply::Later(Box::pin(async move {
-            let deadline = node.clock.elapsed() + timeout_of(self.terms.timeout_ms);
+            let deadline = node.clock.elapsed() + duration_of_ms(self.terms.timeout_ms);
             // The last one first: its sync is that of all before it.
             let mut safe = None;
             for (_, outcome) in self.outcomes.iter_mut().rev() {
@@ -173,7 +174,7 @@ impl Run {
             call: Call::without_frame(ApiKey::Produce, version, correlation_id, &self.peer),
             transactional_id: None,
             acks,
-            timeout: timeout_of(timeout_ms),
+            timeout: duration_of_ms(timeout_ms),
             topics: vec![(self.topic.text.clone(), topic_id)],
             parts: vec![Part { topic: 0, index, state: State::Refused(failure.clone()) }],
         };

@@ -4,7 +4,6 @@
 //! each partition, and who writes outside transactions pays nothing.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use super::{Batch, Job, State};
 use crate::error_map::Failure;
@@ -13,6 +12,7 @@ use crate::protocol::{ErrorCode, Str};
 use crate::record::BatchHeader;
 use crate::storage::Opening;
 use crate::tasks::transaction_verifier::{Question, Understanding};
+use crate::types::duration_of_ms;
 
 impl Job {
     /// Whether a batch waits for its transaction's coordinator.
@@ -42,7 +42,7 @@ impl Job {
         let understanding = Understanding::of_produce(self.call.version);
         let config = node.config();
         let patience_ms = config.verification.retry_backoff_max_ms.min(config.request_timeout_ms);
-        let deadline = node.clock.elapsed() + duration(patience_ms);
+        let deadline = node.clock.elapsed() + duration_of_ms(patience_ms);
         while let Some((question, asked)) = self.begin_verification(node, understanding) {
             let codes = node.verifier.verify(node, &question).await;
             // The transaction before is still being completed: that is soon over, and the batches are here already.
@@ -50,7 +50,7 @@ impl Job {
                 && codes.contains(&ErrorCode::ConcurrentTransactions)
                 && node.clock.elapsed() < deadline
             {
-                node.clock.wait(duration(config.verification.retry_backoff_ms)).await;
+                node.clock.wait(duration_of_ms(config.verification.retry_backoff_ms)).await;
                 continue;
             }
             for (at, code) in asked.into_iter().zip(codes) {
@@ -124,8 +124,4 @@ fn refusal(code: ErrorCode, understanding: Understanding) -> Failure {
     let told = if is_passing { ErrorCode::NotEnoughReplicas } else { code };
     let message = format!("the transaction's coordinator did not confirm the partition: {}", code.name());
     Failure::new(told, message)
-}
-
-fn duration(ms: i64) -> Duration {
-    Duration::from_millis(u64::try_from(ms).unwrap_or(0))
 }

@@ -27,6 +27,7 @@ use crate::replication::Waiter;
 use crate::session::Session;
 use crate::share::{CLOSING_EPOCH, OPENING_EPOCH, PartitionId, Room, ShareSlot, Turn};
 use crate::storage::Region;
+use crate::types::duration_of_ms;
 
 /// The acquire mode in which a member takes no more than `max_records` (KIP-1206).
 const RECORD_LIMIT: i8 = 1;
@@ -39,8 +40,7 @@ pub fn fetch(node: &Arc<Node>, session: &mut Session, mut call: Call) -> Result<
     let request: ShareFetchRequest = call.decode()?;
     call.forget_frame();
     let node = Arc::clone(node);
-    let deadline =
-        node.clock.elapsed() + Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
+    let deadline = node.clock.elapsed() + duration_of_ms(request.max_wait_ms);
     let said = said_in(&request);
     let mut fetch = match Fetch::begin(&node, session, &call, &request, !said.is_empty()) {
         Ok(fetch) => fetch,
