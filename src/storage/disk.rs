@@ -241,11 +241,17 @@ impl Region {
     pub fn read_cached(&self) -> Option<io::Result<Bytes>> {
         let Self::File { file, position, len } = self else { return Some(self.read()) };
         let mut bytes = vec![0; *len];
-        match preadv2(file, &mut [IoSliceMut::new(&mut bytes)], *position, ReadWriteFlags::NOWAIT) {
-            Ok(count) if count == *len => Some(Ok(bytes.into())),
-            Ok(_) | Err(Errno::AGAIN) => None,
-            Err(_) => Some(self.read()),
-        }
+        let Some(count) = read_page_cache(file, &mut bytes, *position) else { return Some(self.read()) };
+        (count == *len).then(|| Ok(bytes.into()))
+    }
+}
+
+/// Reads as far as the page cache has the bytes. `None` where the kernel or the file system cannot tell; a real failure comes
+/// again with a plain read.
+fn read_page_cache(file: &fs::File, buffer: &mut [u8], position: u64) -> Option<usize> {
+    match preadv2(file, &mut [IoSliceMut::new(buffer)], position, ReadWriteFlags::NOWAIT) {
+        Err(Errno::AGAIN) => Some(0),
+        read => read.ok(),
     }
 }
 
@@ -473,13 +479,9 @@ impl DiskFile for RealFile {
     }
 
     fn read_cached_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
-        let count =
-            match preadv2(&self.file, &mut [IoSliceMut::new(buffer)], position, ReadWriteFlags::NOWAIT) {
-                Ok(count) => count,
-                Err(Errno::AGAIN) => 0,
-                // Old kernels and some file systems cannot tell. A real failure comes again.
-                Err(_) => return self.read_at(buffer, position),
-            };
+        let Some(count) = read_page_cache(&self.file, buffer, position) else {
+            return self.read_at(buffer, position);
+        };
         self.stats.of(self.kind).bytes_read.fetch_add(count as u64, Ordering::Relaxed);
         Ok(count)
     }

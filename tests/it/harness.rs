@@ -19,6 +19,7 @@ use klamm::security::Principal;
 use klamm::server::{NodeOptions, RunningNode, StopError};
 use klamm::storage::{Disk, RealDisk};
 use klamm::types::{ProducerEpoch, ProducerId, Uuid};
+use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
@@ -333,4 +334,12 @@ pub fn now_ms() -> i64 {
 /// The code's name, for messages of failed assertions.
 pub fn name_of(code: i16) -> &'static str {
     ErrorCode::from_code(code).map_or("?", ErrorCode::name)
+}
+
+/// Has the system forget what is synced of the files in a folder.
+pub fn drop_from_page_cache(folder: &Path) {
+    for entry in folder.read_dir().unwrap() {
+        let file = std::fs::File::open(entry.unwrap().path()).unwrap();
+        posix_fadvise(&file, 0, 0, PosixFadviseAdvice::POSIX_FADV_DONTNEED).unwrap();
+    }
 }

@@ -14,7 +14,7 @@ use klamm::record::{
 };
 use klamm::types::Uuid;
 
-use crate::harness::{Client, TestBroker, batch, name_of, now_ms};
+use crate::harness::{Client, TestBroker, batch, drop_from_page_cache, name_of, now_ms};
 use crate::transactional_partitions as transactions;
 
 const ACCEPT: i8 = 1;
@@ -181,6 +181,23 @@ async fn what_members_have_said_holds_after_a_restart_in_each_version() {
         broker.restart().await;
         assert_eq!(Member::new(&broker, topic, "b").fetch().await.acquired, [(1, 1, 3), (3, 3, 1)]);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backlog_that_only_the_disk_has_comes_whole_and_in_order() {
+    let (mut broker, mut client, topic) = start(&[], &[]).await;
+    let job = |offset: u8| vec![offset; 50_000];
+    for offset in 0..100 {
+        client.produce("jobs", 0, batch([&job(offset)[..]])).await;
+    }
+    broker.restart().await;
+    let mut member = Member::new(&broker, topic, "a").limited_to(10);
+    let mut values = Vec::new();
+    while values.len() < 100 {
+        drop_from_page_cache(&broker.dir().join("jobs-0"));
+        values.extend(member.fetch().await.records.into_iter().map(|record| record.value.unwrap()));
+    }
+    assert!(values.into_iter().eq((0..100).map(job)));
 }
 
 #[tokio::test]

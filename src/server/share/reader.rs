@@ -18,7 +18,8 @@ use crate::protocol::ErrorCode;
 use crate::record::{
     BATCH_HEADER_SIZE, BatchError, BatchHeader, BatchRef, InflateLimits, RecordRef, Scratch,
 };
-use crate::storage::{AbortedTransaction, Log, ReadError, ReadSlice, Region};
+use crate::replication::PartitionError;
+use crate::storage::{AbortedTransaction, Log, ReadSlice, ReadStart, Region};
 use crate::types::Offset;
 
 /// How much of a segment the log is asked for at a time.
@@ -119,9 +120,7 @@ impl<'a> Reader<'a> {
 
     /// How many bytes there are from `offset` on, up to `bytes_max` and the end of a segment.
     pub fn bytes_from(&self, offset: i64, bytes_max: usize) -> Result<usize, Failure> {
-        self.warm(offset)?;
-        let slice = self.slot.with_log(self.node, |log| Ok(self.slice(log, offset, bytes_max)?))?;
-        Ok(slice.region.len() + slice.left_out)
+        self.with_slice(offset, bytes_max, |_, slice| Ok(slice.region.len() + slice.left_out))
     }
 
     /// Shows `look` the records of a batch that has been found, at least those from `first` to `last`.
@@ -161,25 +160,28 @@ impl<'a> Reader<'a> {
         self.stretch.insert(stretch).next_batch()
     }
 
-    fn slice(&self, log: &Log, offset: i64, bytes_max: usize) -> Result<ReadSlice, ReadError> {
-        let from = Offset(offset.min(self.end_offset)).max(log.log_start_offset());
-        log.read(from, Offset(self.end_offset), bytes_max, true)
-    }
-
-    /// Has the page cache fetch the place of `offset`, without the partition's lock.
-    fn warm(&self, offset: i64) -> Result<(), Failure> {
-        let seek =
-            self.slot.with_log(self.node, |log| Ok(log.seek(Offset(offset), Offset(self.end_offset))?));
-        if let Err(cold) = seek? {
+    /// Shows `look` the batches from `offset` on, under the partition's lock. The disk is waited for without that lock.
+    fn with_slice<T>(
+        &self,
+        offset: i64,
+        bytes_max: usize,
+        look: impl Fn(&Log, ReadSlice) -> Result<T, PartitionError>,
+    ) -> Result<T, Failure> {
+        let end = Offset(self.end_offset);
+        let from = |log: &Log| Offset(offset).min(end).max(log.log_start_offset());
+        let show = |log: &Log, start: ReadStart| look(log, log.read(start, end, bytes_max, true)?);
+        let cached = self.slot.with_log(self.node, |log| match log.seek(from(log), end)? {
+            Ok(start) => show(log, start).map(Ok),
+            Err(cold) => Ok(Err(cold)),
+        })?;
+        cached.or_else(|cold| {
             wait_for_disk(|| cold.warm());
-        }
-        Ok(())
+            self.slot.with_log(self.node, |log| show(log, from(log).into()))
+        })
     }
 
     fn stretch_from(&self, offset: i64) -> Result<Stretch, Failure> {
-        self.warm(offset)?;
-        self.slot.with_log(self.node, |log| {
-            let slice = self.slice(log, offset, STRETCH_BYTES)?;
+        self.with_slice(offset, STRETCH_BYTES, |log, slice| {
             let aborted = match self.reads_committed {
                 true => log.aborted_transactions(Offset(offset), slice.upper_bound)?,
                 false => Vec::new(),

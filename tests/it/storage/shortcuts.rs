@@ -1,13 +1,13 @@
 //! What saves a system call or a wait changes nothing of what a log holds and gives.
 
-use std::fs::{self, File};
+use std::fs;
 
 use klamm::record::batches;
 use klamm::storage::RealDisk;
 use klamm::types::Offset;
-use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
 
 use super::world::{EPOCH, NOW, World, append, append_times, batch_at, batch_of, producer, sized};
+use crate::harness::drop_from_page_cache;
 
 fn content(world: &World, ending: &str) -> Vec<u8> {
     fs::read(world.path().join(format!("{:020}.{ending}", 0))).unwrap()
@@ -99,10 +99,7 @@ fn a_search_that_has_waited_for_the_disk_finds_its_batch_in_the_cache() {
     let mut log = world.create();
     append_times(&mut log, 100, &sized(50_000));
     let log = world.reopen_clean(log);
-    for name in world.names() {
-        let file = File::open(world.path().join(name)).unwrap();
-        posix_fadvise(&file, 0, 0, PosixFadviseAdvice::POSIX_FADV_DONTNEED).unwrap();
-    }
+    drop_from_page_cache(&world.path());
     let seek = |offset| log.seek(Offset(offset), Offset(100)).unwrap();
     seek(50).expect_err("nobody has read the index").warm();
     for offset in [50, 10, 90] {
