@@ -307,3 +307,26 @@ async fn a_stop_answers_what_was_read_and_ends_every_connection() {
     closing.await.unwrap();
     assert!(!path.exists(), "the socket file goes with its listener");
 }
+
+#[tokio::test]
+async fn short_answers_that_nobody_reads_hold_requests_back_and_none_is_lost() {
+    const REQUESTS: usize = 400_000;
+    let fixture = fixture(Limits { answer_bytes_max: usize::MAX, ..Limits::default() });
+    let (mut reading, mut writing) = fixture.connect().into_split();
+    let requests = framed(b"a short one").repeat(REQUESTS);
+    let mut answers = vec![0; requests.len()];
+    let read_late = async {
+        // The broker shares this thread: it has stopped when many turns bring nothing.
+        let mut served = None;
+        while served != Some(fixture.echo.seen.lock().len()) {
+            served = Some(fixture.echo.seen.lock().len());
+            for _ in 0..200 {
+                tokio::task::yield_now().await;
+            }
+        }
+        assert!(served.is_some_and(|served| (1..REQUESTS).contains(&served)), "{served:?}");
+        reading.read_exact(&mut answers).await
+    };
+    tokio::try_join!(writing.write_all(&requests), read_late).unwrap();
+    assert!(answers == requests);
+}
