@@ -141,11 +141,11 @@ def create(nodes, topic, partitions):
     klamm_out("topics", "create", topic, "-p", partitions, "-r", 3, "--config", "min.insync.replicas=2", "-b", nodes.bootstrap, seconds=PATIENCE)
 
 
-def bench(nodes, load, topic):
+def bench(nodes, load, topic, memory=WARM_MEMORY):
     create(nodes, topic, 1)
     await_whole(nodes, [topic])
     pids = [word for node in NODES for word in ("--pid", nodes.pid(node))]
-    out = klamm_out("bench", load[0], topic, *load[1:], "--warm-memory", WARM_MEMORY, *pids, "--json", "-b", nodes.bootstrap, seconds=PATIENCE)
+    out = klamm_out("bench", load[0], topic, *load[1:], "--warm-memory", memory, *pids, "--json", "-b", nodes.bootstrap, seconds=PATIENCE)
     klamm_out("topics", "delete", topic, "--execute", "-b", nodes.bootstrap)
     return json.loads(out)
 
@@ -153,6 +153,10 @@ def bench(nodes, load, topic):
 def loads(both, runs, chosen=LOADS):
     """Rows of speed and of the processor time of all three nodes together, in turns."""
     yield "| three nodes | klamm | Apache Kafka | ratio | klamm's CPU | Kafka's CPU | ratio | klamm's p99 | Kafka's p99 |\n|---|---|---|---|---|---|---|---|---|"
+    # A turn of large batches has some 200 requests, and Kafka's JVM compiles its code only after many thousands.
+    for nodes in both:
+        report = bench(nodes, ["produce", "--batch", 4, "-s", 100, "-n", 160_000], "warm-up", "100MiB")
+        note(f"{nodes.name} is warmed up by {report['requests']:,} requests")
     for number, (title, load, unit) in enumerate(chosen):
         values = defaultdict(list)
         for turn in range(-1, runs):
