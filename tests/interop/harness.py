@@ -29,6 +29,9 @@ sys.path.insert(0, str(HERE / "drivers"))
 T = TypeVar("T")
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
 SMALL_JVM = ("-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1")
+# A process claims a block of TCP ports by holding the UDP port of its first number, as tests/it/ports.rs does.
+PORT_BLOCK = 10
+PORT_CLAIMS: list[contextlib.ExitStack] = []
 
 
 class Mismatch(Exception):
@@ -291,16 +294,19 @@ def tail(path: str | Path, size: int = 600) -> str:
 
 
 def free_ports(count: int = 1) -> int:
-    """The first of `count` neighbouring ports that are free now. They lie below those that the kernel gives to
+    """The first of `count` neighbouring ports that no other test gets. They lie below those that the kernel gives to
     outgoing connections: one of those could take it before a JVM has started."""
     while True:
-        first = random.randrange(15_000, 32_000)
-        with contextlib.ExitStack() as stack:
+        first = random.randrange(15_000, 32_000, PORT_BLOCK)
+        with contextlib.ExitStack() as probes, contextlib.ExitStack() as claims:
             try:
+                for port in range(first, first + count, PORT_BLOCK):
+                    claims.enter_context(socket.socket(type=socket.SOCK_DGRAM)).bind(("127.0.0.1", port))
                 for port in range(first, first + count):
-                    stack.enter_context(socket.socket()).bind(("127.0.0.1", port))
+                    probes.enter_context(socket.socket()).bind(("127.0.0.1", port))
             except OSError:
                 continue
+            PORT_CLAIMS.append(claims.pop_all())
             return first
 
 

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use klamm::config::STANDARD_AUTHORIZER;
 
+use crate::ports::closed_port;
 use crate::serving::{Said, Serving, klamm, run};
 
 /// Checks `address` with these client properties, and more.
@@ -29,11 +30,6 @@ fn obstacle(said: &Said) -> (String, String) {
 fn assert_fails_at(said: &Said, step: &str, word: &str) {
     let (found, why) = obstacle(said);
     assert!(found == step && why.contains(word), "{step} {word}: {found}: {why}");
-}
-
-/// A port of this machine that refuses.
-fn closed_port() -> String {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
 }
 
 #[test]

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
 
+use crate::ports::closed_port;
 use crate::serving::{Serving, klamm, run, send_signal};
 
 /// A log with records.
@@ -58,14 +59,13 @@ fn an_interrupt_is_130() {
 
 #[test]
 fn a_broker_that_cannot_be_reached_is_given_up_after_the_timeout() {
-    let gone = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let gone = closed_port();
     let begun = Instant::now();
-    let ended =
-        klamm().args(["topics", "list", "--timeout", "300ms", "-b", &gone.to_string()]).output().unwrap();
+    let ended = klamm().args(["topics", "list", "--timeout", "300ms", "-b", &gone]).output().unwrap();
     assert!(begun.elapsed() < Duration::from_secs(5));
     assert_eq!(ended.status.code(), Some(1));
     let said = String::from_utf8(ended.stderr).unwrap();
-    assert!(said.contains(&gone.to_string()) && said.contains("Connection refused"), "{said}");
+    assert!(said.contains(&gone) && said.contains("Connection refused"), "{said}");
 }
 
 #[test]

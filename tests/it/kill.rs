@@ -2,7 +2,6 @@
 //! there after the restart, in order, once. What went in and came out is judged by `history`.
 
 use std::io::{BufRead as _, BufReader};
-use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -19,6 +18,7 @@ use klamm::types::{TopicName, TopicPartition};
 use tokio::sync::mpsc::UnboundedReceiver;
 
 use crate::history::{Op, Outcome, anomalies};
+use crate::ports::free_port;
 use crate::random::Random;
 
 const TOPIC: &str = "steady";
@@ -185,21 +185,11 @@ async fn connect(port: u16) -> Cluster {
     cluster
 }
 
-/// Below the ports of outgoing connections: while the broker is dead, one of its own client's could take it.
-fn free_port(random: &mut Random) -> u16 {
-    loop {
-        let port = u16::try_from(15_000 + random.below(17_000)).unwrap();
-        if TcpListener::bind(("127.0.0.1", port)).is_ok() {
-            return port;
-        }
-    }
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn s1_2_kills_under_load_lose_double_and_reorder_nothing() {
     let mut random = Random::new();
     let dir = tempfile::tempdir().unwrap();
-    let port = free_port(&mut random);
+    let port = free_port();
     let mut server = Server::start(dir.path(), port);
     let cluster = connect(port).await;
     let topic = CreatableTopic {

@@ -46,6 +46,7 @@ mod moves;
 mod older_clients;
 mod oracle;
 mod pipes;
+mod ports;
 mod power_cuts;
 mod produces;
 mod quorum;

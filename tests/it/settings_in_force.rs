@@ -3,7 +3,6 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader};
-use std::net::TcpListener;
 use std::process::Stdio;
 
 use klamm::config::Layers;
@@ -16,6 +15,7 @@ use klamm::protocol::messages::incremental_alter_configs_request::{
 use crate::adoption::{LOG, copy_of, deleted_besides, hasty, records};
 use crate::harness::{TestBroker, name_of};
 use crate::kafka_metadata::{append_batch, remove_guards};
+use crate::ports::free_port;
 use crate::serving::{klamm, run};
 
 const TOPIC: i8 = 2;
@@ -175,7 +175,7 @@ fn waits_for(arguments: &[&str]) -> String {
 
 #[test]
 fn a_node_names_the_voter_that_it_waits_for() {
-    let ports = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port());
+    let ports = [free_port(), free_port()];
     let quorum = format!("1@127.0.0.1:{},2@127.0.0.1:{}", ports[0], ports[1]);
     let silent = format!("2@127.0.0.1:{} does not answer", ports[1]);
     let line = waits_for(&["--node", "1", "--quorum", &quorum]);

@@ -2,10 +2,8 @@
 
 use std::fs::{self, File};
 use std::io::{BufRead as _, BufReader, Write as _};
-use std::net::TcpListener;
 use std::path::PathBuf;
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
-use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
@@ -21,24 +19,12 @@ use klamm::protocol::messages::metadata_response::{MetadataResponse, MetadataRes
 use nix::sys::signal::Signal;
 use tempfile::TempDir;
 
+use crate::ports::free_port;
 use crate::serving::send_signal;
 
 pub const METADATA_TOPIC: &str = "__cluster_metadata";
 /// How long anything may take that is waited for.
 const PATIENCE: Duration = Duration::from_secs(60);
-
-/// Below the ports that the system gives to outgoing connections, so that nobody takes one meanwhile.
-static NEXT_PORT: AtomicU16 = AtomicU16::new(0);
-
-fn free_port() -> u16 {
-    let first = 11_000 + (std::process::id() % 1_000) as u16 * 20;
-    loop {
-        let port = first.wrapping_add(NEXT_PORT.fetch_add(1, Ordering::Relaxed)).clamp(1_024, 32_000);
-        if TcpListener::bind(("127.0.0.1", port)).is_ok() {
-            return port;
-        }
-    }
-}
 
 /// One node: how it is started, and its process while it runs.
 pub struct Node {
