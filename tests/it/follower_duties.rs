@@ -191,7 +191,7 @@ async fn deleted_records_stay_deleted_on_every_replica_after_kill_9() {
     nodes.done(&["topics", "create", "t", "-p", "1", "-r", "3"], "");
     let lines: String = (0..100).map(|number| format!("{number}\n")).collect();
     nodes.done(&["produce", "t"], &lines);
-    let partitions = nodes.all_in_sync("t").await;
+    let partitions = nodes.all_in_sync("t", 3).await;
     let leader = nodes.place(partitions[0].leader_id);
     let response = nodes.client(leader).await.call(&delete_records("t", 0..1, 40)).await.unwrap();
     let deleted = &response.topics[0].partitions[0];

@@ -38,7 +38,7 @@ async fn a_stopped_cluster_of_kafkas_is_taken_over_by_all_of_its_nodes() {
         }
     }
     nodes.start_all();
-    nodes.all_in_sync("replicated").await;
+    nodes.all_in_sync("replicated", 3).await;
     assert_eq!(nodes.done(&["consume", "replicated", "-e"], "").lines().count(), 30);
     nodes.done(&["produce", "replicated"], "one\ntwo\nthree\n");
     assert_eq!(nodes.done(&["consume", "replicated", "-e"], "").lines().count(), 33);

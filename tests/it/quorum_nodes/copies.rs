@@ -37,7 +37,7 @@ async fn copies_are_compared_over_the_wire_and_one_that_a_disk_has_changed_is_na
     bytes[at] ^= 1;
     fs::write(&segment, bytes).unwrap();
     nodes.start_all();
-    nodes.all_in_sync("kept").await;
+    nodes.all_in_sync("kept", 3).await;
     let output = nodes.klamm(&["verify", "kept", "--json"], "");
     let found = objects(&String::from_utf8(output.stdout).unwrap());
     assert_eq!(output.status.code(), Some(3), "{found:?}");

@@ -55,7 +55,7 @@ async fn s1_3_truncation_test_only_where_it_is_asked_for_leads_who_was_not_in_sy
     for (topic, settings) in [("strict", &[][..]), ("loose", &loose)] {
         nodes.done(&[&["topics", "create", topic, "--replica-assignment", "4:5"], settings].concat(), "");
         nodes.done(&["produce", topic], &lines("kept", 0..10));
-        nodes.all_in_sync(topic).await;
+        nodes.all_in_sync(topic, 2).await;
     }
     let seen = tempfile::tempdir().unwrap();
     let seen = seen.path().join("seen");
@@ -91,7 +91,7 @@ async fn s1_3_truncation_test_only_where_it_is_asked_for_leads_who_was_not_in_sy
     reader.wait().unwrap();
     nodes.start_one(fourth);
     for topic in ["strict", "loose"] {
-        nodes.all_in_sync(topic).await;
+        nodes.all_in_sync(topic, 2).await;
         let consumed = nodes.done(&["consume", topic, "-e"], "");
         assert_eq!(consumed, lines("kept", 0..10) + &lines("other", 10..15));
     }
@@ -113,7 +113,7 @@ async fn with_too_few_in_sync_nothing_is_acknowledged_and_what_was_written_count
         &["topics", "create", "guarded", "--replica-assignment", "4:5", "--config", "min.insync.replicas=2"],
         "",
     );
-    nodes.all_in_sync("guarded").await;
+    nodes.all_in_sync("guarded", 2).await;
     assert_eq!(produced(&nodes, fourth, "guarded", -1, 60_000).await, "NONE");
     assert_eq!(elect(&nodes, 0, "guarded", 0).await, "ELECTION_NOT_NEEDED");
     // In sync by the book, but silent: it is written, and nobody may say so.

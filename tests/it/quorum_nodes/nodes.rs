@@ -272,11 +272,9 @@ impl Nodes {
         partitions
     }
 
-    /// The topic's partitions, once every node knows all their replicas to be in sync.
-    pub async fn all_in_sync(&self, topic: &str) -> Vec<MetadataResponsePartition> {
-        let is_in_sync = |it: &MetadataResponsePartition| {
-            it.leader_id >= 0 && it.isr_nodes.len() == it.replica_nodes.len()
-        };
+    /// The topic's partitions, once every node knows that each is led and has so many replicas in sync.
+    pub async fn all_in_sync(&self, topic: &str, replicas: usize) -> Vec<MetadataResponsePartition> {
+        let is_in_sync = |it: &MetadataResponsePartition| it.leader_id > 0 && it.isr_nodes.len() == replicas;
         let mut partitions = Vec::new();
         for index in 0..self.nodes.len() {
             partitions = self.partitions(index, topic, "all replicas are in sync", is_in_sync).await;

@@ -44,7 +44,7 @@ async fn kip_392_replicas_stand_in_different_racks_and_a_reader_is_sent_to_the_o
     nodes.start_all();
     let rack_of = |id: i32| if id <= 2 { "a" } else { "b" };
     assert_eq!(nodes.create(0, "spread", 8, 2).await, 0);
-    let partitions = nodes.all_in_sync("spread").await;
+    let partitions = nodes.all_in_sync("spread", 2).await;
     for partition in &partitions {
         let racks: BTreeSet<&str> = partition.replica_nodes.iter().map(|id| rack_of(*id)).collect();
         assert_eq!(racks.len(), 2, "{partition:?}");
@@ -99,7 +99,7 @@ async fn s1_3_log_dir_failure_test_a_directory_that_fails_on_one_node_hands_over
     nodes.done(&["topics", "create", "held", "--replica-assignment", &assignment], "");
     let produce = ["produce", "held", "--partitioner", "round-robin"];
     nodes.done(&produce, &lines("held", 0..600));
-    nodes.all_in_sync("held").await;
+    nodes.all_in_sync("held", 3).await;
     let lies_in_second = |partition: i32| second.join(format!("held-{partition}")).exists();
     let sick: BTreeSet<i32> = (0..6).filter(|partition| lies_in_second(*partition)).collect();
     assert_eq!(sick.len(), 3, "{sick:?}");
@@ -120,7 +120,7 @@ async fn s1_3_log_dir_failure_test_a_directory_that_fails_on_one_node_hands_over
     fs::remove_file(&second).unwrap();
     fs::rename(&gone, &second).unwrap();
     nodes.start_one(0);
-    nodes.all_in_sync("held").await;
+    nodes.all_in_sync("held", 3).await;
     let consumed = nodes.done(&["consume", "held", "-e"], "");
     assert_eq!(consumed.lines().collect::<BTreeSet<_>>().len(), 1_200);
     assert_eq!(consumed.lines().count(), 1_200);
@@ -131,13 +131,13 @@ async fn kafka_14616_a_topic_that_was_made_again_while_a_node_was_away_is_anothe
     let mut nodes = Nodes::start();
     nodes.done(&["topics", "create", "again", "-p", "2", "-r", "3"], "");
     nodes.done(&["produce", "again"], &lines("old", 0..500));
-    nodes.all_in_sync("again").await;
+    nodes.all_in_sync("again", 3).await;
     nodes.kill(2);
     nodes.done(&["topics", "delete", "again", "--execute"], "");
     nodes.done(&["topics", "create", "again", "-p", "2", "-r", "3"], "");
     nodes.done(&["produce", "again"], &lines("new", 0..20));
     nodes.start_one(2);
-    nodes.all_in_sync("again").await;
+    nodes.all_in_sync("again", 3).await;
     let mut consumed: Vec<String> =
         nodes.done(&["consume", "again", "-e"], "").lines().map(str::to_owned).collect();
     consumed.sort();

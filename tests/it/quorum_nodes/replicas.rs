@@ -55,7 +55,7 @@ async fn s1_3_replication_replica_failure_test_records_survive_a_killed_leader_a
         nodes.kill(leader);
         nodes.done(&produce, &lines(from..from + 300));
         nodes.start_all();
-        nodes.all_in_sync("kept").await;
+        nodes.all_in_sync("kept", 3).await;
     }
     assert_eq!(consumed(&nodes, "kept"), (0..1_200).collect());
     // A node of several knows its own directory again.
@@ -71,7 +71,7 @@ async fn a_committed_batch_is_acknowledged_while_the_one_sent_with_it_waits_for_
     let nodes = Nodes::start();
     nodes.done(&["topics", "create", "t", "-p", "1", "-r", "3", "--config", "min.insync.replicas=3"], "");
     nodes.done(&["produce", "t"], "the leader takes records\n");
-    let leader = nodes.place(nodes.all_in_sync("t").await[0].leader_id);
+    let leader = nodes.place(nodes.all_in_sync("t", 3).await[0].leader_id);
     let client = nodes.client(leader).await;
     let send = |sequence| {
         let mut request = produce_request("t", 0, -1, idempotent((77, 0), sequence, &[b"x"]));
@@ -94,7 +94,7 @@ async fn a_node_that_stops_hands_over_first_and_one_with_an_emptied_disk_is_fill
     nodes.done(&["topics", "create", "moved", "-p", "3", "-r", "3"], "");
     let produce = ["produce", "moved", "--partitioner", "round-robin"];
     nodes.done(&produce, &lines(0..300));
-    nodes.all_in_sync("moved").await;
+    nodes.all_in_sync("moved", 3).await;
     let (stopped, other) = (0, 1);
     let id = nodes.nodes[stopped].id;
     assert!(nodes.stop(stopped).success());
@@ -105,7 +105,7 @@ async fn a_node_that_stops_hands_over_first_and_one_with_an_emptied_disk_is_fill
     nodes.done(&produce, &lines(300..600));
     fs::remove_dir_all(nodes.dir(stopped)).unwrap();
     nodes.start_all();
-    nodes.all_in_sync("moved").await;
+    nodes.all_in_sync("moved", 3).await;
     // It does not vote any more: with another directory it is another replica of the quorum, until it is added.
     let quorum = nodes.describe(other).await;
     assert_eq!(quorum.observers.iter().map(|it| it.replica_id).collect::<Vec<_>>(), [id]);

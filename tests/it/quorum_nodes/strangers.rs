@@ -97,7 +97,7 @@ async fn strangers_at_the_controllers_door_get_kafkas_codes_and_change_nothing()
 async fn a_partition_that_is_led_elsewhere_says_so_and_a_fetch_in_the_name_of_a_replica_moves_nothing() {
     let nodes = Nodes::start();
     assert_eq!(nodes.create(0, "led", 1, 2).await, 0);
-    let partitions = nodes.all_in_sync("led").await;
+    let partitions = nodes.all_in_sync("led", 2).await;
     let (leader, replicas) = (partitions[0].leader_id, partitions[0].replica_nodes.clone());
     let topic_id = nodes.metadata(0, "led").await.topics[0].topic_id;
     for index in 0..3 {

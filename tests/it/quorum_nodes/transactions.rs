@@ -57,7 +57,7 @@ async fn topic_at(nodes: &Nodes, leader: usize) {
     let mut replicas: Vec<String> = nodes.nodes.iter().map(|node| node.id.to_string()).collect();
     replicas.swap(0, leader);
     nodes.done(&["topics", "create", "t", "--replica-assignment", &replicas.join(":")], "");
-    nodes.all_in_sync("t").await;
+    nodes.all_in_sync("t", 3).await;
 }
 
 /// What the leader says to a record of the transaction.
