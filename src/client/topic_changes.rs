@@ -7,6 +7,7 @@ use crate::protocol::messages::create_partitions_request::CreatePartitionsReques
 use crate::protocol::messages::create_topics_request::CreateTopicsRequest;
 use crate::protocol::messages::delete_topics_request::DeleteTopicsRequest;
 use crate::protocol::{ErrorCode, Request, Str};
+use crate::types::duration_of_ms;
 
 use super::cluster::Cluster;
 use super::controller::Decision;
@@ -44,7 +45,7 @@ macro_rules! topic_changes {
             }
 
             fn pause(answer: &Self::Response) -> Duration {
-                Duration::from_millis(answer.throttle_time_ms.max(0).unsigned_abs().into())
+                duration_of_ms(answer.throttle_time_ms)
             }
 
             fn update(answer: &mut Self::Response, later: Self::Response) {

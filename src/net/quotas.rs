@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::security::quotas::AddressRates;
-use crate::types::{Clock, Rate, RateWindow};
+use crate::types::{Clock, Rate, RateWindow, duration_of_ms};
 
 /// What holds for one listener, or for all together.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -259,7 +259,7 @@ impl Make for Rate {
         let Some(limit) = limit else { return Duration::ZERO };
         self.record(window, now_ms, 1.0);
         let excess_ms = self.excess_ms(window, now_ms, limit).min(window.sample_ms);
-        Duration::from_millis(excess_ms.max(0).unsigned_abs())
+        duration_of_ms(excess_ms)
     }
 }
 
