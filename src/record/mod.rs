@@ -36,7 +36,6 @@ use klamm_types as types;
 
 mod batch;
 mod builder;
-mod checksum;
 mod compression;
 mod control;
 mod error;
@@ -53,11 +52,11 @@ mod walk;
 
 pub use batch::{Batch, BatchRef, Batches, batches};
 pub use builder::{BatchBuilder, ProducerState};
-pub use checksum::{crc32c, crc32c_append};
 pub use compression::{
     Codec, Compression, Compressor, InflateLimits, InvalidLevel, Scratch, compress, inflate_to_vec,
 };
 pub use control::{CONTROL_KEY_VERSION, ControlKey, ControlType, EndMarker};
+pub use crc32c::{crc32c, crc32c_append};
 pub use error::{BatchError, RecordFault};
 pub use excerpt::{Excerpt, Landmarks};
 pub use header::{
