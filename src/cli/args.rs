@@ -262,10 +262,28 @@ impl Connection {
 
     /// Connects to the cluster that is meant, or to a broker inside this process on the directory.
     pub(crate) async fn open(&self, output: &mut Output) -> anyhow::Result<(Cluster, Option<Embedded>)> {
-        let Target::Dir(dir) = self.target()? else { return Ok((self.cluster(output).await?, None)) };
-        let config = self.client_config(output)?;
+        let options = match self.target()? {
+            Target::Cluster(_) => self.options(output)?,
+            Target::Dir(_) => self.client_config(output)?.client,
+        };
+        self.connect(options).await
+    }
+
+    /// The same for a client with `options`. Whoever gets an [`Embedded`] stops it before the command ends.
+    pub(crate) async fn connect(
+        &self,
+        options: ClientOptions,
+    ) -> anyhow::Result<(Cluster, Option<Embedded>)> {
+        let dir = match self.target()? {
+            Target::Cluster(list) => {
+                let bootstrap =
+                    Bootstrap::parse(&list).map_err(|error| usage(format!("'--bootstrap': {error}")))?;
+                return Ok((Cluster::connect(bootstrap, options).await?, None));
+            }
+            Target::Dir(dir) => dir,
+        };
         let embedded = Embedded::start(&dir).await?;
-        match Cluster::connect(embedded.bootstrap(), config.client).await {
+        match Cluster::connect(embedded.bootstrap(), options).await {
             Ok(cluster) => Ok((cluster, Some(embedded))),
             Err(error) => {
                 embedded.stop().await?;

@@ -15,8 +15,7 @@ use std::time::Duration;
 
 use crate::args::{Connection, Target};
 use crate::audit::{AuditArgs, Auditor, Side};
-use crate::client::{Acks, Bootstrap, ClientConfig, Cluster, Partitioner};
-use crate::embedded::Embedded;
+use crate::client::{Acks, ClientConfig, Partitioner};
 use crate::exit::{Exit, usage};
 use crate::format::escape::unescape;
 use crate::format::input::{Delimited, InputFormat, Splitter};
@@ -207,24 +206,12 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         };
         feed.encoders = (encoder(&args.key_schema, None)?, encoder(&args.schema, args.message.as_deref())?);
     }
-    let exit = match args.connection.target()? {
-        Target::Cluster(list) => {
-            let bootstrap =
-                Bootstrap::parse(&list).map_err(|error| usage(format!("'--bootstrap': {error}")))?;
-            let cluster = runtime.block_on(Cluster::connect(bootstrap, config.client))?;
-            feed.run(&runtime, cluster, config.producer, tally, output)
-        }
-        Target::Dir(dir) => {
-            let embedded = runtime.block_on(Embedded::start(&dir))?;
-            let outcome = runtime
-                .block_on(Cluster::connect(embedded.bootstrap(), config.client))
-                .map_err(anyhow::Error::from)
-                .and_then(|cluster| feed.run(&runtime, cluster, config.producer, tally, output));
-            // Whatever happened: what was taken is to be on disk before anything is said about it.
-            runtime.block_on(embedded.stop())?;
-            outcome
-        }
-    };
+    let (cluster, embedded) = runtime.block_on(args.connection.connect(config.client))?;
+    let exit = feed.run(&runtime, cluster, config.producer, tally, output);
+    // Whatever happened: what was taken is to be on disk before anything is said about it.
+    if let Some(embedded) = embedded {
+        runtime.block_on(embedded.stop())?;
+    }
     // Whatever happened: what was acknowledged counts.
     let counted = auditor.map_or(Ok(()), Auditor::close);
     let exit = exit?;
@@ -276,6 +263,10 @@ fn config(args: &Args, output: &mut Output) -> anyhow::Result<ClientConfig> {
             output.warn("transaction.timeout.ms has no effect without '--transactional-id ID'");
         }
         None => {}
+    }
+    if matches!(args.connection.target()?, Target::Dir(_)) {
+        // Another process may take the directory over at any moment: only numbered batches can be sent again safely.
+        (producer.acks, producer.idempotence) = (Acks::All, None);
     }
     Ok(config)
 }
