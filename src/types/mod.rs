@@ -6,6 +6,7 @@
 
 mod clock;
 mod ids;
+mod plural;
 pub mod random;
 mod rate;
 pub mod task;
@@ -15,6 +16,7 @@ mod uuid;
 
 pub use clock::{Clock, ManualClock, SystemClock};
 pub use ids::{BrokerId, LeaderEpoch, Offset, ProducerEpoch, ProducerId};
+pub use plural::plural;
 pub use rate::{Rate, RateWindow};
 pub use task::Boxed;
 pub use topic::{InvalidTopicName, TopicName, TopicPartition};
