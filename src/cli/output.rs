@@ -10,16 +10,29 @@ use std::io::{self, BufWriter, IsTerminal, Write};
 use std::ops::Range;
 use std::os::fd::AsFd;
 use std::os::unix::fs::FileTypeExt as _;
+use std::sync::LazyLock;
 
 use anstyle::{AnsiColor, Style};
 use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
 use rustix::event::{PollFd, PollFlags, Timespec};
 use serde::Serialize;
+use tokio::sync::watch;
 
 use crate::exit::StdoutClosed;
 use crate::observe::{acts, printable};
 
 const BUFFER_BYTES: usize = 64 << 10;
+const NO_WAIT: Timespec = Timespec { tv_sec: 0, tv_nsec: 0 };
+
+/// Set by a thread that waits for nothing else, and is started when somebody first asks.
+static STDOUT_IS_CLOSED: LazyLock<watch::Receiver<bool>> = LazyLock::new(|| {
+    let (tell, is_closed) = watch::channel(false);
+    // Without the thread the next write finds out.
+    let _ = std::thread::Builder::new().name("stdout".to_owned()).spawn(move || {
+        tell.send_replace(is_unread(io::stdout(), None));
+    });
+    is_closed
+});
 
 /// Where data goes.
 enum Sink {
@@ -39,6 +52,8 @@ pub struct Output {
     sink: Sink,
     is_terminal: bool,
     is_pipe: bool,
+    /// Some shells, and Node, connect processes by a socket.
+    is_socket: bool,
     /// Bytes of data so far, whether flushed or not.
     accepted_bytes: u64,
 }
@@ -62,19 +77,18 @@ impl Output {
             Ok(descriptor) => Sink::Stdout(BufWriter::with_capacity(BUFFER_BYTES, File::from(descriptor))),
             Err(_) => Sink::Missing,
         };
-        let is_pipe = match &sink {
-            Sink::Stdout(stdout) => {
-                stdout.get_ref().metadata().is_ok_and(|metadata| metadata.file_type().is_fifo())
-            }
-            _ => false,
+        let kind = match &sink {
+            Sink::Stdout(stdout) => stdout.get_ref().metadata().ok().map(|metadata| metadata.file_type()),
+            _ => None,
         };
-        Self { sink, is_terminal, is_pipe, accepted_bytes: 0 }
+        let (is_pipe, is_socket) = kind.map_or((false, false), |kind| (kind.is_fifo(), kind.is_socket()));
+        Self { sink, is_terminal, is_pipe, is_socket, accepted_bytes: 0 }
     }
 
     /// Takes everything and shows nothing of it.
     #[must_use]
     pub fn nowhere() -> Self {
-        Self { sink: Sink::Nowhere, is_terminal: false, is_pipe: false, accepted_bytes: 0 }
+        Self { sink: Sink::Nowhere, is_terminal: false, is_pipe: false, is_socket: false, accepted_bytes: 0 }
     }
 
     /// Bytes of data so far. After [`Output::flush_all`] stdout has them.
@@ -95,16 +109,27 @@ impl Output {
         let all = Reader { taken_bytes: self.accepted_bytes, is_gone: false };
         let Sink::Stdout(stdout) = &self.sink else { return all };
         if !self.is_pipe {
-            return all;
+            return Reader { is_gone: self.is_socket && is_unread(stdout.get_ref(), Some(&NO_WAIT)), ..all };
         }
         // Before the other question: what is unread once nobody reads stays unread.
-        let mut watched = [PollFd::new(stdout.get_ref(), PollFlags::empty())];
-        let now = Timespec { tv_sec: 0, tv_nsec: 0 };
-        let is_gone = rustix::event::poll(&mut watched, Some(&now)).is_ok_and(|ready| ready > 0)
-            && watched[0].revents().contains(PollFlags::ERR);
+        let is_gone = is_unread(stdout.get_ref(), Some(&NO_WAIT));
         let unread = rustix::io::ioctl_fionread(stdout.get_ref()).unwrap_or(0);
         let unwritten = stdout.buffer().len() as u64;
         Reader { taken_bytes: self.accepted_bytes.saturating_sub(unread + unwritten), is_gone }
+    }
+
+    /// Resolves when stdout is a pipe or a socket that its reader has closed. A command that waits for something to print
+    /// waits for this too: otherwise it would notice only with its next write.
+    pub fn closed(&self) -> impl Future<Output = StdoutClosed> + use<> {
+        let watched = (self.is_pipe || self.is_socket).then(|| STDOUT_IS_CLOSED.clone());
+        async move {
+            if let Some(mut watched) = watched
+                && watched.wait_for(|is_closed| *is_closed).await.is_ok()
+            {
+                return StdoutClosed;
+            }
+            std::future::pending().await
+        }
     }
 
     /// Whether a person is likely to read stdout: then what follows live input should be flushed line by line.
@@ -222,7 +247,13 @@ impl Output {
     /// Collects data in memory instead.
     #[cfg(test)]
     pub(crate) fn for_test() -> Self {
-        Self { sink: Sink::Memory(Vec::new()), is_terminal: false, is_pipe: false, accepted_bytes: 0 }
+        Self {
+            sink: Sink::Memory(Vec::new()),
+            is_terminal: false,
+            is_pipe: false,
+            is_socket: false,
+            accepted_bytes: 0,
+        }
     }
 
     /// What was collected so far, as text.
@@ -262,6 +293,13 @@ impl Write for Output {
             Sink::Memory(_) => Ok(()),
         }
     }
+}
+
+/// Whether the other end of a pipe or socket is closed, or will be within `timeout`.
+fn is_unread(stream: impl AsFd, timeout: Option<&Timespec>) -> bool {
+    let mut watched = [PollFd::new(&stream, PollFlags::empty())];
+    rustix::io::retry_on_intr(|| rustix::event::poll(&mut watched, timeout)).is_ok()
+        && watched[0].revents().intersects(PollFlags::ERR | PollFlags::HUP)
 }
 
 /// How wide the terminal is that `stream` goes to; `None` where it goes elsewhere.

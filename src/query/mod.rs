@@ -1,25 +1,109 @@
 //! jq's language on records: conditions (`--where`) and fields (`%s{.price}`).
 
-use std::fmt;
-use std::rc::Rc;
+mod limits;
 
-use jaq_core::data::JustLut;
-use jaq_core::load::{Arena, Error, File, Loader};
-use jaq_core::{Compiler, Ctx, Filter, Vars, unwrap_valr};
+use std::fmt;
+use std::sync::Arc;
+
+use jaq_core::data::HasLut;
+use jaq_core::load::{self, Arena, Error, File, Loader};
+use jaq_core::native::{self, Fun};
+use jaq_core::{Compiler, Ctx, Cv, DataT, Filter, Lut, Native, ValXs, Vars, unwrap_valr};
 use jaq_json::{Map, Val, read};
 
 use klamm_record as record;
 
 use crate::record::RecordRef;
 
+pub use limits::DEPTH_MAX;
+
+use limits::{Budget, is_deeper, on_large_stack, within_budget};
+
+/// A query of at most this length cannot be nested deeply, and is compiled on the caller's stack.
+const SHORT_QUERY_BYTES: usize = 128;
+
+/// `fromjson` parses text from within a record, so it has the limits of a record.
+const CHECKED_FROMJSON: &str = "def fromjson: _check_depth | _fromjson;";
+
 /// What a query may say of the record beside its value.
 const VARIABLES: [&str; 5] = ["$topic", "$key", "$offset", "$timestamp", "$headers"];
+
+/// Why a query has no result for a record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum QueryError {
+    NotJson,
+    /// The value is nested more deeply than [`DEPTH_MAX`].
+    TooDeep,
+    /// The query recursed too deeply, or took too many steps.
+    Endless,
+    /// The system refused the stack that a deep value or query needs.
+    NoStack,
+}
+
+impl QueryError {
+    /// Whether the fault is this record's alone, so that other records can still be read.
+    #[must_use]
+    pub fn is_of_record(self) -> bool {
+        matches!(self, Self::NotJson | Self::TooDeep)
+    }
+}
+
+impl fmt::Display for QueryError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NotJson => f.write_str("it is not JSON"),
+            Self::TooDeep => write!(f, "its JSON is nested more than {DEPTH_MAX} levels deep"),
+            Self::Endless => f.write_str("the query recurses too deeply or does not end; simplify it"),
+            Self::NoStack => f.write_str("there is not enough memory for the stack of the query"),
+        }
+    }
+}
+
+impl std::error::Error for QueryError {}
+
+/// What jaq works on: JSON values, within a budget.
+struct Limited;
+
+impl DataT for Limited {
+    type V<'a> = Val;
+    type Data<'a> = Evaluation<'a>;
+}
+
+#[derive(Clone)]
+struct Evaluation<'a> {
+    lut: &'a Lut<Limited>,
+    budget: &'a Budget,
+}
+
+impl<'a> HasLut<'a, Limited> for Evaluation<'a> {
+    /// jaq asks for this once for every term that it evaluates.
+    fn lut(&self) -> &'a Lut<Limited> {
+        self.budget.step();
+        self.lut
+    }
+}
+
+fn check_depth<'a>((context, value): Cv<'a, Limited>) -> ValXs<'a, Val> {
+    if let Val::TStr(text) | Val::BStr(text) = &value
+        && !context.data().budget.admits(text)
+    {
+        limits::abandon(QueryError::TooDeep);
+    }
+    native::bome(Ok(value))
+}
+
+fn functions() -> impl Iterator<Item = Fun<Limited>> {
+    let json = jaq_json::funs::<Limited>()
+        .map(|(name, arguments, run)| (if name == "fromjson" { "_fromjson" } else { name }, arguments, run));
+    let check: Fun<Limited> = ("_check_depth", native::v(0), Native::<Limited>::new(check_depth));
+    jaq_core::funs().chain(jaq_std::funs()).chain(json).chain([check])
+}
 
 /// A compiled query. It sees the value of a record, which has to be JSON.
 #[derive(Clone)]
 pub struct Query {
     text: String,
-    filter: Rc<Filter<JustLut<Val>>>,
+    filter: Arc<Filter<Limited>>,
 }
 
 impl PartialEq for Query {
@@ -55,8 +139,18 @@ impl Query {
     /// # Errors
     /// Where it is none, and at which words.
     pub fn compile(text: &str) -> Result<Self, String> {
-        let definitions = jaq_core::defs().chain(jaq_std::defs()).chain(jaq_json::defs());
-        let functions = jaq_core::funs().chain(jaq_std::funs()).chain(jaq_json::funs());
+        if text.len() <= SHORT_QUERY_BYTES {
+            return Self::compile_here(text);
+        }
+        if is_deeper(text.as_bytes(), DEPTH_MAX) {
+            return Err(format!("the query is nested more than {DEPTH_MAX} levels deep"));
+        }
+        on_large_stack(|| Self::compile_here(text)).map_err(|error| error.to_string())?
+    }
+
+    fn compile_here(text: &str) -> Result<Self, String> {
+        let own = load::parse(CHECKED_FROMJSON, |parser| parser.defs()).into_iter().flatten();
+        let definitions = own.chain(jaq_core::defs()).chain(jaq_std::defs()).chain(jaq_json::defs());
         let arena = Arena::default();
         let loaded = Loader::new(definitions).load(&arena, File { code: text, path: () });
         let modules = loaded.map_err(|errors| {
@@ -73,39 +167,66 @@ impl Query {
             }
             .unwrap_or_else(|| "this is no query of jq's language".to_owned())
         })?;
-        let compiler = Compiler::default().with_funs(functions).with_global_vars(VARIABLES);
+        let compiler = Compiler::default().with_funs(functions()).with_global_vars(VARIABLES);
         let filter = compiler.compile(modules).map_err(|errors| {
             let names = errors.iter().flat_map(|(_, errors)| {
                 errors.iter().map(|(name, kind)| format!("{} {name}", kind.as_str()))
             });
             format!("there is no {}", names.collect::<Vec<_>>().join(", "))
         })?;
-        Ok(Self { text: text.to_owned(), filter: Rc::new(filter) })
+        Ok(Self { text: text.to_owned(), filter: Arc::new(filter) })
     }
 
-    /// What comes first of a value: nothing where there is no such thing in it, or it is no JSON.
-    fn first(&self, value: Option<&[u8]>, variables: [Val; 5]) -> Option<Val> {
-        let value = read::parse_single(value?).ok()?;
-        let context = Ctx::<JustLut<Val>>::new(&self.filter.lut, Vars::new(variables));
-        self.filter.id.run((context, value)).map(unwrap_valr).next()?.ok()
+    /// What `finish` makes of the first result for `value`; `None` where there is no such thing in it.
+    fn first<T: Send>(
+        &self,
+        value: Option<&[u8]>,
+        variables: impl Fn() -> [Val; 5] + Sync,
+        finish: fn(Val) -> Option<T>,
+    ) -> Result<Option<T>, QueryError> {
+        let Some(json) = value else { return Ok(None) };
+        // Brackets in plain text are no nesting.
+        let may_nest = matches!(json.trim_ascii_start().first(), Some(b'[' | b'{' | b'#'));
+        within_budget(json.len(), |budget| {
+            if may_nest && !budget.admits(json) {
+                return Err(QueryError::TooDeep);
+            }
+            let value = read::parse_single(json).map_err(|_| QueryError::NotJson)?;
+            let evaluation = Evaluation { lut: &self.filter.lut, budget };
+            let context = Ctx::<Limited>::new(evaluation, Vars::new(variables()));
+            let first = self.filter.id.run((context, value)).map(unwrap_valr).next();
+            Ok(first.and_then(Result::ok).and_then(finish))
+        })
     }
 
-    /// Whether it holds for a record: what it says first is neither false nor null.
+    /// Whether it holds for a record: what it says first is neither false nor null. It does not for a null value.
+    ///
+    /// # Errors
+    /// Where the value is no JSON, or a limit is exceeded.
+    pub fn test(&self, topic: &str, record: &RecordRef<'_>) -> Result<bool, QueryError> {
+        let is_true = |first| (!matches!(first, Val::Null | Val::Bool(false))).then_some(());
+        Ok(self.first(record.value, || variables(topic, record), is_true)?.is_some())
+    }
+
+    /// As [`Query::test`]; false where that fails.
     #[must_use]
     pub fn holds(&self, topic: &str, record: &RecordRef<'_>) -> bool {
-        !matches!(
-            self.first(record.value, variables(topic, record)),
-            None | Some(Val::Null | Val::Bool(false))
-        )
+        self.test(topic, record).unwrap_or(false)
     }
 
-    /// What it finds in `value`: text as it is, anything else as JSON; `None` where it finds nothing.
-    #[must_use]
-    pub fn find(&self, value: Option<&[u8]>) -> Option<Vec<u8>> {
-        match self.first(value, [const { Val::Null }; 5])? {
+    /// What it finds in `value`: text as it is, anything else as JSON; `None` where it finds nothing, or `value` is no JSON.
+    ///
+    /// # Errors
+    /// Where a limit is exceeded.
+    pub fn find(&self, value: Option<&[u8]>) -> Result<Option<Vec<u8>>, QueryError> {
+        let print = |first| match first {
             Val::Null => None,
             Val::TStr(text) | Val::BStr(text) => Some(text.to_vec()),
             other => Some(other.to_string().into_bytes()),
+        };
+        match self.first(value, || [const { Val::Null }; 5], print) {
+            Err(QueryError::NotJson) => Ok(None),
+            found => found,
         }
     }
 }
@@ -115,7 +236,7 @@ mod tests {
     use super::*;
     use crate::record::{BatchBuilder, BatchRef, Compression, HeaderRef, InflateLimits, Scratch};
 
-    fn holds(query: &str, value: &str) -> bool {
+    fn test(query: &str, value: &str) -> Result<bool, QueryError> {
         let mut builder = BatchBuilder::new(Compression::NONE);
         let header = HeaderRef { key: b"source", value: Some(b"web") };
         builder.append(1, Some(b"user-7"), Some(value.as_bytes()), [header]);
@@ -123,7 +244,7 @@ mod tests {
         let mut scratch = Scratch::new();
         let batch = BatchRef::first(&bytes).unwrap();
         let mut records = batch.records(&InflateLimits::default(), &mut scratch).unwrap();
-        Query::compile(query).unwrap().holds("orders", &records.next().unwrap().unwrap())
+        Query::compile(query).unwrap().test("orders", &records.next().unwrap().unwrap())
     }
 
     #[test]
@@ -135,17 +256,52 @@ mod tests {
             r#"$key == "user-7" and $topic == "orders" and $headers.source == "web""#,
             ".country | test(\"^D\")",
         ] {
-            assert!(holds(yes, value), "{yes}");
+            assert_eq!(test(yes, value), Ok(true), "{yes}");
         }
         for no in [".amount > 200", ".missing", ".amount.cents", "empty"] {
-            assert!(!holds(no, value), "{no}");
+            assert_eq!(test(no, value), Ok(false), "{no}");
         }
-        assert!(!holds("true", "no JSON"));
+        assert_eq!(test("true", "no JSON"), Err(QueryError::NotJson));
+    }
+
+    fn nested(depth: usize) -> String {
+        format!("{}1{}", "{\"a\":".repeat(depth), "}".repeat(depth))
+    }
+
+    #[test]
+    fn values_are_read_up_to_the_limit_of_depth_and_refused_beyond() {
+        let deepest = nested(DEPTH_MAX);
+        let found = Query::compile(".a").unwrap().find(Some(deepest.as_bytes()));
+        assert_eq!(found, Ok(Some(nested(DEPTH_MAX - 1).into_bytes())));
+        assert_eq!(test(". == . and ([..] | length) > 1", &deepest), Ok(true));
+        assert_eq!(test(".a", &nested(DEPTH_MAX + 1)), Err(QueryError::TooDeep));
+        assert_eq!(test(".", &"[".repeat(100_000)), Err(QueryError::TooDeep));
+        assert_eq!(test(".", &format!("text {}", "[".repeat(100_000))), Err(QueryError::NotJson));
+    }
+
+    #[test]
+    fn json_within_a_string_has_the_same_limit() {
+        let inner = |depth| format!("\"{}{}\"", "[".repeat(depth), "]".repeat(depth));
+        assert_eq!(test("fromjson | length == 1", &inner(DEPTH_MAX)), Ok(true));
+        for query in ["fromjson", "try fromjson catch true"] {
+            assert_eq!(test(query, &inner(100_000)), Err(QueryError::TooDeep), "{query}");
+        }
+    }
+
+    #[test]
+    fn queries_without_end_are_stopped_and_long_ones_are_not() {
+        for endless in ["def f: [f]; f", "def f: 1 + f; f", "def f: f; f", "def f: [.] | f; f"] {
+            assert_eq!(test(endless, "1"), Err(QueryError::Endless), "{endless}");
+        }
+        assert_eq!(test("def f: if . == 0 then 0 else 1 + (. - 1 | f) end; f == .", "1000"), Ok(true));
+        assert_eq!(test(&format!("{}.{}", "(".repeat(1_000), ")".repeat(1_000)), "1"), Ok(true));
+        assert!(Query::compile(&"(".repeat(100_000)).unwrap_err().contains("nested"));
     }
 
     #[test]
     fn fields_are_found_as_text() {
-        let find = |query: &str| Query::compile(query).unwrap().find(Some(br#"{"a":"x","b":{"c":[1,2]}}"#));
+        let find =
+            |query: &str| Query::compile(query).unwrap().find(Some(br#"{"a":"x","b":{"c":[1,2]}}"#)).unwrap();
         assert_eq!(find(".a").as_deref(), Some(&b"x"[..]));
         assert_eq!(find(".b.c").as_deref(), Some(&b"[1,2]"[..]));
         assert_eq!(find(".d"), None);

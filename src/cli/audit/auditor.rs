@@ -10,9 +10,8 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::args::{Connection, Target};
 use crate::audit::tally::{Count, Counted, Side, Tally, VERSION};
-use crate::client::{
-    Bootstrap, ClientOptions, Cluster, Delivery, NewRecord, Producer, ProducerOptions, TopicHandle,
-};
+use crate::client::{ClientOptions, Cluster, Delivery, NewRecord, Producer, ProducerOptions, TopicHandle};
+use crate::directory::Directory;
 use crate::exit::usage;
 use crate::runtime::Runtime;
 use crate::types::{TopicName, random};
@@ -64,10 +63,11 @@ impl Auditor {
     ) -> anyhow::Result<Option<Self>> {
         let Some(topic) = args.audit.clone() else { return Ok(None) };
         TopicName::new(&topic).map_err(|error| usage(format!("'--audit': {error}")))?;
-        let Target::Cluster(list) = connection.target()? else {
-            return Err(usage("'--audit' needs a broker: name one with '-b HOST:PORT'"));
-        };
-        let bootstrap = Bootstrap::parse(&list).map_err(|error| usage(format!("'--bootstrap': {error}")))?;
+        let target = connection.target()?;
+        // Only a producer may begin a new directory.
+        if let (Target::Dir(dir), Side::Consumed) = (&target, side) {
+            Directory::open(dir)?;
+        }
         let identity = Identity {
             side,
             name: args.audit_as.as_deref().or(name).unwrap_or(&client.client_id).to_owned(),
@@ -77,24 +77,30 @@ impl Auditor {
         let (tally, client) = (Arc::<Mutex<Tally>>::default(), client.clone());
         let (close, closing) = oneshot::channel();
         let (ready, is_ready) = std::sync::mpsc::channel();
-        let counted = Arc::clone(&tally);
+        let (counted, connection) = (Arc::clone(&tally), connection.clone());
         let work = move || {
-            let runtime = Runtime::new(0)?;
+            let runtime = Runtime::new(if matches!(target, Target::Dir(_)) { 2 } else { 0 })?;
             runtime.block_on(async {
-                let mut writer = match Writer::open(bootstrap, client, &topic, identity).await {
-                    Ok(writer) => writer,
-                    Err(error) => {
-                        let _ = ready.send(Err(error));
-                        return Ok(());
-                    }
+                let (cluster, embedded) = connection.connect(client.clone()).await?;
+                let outcome = async {
+                    let mut writer = Writer::open(cluster, client, &topic, identity).await?;
+                    let _ = ready.send(());
+                    writer.run(&counted, closing).await
                 };
-                let _ = ready.send(Ok(()));
-                writer.run(&counted, closing).await
+                let outcome = outcome.await;
+                if let Some(embedded) = embedded {
+                    embedded.stop().await?;
+                }
+                outcome
             })
         };
         let thread = std::thread::Builder::new().name("audit".to_owned()).spawn(work)?;
-        is_ready.recv()??;
-        Ok(Some(Self { tally, close, thread }))
+        let auditor = Self { tally, close, thread };
+        match is_ready.recv() {
+            Ok(()) => Ok(Some(auditor)),
+            // The thread has ended, and says why.
+            Err(_) => auditor.close().map(|()| None),
+        }
     }
 
     /// What is counted.
@@ -125,12 +131,11 @@ struct Writer {
 
 impl Writer {
     async fn open(
-        bootstrap: Bootstrap,
+        cluster: Cluster,
         client: ClientOptions,
         topic: &str,
         identity: Identity,
     ) -> anyhow::Result<Self> {
-        let cluster = Cluster::connect(bootstrap, client.clone()).await?;
         let (mut producer, delivered) = Producer::start(cluster, ProducerOptions::default())?;
         let topic = producer.open_topic(topic).await?;
         Ok(Self { identity, client, producer, topic, delivered, failed: None, quiet: 0 })

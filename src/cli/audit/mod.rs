@@ -15,14 +15,12 @@ use jiff::Timestamp;
 use serde_json::json;
 
 use crate::args::Connection;
-use crate::client::{
-    Assignment, Cluster, Consumer, ConsumerOptions, Fetched, IsolationLevel, Pulled, Reading,
-};
+use crate::client::{Fetched, Pulled, Reading};
+use crate::consume::read_to_end;
 use crate::exit::{Exit, block_on, usage};
 use crate::output::{Output, Table};
-use crate::queries::bounds_of;
 use crate::record::BatchError;
-use crate::types::{Clock as _, SystemClock, TopicName, TopicPartition, parse_duration, parse_time};
+use crate::types::{Clock as _, SystemClock, TopicName, parse_duration, parse_time};
 
 pub use auditor::{AuditArgs, Auditor};
 pub use tally::{Side, Tally};
@@ -63,7 +61,7 @@ pub struct Args {
     #[arg(long = "consumer", value_name = "NAME")]
     consumers: Vec<String>,
 
-    /// Only minutes from this time on: ISO 8601, epoch milliseconds, -15m
+    /// Only minutes from this time on: ISO 8601, 09:30 (today, UTC), epoch milliseconds, -15m
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     from: Option<String>,
 
@@ -116,8 +114,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     };
     let (from, until) = (time("from", &args.from, i64::MIN)?, time("until", &args.until, i64::MAX)?);
     block_on(0, async {
-        let cluster = args.connection.cluster(output).await?;
-        let book = read(&cluster, &topic, output).await?;
+        let book = read(&args.connection, &topic, output).await?;
         let grace_ms = i64::try_from(args.grace.as_millis()).unwrap_or(i64::MAX);
         for silent in book.silent(now_ms) {
             let side = if silent.side == Side::Produced { "produces" } else { "consumes" };
@@ -135,19 +132,8 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
 }
 
 /// Reads all counts that are there now.
-async fn read(cluster: &Cluster, topic: &TopicName, output: &mut Output) -> anyhow::Result<Book> {
-    let metadata = cluster.topic(topic.as_str(), false).await?;
-    let partitions: Vec<TopicPartition> =
-        metadata.partitions.iter().map(|one| TopicPartition::new(topic.clone(), one.partition)).collect();
-    let mut assignments = Vec::new();
-    for (partition, bounds) in bounds_of(cluster, &partitions).await {
-        let offset = |found: crate::queries::FoundOffset| found.offset.map_or(0, |offset| offset.0);
-        let (start, end) = bounds?;
-        let (topic_id, start, end) = (metadata.id, offset(start), Some(offset(end)));
-        assignments.push(Assignment { partition, topic_id, start, start_epoch: None, end });
-    }
-    let options = ConsumerOptions { isolation: IsolationLevel::ReadUncommitted, ..Default::default() };
-    let mut consumer = Consumer::start(cluster, &options, assignments);
+async fn read(connection: &Connection, topic: &TopicName, output: &mut Output) -> anyhow::Result<Book> {
+    let mut consumer = read_to_end(connection, topic, output).await?;
     let (mut book, mut strange) = (Book::default(), 0u64);
     while let Some(pulled) = consumer.next().await {
         match pulled {

@@ -1,10 +1,9 @@
-//! `--grep`, `--where`, and `-o` with times: which records are printed.
+//! `--grep`, and `-o` with times: which records are printed.
 
 use std::ops::Range;
 
 use regex::bytes::Regex;
 
-use crate::query::Query;
 use crate::record::RecordRef;
 
 /// One condition on a record. Several must all hold.
@@ -17,8 +16,6 @@ pub(super) enum Filter {
     },
     /// Its timestamp lies within.
     Stamped(Range<i64>),
-    /// `--where`.
-    Where(Query),
 }
 
 #[derive(Debug)]
@@ -60,7 +57,6 @@ impl Filter {
         let (is_negated, what, pattern) = match self {
             Self::Matches { is_negated, what, pattern } => (*is_negated, what, pattern),
             Self::Stamped(window) => return window.contains(&record.timestamp_ms),
-            Self::Where(query) => return query.holds(topic, record),
         };
         let matches = |bytes: &[u8]| pattern.is_match(bytes);
         let found = match what {

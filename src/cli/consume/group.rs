@@ -7,17 +7,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 
-use crate::args::Target;
 use crate::client::{
-    Bootstrap, ClientConfig, Cluster, Committed, Consumer, Fetched, Group, IsolationLevel, Membership,
+    ClientConfig, ClientError, Cluster, Committed, Consumer, Fetched, Group, IsolationLevel, Membership,
     MembershipEvent, OffsetReset, Pulled, Subscription, Topics,
 };
-use crate::exit::{Exit, StdoutClosed, usage};
+use crate::exit::{Exit, StdoutClosed};
 use crate::output::Output;
 use crate::protocol::ErrorCode;
 use crate::queries::{EARLIEST, LATEST, offsets_at};
@@ -27,7 +25,7 @@ use crate::types::{Clock, TopicName, TopicPartition, random};
 use super::positions::Positions;
 use super::print::{Pause, PrintError, Printer};
 use super::subscription::{partitions_of, subscription};
-use super::{Args, CommitWhen, Interrupt, explain, made_again};
+use super::{Args, CommitWhen, Interrupt, Joining, Notices, membership_failure};
 
 /// How long the last commit may take.
 const LAST_COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -38,8 +36,8 @@ const READER_TIMEOUT: Duration = Duration::from_secs(5);
 const LOOK_AT_READER: Duration = Duration::from_millis(2);
 /// So long records are written before the group, signals and commits have their turn.
 const WRITE_TURN: Duration = Duration::from_millis(500);
-/// How often a reader is looked for while there is nothing to write.
-const LOOK_FOR_READER: Duration = Duration::from_millis(500);
+/// How long a member waits before it asks again where its new partitions begin.
+const BEGIN_AGAIN: Duration = Duration::from_secs(1);
 /// How often a member without partitions looks whether the others are done, with `-e`.
 const LOOK_AT_OTHERS: Duration = Duration::from_secs(1);
 
@@ -52,21 +50,32 @@ pub(super) fn run(
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
     let subscription = subscription(&args.topics, config.group.excludes_internal)?;
-    let Target::Cluster(list) = args.connection.target()? else {
-        return Err(usage("a consumer group needs a broker: name one with '-b HOST:PORT'"));
-    };
-    let bootstrap = Bootstrap::parse(&list).map_err(|error| usage(format!("'--bootstrap': {error}")))?;
-    config.consumer.is_patient = true;
+    let runtime = Runtime::new(2)?;
+    let _inside = runtime.enter();
+    let joining = runtime.block_on(Joining::open(&args.connection, &mut config, group, args.exit))?;
+    let outcome = take_part(args, (&runtime, &joining), subscription, config, printer, output);
+    let closed = runtime.block_on(joining.close());
+    runtime.shutdown_timeout(Duration::ZERO);
+    // Commits that may not be on disk matter more than a reader that has left.
+    closed.and(outcome)
+}
+
+/// Joins, reads and leaves.
+fn take_part(
+    args: &Args,
+    (runtime, joining): (&Runtime, &Joining),
+    subscription: Subscription,
+    config: ClientConfig,
+    printer: &mut Printer,
+    output: &mut Output,
+) -> anyhow::Result<Exit> {
     let commit = args.commit.unwrap_or(match config.group.commits {
         true => CommitWhen::After,
         false => CommitWhen::Never,
     });
-    let runtime = Runtime::new(2)?;
-    let _inside = runtime.enter();
-    let cluster = runtime.block_on(Cluster::connect(bootstrap, config.client.clone()))?;
-    runtime.block_on(check_topics(&cluster, &subscription))?;
-    let interrupt = Interrupt::listen(&runtime, true);
-    let group = Group::new(&cluster, group);
+    runtime.block_on(joining.check_topics(&subscription))?;
+    let interrupt = Interrupt::listen(runtime, true);
+    let (cluster, group) = (joining.cluster.clone(), joining.group.clone());
     let membership = Membership::join(
         &group,
         subscription.clone(),
@@ -77,7 +86,9 @@ pub(super) fn run(
     let clock = Arc::clone(&cluster.options().clock);
     let commit_from = clock.elapsed() + config.group.commit_interval;
     let mut member = Member {
-        runtime: &runtime,
+        runtime,
+        notices: Notices::new(&config.client, Some(group.id())),
+        is_patient: joining.is_patient,
         cluster,
         group,
         membership,
@@ -88,44 +99,32 @@ pub(super) fn run(
         idle: args.idle,
         idle_since: clock.elapsed(),
         positions: Positions::default(),
-        gone: BTreeSet::new(),
+        unbegun: Vec::new(),
+        begin_at: None,
+        uncommitted: BTreeMap::new(),
         consumer: None,
         unprinted: None,
         others_end: None,
         has_settled: false,
         commit_from,
-        failed: false,
         interrupt: Arc::clone(&interrupt),
         clock,
         output,
     };
     let outcome = if printer.is_done() { Ok(()) } else { member.read(printer) };
-    let finished = member.finish(outcome);
-    runtime.shutdown_timeout(Duration::ZERO);
-    let failed = match finished {
+    let exit = match member.finish(outcome) {
         // Whoever interrupts a pipeline interrupts its reader too.
-        Err(error) if interrupt.is_set() && StdoutClosed::is_in(&error) => false,
+        Err(error) if interrupt.is_set() && StdoutClosed::is_in(&error) => Exit::Done,
         finished => finished?,
     };
-    Ok(match interrupt.is_set() {
-        true if !interrupt.is_orderly.load(Ordering::Relaxed) => Exit::Interrupted,
-        _ => Exit::failed_if(failed),
-    })
-}
-
-/// A topic that is named and missing is a mistake; what a pattern finds may come later.
-async fn check_topics(cluster: &Cluster, subscription: &Subscription) -> anyhow::Result<()> {
-    for topic in &subscription.topics {
-        cluster.topic(topic, false).await?;
-    }
-    Ok(())
+    Ok(if interrupt.is_set() && interrupt.exit() == Exit::Interrupted { Exit::Interrupted } else { exit })
 }
 
 /// What comes next.
 enum Next {
     Event(MembershipEvent),
     Pulled(Pulled),
-    /// It is time to commit, or to look at the others.
+    /// It is time to commit, or to look at the others or at the reader.
     Time,
     Enough,
 }
@@ -143,8 +142,11 @@ struct Member<'a> {
     /// When something came last.
     idle_since: Duration,
     positions: Positions,
-    /// Topics that are not there, which has been said.
-    gone: BTreeSet<TopicName>,
+    /// Partitions that are ours and whose start is not known yet, and when to ask again after a failure.
+    unbegun: Vec<TopicPartition>,
+    begin_at: Option<Duration>,
+    /// Offsets of which it has been said that they are not committed.
+    uncommitted: BTreeMap<TopicPartition, i64>,
     consumer: Option<Consumer>,
     /// What was fetched and is not printed to its end.
     unprinted: Option<Fetched>,
@@ -152,8 +154,8 @@ struct Member<'a> {
     others_end: Option<BTreeMap<TopicPartition, i64>>,
     has_settled: bool,
     commit_from: Duration,
-    /// A partition could not be read, or an offset not committed.
-    failed: bool,
+    notices: Notices,
+    is_patient: bool,
     interrupt: Arc<Interrupt>,
     clock: Arc<dyn Clock>,
     output: &'a mut Output,
@@ -168,11 +170,16 @@ impl Member<'_> {
             match next {
                 Next::Event(event) => self.heed(event)?,
                 Next::Pulled(pulled) => {
-                    self.idle_since = self.clock.elapsed();
+                    if !matches!(pulled, Pulled::Delayed(..)) {
+                        self.idle_since = self.clock.elapsed();
+                    }
                     self.take(pulled, printer)?;
                 }
                 Next::Time => self.check_reader()?,
                 Next::Enough => return Ok(()),
+            }
+            if self.begin_at.is_some_and(|at| self.clock.elapsed() >= at) {
+                self.begin_unbegun()?;
             }
             if printer.is_done() || self.is_at_end()? {
                 return Ok(());
@@ -207,17 +214,18 @@ impl Member<'_> {
         let looks = [
             looks_at_others.then_some(now + LOOK_AT_OTHERS),
             has_uncommitted.then_some(self.commit_from),
-            self.output.is_pipe().then_some(now + LOOK_FOR_READER),
+            self.begin_at,
         ];
         let until = looks.into_iter().flatten().min();
         let patience = self.idle.map_or(Duration::MAX, |idle| self.idle_since.saturating_add(idle));
-        let Self { runtime, membership, consumer, clock, interrupt, .. } = self;
+        let Self { runtime, membership, consumer, clock, interrupt, output, .. } = self;
         Ok(runtime.block_on(async {
             tokio::select! {
                 biased;
                 event = membership.next() => Next::Event(event),
                 pulled = pulled(consumer) => Next::Pulled(pulled),
-                () = interrupt.set.notified() => Next::Enough,
+                () = interrupt.came() => Next::Enough,
+                _ = output.closed() => Next::Time,
                 () = clock.wait_until(patience), if patience != Duration::MAX => Next::Enough,
                 () = clock.wait_until(until.unwrap_or(Duration::MAX)) => Next::Time,
             }
@@ -260,10 +268,8 @@ impl Member<'_> {
             MembershipEvent::Assigned(partitions) => {
                 self.has_settled = true;
                 self.others_end = None;
-                if !partitions.is_empty() {
-                    self.begin(&partitions)?;
-                    self.restart();
-                }
+                self.unbegun.extend(partitions);
+                self.begin_unbegun()?;
             }
             MembershipEvent::Revoked(partitions) => {
                 self.flush()?;
@@ -271,17 +277,40 @@ impl Member<'_> {
                     let gone: BTreeSet<&TopicPartition> = partitions.iter().collect();
                     self.commit_written(|partition| gone.contains(partition));
                 }
-                self.positions.remove(&partitions);
-                self.restart();
+                self.give_up(&partitions);
                 self.membership.released();
             }
             MembershipEvent::Lost(partitions) => {
                 let uncommitted = self.positions.to_commit(|partition| partitions.contains(partition));
                 self.output.warn(lost(self.group.id(), &partitions, uncommitted.len()));
-                self.positions.remove(&partitions);
-                self.restart();
+                self.give_up(&partitions);
             }
-            MembershipEvent::Failed(error) => bail!("{error}"),
+            MembershipEvent::Failed(error) => return Err(membership_failure(&self.group, error)),
+        }
+        Ok(())
+    }
+
+    fn give_up(&mut self, partitions: &[TopicPartition]) {
+        self.positions.remove(partitions);
+        self.unbegun.retain(|partition| !partitions.contains(partition));
+        self.restart();
+    }
+
+    /// Starts reading the new partitions; later, where the cluster does not say now where they begin.
+    fn begin_unbegun(&mut self) -> anyhow::Result<()> {
+        let (partitions, has_warned) = (std::mem::take(&mut self.unbegun), self.begin_at.take().is_some());
+        if partitions.is_empty() {
+            return Ok(());
+        }
+        match self.begin(&partitions) {
+            Ok(()) => self.restart(),
+            Err(error) if self.is_patient && error.downcast_ref().is_some_and(ClientError::is_retriable) => {
+                if !has_warned {
+                    self.output.warn(format_args!("{error:#}; klamm keeps trying"));
+                }
+                (self.unbegun, self.begin_at) = (partitions, Some(self.clock.elapsed() + BEGIN_AGAIN));
+            }
+            Err(error) => return Err(error),
         }
         Ok(())
     }
@@ -321,7 +350,7 @@ impl Member<'_> {
                 (None, None) => drop(starts.insert(partition.clone(), ((0, -1), None))),
                 (None, Some(id))
                     if self.positions.knows_another(&partition.topic, id)
-                        || self.gone.contains(&partition.topic) =>
+                        || self.notices.is_gone(&partition.topic) =>
                 {
                     made_again.push(partition.clone());
                 }
@@ -345,7 +374,7 @@ impl Member<'_> {
         let ends = if self.ends { self.offsets(partitions, LATEST)? } else { BTreeMap::new() };
         for (partition, (start, committed)) in starts {
             let (topic_id, end) = (topic_of(&partition).unwrap_or_default(), ends.get(&partition).copied());
-            self.gone.remove(&partition.topic);
+            self.notices.found(&partition.topic);
             self.positions.add(partition, topic_id, start, committed, end);
         }
         Ok(())
@@ -367,42 +396,24 @@ impl Member<'_> {
     }
 
     fn take(&mut self, pulled: Pulled, printer: &mut Printer) -> anyhow::Result<()> {
+        // What a pattern found may go again.
+        if let Pulled::Failed(partition, _) = &pulled
+            && !self.subscription.topics.contains(partition.topic.as_str())
+            && self.is_of_the_past(partition)
+        {
+            self.positions.remove(std::slice::from_ref(partition));
+            return Ok(());
+        }
+        self.notices.say(&pulled, self.output);
         match pulled {
             Pulled::Data(fetched) => self.print(fetched, printer)?,
-            Pulled::Ended(partition) => self.positions.ended(&partition),
-            Pulled::Jumped { partition, from, to } => {
-                self.output.warn(format_args!(
-                    "{partition}: offset {from} is out of range; reading continues at {to}"
-                ));
-                self.positions.read(&partition, (to, -1));
-            }
+            Pulled::Ended(partition) | Pulled::Failed(partition, _) => self.positions.ended(&partition),
+            Pulled::Jumped { partition, to, .. } => self.positions.read(&partition, (to, -1)),
             Pulled::MadeAgain { partition, topic_id } => {
-                self.output.warn(made_again(&partition, topic_id));
-                self.gone.remove(&partition.topic);
                 self.positions.begin_anew(&partition, topic_id);
                 self.membership.look();
             }
-            Pulled::Delayed(partition, error) => {
-                match error.code() {
-                    Some(ErrorCode::UnknownTopicOrPartition) => self.tell_gone(&partition.topic),
-                    _ => {
-                        self.output.warn(format_args!("{partition}: {error}; klamm keeps trying to read it"));
-                    }
-                }
-                self.membership.look();
-            }
-            // What a pattern found may go again.
-            Pulled::Failed(partition, _)
-                if !self.subscription.topics.contains(partition.topic.as_str())
-                    && self.is_of_the_past(&partition) =>
-            {
-                self.positions.remove(&[partition]);
-            }
-            Pulled::Failed(partition, error) => {
-                self.failed = true;
-                self.output.error(format_args!("{partition}: {error}"));
-                self.positions.ended(&partition);
-            }
+            _ => self.membership.look(),
         }
         Ok(())
     }
@@ -417,18 +428,9 @@ impl Member<'_> {
                 topic.error == ErrorCode::None && !read.is_zero() && topic.id != read
             }
             _ => {
-                self.tell_gone(&partition.topic);
+                self.notices.deleted(&partition.topic, self.output);
                 true
             }
-        }
-    }
-
-    /// Says once that a topic is not there.
-    fn tell_gone(&mut self, topic: &TopicName) {
-        if self.gone.insert(topic.clone()) {
-            self.output.warn(format_args!(
-                "topic {topic} was deleted; if it is created again, it is read from its beginning"
-            ));
         }
     }
 
@@ -440,7 +442,9 @@ impl Member<'_> {
             return Ok(());
         }
         if self.commit == CommitWhen::Before {
-            let position = printer.foresee(&fetched).map_err(|error| explain(error, &fetched))?;
+            let position = printer
+                .foresee(&fetched)
+                .map_err(|error| self.notices.explain(error, &fetched, self.output))?;
             if !self.commit_ahead(&partition, position) {
                 // Another member's by now, most likely: what is ours is said next, and this is read again.
                 self.restart();
@@ -457,7 +461,7 @@ impl Member<'_> {
         {
             self.positions.read(&partition, position);
         }
-        outcome.map_err(|error| explain(error, &fetched))?;
+        outcome.map_err(|error| self.notices.explain(error, &fetched, self.output))?;
         if printer.has_paused
             && let Some((from, _)) = printer.position
         {
@@ -492,7 +496,11 @@ impl Member<'_> {
             return;
         }
         for (partition, why) in self.send_commit(&due, self.config.client.api_timeout) {
-            self.output.warn(not_committed(&partition, &due, &why));
+            // While the broker is away the same commit fails every few seconds.
+            let offset = due.get(&partition).map_or(0, |committed| committed.offset);
+            if self.uncommitted.insert(partition.clone(), offset) != Some(offset) {
+                self.output.warn(not_committed(&partition, &due, &why));
+            }
         }
     }
 
@@ -558,7 +566,7 @@ impl Member<'_> {
     /// Without it whether nothing of what is ours can be read on.
     fn is_at_end(&mut self) -> anyhow::Result<bool> {
         if !self.ends {
-            return Ok(!self.positions.is_empty() && self.positions.have_ended());
+            return Ok(self.unbegun.is_empty() && !self.positions.is_empty() && self.positions.have_ended());
         }
         if !self.has_settled {
             return Ok(false);
@@ -592,8 +600,8 @@ impl Member<'_> {
         self.offsets(&partitions, LATEST)
     }
 
-    /// The end, however it came: what stdout took is committed, and the group is left. Whether anything failed.
-    fn finish(mut self, outcome: anyhow::Result<()>) -> anyhow::Result<bool> {
+    /// The end, however it came: what stdout took is committed, and the group is left.
+    fn finish(mut self, outcome: anyhow::Result<()>) -> anyhow::Result<Exit> {
         self.membership.works();
         let flushed = self.flush().and_then(|()| self.wait_for_reader());
         if flushed.is_err() {
@@ -604,7 +612,7 @@ impl Member<'_> {
         if self.commit == CommitWhen::After {
             let due = self.positions.to_commit(|_| true);
             for (partition, why) in self.send_commit(&due, LAST_COMMIT_TIMEOUT) {
-                self.failed = true;
+                self.notices.fail();
                 self.output.error(not_committed(&partition, &due, &why));
             }
         }
@@ -612,7 +620,7 @@ impl Member<'_> {
         self.runtime.block_on(self.membership.leave());
         outcome?;
         flushed?;
-        Ok(self.failed)
+        Ok(self.notices.exit())
     }
 }
 

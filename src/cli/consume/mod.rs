@@ -3,9 +3,14 @@
 //! Starts at the beginning and follows, unless told otherwise; shows committed records; creates no topic. With
 //! `-e` it ends where the log ended when it began, exactly, whatever markers and holes stand there.
 
+mod assigned;
+mod conditions;
 mod directory;
 mod filter;
 mod group;
+mod interrupt;
+mod joining;
+mod notices;
 mod positions;
 mod print;
 mod range;
@@ -13,35 +18,33 @@ mod source;
 mod subscription;
 mod tail;
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use tokio::sync::Notify;
-
-use crate::args::{Connection, Target};
+use crate::args::Connection;
 use crate::audit::{AuditArgs, Auditor, Side};
-use crate::client::{Assignment, ClientConfig, Consumer, IsolationLevel, Pulled};
-use crate::exit::{Exit, Signals, usage};
+use crate::client::IsolationLevel;
+use crate::exit::{Exit, usage};
 use crate::format::escape::unescape;
 use crate::format::output::OutputFormat;
 use crate::format::{JSON, has_no_verb};
 use crate::output::Output;
 use crate::partitions::parse_ranges;
-use crate::query::Query;
 use crate::runtime::Runtime;
 use crate::schemas::{Decoder, RegistryArgs};
-use crate::types::{Clock, SystemClock, TopicName, TopicPartition, Uuid, parse_duration};
+use crate::types::{TopicName, parse_duration};
 
+pub(crate) use conditions::Conditions;
 pub(crate) use directory::unread;
+pub(crate) use interrupt::Interrupt;
+pub(crate) use joining::{Joining, membership_failure};
+pub(crate) use notices::Notices;
 pub(crate) use print::Look;
+pub(crate) use source::read_to_end;
 pub(crate) use subscription::{partitions_of, subscription};
 
 use filter::Filter;
-use print::{PrintError, Printer};
+use print::{Printer, Selection};
 use range::Range;
-use source::{Source, Span};
-use tail::Tail;
 
 /// Print the records of topics.
 #[derive(Debug, clap::Args)]
@@ -50,18 +53,31 @@ Formats (-f): %s or %v value, %k key, %h headers (%h{…} each: %k %v), %t topic
 %T timestamp, %S %K %H lengths and count, %e %x %y leader epoch, producer id and epoch, %i number;
 fields of JSON and encodings in braces: %s{.price} %k{hex} %s{base64} %v{json} %T{rfc3339} %T{strftime[%F]} %K{big32} %o{hex16}
 
+TIME: a date (2026-01-01, 20260101), a time today (09:30, 18:00:05) or both (2026-01-01T09:30), in UTC unless an offset
+follows (09:30+01:00); seconds or milliseconds since 1970; now, or relative to it (-15m).
+
+Without -e, consume follows its topics. It warns and waits while the broker is away or a topic is deleted, reads a topic
+that is created again from its beginning, and ends when its own reader does. With --timeout and without a group it gives
+up instead of waiting.
+
+--where and fields of JSON take values that are nested up to 5000 levels deep. A deeper record is reported and left out.
+
+Exit codes: 0 done, 1 failed or a record was left out, 3 damage was found, 130 interrupted.
+
 Examples:
   klamm consume orders -e
   klamm consume orders -o -10 -e -f '%T{rfc3339} %k: %s\\n'
   klamm consume orders -o @-15m --grep 'k:^user-7$' --json
   klamm consume orders -o '@2026-01-01T00:00:00Z:@2026-01-02T00:00:00Z'
+  klamm consume orders -o @09:30:@10:00
   klamm consume orders --tail 20
   klamm consume orders -e --schemas http://localhost:8081 --where '.amount > 100' -f '%k %s{.amount}\\n'
   klamm consume orders -g billing --json | ./bill
   klamm consume '^orders-' -g audit -e -X group.protocol=consumer
   klamm consume orders -g billing --audit audit | ./bill
   klamm consume picture -c 1 -D '' > picture.png
-  klamm consume orders -e -d /var/lib/kafka")]
+  klamm consume orders -e -d /var/lib/kafka
+  klamm consume orders -g nightly -e -d DIR      # goes on where the last run stopped")]
 pub struct Args {
     /// The topics; with -g also patterns: ^orders-.*
     #[arg(required = true)]
@@ -129,6 +145,11 @@ pub struct Args {
     #[arg(long = "where", value_name = "CONDITION")]
     conditions: Vec<String>,
 
+    /// Print the exact bytes on a terminal too. Without it, control characters and bytes that are not UTF-8 are escaped
+    /// there; pipes and files always get the exact bytes
+    #[arg(long)]
+    raw: bool,
+
     /// Write each record immediately
     #[arg(short, long)]
     unbuffered: bool,
@@ -160,7 +181,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     if args.uncommitted {
         config.consumer.isolation = IsolationLevel::ReadUncommitted;
     }
-    let mut printer = printer(args)?;
+    let mut printer = printer(args, output.is_terminal() && !args.raw)?;
     // Schemas are asked for between two records, by the thread that prints them.
     let asking = Runtime::new(1)?;
     if args.registry.named().is_some() || !args.conditions.is_empty() {
@@ -174,50 +195,14 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     printer.tally = auditor.as_ref().map(Auditor::tally);
     let outcome = match group {
         Some(group) => group::run(args, group, config, &mut printer, output),
-        None => read(args, config, &mut printer, output),
+        None => assigned::run(args, config, &mut printer, output),
     };
+    printer.selection.conditions.report(output);
     // Whatever happened: what was read counts.
     let counted = auditor.map_or(Ok(()), Auditor::close);
     let exit = outcome?;
     counted?;
-    Ok(exit)
-}
-
-/// Reads without a group.
-fn read(
-    args: &Args,
-    mut config: ClientConfig,
-    printer: &mut Printer,
-    output: &mut Output,
-) -> anyhow::Result<Exit> {
-    let clock: Arc<dyn Clock> = SystemClock::new();
-    for name in &config.only_in_groups {
-        output.warn(format_args!("{name} has no effect without '-g GROUP'"));
-    }
-    if args.connection.timeout.is_given {
-        config.client.leader_timeout = Some(args.connection.timeout.time);
-    }
-    let wish = wish(args, clock.now_ms())?;
-    printer.filters.extend(wish.range.window().map(Filter::Stamped));
-    if printer.is_done() {
-        return Ok(Exit::Done);
-    }
-    let runtime = Runtime::new(2)?;
-    let _inside = runtime.enter();
-    let source = match args.connection.target()? {
-        Target::Cluster(list) => runtime.block_on(Source::cluster(&list, config))?,
-        Target::Dir(dir) => Source::directory(&dir, config.consumer.isolation, Arc::clone(&clock))?,
-    };
-    let interrupt = Interrupt::listen(&runtime, false);
-    let mut work =
-        Work { runtime: &runtime, source, clock, interrupt, idle: args.idle, failed: false, output };
-    let outcome = work.run(&wish, printer);
-    let flushed = work.output.flush_all();
-    let (is_interrupted, failed) = (work.interrupt.is_set(), work.failed);
-    runtime.shutdown_timeout(Duration::ZERO);
-    outcome?;
-    flushed?;
-    Ok(if is_interrupted { Exit::Interrupted } else { Exit::failed_if(failed) })
+    Ok(if exit == Exit::Done { Exit::failed_if(printer.selection.has_skipped) } else { exit })
 }
 
 /// What is to be read.
@@ -261,7 +246,7 @@ fn last(text: &str) -> Result<usize, String> {
     count.parse().map_err(|_| "a number of records is expected".to_owned())
 }
 
-fn printer(args: &Args) -> anyhow::Result<Printer> {
+fn printer(args: &Args, escapes: bool) -> anyhow::Result<Printer> {
     let look = if args.json || args.format.as_deref() == Some(JSON) {
         Look::Json
     } else if let Some(format) = &args.format {
@@ -282,11 +267,10 @@ fn printer(args: &Args) -> anyhow::Result<Printer> {
     };
     let filters = args.grep.iter().map(|text| Filter::parse(text)).collect::<Result<_, _>>();
     let filters = filters.map_err(|error| usage(format!("'--grep': {error}")))?;
-    let mut printer = Printer::new(look, filters, args.count.unwrap_or(u64::MAX));
-    for text in &args.conditions {
-        let query = Query::compile(text).map_err(|why| usage(format!("'--where {text}': {why}")))?;
-        printer.filters.push(Filter::Where(query));
-    }
+    let selection =
+        Selection { filters, conditions: Conditions::compile(&args.conditions)?, has_skipped: false };
+    let look = if escapes { look.for_terminal() } else { look };
+    let mut printer = Printer::new(look, selection, args.count.unwrap_or(u64::MAX));
     printer.is_unbuffered = args.unbuffered;
     printer.reading.shows_control = args.control_records;
     Ok(printer)
@@ -298,253 +282,6 @@ enum CommitWhen {
     After,
     Before,
     Never,
-}
-
-/// Set by SIGINT, and by SIGTERM and SIGHUP where they are to be heard. A second one ends the process at once.
-#[derive(Default)]
-pub(crate) struct Interrupt {
-    is_set: AtomicBool,
-    /// It was not SIGINT: whoever stops us in order shall hear that we did.
-    is_orderly: AtomicBool,
-    set: Notify,
-}
-
-impl Interrupt {
-    pub(crate) fn listen(runtime: &Runtime, hears_terminate: bool) -> Arc<Self> {
-        let interrupt = Arc::<Self>::default();
-        let listening = Arc::clone(&interrupt);
-        runtime.spawn(async move {
-            let signals = if hears_terminate { Signals::all() } else { Signals::interrupts() };
-            let Ok(mut signals) = signals else { return };
-            listening.is_orderly.store(signals.next().await == Exit::Done, Ordering::Relaxed);
-            listening.raise();
-            // Whoever asks again does not want to wait for a reader, or a broker, that does nothing.
-            signals.next().await;
-            std::process::exit(Exit::Interrupted.code().into());
-        });
-        interrupt
-    }
-
-    fn raise(&self) {
-        self.is_set.store(true, Ordering::Relaxed);
-        self.set.notify_one();
-    }
-
-    pub(crate) fn is_set(&self) -> bool {
-        self.is_set.load(Ordering::Relaxed)
-    }
-
-    /// What a command that was interrupted ends with.
-    pub(crate) fn exit(&self) -> Exit {
-        if self.is_orderly.load(Ordering::Relaxed) { Exit::Done } else { Exit::Interrupted }
-    }
-
-    /// Resolves once it is set, for one who waits.
-    pub(crate) async fn came(&self) {
-        if !self.is_set() {
-            self.set.notified().await;
-        }
-    }
-}
-
-struct Work<'a> {
-    runtime: &'a Runtime,
-    source: Source,
-    clock: Arc<dyn Clock>,
-    interrupt: Arc<Interrupt>,
-    idle: Option<Duration>,
-    /// A partition could not be read to its end.
-    failed: bool,
-    output: &'a mut Output,
-}
-
-impl Work<'_> {
-    fn run(&mut self, wish: &Wish, printer: &mut Printer) -> anyhow::Result<()> {
-        let found = self.runtime.block_on(self.source.partitions(&wish.topics, &wish.partitions))?;
-        if let Source::Directory { directory, .. } = &self.source {
-            directory.warn_of_remote(&found, self.output)?;
-        }
-        if let Some(count) = wish.tail {
-            return self.tail(wish, &found, count, printer);
-        }
-        let mut assignments = Vec::new();
-        for Span { partition, earliest, latest, start, end } in
-            self.runtime.block_on(self.source.spans(found, &wish.range))?
-        {
-            let start = if start < earliest {
-                self.output.warn(format_args!(
-                    "{partition}: offset {start} is already deleted: the log begins at {earliest}"
-                ));
-                earliest
-            } else if start > latest {
-                anyhow::bail!("{partition}: offset {start} does not exist yet: the log ends at {latest}");
-            } else {
-                start
-            };
-            let end = end.or(wish.ends.then_some(latest));
-            assignments.push(Assignment { partition, topic_id: Uuid::ZERO, start, start_epoch: None, end });
-        }
-        let mut consumer = self.source.start(assignments)?;
-        self.print_all(&mut consumer, printer)
-    }
-
-    /// Prints what comes until everything ended, enough came, or nobody wants more.
-    fn print_all(&mut self, consumer: &mut Consumer, printer: &mut Printer) -> anyhow::Result<()> {
-        while let Some(pulled) = self.next(consumer)? {
-            if let Pulled::Data(fetched) = &pulled {
-                printer.print(fetched, self.output).map_err(|error| explain(error, fetched))?;
-                if printer.is_done() {
-                    return Ok(());
-                }
-            }
-            self.say(pulled);
-        }
-        Ok(())
-    }
-
-    /// What comes next; `None` where there is, or shall be, no more. Before a wait the reader gets all there is.
-    fn next(&mut self, consumer: &mut Consumer) -> anyhow::Result<Option<Pulled>> {
-        if self.interrupt.is_set() {
-            return Ok(None);
-        }
-        if let Some(pulled) = consumer.try_next() {
-            return Ok(Some(pulled));
-        }
-        self.output.flush_all()?;
-        let patience = self.idle.unwrap_or(Duration::MAX);
-        let (clock, interrupt) = (Arc::clone(&self.clock), Arc::clone(&self.interrupt));
-        Ok(self.runtime.block_on(async {
-            tokio::select! {
-                biased;
-                pulled = consumer.next() => pulled,
-                () = interrupt.set.notified() => None,
-                () = clock.wait(patience), if patience != Duration::MAX => None,
-            }
-        }))
-    }
-
-    fn say(&mut self, pulled: Pulled) {
-        match pulled {
-            Pulled::Data(_) | Pulled::Ended(_) => {}
-            Pulled::Jumped { partition, from, to } => {
-                self.output.warn(format_args!(
-                    "{partition}: offset {from} is out of range; reading continues at {to}"
-                ));
-            }
-            Pulled::MadeAgain { partition, topic_id } => {
-                self.output.warn(made_again(&partition, topic_id));
-            }
-            Pulled::Delayed(partition, error) => self.output.warn(format_args!("{partition}: {error}")),
-            Pulled::Failed(partition, error) => {
-                self.failed = true;
-                self.output.error(format_args!("{partition}: {error}"));
-            }
-        }
-    }
-
-    /// The last records of all partitions, then what follows.
-    fn tail(
-        &mut self,
-        wish: &Wish,
-        found: &[TopicPartition],
-        count: usize,
-        printer: &mut Printer,
-    ) -> anyhow::Result<()> {
-        let back = Range::before_end(i64::try_from(count).unwrap_or(i64::MAX));
-        let spans = self.runtime.block_on(self.source.spans(found.to_vec(), &back))?;
-        let mut tail = Tail::new(count);
-        let bounds = |span: &Span| (span.partition.clone(), (span.earliest, span.latest));
-        let bounds: std::collections::BTreeMap<_, _> = spans.iter().map(bounds).collect();
-        let mut round: Vec<Assignment> = spans
-            .iter()
-            .map(|span| Assignment {
-                partition: span.partition.clone(),
-                topic_id: Uuid::ZERO,
-                start: span.start,
-                start_epoch: None,
-                end: Some(span.latest),
-            })
-            .collect();
-        while !round.is_empty() && !self.interrupt.is_set() {
-            tail.begin(round.iter().map(|assignment| assignment.partition.clone()));
-            self.collect(&mut tail, round.clone(), printer)?;
-            round.retain_mut(|assignment| {
-                let &(earliest, latest) = bounds.get(&assignment.partition).unwrap_or(&(0, 0));
-                match tail.further_back(assignment, earliest, latest) {
-                    Some(start) => {
-                        assignment.start = start;
-                        true
-                    }
-                    None => false,
-                }
-            });
-        }
-        for fetched in tail.into_fetched() {
-            printer.print(&fetched, self.output).map_err(|error| explain(error, &fetched))?;
-        }
-        if wish.ends || printer.is_done() {
-            return Ok(());
-        }
-        let follow = spans.into_iter().map(|span| Assignment {
-            partition: span.partition,
-            topic_id: Uuid::ZERO,
-            start: span.latest,
-            start_epoch: None,
-            end: None,
-        });
-        let mut consumer = self.source.start(follow.collect())?;
-        self.print_all(&mut consumer, printer)
-    }
-
-    fn collect(
-        &mut self,
-        tail: &mut Tail,
-        round: Vec<Assignment>,
-        printer: &mut Printer,
-    ) -> anyhow::Result<()> {
-        let mut consumer = self.source.start(round)?;
-        while let Some(pulled) = self.next(&mut consumer)? {
-            if let Pulled::Data(fetched) = &pulled {
-                let Printer { filters, reading, .. } = printer;
-                let topic = Arc::clone(&fetched.topic);
-                let wanted = |record: &crate::record::RecordRef<'_>| {
-                    filters.iter().all(|filter| filter.holds(&topic, record))
-                };
-                let taken = tail.take(fetched, reading, wanted);
-                taken.map_err(|error| explain(error.into(), fetched))?;
-            }
-            self.say(pulled);
-        }
-        Ok(())
-    }
-}
-
-/// A topic that is read has been made again. Where topics have no ids that is a guess.
-fn made_again(partition: &TopicPartition, topic_id: Uuid) -> String {
-    match topic_id.is_zero() {
-        false => {
-            format!("{partition}: the topic was deleted and created again; it is read from its beginning")
-        }
-        true => format!(
-            "{partition}: the topic disappeared and came back. This cluster has no topic ids, so klamm treats it as \
-            new and reads it from its beginning"
-        ),
-    }
-}
-
-fn explain(error: PrintError, fetched: &crate::client::Fetched) -> anyhow::Error {
-    let (topic, partition) = (&fetched.topic, fetched.partition);
-    match error {
-        PrintError::Output(error) => error.into(),
-        PrintError::Damaged { offset, source } => {
-            anyhow::anyhow!("{topic}-{partition}: the batch at offset {offset} is corrupt: {source}")
-        }
-        PrintError::Format { offset, why } => {
-            anyhow::anyhow!(
-                "{topic}-{partition}: the record at offset {offset} does not fit the format: {why}"
-            )
-        }
-    }
 }
 
 #[cfg(test)]
@@ -560,7 +297,7 @@ mod tests {
 
     fn parse(line: &[&str]) -> anyhow::Result<(Wish, Printer)> {
         let args = Command::try_parse_from(std::iter::once("consume").chain(line.iter().copied()))?.args;
-        Ok((wish(&args, 0)?, printer(&args)?))
+        Ok((wish(&args, 0)?, printer(&args, false)?))
     }
 
     #[test]

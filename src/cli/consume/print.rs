@@ -1,5 +1,6 @@
 //! Records to stdout: filtered, formatted into one large buffer, written in large pieces.
 
+use std::collections::BTreeSet;
 use std::io::{self, Write as _};
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -8,14 +9,18 @@ use parking_lot::Mutex;
 
 use crate::audit::Tally;
 use crate::client::{Fetched, Reading};
-use crate::format::output::OutputFormat;
+use crate::format::output::{FormatError, OutputFormat};
+use crate::format::terminal::{escape_from, escape_json};
 use crate::format::{BatchFacts, LogFacts, RecordView, json};
 use crate::output::Output;
+use crate::query::QueryError;
 use crate::record::{BatchError, BatchHeader, RecordRef};
 use crate::schemas::{Decoded, Decoder};
 use crate::types::{Clock as _, SystemClock};
 
+use super::conditions::Conditions;
 use super::filter::Filter;
+use super::tail::Tail;
 
 /// So much is collected before it is written.
 const WRITE_BYTES: usize = 128 << 10;
@@ -30,9 +35,19 @@ pub(super) type Pause<'a> = &'a dyn Fn() -> bool;
 pub(crate) enum Look {
     Format(OutputFormat),
     Json,
+    /// JSON without the control characters that it allows.
+    TerminalJson,
 }
 
 impl Look {
+    /// The same with control characters in records escaped.
+    pub(super) fn for_terminal(self) -> Self {
+        match self {
+            Self::Format(format) => Self::Format(format.for_terminal()),
+            Self::Json | Self::TerminalJson => Self::TerminalJson,
+        }
+    }
+
     /// Writes one record; `iteration` is its number, from 0. Where it does not fit the format, half of it may be there.
     pub(crate) fn write(
         &self,
@@ -41,6 +56,7 @@ impl Look {
         buffer: &mut Vec<u8>,
     ) -> Result<(), String> {
         self.write_decoded((fetched, batch, record), (false, false), iteration, buffer)
+            .map_err(|error| error.to_string())
     }
 
     /// The same, where key and value may be JSON that a schema has made of them.
@@ -50,10 +66,15 @@ impl Look {
         is_decoded: (bool, bool),
         iteration: u64,
         buffer: &mut Vec<u8>,
-    ) -> Result<(), String> {
+    ) -> Result<(), FormatError> {
         let view = RecordView { is_decoded, ..view(fetched, batch, record) };
         match self {
             Self::Json => json::write(&view, buffer),
+            Self::TerminalJson => {
+                let start = buffer.len();
+                json::write(&view, buffer);
+                escape_from(buffer, start, escape_json);
+            }
             Self::Format(format) => {
                 format.write(&view, i64::try_from(iteration).unwrap_or(i64::MAX), buffer)?;
             }
@@ -65,7 +86,7 @@ impl Look {
 /// Prints records until enough are printed.
 pub(super) struct Printer {
     pub(super) look: Look,
-    pub(super) filters: Vec<Filter>,
+    pub(super) selection: Selection,
     /// `-c`.
     pub(super) count_max: u64,
     /// `-u`.
@@ -84,6 +105,49 @@ pub(super) struct Printer {
     buffer: Vec<u8>,
 }
 
+/// Which records are printed.
+#[derive(Default)]
+pub(super) struct Selection {
+    pub(super) filters: Vec<Filter>,
+    pub(super) conditions: Conditions,
+    /// Whether a record was left out because it exceeds a limit of queries.
+    pub(super) has_skipped: bool,
+}
+
+impl Selection {
+    fn is_all(&self) -> bool {
+        self.filters.is_empty() && self.conditions.is_empty()
+    }
+
+    fn has(&mut self, topic: &str, record: &RecordRef<'_>) -> Result<bool, QueryError> {
+        Ok(self.filters.iter().all(|filter| filter.holds(topic, record))
+            && self.conditions.holds(topic, record)?)
+    }
+
+    /// Reports a record that exceeds a limit, so that others can follow. A fault of the query would only come again.
+    fn skip(
+        &mut self,
+        fetched: &Fetched,
+        offset: i64,
+        error: QueryError,
+        output: &mut Output,
+    ) -> Result<(), PrintError> {
+        if !error.is_of_record() {
+            return Err(PrintError::Query { offset, error });
+        }
+        self.has_skipped = true;
+        let Fetched { topic, partition, .. } = fetched;
+        output.error(format_args!(
+            "{topic}-{partition}: the record at offset {offset} is left out: {error}; without '--where' and fields in the \
+            format it is printed"
+        ));
+        Ok(())
+    }
+}
+
+/// What `--tail` has found fault with. It may read a record several times.
+pub(super) type Faulty = BTreeSet<(Arc<str>, i32, i64)>;
+
 /// Why printing ended.
 #[derive(Debug)]
 pub(super) enum PrintError {
@@ -95,6 +159,10 @@ pub(super) enum PrintError {
     Format {
         offset: i64,
         why: String,
+    },
+    Query {
+        offset: i64,
+        error: QueryError,
     },
     Output(io::Error),
 }
@@ -112,10 +180,10 @@ impl From<io::Error> for PrintError {
 }
 
 impl Printer {
-    pub(super) fn new(look: Look, filters: Vec<Filter>, count_max: u64) -> Self {
+    pub(super) fn new(look: Look, selection: Selection, count_max: u64) -> Self {
         Self {
             look,
-            filters,
+            selection,
             count_max,
             is_unbuffered: false,
             reading: Reading::default(),
@@ -153,7 +221,7 @@ impl Printer {
         let mut reading = std::mem::take(&mut self.reading);
         let read = match &self.look {
             Look::Format(format)
-                if self.filters.is_empty() && !self.is_unbuffered && self.decoder.is_none() =>
+                if self.selection.is_all() && !self.is_unbuffered && self.decoder.is_none() =>
             {
                 match format.value_only().map(<[u8]>::to_vec) {
                     Some(delimiter) => self.print_values(fetched, &mut reading, &delimiter, sink),
@@ -181,18 +249,46 @@ impl Printer {
         if self.count_max == u64::MAX {
             return Ok(position);
         }
-        let Self { filters, reading, decoder, .. } = self;
+        let Self { selection, reading, decoder, .. } = self;
+        // Printing counts them.
+        let not_json = selection.conditions.not_json;
         let _ = fetched.read(reading, |batch, record| {
             let decoded = decode(decoder, record)?;
             let shown = decoded.over(record);
-            left -= u64::from(filters.iter().all(|filter| filter.holds(&fetched.topic, &shown)));
+            left -= u64::from(selection.has(&fetched.topic, &shown) == Ok(true));
             if left > 0 {
                 return Ok::<_, PrintError>(ControlFlow::Continue(()));
             }
             position = (record.offset.0 + 1, batch.leader_epoch.0);
             Ok(ControlFlow::Break(()))
         })?;
+        selection.conditions.not_json = not_json;
         Ok(position)
+    }
+
+    /// Gives `tail` the records that would be printed.
+    pub(super) fn collect(
+        &mut self,
+        fetched: &Fetched,
+        (tail, faulty): (&mut Tail, &mut Faulty),
+        output: &mut Output,
+    ) -> Result<(), PrintError> {
+        let Self { selection, reading, decoder, .. } = self;
+        tail.take(fetched, reading, |record| {
+            let decoded = if selection.is_all() { Decoded::default() } else { decode(decoder, record)? };
+            let not_json = selection.conditions.not_json;
+            let selected = selection.has(&fetched.topic, &decoded.over(record));
+            if selected.is_ok() && selection.conditions.not_json == not_json {
+                return Ok(selected == Ok(true));
+            }
+            let is_new = faulty.insert((Arc::clone(&fetched.topic), fetched.partition, record.offset.0));
+            match selected {
+                _ if !is_new => selection.conditions.not_json = not_json,
+                Err(error) => selection.skip(fetched, record.offset.0, error, output)?,
+                Ok(_) => {}
+            }
+            Ok(false)
+        })
     }
 
     /// The usual case: a value and a delimiter.
@@ -241,9 +337,11 @@ impl Printer {
         let read = fetched.read(reading, |batch, record| {
             let decoded = decode(&mut self.decoder, record)?;
             let shown = decoded.over(record);
-            if self.filters.iter().all(|filter| filter.holds(&fetched.topic, &shown)) {
-                let is_decoded = (decoded.key.is_some(), decoded.value.is_some());
-                self.one((fetched, batch, &shown), is_decoded, sink)?;
+            let is_decoded = (decoded.key.is_some(), decoded.value.is_some());
+            match self.selection.has(&fetched.topic, &shown) {
+                Ok(true) => self.one((fetched, batch, &shown), is_decoded, sink)?,
+                Ok(false) => {}
+                Err(error) => self.skip(fetched, record.offset.0, error, sink)?,
             }
             if let Some((tally, now_ms)) = &mut tally {
                 let place = (fetched.partition, Some(record.offset.0));
@@ -254,6 +352,18 @@ impl Printer {
             Ok(if is_over { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
         });
         read.map(|_| ())
+    }
+
+    fn skip(
+        &mut self,
+        fetched: &Fetched,
+        offset: i64,
+        error: QueryError,
+        sink: &mut Pieces<'_>,
+    ) -> Result<(), PrintError> {
+        // The message stands behind the records before it.
+        sink.write(&mut self.buffer)?;
+        self.selection.skip(fetched, offset, error, sink.output)
     }
 
     fn one(
@@ -268,7 +378,10 @@ impl Printer {
         {
             // Half a record helps nobody.
             self.buffer.truncate(begin);
-            return Err(PrintError::Format { offset: record.offset.0, why });
+            return match why {
+                FormatError::Encoding(why) => Err(PrintError::Format { offset: record.offset.0, why }),
+                FormatError::Query(error) => self.skip(fetched, record.offset.0, error, sink),
+            };
         }
         self.printed += 1;
         if self.is_unbuffered || self.buffer.len() >= sink.piece_bytes() {

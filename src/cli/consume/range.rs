@@ -8,7 +8,7 @@
 //! Records may come late: one that is stamped before an END that is a time can stand anywhere up to the log's end. So
 //! everything up to there is read, and what is stamped outside is left out ([`Range::window`]).
 
-use crate::types::parse_time;
+use crate::types::{UnitError, parse_time};
 
 /// Where reading begins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -87,6 +87,9 @@ impl Range {
         }
         for (at, _) in text.match_indices(':') {
             let (start, end) = (&text[..at], &text[at + 1..]);
+            if is_hour_and_minute(start, end) {
+                continue;
+            }
             let start =
                 if start.is_empty() { Some(Start::AfterBeginning(0)) } else { parse_start(start, now_ms) };
             let Some(start) = start else { continue };
@@ -99,7 +102,10 @@ impl Range {
                 });
             }
         }
-        Err(format!("{text:?}: {EXPECTED}"))
+        match text.contains('@').then(|| parse_time("", now_ms)) {
+            Some(Err(UnitError { expected, .. })) => Err(format!("{text:?}: {EXPECTED}; TIME is {expected}")),
+            _ => Err(format!("{text:?}: {EXPECTED}")),
+        }
     }
 
     /// The range, unless it runs backwards whatever a partition holds.
@@ -148,6 +154,13 @@ impl Range {
         let Some(End::TimeMs(until)) = self.end else { return None };
         Some(self.time().unwrap_or(i64::MIN)..until)
     }
+}
+
+/// Whether the colon between the two stands within a time of day: `@18:30` is no range of seconds since 1970.
+fn is_hour_and_minute(before: &str, behind: &str) -> bool {
+    let is_hour = |hour: &str| hour.len() <= 2 && number(hour).is_some();
+    before.strip_prefix('@').is_some_and(is_hour)
+        && behind.bytes().take_while(u8::is_ascii_digit).count() == 2
 }
 
 fn parse_start(text: &str, now_ms: i64) -> Option<Start> {
@@ -241,6 +254,30 @@ mod tests {
         for bad in ["", "x", "1:x", "--1", "1-2", "@", "@soon", "@2026-01-01:soon", "1:2:3", "+-1", "stored"]
         {
             assert!(Range::parse(bad, NOW).is_err(), "{bad:?}");
+        }
+    }
+
+    #[test]
+    fn colons_in_times_of_day_do_not_end_the_start() {
+        let at = |time: &str| parse_time(&format!("2027-01-15T{time}"), 0).unwrap();
+        let between = |start, end| range(Start::TimeMs(at(start)), Some(End::TimeMs(at(end))));
+        let cases = [
+            ("@09:30", range(Start::TimeMs(at("09:30")), None)),
+            ("@23:59:", range(Start::TimeMs(at("23:59")), None)),
+            ("@18:00:05", range(Start::TimeMs(at("18:00:05")), None)),
+            ("@09:30:@10:15", between("09:30", "10:15")),
+            ("@10:10:11:00", between("10:10", "11:00")),
+            ("@09:30:05:@10:15:20", between("09:30:05", "10:15:20")),
+            ("@09:30:+1h", between("09:30", "10:30")),
+            ("5:@09:30", range(Start::Offset(5), Some(End::TimeMs(at("09:30"))))),
+            ("10:30", range(Start::Offset(10), Some(End::Offset(30)))),
+            ("@0:end", range(Start::TimeMs(0), Some(End::Back(0)))),
+        ];
+        for (text, expected) in cases {
+            assert_eq!(Range::parse(text, NOW), Ok(expected), "{text}");
+        }
+        for bad in ["@25:61", "@12:75", "@2027", "@20271301", ":@24:30"] {
+            assert!(Range::parse(bad, NOW).unwrap_err().contains("a time today"), "{bad}");
         }
     }
 

@@ -6,15 +6,18 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, anyhow};
 
+use crate::acls::denial;
+use crate::args::{Connection, Target};
 use crate::client::{
-    Assignment, Bootstrap, ClientConfig, Cluster, Consumer, ConsumerOptions, IsolationLevel,
+    Assignment, Bootstrap, ClientConfig, Cluster, Consumer, ConsumerOptions, IsolationLevel, Topics,
 };
 use crate::directory::Directory;
 use crate::exit::usage;
+use crate::output::Output;
 use crate::partitions::no_such_topic;
 use crate::protocol::ErrorCode;
 use crate::queries::{EARLIEST, LATEST, offsets_at, trouble_with};
-use crate::types::{Clock, TopicName, TopicPartition};
+use crate::types::{Clock, SystemClock, TopicName, TopicPartition, Uuid};
 
 use super::directory;
 use super::range::Range;
@@ -28,10 +31,49 @@ pub(super) enum Source {
 /// A partition, what it holds, and what of it is wanted.
 pub(super) struct Span {
     pub(super) partition: TopicPartition,
+    /// Zero where it is not known.
+    topic_id: Uuid,
     pub(super) earliest: i64,
     pub(super) latest: i64,
     pub(super) start: i64,
     pub(super) end: Option<i64>,
+}
+
+impl Span {
+    pub(super) fn assignment(&self, start: i64, end: Option<i64>) -> Assignment {
+        Assignment {
+            partition: self.partition.clone(),
+            topic_id: self.topic_id,
+            start,
+            start_epoch: None,
+            end,
+        }
+    }
+}
+
+/// Whether a partition is in one of the inclusive `ranges`; without any, all are.
+pub(super) fn is_among(ranges: &[(i32, i32)], partition: i32) -> bool {
+    ranges.is_empty() || ranges.iter().any(|(first, last)| (*first..=*last).contains(&partition))
+}
+
+/// Starts reading all that `topic` has now, committed or not, from a cluster or a directory.
+pub(crate) async fn read_to_end(
+    connection: &Connection,
+    topic: &TopicName,
+    output: &mut Output,
+) -> anyhow::Result<Consumer> {
+    let isolation = IsolationLevel::ReadUncommitted;
+    let source = match connection.target()? {
+        Target::Cluster(_) => {
+            let cluster = connection.cluster(output).await?;
+            cluster.topic(topic.as_str(), false).await?;
+            Source::Cluster { cluster, options: ConsumerOptions { isolation, ..Default::default() } }
+        }
+        Target::Dir(dir) => Source::directory(&dir, isolation, SystemClock::new())?,
+    };
+    let partitions = source.partitions(std::slice::from_ref(topic), &[]).await?;
+    let spans = source.spans(partitions, &Range::default()).await?;
+    source.start(spans.iter().map(|span| span.assignment(span.earliest, Some(span.latest))).collect())
 }
 
 impl Source {
@@ -64,7 +106,7 @@ impl Source {
                     let metadata = cluster.topic(topic.as_str(), false).await;
                     let metadata = metadata.map_err(|error| match error.code() {
                         Some(ErrorCode::UnknownTopicOrPartition) => anyhow!(no_such_topic(topic.as_str())),
-                        _ => error.into(),
+                        _ => denial::explain(error, cluster.options(), "read", &format!("topic:{topic}")),
                     })?;
                     metadata.partitions.iter().map(|partition| partition.partition).collect()
                 }
@@ -78,13 +120,24 @@ impl Source {
                 let missing = (*first).max(beyond);
                 anyhow::bail!("topic {topic} has no partition {missing}: it has {count}");
             }
-            let is_meant = |partition: &i32| {
-                ranges.is_empty() || ranges.iter().any(|(first, last)| (first..=last).contains(&partition))
-            };
-            let meant = existing.into_iter().filter(is_meant);
+            let meant = existing.into_iter().filter(|partition| is_among(ranges, *partition));
             wanted.extend(meant.map(|partition| TopicPartition::new(topic.clone(), partition)));
         }
         Ok(wanted)
+    }
+
+    /// The id and the number of partitions of those `topics` that a cluster has now; none where it does not answer.
+    pub(super) async fn partition_counts(&self, topics: &[TopicName]) -> Vec<(TopicName, Uuid, i32)> {
+        let Self::Cluster { cluster, .. } = self else { return Vec::new() };
+        let names: Vec<&str> = topics.iter().map(TopicName::as_str).collect();
+        let Ok(metadata) = cluster.metadata(Topics::Named { names: &names, create: false }).await else {
+            return Vec::new();
+        };
+        let count = |name: &TopicName| {
+            let topic = metadata.topics.get(name.as_str()).filter(|topic| topic.error == ErrorCode::None)?;
+            Some((name.clone(), topic.id, i32::try_from(topic.partitions.len()).ok()?))
+        };
+        topics.iter().filter_map(count).collect()
     }
 
     /// What the partitions hold, and where in them `range` begins and ends.
@@ -93,6 +146,12 @@ impl Source {
         partitions: Vec<TopicPartition>,
         range: &Range,
     ) -> anyhow::Result<Vec<Span>> {
+        let mut topic_ids = BTreeMap::new();
+        if let Self::Cluster { cluster, .. } = self {
+            for TopicPartition { topic, .. } in &partitions {
+                topic_ids.insert(topic.clone(), cluster.topic(topic.as_str(), false).await?.id);
+            }
+        }
         let earliest = self.offsets(&partitions, EARLIEST).await?;
         let latest = self.offsets(&partitions, LATEST).await?;
         let mut times = BTreeMap::new();
@@ -108,7 +167,8 @@ impl Source {
                 Ok::<_, anyhow::Error>(times.get(&time).and_then(|o| o.get(&partition).copied().flatten()))
             };
             let (start, end) = range.resolve(earliest, latest, first_at)?;
-            Ok(Span { partition, earliest, latest, start, end })
+            let topic_id = topic_ids.get(&partition.topic).copied().unwrap_or_default();
+            Ok(Span { partition, topic_id, earliest, latest, start, end })
         };
         partitions.into_iter().map(span).collect()
     }

@@ -50,18 +50,18 @@ impl Tail {
     }
 
     /// Takes in what was fetched, as far as `wanted` says.
-    pub(super) fn take(
+    pub(super) fn take<E: From<(i64, BatchError)>>(
         &mut self,
         fetched: &Fetched,
         reading: &mut Reading,
-        wanted: impl Fn(&RecordRef<'_>) -> bool,
-    ) -> Result<(), (i64, BatchError)> {
+        mut wanted: impl FnMut(&RecordRef<'_>) -> Result<bool, E>,
+    ) -> Result<(), E> {
         let read = fetched.read(reading, |batch, record| {
-            if wanted(record) {
+            if wanted(record)? {
                 self.keep(fetched, batch, record)?;
                 *self.found.entry((Arc::clone(&fetched.topic), fetched.partition)).or_default() += 1;
             }
-            Ok::<_, (i64, BatchError)>(ControlFlow::Continue(()))
+            Ok::<_, E>(ControlFlow::Continue(()))
         });
         read.map(|_| ())
     }

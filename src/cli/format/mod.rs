@@ -7,6 +7,7 @@ pub mod json;
 pub mod output;
 #[cfg(test)]
 mod roundtrip;
+pub mod terminal;
 mod verbs;
 
 use std::borrow::Cow;

@@ -13,8 +13,25 @@ use jiff::tz::TimeZone;
 use crate::record::{HeaderRef, TimestampType};
 
 use super::RecordView;
+use super::terminal::{escape_from, escape_json, escape_text};
 use super::verbs::{NumberForm, Piece, TextForm, decimal, pieces};
-use crate::query::Query;
+use crate::query::{Query, QueryError};
+
+/// Why a record cannot be printed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum FormatError {
+    /// A value does not fit its encoding.
+    #[error("{0}")]
+    Encoding(String),
+    #[error(transparent)]
+    Query(#[from] QueryError),
+}
+
+impl From<String> for FormatError {
+    fn from(why: String) -> Self {
+        Self::Encoding(why)
+    }
+}
 
 /// A compiled format string.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,6 +39,8 @@ pub struct OutputFormat {
     steps: Vec<Step>,
     /// What stands for null where text is printed.
     null: &'static [u8],
+    /// Whether control characters in records are escaped.
+    is_for_terminal: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -90,7 +109,7 @@ impl OutputFormat {
     /// A message that names the verb or the encoding that is none.
     pub fn compile(format: &str, show_null: bool) -> Result<Self, String> {
         let steps = pieces(format)?.into_iter().map(Step::new).collect::<Result<_, _>>()?;
-        Ok(Self { steps, null: if show_null { b"NULL" } else { b"" } })
+        Ok(Self { steps, null: if show_null { b"NULL" } else { b"" }, is_for_terminal: false })
     }
 
     /// The value, preceded by key and `key_delimiter` where there is one, and `delimiter`.
@@ -105,7 +124,14 @@ impl OutputFormat {
         if !delimiter.is_empty() {
             steps.push(Step::Literal(delimiter.to_vec()));
         }
-        Self { steps, null: if show_null { b"NULL" } else { b"" } }
+        Self { steps, null: if show_null { b"NULL" } else { b"" }, is_for_terminal: false }
+    }
+
+    /// The same format for a terminal: control characters in keys, values and headers are escaped. The format's own text,
+    /// and numbers that it asks for as bytes, stay as they are.
+    #[must_use]
+    pub fn for_terminal(self) -> Self {
+        Self { is_for_terminal: true, ..self }
     }
 
     /// Where the format is no more than a value and a delimiter: the delimiter. Nothing else of a record
@@ -113,7 +139,7 @@ impl OutputFormat {
     #[must_use]
     pub fn value_only(&self) -> Option<&[u8]> {
         match self.steps.as_slice() {
-            _ if !self.null.is_empty() => None,
+            _ if !self.null.is_empty() || self.is_for_terminal => None,
             [Step::Text(Text::Value, TextForm::Raw)] => Some(b""),
             [Step::Text(Text::Value, TextForm::Raw), Step::Literal(delimiter)] => Some(delimiter),
             _ => None,
@@ -123,24 +149,26 @@ impl OutputFormat {
     /// Appends `record`, the `iteration`th, to `out`.
     ///
     /// # Errors
-    /// Where a value does not fit its encoding. What was appended before stays in `out`.
-    pub fn write(&self, record: &RecordView<'_>, iteration: i64, out: &mut Vec<u8>) -> Result<(), String> {
+    /// Where a value does not fit its encoding, or exceeds a limit of queries. What was appended before stays in `out`.
+    pub fn write(
+        &self,
+        record: &RecordView<'_>,
+        iteration: i64,
+        out: &mut Vec<u8>,
+    ) -> Result<(), FormatError> {
         for step in &self.steps {
             match step {
                 Step::Literal(bytes) => out.extend_from_slice(bytes),
-                Step::Text(text, form) => match text.of(record) {
-                    Some(bytes) => form.write(bytes, out)?,
-                    None => out.extend_from_slice(self.null),
-                },
+                Step::Text(text, form) => self.write_text(text.of(record), *form, out)?,
                 Step::Field(text, query) => {
-                    out.extend_from_slice(query.find(text.of(record)).as_deref().unwrap_or(self.null));
+                    self.write_text(query.find(text.of(record))?.as_deref(), TextForm::Raw, out)?;
                 }
                 Step::Number(number, form) => form.write(number.of(record, iteration), out)?,
                 Step::Time(form) => form.write(record.timestamp_ms, out)?,
-                Step::HeaderList => write_header_list(&record.headers, out),
+                Step::HeaderList => self.write_header_list(&record.headers, out)?,
                 Step::Headers(steps) => {
                     for header in &record.headers {
-                        write_header(steps, header, self.null, out)?;
+                        self.write_header(steps, header, out)?;
                     }
                 }
                 Step::Compression => out.extend_from_slice(codec_name(record.batch.attributes).as_bytes()),
@@ -148,6 +176,49 @@ impl OutputFormat {
                     let name = timestamp_type_name(record.timestamp_ms, record.timestamp_type);
                     out.extend_from_slice(name.as_bytes());
                 }
+            }
+        }
+        Ok(())
+    }
+
+    /// Everything that a producer has chosen goes through here.
+    fn write_text(&self, bytes: Option<&[u8]>, form: TextForm, out: &mut Vec<u8>) -> Result<(), String> {
+        let start = out.len();
+        match bytes {
+            Some(bytes) => form.write(bytes, out)?,
+            None => out.extend_from_slice(self.null),
+        }
+        if self.is_for_terminal {
+            escape_from(out, start, if form == TextForm::Json { escape_json } else { escape_text });
+        }
+        Ok(())
+    }
+
+    fn write_header_list(&self, headers: &[HeaderRef<'_>], out: &mut Vec<u8>) -> Result<(), String> {
+        for (index, header) in headers.iter().enumerate() {
+            if index > 0 {
+                out.push(b',');
+            }
+            self.write_text(Some(header.key), TextForm::Raw, out)?;
+            out.push(b'=');
+            self.write_text(header.value.or(Some(b"NULL")), TextForm::Raw, out)?;
+        }
+        Ok(())
+    }
+
+    fn write_header(
+        &self,
+        steps: &[HeaderStep],
+        header: &HeaderRef<'_>,
+        out: &mut Vec<u8>,
+    ) -> Result<(), String> {
+        for step in steps {
+            match step {
+                HeaderStep::Literal(bytes) => out.extend_from_slice(bytes),
+                HeaderStep::Key(form) => self.write_text(Some(header.key), *form, out)?,
+                HeaderStep::Value(form) => self.write_text(header.value, *form, out)?,
+                HeaderStep::KeyLength(form) => form.write(header.key.len() as i64, out)?,
+                HeaderStep::ValueLength(form) => form.write(length(header.value), out)?,
             }
         }
         Ok(())
@@ -306,38 +377,6 @@ impl Number {
 /// -1 for null, as kcat.
 fn length(bytes: Option<&[u8]>) -> i64 {
     bytes.map_or(-1, |bytes| bytes.len() as i64)
-}
-
-fn write_header_list(headers: &[HeaderRef<'_>], out: &mut Vec<u8>) {
-    for (index, header) in headers.iter().enumerate() {
-        if index > 0 {
-            out.push(b',');
-        }
-        out.extend_from_slice(header.key);
-        out.push(b'=');
-        out.extend_from_slice(header.value.unwrap_or(b"NULL"));
-    }
-}
-
-fn write_header(
-    steps: &[HeaderStep],
-    header: &HeaderRef<'_>,
-    null: &[u8],
-    out: &mut Vec<u8>,
-) -> Result<(), String> {
-    for step in steps {
-        match step {
-            HeaderStep::Literal(bytes) => out.extend_from_slice(bytes),
-            HeaderStep::Key(form) => form.write(header.key, out)?,
-            HeaderStep::Value(form) => match header.value {
-                Some(value) => form.write(value, out)?,
-                None => out.extend_from_slice(null),
-            },
-            HeaderStep::KeyLength(form) => form.write(header.key.len() as i64, out)?,
-            HeaderStep::ValueLength(form) => form.write(length(header.value), out)?,
-        }
-    }
-    Ok(())
 }
 
 fn codec_name(attributes: i16) -> &'static str {

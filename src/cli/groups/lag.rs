@@ -95,7 +95,10 @@ pub(super) fn run(args: &LagArgs, output: &mut Output) -> anyhow::Result<Exit> {
             && exit != Exit::Condition
         {
             output.flush_all()?;
-            clock.wait(interval).await;
+            tokio::select! {
+                () = clock.wait(interval) => {}
+                closed = output.closed() => return Err(closed.into()),
+            }
             if matches!(source, Source::Directory(_)) {
                 source = Source::open(&args.connection, output).await?;
             }

@@ -11,6 +11,7 @@ use regex::Regex;
 use crate::args::{Connection, Target};
 use crate::client::{Bootstrap, ClientOptions, Cluster};
 use crate::exit::{Exit, block_on, usage};
+use crate::format::terminal::escape_text;
 use crate::output::Output;
 
 use scrapes::Scrapes;
@@ -100,7 +101,10 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             let cluster = Cluster::connect(bootstrap, options).await?;
             let survey = Survey::of(&cluster, &args.chosen).await?;
             survey.troubles.iter().for_each(|trouble| output.error(trouble));
-            std::io::Write::write_all(output, page::text(&survey).as_bytes())?;
+            let page = page::text(&survey).into_bytes();
+            // Prometheus' format has no escapes for control characters: whoever parses the page needs them as they are.
+            let page = if output.is_terminal() { escape_text(&page) } else { page.as_slice().into() };
+            std::io::Write::write_all(output, &page)?;
             Ok(Exit::failed_if(!survey.troubles.is_empty()))
         }),
     }

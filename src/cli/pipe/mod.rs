@@ -9,9 +9,10 @@ use std::ffi::OsString;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::args::{Connection, Target};
-use crate::client::{Bootstrap, ClientConfig, Cluster, Group, Membership, Producer};
-use crate::consume::{Interrupt, Look, subscription};
+use crate::acls::denial;
+use crate::args::Connection;
+use crate::client::{ClientConfig, Cluster, Membership, Producer, TopicHandle};
+use crate::consume::{Interrupt, Joining, Look, Notices, subscription};
 use crate::exit::{Exit, usage};
 use crate::format::escape::unescape;
 use crate::format::input::{Delimited, InputFormat, Splitter};
@@ -41,7 +42,7 @@ use work::{OnError, Plan, State, Work};
 ///
 /// Order is kept: output without a key goes to the partition of the same number; with a key, to where its key belongs. Start
 /// the same line on several machines, and they share the partitions. After one of them was killed, the others wait for its
-/// share until its session is over: 45 seconds, or what -X session.timeout.ms says.
+/// share until its session is over: 45 seconds (10 with -d), or what -X session.timeout.ms says.
 ///
 /// Lines are values by default. -K adds keys, --json keys, headers and timestamps, -D '' gives and takes bytes as they are;
 /// --stdin and --stdout set one side alone.
@@ -50,9 +51,8 @@ use work::{OnError, Plan, State, Work};
 /// (how many there are). It may take five minutes for a batch, or what -X max.poll.interval.ms says. A group that is new
 /// begins with the first record there is.
 #[derive(Debug, clap::Args)]
-#[command(mut_arg("dir", |dir| dir.hide(true)))] // Groups need a server.
 #[command(after_help = "\
-Exit codes: 0 done (-e) or told to end, 1 the command or the cluster failed, 130 interrupted. However it ends, the same \
+Exit codes: 0 done (-e) or told to end, 1 the command or the cluster failed, 3 damage was found, 130 interrupted. However it ends, the same \
 line goes on where it stood.
 
 Examples:
@@ -63,6 +63,7 @@ Examples:
   klamm pipe clicks counts -g count --every 1m --batch 1000000 -- bash -o pipefail -c 'sort | uniq -c'
   klamm pipe photos small -g small --batch 1 -D '' -- convert - -resize 200x200 jpg:-
   klamm pipe orders checked -g check --on-error retry -- ./check
+  klamm pipe raw clean -g clean -e -d DIR -- ./clean     # without a broker
   klamm pipe old new -g copy --json -e -- cat        # a copy of what is there")]
 pub struct Args {
     /// The topic to read; with ^ in front, all that match a pattern
@@ -138,7 +139,7 @@ pub struct Args {
 /// # Errors
 /// Wrong usage, no broker, a cluster without transactions, a group that cannot be joined.
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
-    let config = config(args, output)?;
+    let mut config = config(args, output)?;
     let subscription = subscription(std::slice::from_ref(&args.source), config.group.excludes_internal)?;
     TopicName::new(&args.destination).map_err(|error| usage(error.to_string()))?;
     let reads_destination = |pattern: &regex::Regex| pattern.is_match(&args.destination);
@@ -146,47 +147,59 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         return Err(usage(format!("{} would be read again as it is written, without end", args.destination)));
     }
     let plan = plan(args)?;
-    let Target::Cluster(list) = args.connection.target()? else {
-        return Err(usage("a consumer group needs a server: say which with '-b HOST:PORT'"));
-    };
-    let bootstrap = Bootstrap::parse(&list).map_err(|error| usage(format!("'--bootstrap': {error}")))?;
     let runtime = Runtime::new(2)?;
     let interrupt = Interrupt::listen(&runtime, true);
-    let heard = Arc::clone(&interrupt);
     let outcome = runtime.block_on(async {
-        let cluster = Cluster::connect(bootstrap, config.client.clone()).await?;
-        for topic in &subscription.topics {
-            cluster.topic(topic, false).await?;
-        }
-        let (mut producer, _) = Producer::start(cluster.clone(), config.producer.clone())?;
-        let destination = producer.open_topic(&args.destination).await?;
-        // What an instance of the same name has left open is taken back now, not after its time.
-        producer.begin().await?;
-        let group = Group::new(&cluster, &args.group);
-        let rack = &config.consumer.rack;
-        let membership =
-            Membership::join(&group, subscription.clone(), &config.group, rack, &random::id().to_string());
-        let clock = Arc::clone(&cluster.options().clock);
-        let state = State::default();
-        let work = Work {
-            plan,
-            config,
-            cluster,
-            group,
-            subscription,
-            membership,
-            producer,
-            destination,
-            interrupt,
-            clock,
-            output,
-            state,
+        let joining = Joining::open(&args.connection, &mut config, &args.group, args.exit).await?;
+        let outcome = async {
+            joining.check_topics(&subscription).await?;
+            let (cluster, group) = (joining.cluster.clone(), joining.group.clone());
+            let (producer, destination) = open_destination(&cluster, &config, &args.destination).await?;
+            let rack = &config.consumer.rack;
+            let membership = Membership::join(
+                &group,
+                subscription.clone(),
+                &config.group,
+                rack,
+                &random::id().to_string(),
+            );
+            let work = Work {
+                plan,
+                notices: Notices::new(&config.client, Some(&args.group)),
+                clock: Arc::clone(&cluster.options().clock),
+                config,
+                cluster,
+                group,
+                subscription,
+                membership,
+                producer,
+                destination,
+                interrupt: Arc::clone(&interrupt),
+                output,
+                state: State::default(),
+            };
+            work.run().await
         };
-        work.run().await
+        let outcome = outcome.await;
+        joining.close().await.and(outcome)
     });
     runtime.shutdown_timeout(Duration::ZERO);
-    let failed = outcome?;
-    Ok(if heard.is_set() { heard.exit() } else { Exit::failed_if(failed) })
+    let exit = outcome?;
+    Ok(if interrupt.is_set() { interrupt.exit() } else { exit })
+}
+
+async fn open_destination(
+    cluster: &Cluster,
+    config: &ClientConfig,
+    topic: &str,
+) -> anyhow::Result<(Producer, TopicHandle)> {
+    let (mut producer, _) = Producer::start(cluster.clone(), config.producer.clone())?;
+    let opened = producer.open_topic(topic).await;
+    let destination = opened
+        .map_err(|error| denial::explain(error, cluster.options(), "write", &format!("topic:{topic}")))?;
+    // What an instance of the same name has left open is taken back now, not after its time.
+    producer.begin().await?;
+    Ok((producer, destination))
 }
 
 fn config(args: &Args, output: &mut Output) -> anyhow::Result<ClientConfig> {
@@ -208,7 +221,6 @@ fn config(args: &Args, output: &mut Output) -> anyhow::Result<ClientConfig> {
         None => random::id().to_string(),
     };
     config.producer.transactional_id = Some(format!("{}.{instance}", args.group));
-    config.consumer.is_patient = true;
     Ok(config)
 }
 

@@ -10,13 +10,12 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::bail;
-
 use crate::client::{
     Backoff, ClientConfig, ClientError, Cluster, Committed, Consumer, Group, Membership, MembershipEvent,
     NewRecord, Producer, Pulled, Subscription, TopicHandle, TransactionError,
 };
-use crate::consume::{Interrupt, Look};
+use crate::consume::{Interrupt, Look, Notices, membership_failure};
+use crate::exit::Exit;
 use crate::format::input::{Splitter, Take};
 use crate::output::Output;
 use crate::record::HeaderRef;
@@ -92,6 +91,7 @@ pub(super) struct Work<'a> {
     pub(super) interrupt: Arc<Interrupt>,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) output: &'a mut Output,
+    pub(super) notices: Notices,
     pub(super) state: State,
 }
 
@@ -108,7 +108,8 @@ pub(super) struct State {
     others_end: Option<BTreeMap<TopicPartition, i64>>,
     /// When offsets are committed next that no batch has committed.
     commit_at: Duration,
-    has_failed: bool,
+    /// It has been said that the begin of the new partitions cannot be found for now.
+    has_warned: bool,
     is_over: bool,
 }
 
@@ -120,13 +121,13 @@ enum Next {
 }
 
 impl Work<'_> {
-    /// Works until everything is done, or somebody wants it to end; true where something failed.
-    pub(super) async fn run(mut self) -> anyhow::Result<bool> {
+    /// Works until everything is done, or somebody wants it to end.
+    pub(super) async fn run(mut self) -> anyhow::Result<Exit> {
         let outcome = self.all().await;
         self.state.consumer = None;
         self.commit_passed(|_| true).await;
         self.membership.leave().await;
-        outcome.map(|()| self.state.has_failed)
+        outcome.map(|()| self.notices.exit())
     }
 
     async fn all(&mut self) -> anyhow::Result<()> {
@@ -215,7 +216,7 @@ impl Work<'_> {
                 self.membership.released();
             }
             MembershipEvent::Lost(partitions) => self.give_up(&partitions),
-            MembershipEvent::Failed(error) => bail!("{error}"),
+            MembershipEvent::Failed(error) => return Err(membership_failure(&self.group, error)),
         }
         Ok(())
     }
@@ -241,12 +242,15 @@ impl Work<'_> {
         match starts {
             Ok(starts) => {
                 (self.state.beginning, self.state.unbegun) = (None, BTreeSet::new());
+                self.state.has_warned = false;
                 starts.into_iter().for_each(|start| self.state.shares.add(start));
                 self.restart();
             }
             // That took its time already.
             Err(error) if error.downcast_ref::<ClientError>().is_some_and(ClientError::is_retriable) => {
-                self.output.warn(format_args!("{error}; it is tried again"));
+                if !std::mem::replace(&mut self.state.has_warned, true) {
+                    self.output.warn(format_args!("{error:#}; it is tried again"));
+                }
                 self.begin();
             }
             Err(error) => return Err(error),
@@ -265,6 +269,7 @@ impl Work<'_> {
     }
 
     fn take(&mut self, pulled: Pulled) -> anyhow::Result<()> {
+        self.notices.say(&pulled, self.output);
         let shares = &mut self.state.shares;
         match pulled {
             Pulled::Data(fetched) => {
@@ -274,29 +279,13 @@ impl Work<'_> {
                     anyhow::anyhow!("{about}: the batch at offset {offset} is damaged: {error}")
                 })?;
             }
-            Pulled::Ended(partition) => shares.ended(&partition),
-            Pulled::Jumped { partition, from, to } => {
-                shares.jumped(&partition, to);
-                self.output.warn(format_args!(
-                    "{partition}: offset {from} is not there any more; reading goes on at {to}"
-                ));
-            }
+            Pulled::Ended(partition) | Pulled::Failed(partition, _) => shares.ended(&partition),
+            Pulled::Jumped { partition, to, .. } => shares.jumped(&partition, to),
             Pulled::MadeAgain { partition, topic_id } => {
                 shares.begin_anew(&partition, topic_id);
-                self.output.warn(format_args!(
-                    "{partition}: the topic was deleted and made again; it is read from its beginning"
-                ));
                 self.membership.look();
             }
-            Pulled::Delayed(partition, error) => {
-                self.output.warn(format_args!("{partition}: {error}; it is read on as soon as it can be"));
-                self.membership.look();
-            }
-            Pulled::Failed(partition, error) => {
-                self.state.has_failed = true;
-                shares.ended(&partition);
-                self.output.error(format_args!("{partition}: {error}"));
-            }
+            _ => self.membership.look(),
         }
         Ok(())
     }
@@ -349,7 +338,8 @@ impl Work<'_> {
             Trouble::Command(why) => {
                 let what = format!("{partition}, offsets {first} to {last}: the command {why}");
                 if self.plan.on_error == OnError::Stop {
-                    (self.state.has_failed, self.state.is_over) = (true, true);
+                    self.notices.fail();
+                    self.state.is_over = true;
                     self.output.error(format_args!("{what}; nothing of this batch counts"));
                 } else {
                     let pause = shares.failed(partition, now, |failures| COMMAND_BACKOFF.after(failures));

@@ -99,7 +99,10 @@ async fn print(args: &Args, watch: &Watch, output: &mut Output) -> anyhow::Resul
         .await?;
     for printed in 0..count {
         if printed > 0 {
-            rounds.changed().await?;
+            tokio::select! {
+                changed = rounds.changed() => changed?,
+                closed = output.closed() => return Err(closed.into()),
+            }
         }
         let model = watch.model().lock();
         if args.json {

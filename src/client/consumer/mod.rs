@@ -18,6 +18,7 @@ mod place;
 mod puller;
 mod router;
 mod silence;
+mod sound;
 #[cfg(test)]
 mod tests;
 
@@ -126,6 +127,15 @@ pub enum ConsumeError {
         offset: i64,
         /// What is wrong with it.
         source: BatchError,
+    },
+    /// The same, as a broker has sent it or has said so.
+    #[error("the batch at or after offset {offset} is corrupt: {why}")]
+    Corrupt {
+        /// Where it was looked for.
+        offset: i64,
+        /// Where reading can continue behind it, if that is known.
+        next: Option<i64>,
+        why: String,
     },
 }
 

@@ -45,6 +45,8 @@ pub(super) struct Place {
     pub(super) silent_since: Duration,
     /// How much is asked for: more than the option says where a batch alone is larger.
     pub(super) bytes_max: i32,
+    /// Answers in a row that had only part of a batch.
+    pub(super) partial_answers: u32,
 }
 
 /// What a topic of the same name is to what was read.
@@ -77,6 +79,7 @@ impl Place {
             silences: 0,
             silent_since: Duration::ZERO,
             bytes_max,
+            partial_answers: 0,
         }
     }
 

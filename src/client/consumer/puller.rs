@@ -14,7 +14,7 @@ use crate::protocol::messages::fetch_response::{FetchResponse, PartitionData};
 use crate::protocol::messages::list_offsets_request::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
-use crate::record::{BatchError, batches};
+use crate::record::BatchError;
 use crate::types::{BrokerId, TopicPartition};
 
 use super::super::cluster::Cluster;
@@ -24,6 +24,7 @@ use super::fetched::Fetched;
 use super::legacy;
 use super::place::{Namesake, Place};
 use super::silence::{self, Silence};
+use super::sound;
 use super::{ConsumeError, Pulled};
 
 /// The first Fetch version that names topics by their ids alone.
@@ -33,6 +34,9 @@ const DIVERGENCE_FROM: i16 = 12;
 /// `ListOffsets`: the log's end, and its start.
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
+
+/// After so many answers with part of a batch, each with twice the room of the one before, no more of it will come.
+const PARTIAL_ANSWERS_MAX: u32 = 32;
 
 /// A topic by its id or its name, whichever an answer has, and a partition.
 type Key<'a> = (&'a [u8], i32);
@@ -235,6 +239,10 @@ async fn one(
             return Ok(Next::Gone);
         }
         ErrorCode::OffsetOutOfRange => return jump(setting, place).await,
+        ErrorCode::CorruptMessage if place.nearest.is_none() => {
+            let error = corrupt(&place, "the broker cannot read it (CORRUPT_MESSAGE)");
+            return fail(setting, place, error).await;
+        }
         code if code.is_retriable() => {
             let about = place.assignment.partition.to_string();
             send_back(setting, place, &BrokerError { code, about, message: None }.into());
@@ -264,17 +272,14 @@ async fn one(
         IsolationLevel::ReadCommitted if answer.last_stable_offset >= 0 => answer.last_stable_offset,
         _ => answer.high_watermark,
     };
-    let fetched = match take(setting, &mut place, answer) {
-        Ok(fetched) => fetched,
-        Err(source) => {
-            let offset = place.position;
-            return fail(setting, place, ConsumeError::Damaged { offset, source }).await;
-        }
-    };
+    let (fetched, damage) = take(setting, &mut place, answer);
     let is_silent = fetched.is_none() && is_answer_empty;
     if let Some(fetched) = fetched {
         (place.silences, place.begins_anew) = (0, false);
         tell(setting, Pulled::Data(fetched)).await?;
+    }
+    if let Some(damage) = damage {
+        return fail(setting, place, damage).await;
     }
     if is_silent && place.assignment.end.is_some_and(|end| (place.position + 1..=shown).contains(&end)) {
         match silence::judge(setting, &mut place).await {
@@ -298,21 +303,35 @@ async fn one(
     Ok(Next::Stay(place))
 }
 
-/// The whole batches of an answer; the position moves behind the last one.
-fn take(setting: &Setting, place: &mut Place, answer: PartitionData) -> Result<Option<Fetched>, BatchError> {
+fn corrupt(place: &Place, why: impl std::fmt::Display) -> ConsumeError {
+    ConsumeError::Corrupt { offset: place.position, next: None, why: why.to_string() }
+}
+
+/// The sound batches of an answer, and the damage behind them; the position moves behind the last one.
+fn take(
+    setting: &Setting,
+    place: &mut Place,
+    answer: PartitionData,
+) -> (Option<Fetched>, Option<ConsumeError>) {
     let came = answer.records.as_ref().and_then(|records| records.inline()).cloned().unwrap_or_default();
     let from = place.position;
     let bytes = match legacy::in_batches(&came) {
+        Ok(bytes) => bytes,
         Err(BatchError::Truncated { .. }) => Bytes::new(),
-        bytes => bytes?,
+        Err(error) => return (None, Some(corrupt(place, error))),
     };
-    let whole = whole_batches(setting, place, &bytes)?;
-    if whole == 0 {
+    let mut sound = sound::take(place, &bytes, answer.high_watermark, setting.options.check_crcs);
+    if sound.bytes == 0 {
         if !came.is_empty() {
             place.bytes_max = place.bytes_max.saturating_mul(2);
+            place.partial_answers += 1;
         }
-        return Ok(None);
+        if place.partial_answers >= PARTIAL_ANSWERS_MAX {
+            sound.damage = Some(corrupt(place, "it is longer than what the broker has of it"));
+        }
+        return (None, sound.damage);
     }
+    place.partial_answers = 0;
     let mut aborted: Vec<(i64, i64)> = answer
         .aborted_transactions
         .unwrap_or_default()
@@ -320,47 +339,18 @@ fn take(setting: &Setting, place: &mut Place, answer: PartitionData) -> Result<O
         .map(|aborted| (aborted.producer_id, aborted.first_offset))
         .collect();
     aborted.sort_unstable_by_key(|&(_, first_offset)| first_offset);
-    Ok(Some(Fetched {
+    let fetched = Fetched {
         topic: Arc::clone(&place.topic),
         partition: place.assignment.partition.partition,
         from,
         end: place.assignment.end.unwrap_or(i64::MAX),
-        batches: bytes.slice(..whole),
+        batches: bytes.slice(..sound.bytes),
         log_start: answer.log_start_offset,
         last_stable: answer.last_stable_offset,
         high_watermark: answer.high_watermark,
         aborted,
-    }))
-}
-
-/// How many bytes are whole batches up to the end that is wanted.
-fn whole_batches(setting: &Setting, place: &mut Place, bytes: &Bytes) -> Result<usize, BatchError> {
-    let (mut whole, from) = (0, place.position);
-    for batch in batches(bytes) {
-        let checked = batch.and_then(|batch| {
-            if setting.options.check_crcs {
-                batch.check_crc()?;
-            }
-            Ok(batch)
-        });
-        let batch = match checked {
-            // The broker cuts an answer where its size is reached.
-            Err(BatchError::Truncated { .. }) => break,
-            // What is sound comes first; the next fetch begins with the damage.
-            Err(_) if place.position > from => break,
-            checked => checked?,
-        };
-        whole += batch.bytes.len();
-        // A batch before the position is what a broker may send along, and moves nothing.
-        if batch.header.next_offset().0 > place.position {
-            place.history.read(place.position, batch.header.leader_epoch.0);
-            place.position = batch.header.next_offset().0;
-        }
-        if place.is_at_end() {
-            break;
-        }
-    }
-    Ok(whole)
+    };
+    (Some(fetched), sound.damage)
 }
 
 /// The offset is not there: goes where `auto.offset.reset` says.

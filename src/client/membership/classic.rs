@@ -365,6 +365,10 @@ impl Protocol for Classic {
         }
     }
 
+    fn be_patient(&mut self) {
+        self.common.is_patient = true;
+    }
+
     fn released(&mut self, now: Duration) {
         match std::mem::replace(&mut self.state, State::Unjoined(now)) {
             State::Releasing { gone, then } => {

@@ -87,11 +87,14 @@ pub(super) struct Driver {
 impl Driver {
     pub(super) fn new(
         group: Group,
-        protocol: Box<dyn Protocol>,
+        mut protocol: Box<dyn Protocol>,
         subscription: Subscription,
         identity: Arc<Mutex<Identity>>,
         reader: Reader,
     ) -> Self {
+        if group.is_patient {
+            protocol.be_patient();
+        }
         Self {
             group,
             protocol,

@@ -49,13 +49,20 @@ pub type CommittedOffsets = BTreeMap<TopicPartition, Result<Committed, ErrorCode
 #[derive(Clone)]
 pub struct Group {
     coordinator: Coordinator,
+    pub(super) is_patient: bool,
 }
 
 impl Group {
     /// The group called `id`, whether it exists or not.
     #[must_use]
     pub fn new(cluster: &Cluster, id: &str) -> Self {
-        Self { coordinator: Coordinator::new(cluster, Kind::Group, id) }
+        Self { coordinator: Coordinator::new(cluster, Kind::Group, id), is_patient: false }
+    }
+
+    /// With `is_patient` a member waits for a coordinator that cannot be reached, however long; else for a minute or so.
+    #[must_use]
+    pub fn with_patience(self, is_patient: bool) -> Self {
+        Self { is_patient, ..self }
     }
 
     /// Its name.

@@ -88,6 +88,9 @@ pub(super) trait Protocol: Send {
     /// The reader has let go of what it was told to give up.
     fn released(&mut self, now: Duration);
 
+    /// From now on failures that may pass never end the membership.
+    fn be_patient(&mut self);
+
     /// Topics beyond the subscription whose partitions this member must keep an eye on.
     fn watched(&self) -> Vec<Arc<str>>;
 
@@ -114,6 +117,7 @@ pub(super) struct Common {
     pub(super) failed: Option<MembershipError>,
     pub(super) is_asking: bool,
     pub(super) backoff: Backoff,
+    pub(super) is_patient: bool,
     failures: u32,
 }
 
@@ -144,8 +148,8 @@ impl Common {
 
     /// When to try again after one more failure; gives up after too many.
     pub(super) fn after_failure(&mut self, now: Duration, error: ClientError) -> Duration {
-        self.failures += 1;
-        if self.failures >= FAILURES_MAX {
+        self.failures = self.failures.saturating_add(1);
+        if self.failures >= FAILURES_MAX && !(self.is_patient && error.is_retriable()) {
             self.failed = Some(error.into());
         }
         now + self.backoff.after(self.failures)

@@ -260,6 +260,10 @@ impl Protocol for Reconciling {
         }
     }
 
+    fn be_patient(&mut self) {
+        self.common.is_patient = true;
+    }
+
     fn released(&mut self, now: Duration) {
         let Some(gone) = self.releasing.take() else { return };
         self.owned.retain(|part| !gone.contains(part));

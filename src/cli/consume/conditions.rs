@@ -1,0 +1,58 @@
+//! `--where`: the conditions, and how many records they could not be applied to.
+
+use crate::exit::usage;
+use crate::output::Output;
+use crate::query::{Query, QueryError};
+use crate::record::RecordRef;
+
+/// Conditions that must all hold.
+#[derive(Debug, Default)]
+pub(crate) struct Conditions {
+    queries: Vec<Query>,
+    /// Records whose value was no JSON.
+    pub(super) not_json: u64,
+}
+
+impl Conditions {
+    /// # Errors
+    /// Wrong usage where one is no query.
+    pub(crate) fn compile(texts: &[String]) -> anyhow::Result<Self> {
+        let compile =
+            |text: &String| Query::compile(text).map_err(|why| usage(format!("'--where {text}': {why}")));
+        Ok(Self { queries: texts.iter().map(compile).collect::<Result<_, _>>()?, not_json: 0 })
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.queries.is_empty()
+    }
+
+    /// Whether all hold. None does for a value that is no JSON, which is counted.
+    ///
+    /// # Errors
+    /// Where the record or a query exceeds a limit.
+    pub(crate) fn holds(&mut self, topic: &str, record: &RecordRef<'_>) -> Result<bool, QueryError> {
+        for query in &self.queries {
+            match query.test(topic, record) {
+                Ok(true) => {}
+                Err(QueryError::NotJson) => {
+                    self.not_json += 1;
+                    return Ok(false);
+                }
+                other => return other,
+            }
+        }
+        Ok(true)
+    }
+
+    /// Warns of the values that were no JSON since the last report.
+    pub(crate) fn report(&mut self, output: &mut Output) {
+        let left_out = match std::mem::take(&mut self.not_json) {
+            0 => return,
+            1 => "1 record whose value is".to_owned(),
+            count => format!("{count} records whose values are"),
+        };
+        output.warn(format_args!(
+            "'--where' left out {left_out} not JSON; '--schemas' decodes Avro and Protobuf"
+        ));
+    }
+}

@@ -1,0 +1,89 @@
+//! Records on a terminal: what would act on it, instead of being shown, is escaped.
+//!
+//! That is every control character but tab and newline (C0, DEL and C1), and every byte that is not UTF-8. Pipes, files
+//! and `--raw` get the exact bytes, so callers ask [`Output::is_terminal`](crate::output::Output::is_terminal) first.
+
+use std::borrow::Cow;
+use std::io::Write as _;
+
+/// `bytes` with `\r` for a carriage return, and `\xNN` for each byte of anything else that must not reach a terminal.
+/// These are the escapes that delimiters and format strings take.
+#[must_use]
+pub fn escape_text(bytes: &[u8]) -> Cow<'_, [u8]> {
+    escape(bytes, |control, out| match control {
+        '\r' => out.extend_from_slice(b"\\r"),
+        _ => write_hex(control.encode_utf8(&mut [0; 4]).as_bytes(), out),
+    })
+}
+
+/// The same for compact JSON, which keeps its value: JSON itself allows DEL and C1 in strings, and they become `\u00NN`.
+#[must_use]
+pub fn escape_json(json: &[u8]) -> Cow<'_, [u8]> {
+    escape(json, |control, out| {
+        // Writing to memory cannot fail.
+        let _ = write!(out, "\\u{:04x}", u32::from(control));
+    })
+}
+
+/// Applies [`escape_text`] or [`escape_json`] to what `buffer` has from `start` on.
+pub fn escape_from(buffer: &mut Vec<u8>, start: usize, escape: fn(&[u8]) -> Cow<'_, [u8]>) {
+    if let Cow::Owned(escaped) = escape(&buffer[start..]) {
+        buffer.truncate(start);
+        buffer.extend_from_slice(&escaped);
+    }
+}
+
+fn is_escaped(character: char) -> bool {
+    character.is_control() && !matches!(character, '\t' | '\n')
+}
+
+fn escape(bytes: &[u8], write_control: fn(char, &mut Vec<u8>)) -> Cow<'_, [u8]> {
+    if std::str::from_utf8(bytes).is_ok_and(|text| !text.contains(is_escaped)) {
+        return Cow::Borrowed(bytes);
+    }
+    let mut out = Vec::with_capacity(bytes.len() + 16);
+    for chunk in bytes.utf8_chunks() {
+        for character in chunk.valid().chars() {
+            match is_escaped(character) {
+                true => write_control(character, &mut out),
+                false => out.extend_from_slice(character.encode_utf8(&mut [0; 4]).as_bytes()),
+            }
+        }
+        write_hex(chunk.invalid(), &mut out);
+    }
+    Cow::Owned(out)
+}
+
+fn write_hex(bytes: &[u8], out: &mut Vec<u8>) {
+    for byte in bytes {
+        let _ = write!(out, "\\x{byte:02x}");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn control_characters_and_stray_bytes_are_escaped_and_text_stays() {
+        let cases: [(&[u8], &str); 6] = [
+            ("plain\ttext ä 漢字 👩‍💻 \\n\n".as_bytes(), "plain\ttext ä 漢字 👩‍💻 \\n\n"),
+            (b"a\x1b]0;x\x07b\x1b[31m", "a\\x1b]0;x\\x07b\\x1b[31m"),
+            (b"a\rb\0\x7f", "a\\rb\\x00\\x7f"),
+            ("\u{9b}31m".as_bytes(), "\\xc2\\x9b31m"),
+            (b"\x9b31m\xff", "\\x9b31m\\xff"),
+            (b"cut \xe6\xbc", "cut \\xe6\\xbc"),
+        ];
+        for (bytes, expected) in cases {
+            assert_eq!(escape_text(bytes), expected.as_bytes(), "{expected}");
+        }
+    }
+
+    #[test]
+    fn json_keeps_its_value() {
+        let text = "a\x1b\x7f\u{9b}ä";
+        let json = serde_json::to_vec(text).unwrap();
+        assert_eq!(escape_json(&json), "\"a\\u001b\\u007f\\u009bä\"".as_bytes());
+        assert_eq!(serde_json::from_slice::<String>(&escape_json(&json)).unwrap(), text);
+    }
+}

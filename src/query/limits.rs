@@ -1,0 +1,127 @@
+//! What keeps a record or a query from overflowing the stack, or from running without end.
+//!
+//! jaq parses, evaluates, prints and drops values by recursion, and has no limits. So a query runs within a [`Budget`]:
+//! first a small one on the caller's stack, which is enough for almost every record, then a large one on a stack of its own.
+
+use std::cell::Cell;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::thread;
+
+use crate::QueryError;
+
+/// How deeply arrays and objects may be nested, in a value and in a query.
+pub const DEPTH_MAX: usize = 5_000;
+/// How many terms a query may evaluate for one record, and how many more for each byte of its value.
+const STEPS_MAX: u64 = 5_000_000;
+const STEPS_PER_BYTE: u64 = 50;
+/// Sizes to try for the large stack. It takes address space, and memory only as far as it is used. A query can nest a
+/// value once more with every step, and that value still has to be dropped.
+const LARGE_STACK_BYTES: [usize; 2] = [1 << 30, 64 << 20];
+
+/// What one evaluation may use.
+pub(crate) struct Budget {
+    depth_max: usize,
+    steps_left: Cell<u64>,
+    stack_bytes_max: usize,
+    stack_start: usize,
+}
+
+impl Budget {
+    fn new(depth_max: usize, steps_max: u64, stack_bytes_max: usize) -> Self {
+        Self { depth_max, steps_left: Cell::new(steps_max), stack_bytes_max, stack_start: stack_position() }
+    }
+
+    /// Counts one term, and abandons the evaluation where the budget is spent.
+    pub(crate) fn step(&self) {
+        let has_stack = stack_position().abs_diff(self.stack_start) <= self.stack_bytes_max;
+        match self.steps_left.get().checked_sub(1) {
+            Some(left) if has_stack => self.steps_left.set(left),
+            _ => abandon(QueryError::Endless),
+        }
+    }
+
+    /// Whether `json` may be parsed.
+    pub(crate) fn admits(&self, json: &[u8]) -> bool {
+        !is_deeper(json, self.depth_max)
+    }
+
+    /// Runs `work`, and catches the [`QueryError`] that it unwinds with.
+    fn spend<T>(&self, work: impl Fn(&Self) -> Result<T, QueryError>) -> Result<T, QueryError> {
+        catch_unwind(AssertUnwindSafe(|| work(self))).unwrap_or_else(|payload| match payload.downcast() {
+            Ok(error) => Err(*error),
+            Err(panic) => resume_unwind(panic),
+        })
+    }
+}
+
+/// Ends the evaluation that is under way. jaq's own errors can be caught by the query, so this unwinds the stack.
+pub(crate) fn abandon(error: QueryError) -> ! {
+    resume_unwind(Box::new(error))
+}
+
+/// Runs `work` on a value of `value_bytes`; a second time where the small budget is not enough.
+pub(crate) fn within_budget<T: Send>(
+    value_bytes: usize,
+    work: impl Fn(&Budget) -> Result<T, QueryError> + Sync,
+) -> Result<T, QueryError> {
+    match Budget::new(64, 2_000, 256 << 10).spend(&work) {
+        Err(QueryError::TooDeep | QueryError::Endless) => {
+            let steps_max = STEPS_MAX + STEPS_PER_BYTE * value_bytes as u64;
+            on_large_stack(|| Budget::new(DEPTH_MAX, steps_max, 32 << 20).spend(&work))?
+        }
+        outcome => outcome,
+    }
+}
+
+/// Runs `work` on a thread with a large stack, and waits for it.
+pub(crate) fn on_large_stack<T: Send>(work: impl Fn() -> T + Sync) -> Result<T, QueryError> {
+    thread::scope(|scope| {
+        let spawn = |bytes| thread::Builder::new().stack_size(bytes).spawn_scoped(scope, &work).ok();
+        let worker = LARGE_STACK_BYTES.into_iter().find_map(spawn).ok_or(QueryError::NoStack)?;
+        Ok(worker.join().unwrap_or_else(|panic| resume_unwind(panic)))
+    })
+}
+
+#[inline(never)]
+fn stack_position() -> usize {
+    let local = 0u8;
+    std::ptr::from_ref(std::hint::black_box(&local)).addr()
+}
+
+/// Whether more than `depth_max` brackets are open anywhere in `text`, outside of strings and of jaq's `#` comments.
+pub(crate) fn is_deeper(text: &[u8], depth_max: usize) -> bool {
+    if text.len() <= depth_max {
+        return false;
+    }
+    let (mut bytes, mut depth) = (text.iter(), 0usize);
+    while let Some(byte) = bytes.next() {
+        match byte {
+            b'[' | b'{' | b'(' if depth == depth_max => return true,
+            b'[' | b'{' | b'(' => depth += 1,
+            b']' | b'}' | b')' => depth = depth.saturating_sub(1),
+            b'#' => drop(bytes.find(|byte| **byte == b'\n')),
+            b'"' => {
+                while bytes.find(|byte| matches!(byte, b'"' | b'\\')) == Some(&b'\\') {
+                    bytes.next();
+                }
+            }
+            _ => {}
+        }
+    }
+    false
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_brackets_outside_of_strings_and_comments_nest() {
+        for deep in ["[[[1]]]", r#"{"a":[{"b":1}]}"#, r#"["\\",[["#, "[#\"\n[[", r#"["]]",[["#] {
+            assert!(is_deeper(deep.as_bytes(), 2), "{deep}");
+        }
+        for flat in ["[[1],[2],[3]]", r#"["[[[["]"#, r#"["\"[[[["]"#, "[1] # [[["] {
+            assert!(!is_deeper(flat.as_bytes(), 2), "{flat}");
+        }
+    }
+}
