@@ -126,21 +126,21 @@ impl Work<'_> {
         let mut places: Places =
             assignments.iter().map(|one| (one.partition.clone(), Some(one.clone()))).collect();
         let mut consumer = self.start(assignments)?;
-        let follows_cluster = !wish.ends && matches!(self.source, Source::Cluster { .. });
-        let mut look_at = if follows_cluster { self.clock.elapsed() + LOOK_AT_TOPICS } else { Duration::MAX };
+        let mut look_at = if wish.ends { Duration::MAX } else { self.clock.elapsed() + LOOK_AT_TOPICS };
         while !printer.is_done() {
             match self.next(&mut consumer, look_at)? {
                 Next::Pulled(pulled) => {
                     if let Pulled::Data(fetched) = &pulled {
                         self.print(fetched, printer)?;
                     }
-                    if follows_cluster && matches!(pulled, Pulled::MadeAgain { .. }) {
+                    if !wish.ends && matches!(pulled, Pulled::MadeAgain { .. }) {
                         look_at = Duration::ZERO;
                     }
                     self.say(&pulled);
                     advance(&mut places, pulled);
                 }
                 Next::Time => {
+                    printer.selection.conditions.report_early(self.output);
                     if self.look_at_topics(wish, &mut places) {
                         // The old one first: it holds connections that the new one uses.
                         drop(consumer);

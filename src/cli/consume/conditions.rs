@@ -11,6 +11,7 @@ pub(crate) struct Conditions {
     queries: Vec<Query>,
     /// Records whose value was no JSON.
     pub(super) not_json: u64,
+    has_reported: bool,
 }
 
 impl Conditions {
@@ -19,7 +20,7 @@ impl Conditions {
     pub(crate) fn compile(texts: &[String]) -> anyhow::Result<Self> {
         let compile =
             |text: &String| Query::compile(text).map_err(|why| usage(format!("'--where {text}': {why}")));
-        Ok(Self { queries: texts.iter().map(compile).collect::<Result<_, _>>()?, not_json: 0 })
+        Ok(Self { queries: texts.iter().map(compile).collect::<Result<_, _>>()?, ..Self::default() })
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -46,13 +47,22 @@ impl Conditions {
 
     /// Warns of the values that were no JSON since the last report.
     pub(crate) fn report(&mut self, output: &mut Output) {
+        let more = if self.has_reported { " more" } else { "" };
         let left_out = match std::mem::take(&mut self.not_json) {
             0 => return,
-            1 => "1 record whose value is".to_owned(),
-            count => format!("{count} records whose values are"),
+            1 => format!("1{more} record whose value is"),
+            count => format!("{count}{more} records whose values are"),
         };
+        self.has_reported = true;
         output.warn(format_args!(
             "'--where' left out {left_out} not JSON; '--schemas' decodes Avro and Protobuf"
         ));
+    }
+
+    /// The same for a command that follows its topics, and may never end: only the first time that there were any.
+    pub(super) fn report_early(&mut self, output: &mut Output) {
+        if !self.has_reported {
+            self.report(output);
+        }
     }
 }

@@ -187,6 +187,9 @@ impl Member<'_> {
             if self.commit == CommitWhen::After && self.clock.elapsed() >= self.commit_from {
                 self.flush()?;
                 self.commit_written(|_| true);
+                if !self.ends {
+                    printer.selection.conditions.report_early(self.output);
+                }
             }
         }
     }

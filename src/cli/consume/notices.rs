@@ -7,6 +7,7 @@ use crate::client::{ClientError, ClientOptions, ConsumeError, Fetched, Pulled};
 use crate::exit::Exit;
 use crate::output::Output;
 use crate::protocol::ErrorCode;
+use crate::queries::trouble_with;
 use crate::record::batches;
 use crate::types::{TopicName, TopicPartition, Uuid};
 
@@ -97,7 +98,8 @@ impl Notices {
             return self.deleted(&partition.topic, output);
         }
         if !matches!(error, ClientError::NoBroker { .. }) {
-            return output.warn(format_args!("{partition}: {error}; klamm keeps trying to read it"));
+            return output
+                .warn(format_args!("{}; klamm keeps trying to read it", trouble_with(partition, error)));
         }
         // A partition reports each absence once: a second report means that the brokers were back in between.
         if self.unreachable.is_empty() || self.unreachable.contains(partition) {
@@ -119,6 +121,10 @@ impl Notices {
                 self.has_failed = true;
                 let lack = no_right(&self.client, "read", &format!("topic:{}", partition.topic));
                 output.error(format_args!("{partition}: {lack} ({})", code.name()));
+            }
+            ConsumeError::Client(error) => {
+                self.has_failed = true;
+                output.error(trouble_with(partition, error));
             }
             _ => {
                 self.has_failed = true;

@@ -221,6 +221,12 @@ async fn a_damaged_batch_is_never_handed_out() {
 }
 
 #[tokio::test]
+async fn a_batch_that_never_comes_whole_is_damage_and_not_asked_for_without_end() {
+    let (values, told) = read(1, |_, _| (ErrorCode::None, batch(0, &["a"]).slice(..64), 1)).await;
+    assert!(values.is_empty() && told.len() == 1 && told[0].contains("offset 0 is corrupt"), "{told:?}");
+}
+
+#[tokio::test]
 async fn kip_320_records_that_were_taken_back_are_noticed_and_reading_goes_on_where_logs_agree() {
     let asked_for = Arc::new(Mutex::new(Vec::new()));
     let log = Arc::clone(&asked_for);

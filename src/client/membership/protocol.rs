@@ -155,3 +155,21 @@ impl Common {
         now + self.backoff.after(self.failures)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_patient_member_outlasts_any_absence_of_its_brokers() {
+        let absent =
+            ClientError::NoBroker { bootstrap: String::new(), why: String::new(), after: Duration::ZERO };
+        for is_patient in [false, true] {
+            let mut common = Common { is_patient, ..Common::default() };
+            for _ in 0..2 * FAILURES_MAX {
+                common.after_failure(Duration::ZERO, absent.clone());
+            }
+            assert_eq!(common.failed.is_none(), is_patient);
+        }
+    }
+}

@@ -1,0 +1,55 @@
+//! Damage that a broker passes on is reported with the way around it.
+
+use std::fs::OpenOptions;
+use std::os::unix::fs::FileExt as _;
+
+use super::Broker;
+
+/// A broker with three batches of two records, in whose second batch a byte is overwritten.
+fn broker_with(position: u64, byte: u8) -> Broker {
+    let broker = Broker::new();
+    let segment = broker.dir.path().join("t-0/00000000000000000000.log");
+    let mut starts = Vec::new();
+    for lines in ["0\n1\n", "2\n3\n", "4\n5\n"] {
+        starts.push(segment.metadata().map_or(0, |file| file.len()));
+        broker.target.produce(&["t", "-X", "linger.ms=10000"], lines);
+    }
+    OpenOptions::new()
+        .write(true)
+        .open(segment)
+        .unwrap()
+        .write_all_at(&[byte], starts[1] + position)
+        .unwrap();
+    broker
+}
+
+#[test]
+fn a_checksum_that_fails_is_reported_with_the_offset_behind_the_batch() {
+    let broker = broker_with(67, b'x');
+    let said = broker.target.run(&["consume", "t", "-e"]);
+    assert_eq!(said.out, "0\n1\n");
+    let said = said.failed(3);
+    for words in ["offset 2 is corrupt", "'-p 0 -o 4' continues", "klamm verify"] {
+        assert!(said.contains(words), "{said}");
+    }
+    assert_eq!(broker.target.run(&["consume", "t", "-e", "-p", "0", "-o", "4"]).well(), "4\n5\n");
+
+    for arguments in
+        [&["consume", "t", "-g", "g", "-e"][..], &["pipe", "t", "u", "-g", "g", "-e", "--", "cat"]]
+    {
+        let said = broker.target.run(arguments).failed(3);
+        assert!(said.contains("klamm groups reset g t:0 --to 4 --execute"), "{said}");
+    }
+    broker.target.run(&["groups", "reset", "g", "t:0", "--to", "4", "--execute"]).well();
+    assert_eq!(broker.target.run(&["consume", "t", "-g", "g", "-e"]).well(), "4\n5\n");
+}
+
+#[test]
+fn a_base_offset_or_length_that_no_checksum_covers_skips_no_record_silently() {
+    // The base offset far too high, a little too high and too low; then the length.
+    for (position, byte) in [(4, 1), (7, 3), (7, 0), (9, 1)] {
+        let said = broker_with(position, byte).target.run(&["consume", "t", "-e"]);
+        assert_eq!(said.out, "0\n1\n", "{position}: {said:?}");
+        assert!(said.failed(3).contains("offset 2 is corrupt"), "{position}");
+    }
+}

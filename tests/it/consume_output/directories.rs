@@ -1,0 +1,81 @@
+//! Groups, pipes and the audit on a directory, without a broker.
+
+use nix::sys::signal::Signal;
+
+use super::Target;
+use crate::serving::{klamm, run};
+
+#[test]
+fn a_group_goes_on_where_its_last_run_stopped() {
+    let dir = tempfile::tempdir().unwrap();
+    let target = Target::dir(dir.path());
+    target.produce(&["t"], "1\n2\n3\n");
+    assert_eq!(target.run(&["consume", "t", "-g", "g", "-c", "2"]).well(), "1\n2\n");
+    target.produce(&["t"], "4\n");
+    assert_eq!(
+        run(klamm().args(["consume", "t", "-g", "g", "-e"]).env("KLAMM_DIR", dir.path())).well(),
+        "3\n4\n"
+    );
+    assert_eq!(target.run(&["consume", "t", "-g", "g", "-e"]).well(), "");
+}
+
+#[test]
+fn a_pipe_takes_each_record_once_over_several_runs() {
+    let dir = tempfile::tempdir().unwrap();
+    let target = Target::dir(dir.path());
+    for lines in ["a\nb\n", "c\n"] {
+        target.produce(&["t"], lines);
+        target.run(&["pipe", "t", "u", "-g", "g", "-e", "--", "false"]).failed(1);
+        target.run(&["pipe", "t", "u", "-g", "g", "-e", "--", "tr", "a-z", "A-Z"]).well();
+    }
+    assert_eq!(target.run(&["consume", "u", "-e"]).well(), "A\nB\nC\n");
+}
+
+#[test]
+fn readers_do_not_make_a_log_directory_of_a_folder() {
+    let dir = tempfile::tempdir().unwrap();
+    for arguments in [
+        &["consume", "t", "-g", "g"][..],
+        &["consume", "t", "--audit", "audit"],
+        &["pipe", "t", "u", "-g", "g", "--", "cat"],
+        &["audit", "audit"],
+    ] {
+        Target::dir(dir.path()).run(arguments).failed(1);
+        assert_eq!(dir.path().read_dir().unwrap().count(), 0, "{arguments:?}");
+    }
+}
+
+#[test]
+fn both_ends_count_for_the_audit() {
+    let dir = tempfile::tempdir().unwrap();
+    let target = Target::dir(dir.path());
+    target.produce(&["t", "--audit", "audit"], "1\n2\n3\n");
+    target.run(&["consume", "t", "-g", "g", "-e", "--audit", "audit"]).well();
+    let rows = target.run(&["audit", "audit", "--json"]).json();
+    let sum = |name| rows.iter().map(|row| row[name].as_u64().unwrap()).sum::<u64>();
+    assert_eq!((sum("produced"), sum("consumed")), (3, 3));
+}
+
+#[test]
+fn a_member_and_a_pipe_outlast_the_commands_that_hold_the_directory() {
+    let dir = tempfile::tempdir().unwrap();
+    let target = Target::dir(dir.path());
+    target.produce(&["t"], "0\n");
+    target.run(&["topics", "create", "u"]).well();
+    let mut holder = target.start(&["consume", "t", "-g", "holder"]);
+    assert_eq!(holder.line(), "0");
+    let member = target.start(&["consume", "u", "-g", "g"]);
+    let pipe = target.start(&["pipe", "t", "u", "-g", "pipe", "--", "cat"]);
+    assert_eq!(member.line(), "0");
+    for (number, signal) in [("1", Signal::SIGKILL), ("2", Signal::SIGKILL), ("3", Signal::SIGTERM)] {
+        holder.stop(signal);
+        target.produce(&["t"], number);
+        assert_eq!(member.line(), number);
+        // A broker takes the directory over from whoever has it now.
+        holder = target.start(&["serve", "--listen", "127.0.0.1:0"]);
+        holder.line();
+    }
+    assert_eq!((member.stop(Signal::SIGTERM), pipe.stop(Signal::SIGTERM)), (Some(0), Some(0)));
+    assert_eq!(target.run(&["consume", "u", "-e"]).well(), "0\n1\n2\n3\n");
+    assert_eq!(target.run(&["consume", "u", "-e", "-g", "g"]).well(), "");
+}

@@ -1,0 +1,65 @@
+//! Times and queries: what they select, and what they say of records that they cannot judge.
+
+use super::Target;
+
+#[test]
+fn a_record_that_is_nested_too_deeply_is_reported_and_the_others_are_printed() {
+    let dir = tempfile::tempdir().unwrap();
+    let target = Target::dir(dir.path());
+    let nested = |depth| format!("{}1{}", "{\"a\":".repeat(depth), "}".repeat(depth));
+    target.produce(&["t"], [nested(1), nested(10_000), "[".repeat(100_000), nested(1_000)].join("\n"));
+    let (fields, values) = (format!("1\n{}\n", nested(999)), format!("{}\n{}\n", nested(1), nested(1_000)));
+    let cases: [(&[&str], &str); 4] = [
+        (&["-f", "%s{.a}\\n"], &fields),
+        (&["--where", ".a"], &values),
+        (&["--where", ".a", "--tail", "2"], &values),
+        (&["--where", ".a", "-g", "g"], &values),
+    ];
+    for (flags, expected) in cases {
+        let said = target.run(&[&["consume", "t", "-e"], flags].concat());
+        assert_eq!((said.code, said.out.as_str()), (Some(1), expected), "{flags:?}: {}", said.err);
+        for offset in [1, 2] {
+            let words =
+                format!("t-0: the record at offset {offset} is left out: its JSON is nested more than 5000");
+            assert_eq!(said.err.matches(&words).count(), 1, "{flags:?}: {}", said.err);
+        }
+    }
+}
+
+#[test]
+fn a_query_that_recurses_without_end_fails_at_the_first_record() {
+    let dir = tempfile::tempdir().unwrap();
+    let target = Target::dir(dir.path());
+    target.produce(&["t"], "1\n2\n");
+    let said = target.run(&["consume", "t", "-e", "--where", "def f: 1 + f; f"]).failed(1);
+    assert!(said.lines().count() == 1 && said.contains("offset 0: the query recurses"), "{said}");
+    let said = target.run(&["consume", "t", "-e", "--where", &"[".repeat(100_000)]).failed(2);
+    assert!(said.contains("the query is nested more than"));
+}
+
+#[test]
+fn values_that_are_no_json_are_counted_once_each() {
+    let dir = tempfile::tempdir().unwrap();
+    let target = Target::dir(dir.path());
+    target.produce(&["t"], "{\"a\":1}\nplain\n{\"a\":2}\n{cut\ntext\n");
+    for flags in [&[][..], &["--tail", "1"], &["-g", "g", "--commit", "before", "-c", "9"]] {
+        let said = target.run(&[&["consume", "t", "-e", "--where", ".a == 1"], flags].concat());
+        assert!(said.err.contains("left out 3 records whose values are not JSON"), "{flags:?}: {said:?}");
+        assert_eq!(said.well(), "{\"a\":1}\n");
+    }
+}
+
+#[test]
+fn dates_without_separators_are_dates_and_what_is_no_time_is_refused_with_the_forms() {
+    let dir = tempfile::tempdir().unwrap();
+    let target = Target::dir(dir.path());
+    target.produce(&["t", "--timestamp", "2020-06-01"], "old\n");
+    target.produce(&["t"], "new\n");
+    assert_eq!(target.run(&["consume", "t", "-e", "-o", "@20210101"]).well(), "new\n");
+    assert_eq!(target.run(&["consume", "t", "-o", "@20200101:@20210101"]).well(), "old\n");
+    // Whatever the time of day is, today began after the old record.
+    assert!(target.run(&["consume", "t", "-o", ":@00:00"]).well().starts_with("old\n"));
+    for wrong in ["@25:61", "@2021", "@0930"] {
+        assert!(target.run(&["consume", "t", "-e", "-o", wrong]).failed(2).contains("a time today (09:30)"));
+    }
+}
