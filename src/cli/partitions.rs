@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
+use crate::acls::denial::no_right;
 use crate::client::{Cluster, Topics};
 use crate::output::Output;
 use crate::protocol::ErrorCode;
@@ -56,8 +57,9 @@ pub fn no_such_topic(name: &str) -> String {
 
 /// What is said of a topic that a cluster tells nothing about for want of a right.
 #[must_use]
-pub fn hidden_topic(name: &str) -> String {
-    format!("you may not see topic {name}, whether it exists or not: it takes the right to describe it")
+pub fn hidden_topic(cluster: &Cluster, name: &str) -> String {
+    let denial = no_right(cluster.options(), "describe", &format!("topic:{name}"));
+    format!("you may not see topic {name}, whether it exists or not: {denial}")
 }
 
 /// Reads `0,2-4`.
@@ -132,7 +134,7 @@ pub async fn expand_in_cluster<'a>(
     };
     let (hidden, wanted): (Vec<&Partitions>, Vec<_>) = wanted.into_iter().partition(is_hidden);
     for wanted in &hidden {
-        output.error(hidden_topic(wanted.topic.as_str()));
+        output.error(hidden_topic(cluster, wanted.topic.as_str()));
     }
     let of_topic = |topic: &str| {
         let topic = metadata.topics.get(topic)?;

@@ -81,6 +81,15 @@ pub fn decode(bytes: &[u8]) -> Result<String, String> {
     Ok(if text.contains('\n') { text } else { text.replace('\r', "\n") })
 }
 
+/// A warning for a password with a blank at either end, which an editor does not show. The password is taken as it is.
+#[must_use]
+pub fn password_warning(password: &str) -> Option<&'static str> {
+    (password.trim() != password).then_some(
+        "the password begins or ends with a blank, which counts as part of it; some clients, kcat among them, drop such \
+         blanks from their properties files and then cannot log in",
+    )
+}
+
 fn characters(bytes: &[u8]) -> Result<String, String> {
     let mark = Mark::of(bytes);
     let text = &bytes[mark.map_or(0, |mark| mark.bytes().len())..];

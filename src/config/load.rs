@@ -12,6 +12,7 @@ use super::nearest::{nearest, suggest};
 use super::own::{self, OwnCertificates};
 use super::quorum;
 use super::table;
+use super::units::without_unit;
 
 /// Where a broker listens that nobody tells anything.
 const DEFAULT_ADDRESS: &str = "127.0.0.1:9092";
@@ -67,7 +68,7 @@ impl BrokerConfig {
         }
         for (name, value) in layers.flags {
             match is_known(&name) {
-                true => drop(fixed.insert(name, value)),
+                true => drop(fixed.insert(name.clone(), without_unit(&name, &value))),
                 false => refused.push(unknown_key(&name)),
             }
         }

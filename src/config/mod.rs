@@ -37,6 +37,7 @@ mod tls;
 mod tokens;
 mod topic;
 mod transactions;
+mod units;
 mod verification;
 
 pub use authorizer::{AuthorizerConfig, STANDARD_AUTHORIZER};
@@ -76,4 +77,5 @@ pub use topic::{
     CleanupPolicy, CompressionSetting, MessageTimestampType, PassedOver, TopicConfig, consequence_for_topics,
 };
 pub use transactions::TransactionSettings;
+pub use units::without_unit;
 pub use verification::VerificationConfig;

@@ -6,7 +6,7 @@
 
 use std::fmt;
 
-use crate::types::Offset;
+use crate::types::{Offset, plural};
 
 use super::batch::BatchRef;
 use super::compression::{Codec, Compression, InflateLimits, Scratch, Window};
@@ -320,8 +320,15 @@ impl<'r> Tally<'r> {
             "a compacted topic takes no record without a key".to_owned()
         } else {
             self.any_bad_timestamp = true;
-            let (earliest, latest) = (self.earliest_ms, self.latest_ms);
-            format!("its timestamp {timestamp_ms} is out of range; {earliest} to {latest} is allowed")
+            let (limit_ms, direction, key) = match timestamp_ms > self.latest_ms {
+                true => (self.rules.timestamp_after_max_ms, "ahead of", "after"),
+                false => (self.rules.timestamp_before_max_ms, "behind", "before"),
+            };
+            format!(
+                "its timestamp {timestamp_ms} is out of range: it may be at most {} {direction} the broker's clock \
+                 (message.timestamp.{key}.max.ms)",
+                span_in_words(limit_ms)
+            )
         };
         if self.errors.len() < RECORD_ERRORS_MAX {
             self.errors.push(RecordError { index, message });
@@ -347,6 +354,14 @@ impl<'r> Tally<'r> {
         );
         Err(WalkError { kind, message, record_errors: std::mem::take(&mut self.errors) })
     }
+}
+
+/// `one hour`, `90 minutes`: in the largest unit that divides it.
+fn span_in_words(ms: i64) -> String {
+    let units = [("day", 86_400_000), ("hour", 3_600_000), ("minute", 60_000), ("second", 1_000)];
+    let (unit, length) =
+        units.into_iter().find(|(_, length)| ms > 0 && ms % length == 0).unwrap_or(("millisecond", 1));
+    if ms == length { format!("one {unit}") } else { plural(ms / length, unit) }
 }
 
 /// Walks the records where they lie.

@@ -19,7 +19,7 @@ use crate::protocol::messages::create_topics_request::{
 };
 use crate::protocol::messages::create_topics_response::CreatableTopicResult;
 use crate::protocol::{ErrorCode, Str};
-use crate::types::{TopicName, task};
+use crate::types::{TopicName, plural, task};
 
 /// The pause before the cluster is asked again.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -121,8 +121,9 @@ fn is_there(node: &Node, topic: &AskedTopic, result: &CreatableTopicResult) -> R
     let name = &topic.name;
     match ErrorCode::from_wire(result.error_code) {
         ErrorCode::None => info!(
-            "topic {name} created: {} partition(s), replication factor {}",
-            result.num_partitions, result.replication_factor
+            "topic {name} created: {}, replication factor {}",
+            plural(result.num_partitions, "partition"),
+            result.replication_factor
         ),
         ErrorCode::TopicAlreadyExists => {
             let has = node.image().topic(name.as_str()).map(|known| known.partitions.len());
@@ -130,8 +131,8 @@ fn is_there(node: &Node, topic: &AskedTopic, result: &CreatableTopicResult) -> R
                 && usize::try_from(asked) != Ok(has)
             {
                 warn!(
-                    "topic {name} is there already and keeps its {has} partition(s), not {asked}; 'klamm topics alter' adds \
-                    partitions"
+                    "topic {name} is there already and keeps its {}, not {asked}; 'klamm topics alter' adds partitions",
+                    plural(has, "partition")
                 );
             }
         }

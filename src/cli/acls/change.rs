@@ -262,8 +262,10 @@ pub(super) fn revoke(args: &RevokeArgs, output: &mut Output) -> anyhow::Result<E
             (false, true) => {}
         }
         if !denials.is_empty() {
-            let count = denials.len();
-            output.say(format_args!("{count} denial(s) of the same stay: --denials removes them too"));
+            output.say(match denials.len() {
+                1 => "1 denial of the same stays: --denials removes it too".to_owned(),
+                count => format!("{count} denials of the same stay: --denials removes them too"),
+            });
         }
         if executes {
             all.retain(|entry| !meant.contains(&entry));

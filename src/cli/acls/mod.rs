@@ -4,6 +4,7 @@
 mod ask;
 mod can;
 mod change;
+pub(crate) mod denial;
 mod entry;
 mod show;
 mod verdict;

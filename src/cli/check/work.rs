@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::report::{Finding, Report};
 use super::way::Reached;
+use crate::acls::denial::grant;
 use crate::client::{BrokerError, ClientError, ClientOptions, Connection};
 use crate::protocol::ErrorCode;
 use crate::protocol::messages::describe_groups_request::DescribeGroupsRequest;
@@ -106,14 +107,6 @@ fn judge_rights(name: &str, who: Option<&str>, operations: i32, consumes: bool) 
             Some(grant(who, "read", &format!("topic:{name}"))),
         ),
     }
-}
-
-/// What gives the right. `WHO` stands for somebody who is not known by name here.
-fn grant(who: Option<&str>, right: &str, resource: &str) -> String {
-    // Others would need a shell's quotes.
-    let is_plain = |who: &&str| who.chars().all(|it| it.is_alphanumeric() || "-_.@".contains(it));
-    let who = who.filter(is_plain).unwrap_or("WHO");
-    format!("somebody with the right to change ACLs can run 'klamm acls allow {who} {right} {resource}'")
 }
 
 /// Looks at a group: its coordinator, and the right to read with it. The first group of a cluster waits for its coordinator.

@@ -11,10 +11,11 @@ use std::collections::BTreeMap;
 use clap::Subcommand;
 use serde::Serialize;
 
+use crate::acls::denial::explain;
 use crate::args::{Connection, Target};
 use crate::client::{BrokerError, Cluster};
-use crate::config::suggest;
 use crate::config::table::KEYS;
+use crate::config::{suggest, without_unit};
 use crate::directory::Directory;
 use crate::exit::{Exit, block_on, usage};
 use crate::output::{Output, Table};
@@ -27,6 +28,7 @@ use crate::protocol::messages::incremental_alter_configs_request::{
 };
 use crate::queries;
 use crate::quotas::{self, Quotas};
+use crate::types::plural;
 
 pub use entity::{Entity, Home};
 
@@ -83,7 +85,7 @@ struct GetArgs {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm configs set topic:orders retention.ms=86400000 segment.bytes=104857600
+  klamm configs set topic:orders retention.ms=7d segment.bytes=100MiB
   klamm configs set topic:orders cleanup.policy+=compact
   klamm configs set broker log.retention.ms=86400000
   klamm configs set user:alice producer_byte_rate=1048576")]
@@ -93,7 +95,7 @@ struct SetArgs {
     #[arg(value_name = "ENTITY")]
     entity: Entity,
 
-    /// KEY=VALUE sets, KEY+=VALUE adds to a list, KEY-=VALUE removes from a list
+    /// KEY=VALUE sets, KEY+=VALUE adds to a list, KEY-=VALUE removes from a list. Durations and sizes may have a unit: 7d, 1GiB
     #[arg(required = true, value_name = "KEY=VALUE")]
     changes: Vec<Change>,
 
@@ -179,7 +181,7 @@ impl std::str::FromStr for Change {
         if key.is_empty() {
             return Err(expected());
         }
-        Ok(Self { key: key.to_owned(), operation, value: Some(value.to_owned()) })
+        Ok(Self { key: key.to_owned(), operation, value: Some(without_unit(key, value)) })
     }
 }
 
@@ -261,7 +263,8 @@ async fn ask(cluster: &Cluster, args: &GetArgs) -> anyhow::Result<Vec<ConfigView
         if ErrorCode::from_wire(result.error_code) == ErrorCode::UnknownTopicOrPartition {
             anyhow::bail!(no_such_topic(&result.resource_name));
         }
-        BrokerError::check(result.error_code, about, result.error_message.as_deref())?;
+        BrokerError::check(result.error_code, about, result.error_message.as_deref())
+            .map_err(|error| explain(error, cluster.options(), "describe-configs", &about()))?;
         views.extend(views_of(result));
     }
     Ok(views)
@@ -426,7 +429,7 @@ fn change(entity: &Entity, changes: &[Change], how: &How, output: &mut Output) -
             return Ok(Exit::Done);
         }
         let verb = if validate_only { "would take" } else { "took" };
-        output.say(format_args!("{entity} {verb} {} change(s)", changes.len()));
+        output.say(format_args!("{entity} {verb} {}", plural(changes.len(), "change")));
         Ok(Exit::Done)
     })
 }
@@ -460,7 +463,8 @@ async fn alter(
         None => cluster.controller(&request).await?,
     };
     for response in &answer.responses {
-        BrokerError::check(response.error_code, || entity.to_string(), response.error_message.as_deref())?;
+        BrokerError::check(response.error_code, || entity.to_string(), response.error_message.as_deref())
+            .map_err(|error| explain(error, cluster.options(), "alter-configs", &entity.to_string()))?;
     }
     Ok(())
 }

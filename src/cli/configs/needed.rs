@@ -117,8 +117,8 @@ pub(crate) async fn is_unknown_key(cluster: &Cluster, topic: &str, key: &str) ->
     let change = Change { key: key.to_owned(), operation: Operation::Set, value: Some("true".to_owned()) };
     let refusal = alter(cluster, &entity, ConfigResourceType::Topic.id(), &[change], true).await.err();
     refusal
-        .and_then(|error| error.downcast::<BrokerError>().ok())
-        .is_some_and(|error| error.code == ErrorCode::InvalidConfig)
+        .and_then(|error| error.downcast::<ClientError>().ok())
+        .is_some_and(|error| error.code() == Some(ErrorCode::InvalidConfig))
 }
 
 /// Whether a topic exists.

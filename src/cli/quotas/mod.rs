@@ -14,7 +14,7 @@ use crate::directory::Directory;
 use crate::exit::{Exit, block_on, usage};
 use crate::output::{Output, Table};
 use crate::security::quotas::Quota;
-use crate::types::ByteSize;
+use crate::types::{ByteSize, plural};
 
 pub use ask::{Quotas, change, list, of};
 pub use holder::Holder;
@@ -255,7 +255,7 @@ fn alter(
         }
         if !how.json {
             let verb = if how.validate_only { "would take" } else { "took" };
-            output.say(format_args!("{holder} {verb} {} change(s)", changes.len()));
+            output.say(format_args!("{holder} {verb} {}", plural(changes.len(), "change")));
         }
         Ok(Exit::Done)
     })

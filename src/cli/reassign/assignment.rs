@@ -11,7 +11,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 
 use crate::client::ClusterMetadata;
-use crate::exit::usage;
+use crate::exit::{bad_file, usage};
 use crate::output::Output;
 use crate::partitions::{Partitions, expand, no_such_topic};
 use crate::saved;
@@ -105,9 +105,9 @@ impl Wanted {
                 Source::File(path) => (path.as_str(), path.as_str()),
             };
             let text = saved::read(Path::new(path))?;
-            let read = parse(&text).map_err(|why| usage(format!("{name}: {why}")))?;
+            let read = parse(&text).map_err(|why| bad_file(format!("{name}: {why}")))?;
             for (partition, replicas) in read {
-                wanted.add(partition, replicas)?;
+                wanted.add(partition, replicas).map_err(|why| bad_file(format!("{name}: {why}")))?;
             }
         }
         Ok(wanted)

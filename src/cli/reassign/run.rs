@@ -12,7 +12,7 @@ use crate::output::Output;
 use crate::protocol::messages::alter_partition_reassignments_request::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
 };
-use crate::types::{TopicPartition, parse_duration};
+use crate::types::{TopicPartition, parse_duration, plural};
 
 use super::assignment::{Source, Targets, Wanted};
 use super::facts::{Look, TIMEOUT_MS, ongoing};
@@ -118,7 +118,7 @@ async fn carry_out(
     let begun: Targets =
         targets.iter().filter(|(partition, _)| !refused.contains_key(*partition)).map(owned).collect();
     if args.no_wait {
-        output.say(format_args!("{} partition(s) are being reassigned", begun.len()));
+        output.say(format_args!("reassigning {}", plural(begun.len(), "partition")));
         return Ok(Exit::failed_if(failed));
     }
     let mut watch = Watch::new(cluster, begun, args.json, output);

@@ -5,13 +5,14 @@ use anyhow::bail;
 use serde_json::json;
 
 use super::view::{self, TopicView};
-use super::{Chosen, Selection, keep};
+use super::{Chosen, Selection, keep, single_replica_warning};
+use crate::acls::denial::explain;
 use crate::args::{Connection, Target, parse_property};
 use crate::client::{BrokerError, Cluster, Topics};
+use crate::config::without_unit;
 use crate::directory::Directory;
 use crate::exit::{Exit, block_on, usage};
 use crate::output::Output;
-use crate::partitions::hidden_topic;
 use crate::protocol::ErrorCode;
 use crate::protocol::messages::create_partitions_request::{
     CreatePartitionsAssignment, CreatePartitionsRequest, CreatePartitionsTopic,
@@ -22,7 +23,7 @@ use crate::protocol::messages::create_topics_request::{
 };
 use crate::protocol::messages::create_topics_response::CreatableTopicResult;
 use crate::protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
-use crate::types::{ByteSize, TopicName};
+use crate::types::{ByteSize, TopicName, plural};
 
 /// How long the controller may take over one request.
 const TIMEOUT_MS: i32 = 30_000;
@@ -34,7 +35,7 @@ const DELETE_BY_STATE_FROM: i16 = 6;
 #[command(after_help = "\
 Examples:
   klamm topics create orders
-  klamm topics create orders returns -p 6 -r 3 --config retention.ms=86400000 --if-not-exists
+  klamm topics create orders returns -p 6 -r 3 --config retention.ms=7d --if-not-exists
   klamm topics create orders --replica-assignment 1:2,2:3,3:1")]
 pub struct CreateArgs {
     /// Topics to create
@@ -54,7 +55,7 @@ pub struct CreateArgs {
           conflicts_with_all = ["partitions", "replication_factor"])]
     replica_assignment: Option<Assignment>,
 
-    /// Set a configuration of the topics; may be repeated
+    /// Set a configuration of the topics; may be repeated. Durations and sizes may have a unit: 7d, 1GiB
     #[arg(long, value_name = "KEY=VALUE", value_parser = parse_property)]
     config: Vec<(String, String)>,
 
@@ -162,7 +163,7 @@ pub fn create(args: &CreateArgs, output: &mut Output) -> anyhow::Result<Exit> {
         let answer = cluster.change_topics(|_| create_request(args)).await?;
         let mut failed = false;
         for topic in &answer.topics {
-            failed |= !report_created(args, topic, output)?;
+            failed |= !report_created(args, &cluster, topic, output)?;
         }
         Ok(Exit::failed_if(failed))
     })
@@ -185,7 +186,7 @@ fn create_request(args: &CreateArgs) -> CreateTopicsRequest {
         .iter()
         .map(|(name, value)| CreatableTopicConfig {
             name: name.as_str().into(),
-            value: Some(value.as_str().into()),
+            value: Some(without_unit(name, value).as_str().into()),
             ..Default::default()
         })
         .collect();
@@ -208,6 +209,7 @@ fn create_request(args: &CreateArgs) -> CreateTopicsRequest {
 /// Says what became of one topic; whether it is well.
 fn report_created(
     args: &CreateArgs,
+    cluster: &Cluster,
     topic: &CreatableTopicResult,
     output: &mut Output,
 ) -> anyhow::Result<bool> {
@@ -217,9 +219,17 @@ fn report_created(
         let message = topic.error_message.as_deref();
         if let Err(error) = BrokerError::check(topic.error_code, || format!("topic {}", topic.name), message)
         {
-            output.error(error);
+            output.error(explain(error, cluster.options(), "create", &format!("topic:{}", topic.name)));
             return Ok(false);
         }
+    }
+    let is_default = args.replication_factor.is_none() && args.replica_assignment.is_none();
+    if is_default
+        && !args.validate_only
+        && topic.replication_factor == 1
+        && let Some(warning) = single_replica_warning(cluster, &topic.name)
+    {
+        output.warn(warning);
     }
     let known = |number: i32| (number >= 0).then_some(number);
     let (partitions, replicas) = (known(topic.num_partitions), known(topic.replication_factor.into()));
@@ -240,8 +250,9 @@ fn report_created(
     };
     match (partitions, replicas) {
         (Some(partitions), Some(replicas)) => output.say(format_args!(
-            "topic {} {verb} {partitions} partition(s), replication factor {replicas}",
-            topic.name
+            "topic {} {verb} {}, replication factor {replicas}",
+            topic.name,
+            plural(partitions, "partition")
         )),
         _ => output.say(format_args!("topic {} {}", topic.name, verb.trim_end_matches(':'))),
     }
@@ -260,8 +271,13 @@ pub fn alter(args: &AlterArgs, output: &mut Output) -> anyhow::Result<Exit> {
         let mut failed = missing != Exit::Done;
         for result in &answer.results {
             let before = topics.iter().find(|topic| topic.topic == *result.name);
-            failed |=
-                !report_altered(args, result, before.map_or(0, |topic| topic.partitions.len()), output)?;
+            failed |= !report_altered(
+                args,
+                &cluster,
+                result,
+                before.map_or(0, |topic| topic.partitions.len()),
+                output,
+            )?;
         }
         Ok(Exit::failed_if(failed))
     })
@@ -292,6 +308,7 @@ fn alter_request(args: &AlterArgs, topics: &[TopicView]) -> CreatePartitionsRequ
 /// Says what became of one topic; whether it is well.
 fn report_altered(
     args: &AlterArgs,
+    cluster: &Cluster,
     result: &CreatePartitionsTopicResult,
     before: usize,
     output: &mut Output,
@@ -300,7 +317,7 @@ fn report_altered(
     let checked =
         BrokerError::check(result.error_code, || format!("topic {name}"), result.error_message.as_deref());
     if let Err(error) = checked {
-        output.error(error);
+        output.error(explain(error, cluster.options(), "alter", &format!("topic:{name}")));
         return Ok(false);
     }
     if args.json {
@@ -312,7 +329,7 @@ fn report_altered(
         }))?;
     } else {
         let verb = if args.validate_only { "could go from" } else { "went from" };
-        output.say(format_args!("topic {name} {verb} {before} to {} partition(s)", args.partitions));
+        output.say(format_args!("topic {name} {verb} {before} to {}", plural(args.partitions, "partition")));
     }
     Ok(true)
 }
@@ -424,7 +441,7 @@ async fn execute_deletion(
         match checked {
             Err(error) => {
                 failed = true;
-                output.error(error);
+                output.error(explain(error, cluster.options(), "delete", &format!("topic:{name}")));
             }
             Ok(()) if args.json => output.json(&json!({ "topic": name, "deleted": true }))?,
             Ok(()) => output.say(format_args!("topic {name} deleted")),
@@ -464,8 +481,8 @@ fn judge(
 ) -> anyhow::Result<(Vec<TopicView>, Exit)> {
     if may_miss {
         chosen.missing.clear();
-        for topic in chosen.hidden.drain(..) {
-            output.warn(hidden_topic(&topic));
+        for denial in chosen.hidden.drain(..) {
+            output.warn(denial);
         }
     }
     let exit = chosen.complain(output);

@@ -101,7 +101,7 @@ fn keep(selection: &Selection, mut topics: Vec<TopicView>) -> (Vec<TopicView>, C
 struct Chosen {
     names: Vec<String>,
     missing: Vec<String>,
-    /// Named, and not for the eyes of whoever asks.
+    /// What is said of each topic that is named, and not for the eyes of whoever asks.
     hidden: Vec<String>,
 }
 
@@ -117,7 +117,8 @@ impl Chosen {
             let topic = metadata.topics.get(name.as_str());
             topic.is_some_and(|topic| topic.error == ErrorCode::TopicAuthorizationFailed)
         };
-        self.hidden = self.missing.extract_if(.., is_hidden).collect();
+        self.hidden =
+            self.missing.extract_if(.., is_hidden).map(|name| hidden_topic(cluster, &name)).collect();
         Ok(())
     }
 
@@ -126,11 +127,24 @@ impl Chosen {
         for topic in &self.missing {
             output.error(no_such_topic(topic));
         }
-        for topic in &self.hidden {
-            output.error(hidden_topic(topic));
+        for denial in &self.hidden {
+            output.error(denial);
         }
         Exit::failed_if(!self.missing.is_empty() || !self.hidden.is_empty())
     }
+}
+
+/// A warning for a new topic that got a single replica by default, where the cluster could hold more.
+pub(crate) fn single_replica_warning(cluster: &Cluster, topic: &str) -> Option<String> {
+    let brokers = cluster.latest().brokers.len();
+    (brokers > 1).then(|| {
+        format!(
+            "topic {topic} is created with only one replica on a cluster of {brokers} brokers, so one lost disk loses its \
+             records; 'klamm reassign plan {topic} --replication-factor {} | klamm reassign run -' adds replicas, and \
+             'klamm topics create -r' or the brokers' default.replication.factor gives new topics more",
+            brokers.min(3)
+        )
+    })
 }
 
 /// A pattern that must match from the first character to the last.

@@ -44,6 +44,9 @@ impl Source {
         if password.is_empty() {
             bail!("the password is empty");
         }
+        if let Some(warning) = saved::password_warning(password) {
+            output.warn(warning);
+        }
         Ok(Some(Secret::new(password)))
     }
 }

@@ -1,0 +1,81 @@
+//! Values with a unit, `retention.ms=7d` and `segment.bytes=1GiB`, as the plain numbers that Kafka wants.
+
+use std::time::Duration;
+
+use crate::types::{ByteSize, parse_duration};
+
+/// The last word of a key that holds a duration, and the unit that it stands for.
+const TIME_UNITS: [(&str, Duration); 6] = [
+    ("ms", Duration::from_millis(1)),
+    ("millis", Duration::from_millis(1)),
+    ("secs", Duration::from_secs(1)),
+    ("seconds", Duration::from_secs(1)),
+    ("minutes", Duration::from_secs(60)),
+    ("hours", Duration::from_secs(3_600)),
+];
+
+/// Keys that count bytes without having that word in their name.
+const SIZE_ENDINGS: [&str; 3] = [".buffer.size", ".receive.size", ".throttled.rate"];
+
+/// `value` as a number in the unit that the name of `key` says. Every other value stays as it is, for the broker to judge.
+#[must_use]
+pub fn without_unit(key: &str, value: &str) -> String {
+    let has_unit = value.trim_end().ends_with(char::is_alphabetic);
+    let number = has_unit.then(|| duration(key, value).or_else(|| size(key, value))).flatten();
+    number.map_or_else(|| value.to_owned(), |number| number.to_string())
+}
+
+fn duration(key: &str, value: &str) -> Option<u64> {
+    let last_word = key.rsplit('.').next()?;
+    let (_, unit) = TIME_UNITS.iter().find(|(word, _)| *word == last_word)?;
+    // Somebody who means a month or a million must not get a retention of one minute.
+    if value.trim_end().ends_with('M') {
+        return None;
+    }
+    let count = parse_duration(value).ok()?.div_duration_f64(*unit);
+    let is_whole = (count - count.round()).abs() < 1e-9 * count.max(1.0);
+    is_whole.then_some(count.round() as u64)
+}
+
+fn size(key: &str, value: &str) -> Option<u64> {
+    let counts_bytes =
+        key.split('.').any(|word| word == "bytes") || SIZE_ENDINGS.iter().any(|ending| key.ends_with(ending));
+    value.parse().ok().filter(|_| counts_bytes).map(|ByteSize(bytes)| bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn durations_and_sizes_become_numbers_in_the_unit_of_their_key() {
+        for (key, value, number) in [
+            ("retention.ms", "7d", "604800000"),
+            ("retention.ms", "1.5h", "5400000"),
+            ("flush.ms", "7ms", "7"),
+            ("log.retention.hours", "2w", "336"),
+            ("offsets.retention.minutes", "1d", "1440"),
+            ("retention.bytes", "1GiB", "1073741824"),
+            ("max.message.bytes", "10 MB", "10000000"),
+            ("log.cleaner.dedupe.buffer.size", "1MiB", "1048576"),
+        ] {
+            assert_eq!(without_unit(key, value), number, "{key}={value}");
+        }
+    }
+
+    #[test]
+    fn what_is_plain_ambiguous_or_of_another_kind_stays() {
+        for (key, value) in [
+            ("retention.ms", "90"),
+            ("retention.ms", "-1"),
+            ("retention.ms", "1M"),
+            ("retention.ms", "1GiB"),
+            ("retention.bytes", "7d"),
+            ("log.retention.hours", "30m"),
+            ("flush.messages", "10k"),
+            ("cleanup.policy", "compact"),
+        ] {
+            assert_eq!(without_unit(key, value), value, "{key}");
+        }
+    }
+}
