@@ -80,6 +80,12 @@ impl ClientError {
         }
     }
 
+    /// Whether the client and the cluster cannot work together, whatever is asked and however often.
+    #[must_use]
+    pub fn is_fatal(&self) -> bool {
+        matches!(self, Self::Connection(error) if !error.is_retriable())
+    }
+
     /// Whether the broker certainly has not acted on the request.
     #[must_use]
     pub fn is_before_sending(&self) -> bool {

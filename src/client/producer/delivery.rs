@@ -1,6 +1,7 @@
 //! What became of a batch: where its records are, or why they are nowhere.
 
 use std::fmt;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -47,7 +48,12 @@ impl Tags {
 
     /// One after the other.
     pub fn iter(&self) -> impl Iterator<Item = u64> + '_ {
-        self.runs.iter().flat_map(|run| run.first..run.first + u64::from(run.count))
+        self.runs().flatten()
+    }
+
+    /// The same as ranges of tags that follow each other.
+    pub fn runs(&self) -> impl DoubleEndedIterator<Item = Range<u64>> + '_ {
+        self.runs.iter().map(|run| run.first..run.first + u64::from(run.count))
     }
 
     /// The first `count` tags, and the others.
@@ -115,6 +121,16 @@ pub enum DeliveryCause {
     Client(ClientError),
     /// The transaction is taken back, because of another record or of who began it.
     TakenBack,
+    /// The broker's disk is full; these are its words.
+    DiskFull(String),
+    /// The broker closes the connection on a request of this size.
+    RequestTooLarge {
+        size: usize,
+        /// Its `socket.request.max.bytes`, where it tells.
+        limit: Option<usize>,
+    },
+    /// Another batch has met a fatal error: see [`super::Producer::halt_on_fatal_error`].
+    Halted,
 }
 
 impl DeliveryError {
@@ -124,7 +140,18 @@ impl DeliveryError {
         match &self.cause {
             DeliveryCause::Refused { code, .. } => Some(*code),
             DeliveryCause::Client(error) => error.code(),
-            DeliveryCause::GaveUp { .. } | DeliveryCause::TakenBack => None,
+            DeliveryCause::DiskFull(_) => Some(ErrorCode::KafkaStorageError),
+            _ => None,
+        }
+    }
+
+    /// Whether every further batch would fail in the same way.
+    #[must_use]
+    pub fn is_fatal(&self) -> bool {
+        match &self.cause {
+            DeliveryCause::DiskFull(_) => true,
+            DeliveryCause::Client(error) => error.is_fatal(),
+            _ => false,
         }
     }
 }
@@ -148,6 +175,18 @@ impl fmt::Display for DeliveryError {
             }
             DeliveryCause::Client(error) => write!(f, "{error}")?,
             DeliveryCause::TakenBack => f.write_str("its transaction is taken back")?,
+            DeliveryCause::DiskFull(words) => f.write_str(words)?,
+            DeliveryCause::RequestTooLarge { size, limit: Some(limit) } => write!(
+                f,
+                "{size} bytes do not fit into a request: the broker takes at most {limit} (socket.request.max.bytes, \
+                 which is set at its start)"
+            )?,
+            DeliveryCause::RequestTooLarge { size, limit: None } => write!(
+                f,
+                "the broker closes the connection whenever it is sent these {size} bytes: they are probably more than \
+                 its socket.request.max.bytes"
+            )?,
+            DeliveryCause::Halted => f.write_str("not sent after an earlier error")?,
         }
         if self.maybe_written { f.write_str("; it may have been written all the same") } else { Ok(()) }
     }

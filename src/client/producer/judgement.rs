@@ -4,6 +4,9 @@ use crate::protocol::ErrorCode;
 
 use super::queue::Outcome;
 
+/// What klamm's brokers say when they refuse a batch for lack of room, before writing any of it.
+pub(super) const NO_ROOM: &str = "disk is full";
+
 /// What an answer's code means for the batch.
 pub(super) fn judge(code: ErrorCode, message: Option<&str>) -> Outcome {
     let why = || format!("{} ({})", message.unwrap_or(code.message()), code.name());
@@ -21,6 +24,15 @@ pub(super) fn judge(code: ErrorCode, message: Option<&str>) -> Outcome {
         code if code.is_retriable() => Outcome::Retry { maybe_written: false, why: why() },
         _ => Outcome::Refused,
     }
+}
+
+/// Whether a broker says that its disk is full. Kafka has one code for all failures of a disk, so only the words tell:
+/// klamm's own, or the system's.
+pub(super) fn is_disk_full(code: ErrorCode, message: &str) -> bool {
+    code == ErrorCode::KafkaStorageError
+        && [NO_ROOM, "no space left", "quota exceeded"]
+            .iter()
+            .any(|words| message.to_lowercase().contains(words))
 }
 
 /// Whether somebody else has to be asked, who is to be found first.

@@ -56,6 +56,8 @@ pub struct Producer {
     open_bytes: usize,
     /// Records handed over so far: ids of batches.
     records: u64,
+    /// The largest batch of one record that is sent.
+    record_bytes_max: usize,
     transactions: Option<Transactions>,
 }
 
@@ -146,6 +148,7 @@ impl Producer {
         task::spawn(sender.run(heard));
         let producer = Self {
             transactions: Transactions::new(&cluster, &options),
+            record_bytes_max: options.request_bytes_max,
             cluster,
             options,
             rules,
@@ -161,12 +164,29 @@ impl Producer {
         Ok((producer, delivered))
     }
 
+    /// From now on a full disk is not waited out, and the first [fatal](DeliveryError::is_fatal) error ends every batch that
+    /// waits or is appended later, as [`DeliveryCause::Halted`].
+    pub fn halt_on_fatal_error(&mut self) {
+        self.tell(Event::HaltOnFatalError);
+    }
+
+    /// From now on a record above `max.request.size` is sent in a request of its own, for the broker to judge.
+    pub fn send_any_size(&mut self) {
+        self.record_bytes_max = i32::MAX as usize;
+    }
+
+    /// A topic that was opened before.
+    #[must_use]
+    pub fn opened(&self, name: &str) -> Option<TopicHandle> {
+        self.by_name.get(name).copied()
+    }
+
     /// Makes a topic ready to be appended to; it is created where it is missing and may be.
     ///
     /// # Errors
     /// The topic's error code, or that no broker answers.
     pub async fn open_topic(&mut self, name: &str) -> Result<TopicHandle, ClientError> {
-        if let Some(&handle) = self.by_name.get(name) {
+        if let Some(handle) = self.opened(name) {
             return Ok(handle);
         }
         let metadata = self.cluster.topic(name, self.options.create_topics).await?;
@@ -212,6 +232,13 @@ impl Producer {
         self.topics[topic.0].open.len()
     }
 
+    /// The most replicas that a partition of an opened topic has.
+    #[must_use]
+    pub fn replication_factor(&self, topic: TopicHandle) -> usize {
+        let partitions = &self.topics[topic.0].metadata.partitions;
+        partitions.iter().map(|partition| partition.replicas.len()).max().unwrap_or(0)
+    }
+
     /// Appends a record to the batch of its partition. `tag` comes back in the [`Delivery`].
     ///
     /// # Errors
@@ -224,8 +251,8 @@ impl Producer {
         tag: u64,
     ) -> Result<(), AppendError> {
         let size = BatchBuilder::record_size_max(record.key, record.value)
-            + headers.iter().map(|h| 10 + h.key.len() + h.value.map_or(0, <[u8]>::len)).sum::<usize>();
-        let max = self.options.request_bytes_max;
+            + headers.iter().map(header_size).sum::<usize>();
+        let max = self.record_bytes_max;
         if size + BATCH_HEADER_SIZE > max {
             return Err(AppendError::TooLarge { size: size + BATCH_HEADER_SIZE, max });
         }
@@ -339,6 +366,8 @@ impl Producer {
             sequence: None,
             attempts: 0,
             maybe_written: false,
+            is_part_of_doubtful: false,
+            drops: 0,
             last_failure: None,
         };
         self.tell(Event::Sealed { queue, batch });
@@ -348,6 +377,12 @@ impl Producer {
     fn tell(&self, event: Event) {
         let _ = self.events.send(event);
     }
+}
+
+/// A header is written like a record's key and value: two lengths of at least one byte, and the bytes.
+fn header_size(header: &HeaderRef<'_>) -> usize {
+    let size = BatchBuilder::record_size_max;
+    size(Some(header.key), header.value) - size(None, None) + 2
 }
 
 impl Topic {

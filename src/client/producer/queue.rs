@@ -65,6 +65,10 @@ pub(super) struct Batch {
     pub(super) attempts: u32,
     /// Whether an attempt may have been appended.
     pub(super) maybe_written: bool,
+    /// It is a part of a batch that may have been appended. The broker would not recognise it as a duplicate.
+    pub(super) is_part_of_doubtful: bool,
+    /// How many attempts ended with a closed connection.
+    pub(super) drops: u32,
     pub(super) last_failure: Option<String>,
 }
 
@@ -211,6 +215,16 @@ impl Queue {
         self.waiting.front().map_or(0, |batch| batch.weight)
     }
 
+    /// How many attempts of the next batch ended with a closed connection.
+    pub(super) fn next_drops(&self) -> u32 {
+        self.waiting.front().map_or(0, |batch| batch.drops)
+    }
+
+    /// A batch whose attempt is not settled yet.
+    pub(super) fn flying(&mut self, id: u64) -> Option<&mut Batch> {
+        self.in_flight.iter_mut().map(|flying| &mut flying.batch).find(|batch| batch.id == id)
+    }
+
     /// Builds the next batch and puts it in flight; its id and bytes are to be sent.
     pub(super) fn send_next(
         &mut self,
@@ -270,6 +284,11 @@ impl Queue {
                     self.failures += u32::from(place == 0);
                     self.fail(place, State::Failed)
                 }
+            }
+            // The whole may be in the log: under a new identity its records would be there twice.
+            Outcome::WrongSequence { why } if place == 0 && self.in_flight[0].batch.is_part_of_doubtful => {
+                self.in_flight[0].batch.last_failure = Some(why);
+                self.land(place)
             }
             Outcome::WrongSequence { why } => {
                 // Behind a batch that failed this is to be expected; at the front the numbers are wrong, and
@@ -408,7 +427,9 @@ fn split(batch: Batch, compression: Compression) -> Vec<Batch> {
         born: batch.born,
         sequence,
         attempts: 0,
-        maybe_written: false,
+        maybe_written: batch.maybe_written,
+        is_part_of_doubtful: batch.maybe_written,
+        drops: batch.drops,
         last_failure: None,
     };
     let second_sequence = batch.sequence.map(|sequence| advance_sequence(sequence, first_count));

@@ -4,7 +4,9 @@
 //! the loop itself only decides and queues requests, so that the order of requests is the order of decisions.
 
 mod answers;
+mod halt;
 mod identity;
+mod request_limit;
 mod routes;
 mod transaction;
 
@@ -27,9 +29,11 @@ use super::super::metadata::TopicMetadata;
 use super::budget::Budget;
 use super::delivery::{Delivery, DeliveryCause};
 use super::pool::Pool;
-use super::queue::{Batch, Identity, Queue, Rules};
+use super::queue::{Batch, Identity, Outcome, Queue, Rules};
 use super::transactions::Adder;
 
+use halt::Halt;
+use request_limit::{PARTITION_OVERHEAD_BYTES, RequestLimit};
 use transaction::Transaction;
 
 pub(super) use transaction::Settled;
@@ -84,6 +88,11 @@ pub(super) enum Event {
         metadata: Result<Arc<TopicMetadata>, ClientError>,
     },
     Identified(Result<Identity, ClientError>),
+    Limited {
+        broker: BrokerId,
+        limit: RequestLimit,
+    },
+    HaltOnFatalError,
 }
 
 /// The loop's state.
@@ -104,6 +113,7 @@ pub(super) struct Sender {
     identity: IdentityState,
     /// Of a producer that has transactions, once the first has begun.
     transaction: Option<Transaction>,
+    halt: Halt,
     flushes: Vec<oneshot::Sender<Settled>>,
     /// When it was last looked for what can be sent: what was due then is not due again.
     looked_at: Duration,
@@ -136,6 +146,7 @@ struct Road {
 struct Link {
     connection: Option<Connection>,
     is_connecting: bool,
+    limit: RequestLimit,
     in_flight: usize,
     /// Ends when the newest answer that is awaited has been heard: the next one is heard behind it, so that batches of
     /// a partition are reported in their order.
@@ -176,6 +187,7 @@ impl Sender {
             links: HashMap::new(),
             identity: IdentityState::Idle { ask_at: Duration::ZERO, failures: 0 },
             transaction: None,
+            halt: Halt::Never,
             flushes: Vec::new(),
             looked_at: Duration::ZERO,
         }
@@ -227,6 +239,8 @@ impl Sender {
             Event::Connected { broker, connection } => self.connected(broker, connection),
             Event::Refreshed { topic, metadata } => self.refreshed(topic, metadata),
             Event::Identified(identity) => self.identified(identity),
+            Event::Limited { broker, limit } => self.links.entry(broker).or_default().limit = limit,
+            Event::HaltOnFatalError => self.halt = Halt::OnFatalError,
         }
     }
 
@@ -274,7 +288,7 @@ impl Sender {
     fn send_what_can_be_sent(&mut self) {
         let now = self.now();
         self.looked_at = now;
-        if self.has_given_up() {
+        if self.has_halted() || self.has_given_up() {
             return;
         }
         if self.active.iter().any(|&queue| self.roads[queue].queue.wants_identity(&self.rules)) {
@@ -301,8 +315,12 @@ impl Sender {
     /// Fills requests to one broker until its window or the queues are exhausted.
     fn send_to(&mut self, broker: BrokerId, mut queues: Vec<usize>, now: Duration) {
         let link = self.links.entry(broker).or_default();
+        if link.limit == RequestLimit::Asking {
+            return;
+        }
         let Some(connection) = link.connection.clone().filter(|c| c.broken().is_none()) else {
-            link.connection = None;
+            // Another process may answer next.
+            (link.connection, link.limit) = (None, RequestLimit::Unasked);
             if !std::mem::replace(&mut link.is_connecting, true) {
                 let cluster = self.cluster.clone();
                 self.beside(async move {
@@ -312,10 +330,12 @@ impl Sender {
             }
             return;
         };
+        let limit = link.limit;
         while !queues.is_empty()
             && self.links.get(&broker).is_some_and(|l| l.in_flight < self.options.in_flight_max)
+            && !self.asks_for_limit(broker, &connection, &queues)
         {
-            let sent = self.take_batches(&mut queues);
+            let sent = self.take_batches(&mut queues, limit);
             if !sent.is_empty() {
                 self.send_request(broker, &connection, sent);
             }
@@ -324,20 +344,25 @@ impl Sender {
     }
 
     /// One batch of each queue, as many as fit a request.
-    fn take_batches(&mut self, queues: &mut [usize]) -> Vec<(usize, u64, bytes::Bytes)> {
+    fn take_batches(&mut self, queues: &mut [usize], limit: RequestLimit) -> Vec<(usize, u64, bytes::Bytes)> {
         let (mut taken, mut size) = (Vec::new(), 0);
         // Who was first last time is last this time.
         queues.rotate_left(usize::from(queues.len() > 1));
         for &queue in queues.iter() {
             let weight = self.roads[queue].queue.next_weight();
-            if !taken.is_empty() && size + weight > self.options.request_bytes_max {
+            let room = limit.room().saturating_sub((taken.len() + 1) * PARTITION_OVERHEAD_BYTES);
+            if !taken.is_empty() && size + weight > room.min(self.options.request_bytes_max) {
                 break;
             }
+            let drops = self.roads[queue].queue.next_drops();
             match self.roads[queue].queue.send_next(&self.rules, &self.pool) {
-                Ok((id, bytes)) => {
-                    size += bytes.len();
-                    taken.push((queue, id, bytes));
-                }
+                Ok((id, bytes)) => match limit.refusal(bytes.len(), drops) {
+                    Some(cause) => self.settle(queue, id, Outcome::TooLarge, Err(cause)),
+                    None => {
+                        size += bytes.len();
+                        taken.push((queue, id, bytes));
+                    }
+                },
                 Err(failed) => {
                     let (batch, error) = *failed;
                     let refused = DeliveryCause::Refused {

@@ -10,6 +10,9 @@ use parking_lot::Mutex;
 use super::super::fake::{Asked, Fake, Reply};
 use super::super::{Backoff, ClientOptions};
 use super::*;
+use crate::protocol::messages::describe_configs_response::{
+    DescribeConfigsResourceResult, DescribeConfigsResponse, DescribeConfigsResult,
+};
 use crate::protocol::messages::init_producer_id_request::InitProducerIdRequest;
 use crate::protocol::messages::init_producer_id_response::InitProducerIdResponse;
 use crate::protocol::messages::metadata_response::{
@@ -84,6 +87,8 @@ struct Model {
     faults: u64,
     next_producer: i64,
     largest_batch: usize,
+    /// What it says its `socket.request.max.bytes` is.
+    largest_request: usize,
     acks: Vec<i16>,
 }
 
@@ -97,6 +102,7 @@ impl Model {
             faults,
             next_producer: 100,
             largest_batch: 8_000,
+            largest_request: 1 << 20,
             acks: Vec::new(),
         }))
     }
@@ -112,6 +118,15 @@ impl Model {
                     .answer(&InitProducerIdResponse { producer_id: self.next_producer, ..Default::default() })
             }
             ApiKey::Produce => self.produce(asked),
+            ApiKey::DescribeConfigs => {
+                let config = DescribeConfigsResourceResult {
+                    name: "socket.request.max.bytes".into(),
+                    value: Some(self.largest_request.to_string().as_str().into()),
+                    ..Default::default()
+                };
+                let results = vec![DescribeConfigsResult { configs: vec![config], ..Default::default() }];
+                asked.answer(&DescribeConfigsResponse { results, ..Default::default() })
+            }
             other => panic!("{other}"),
         }
     }
@@ -198,7 +213,16 @@ async fn produce(
     options: ProducerOptions,
     count: u64,
 ) -> BTreeMap<u64, (i32, Result<Option<i64>, DeliveryError>)> {
-    let (mut producer, mut deliveries) = Producer::start(connect(model).await, options).unwrap();
+    produce_to(connect(model).await, options, count).await
+}
+
+async fn produce_to(
+    cluster: Cluster,
+    options: ProducerOptions,
+    count: u64,
+) -> BTreeMap<u64, (i32, Result<Option<i64>, DeliveryError>)> {
+    let (mut producer, mut deliveries) = Producer::start(cluster, options).unwrap();
+    producer.halt_on_fatal_error();
     let topic = producer.open_topic("t").await.unwrap();
     for tag in 0..count {
         let key = (tag % 7).to_le_bytes();
@@ -304,6 +328,31 @@ async fn a_batch_that_is_too_large_for_the_topic_is_split_and_delivered() {
     let model = model.lock();
     assert_eq!(model.logs[&0].tags.len(), 2_000);
     assert!(model.logs[&0].tags[..1_000].is_sorted());
+}
+
+#[tokio::test]
+async fn a_batch_that_is_split_after_a_lost_answer_is_never_doubled() {
+    for seed in 1..=20 {
+        let model = Model::new(seed, 500, 1);
+        model.lock().largest_request = 1_200;
+        let reported = produce(&model, options(), 500).await;
+        check(seed, &model.lock(), &reported, 500);
+    }
+}
+
+#[tokio::test]
+async fn closed_connections_are_retried_while_asking_for_metadata_and_a_producer_id() {
+    let model = Model::new(1, 0, 2);
+    let (asked_of, requests) = (Arc::clone(&model), Mutex::new(HashMap::<ApiKey, u32>::new()));
+    let bootstrap = Fake::bootstrap(move |asked| {
+        let count = *requests.lock().entry(asked.key()).and_modify(|count| *count += 1).or_default();
+        if count % 3 == 0 { Reply::Close } else { asked_of.lock().answer(asked) }
+    });
+    let backoff = Backoff { first: Duration::from_micros(100), max: Duration::from_millis(1) };
+    let cluster = Cluster::connect(bootstrap, ClientOptions { backoff, ..Default::default() }).await.unwrap();
+    let reported = produce_to(cluster, options(), 500).await;
+    assert!(reported.values().all(|(_, end)| end.is_ok()));
+    check(1, &model.lock(), &reported, 500);
 }
 
 #[tokio::test]

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::net::outgoing::ConnectionError;
 use crate::protocol::ErrorCode;
 use crate::protocol::messages::produce_response::{PartitionProduceResponse, ProduceResponse};
 use crate::types::BrokerId;
@@ -11,8 +12,9 @@ use crate::types::BrokerId;
 use super::super::super::config::Acks;
 use super::super::super::error::ClientError;
 use super::super::delivery::{Delivered, Delivery, DeliveryCause, DeliveryError};
-use super::super::judgement::{judge, leader_is_elsewhere};
+use super::super::judgement::{NO_ROOM, is_disk_full, judge, leader_is_elsewhere};
 use super::super::queue::{Batch, Outcome, Verdict};
+use super::halt::Halt;
 use super::{Sender, Topic};
 
 impl Sender {
@@ -47,7 +49,12 @@ impl Sender {
             }
             Err(error) if error.is_retriable() => {
                 let maybe_written = !error.is_before_sending();
+                let is_dropped =
+                    matches!(error, ClientError::Connection(ConnectionError::Disconnected { .. }));
                 for &(queue, id) in sent {
+                    if let Some(batch) = self.roads[queue].queue.flying(id) {
+                        batch.drops += u32::from(is_dropped);
+                    }
                     self.roads[queue].leader = None;
                     self.retry(queue, id, Outcome::Retry { maybe_written, why: error.to_string() });
                 }
@@ -55,10 +62,18 @@ impl Sender {
             }
             Err(error) => {
                 for &(queue, id) in sent {
-                    self.settle(queue, id, Outcome::Refused, Err(DeliveryCause::Client(error.clone())));
+                    self.fail(queue, id, DeliveryCause::Client(error.clone()), !error.is_before_sending());
                 }
             }
         }
+    }
+
+    /// An attempt failed in a way that another one would too.
+    fn fail(&mut self, queue: usize, id: u64, cause: DeliveryCause, maybe_written: bool) {
+        if let Some(batch) = self.roads[queue].queue.flying(id) {
+            batch.maybe_written |= maybe_written;
+        }
+        self.settle(queue, id, Outcome::Refused, Err(cause));
     }
 
     pub(super) fn by_partition(
@@ -79,6 +94,11 @@ impl Sender {
     pub(super) fn partition_answered(&mut self, queue: usize, id: u64, answer: PartitionProduceResponse) {
         let code = ErrorCode::from_wire(answer.error_code);
         let message = answer.error_message.as_ref().map(ToString::to_string);
+        if self.halt != Halt::Never
+            && let Some(words) = message.as_ref().filter(|words| is_disk_full(code, words))
+        {
+            return self.fail(queue, id, DeliveryCause::DiskFull(words.clone()), !words.contains(NO_ROOM));
+        }
         if leader_is_elsewhere(code) {
             self.roads[queue].leader = None;
             self.forget(&[(queue, id)]);
@@ -142,6 +162,7 @@ impl Sender {
         });
         if let Err(error) = &outcome {
             self.transaction_failed(error);
+            self.halt_if_fatal(error);
         }
         self.budget.give_back(batch.weight);
         let road = &self.roads[queue];

@@ -7,6 +7,7 @@ use crate::types::{ProducerEpoch, ProducerId};
 
 use super::super::super::cluster::Cluster;
 use super::super::super::error::{BrokerError, ClientError};
+use super::super::delivery::DeliveryCause;
 use super::super::queue::Identity;
 use super::{Event, IdentityState, Sender};
 
@@ -39,7 +40,7 @@ impl Sender {
                 let ask_at = now + self.rules.backoff.after(failures);
                 self.identity = IdentityState::Idle { ask_at, failures };
             }
-            Err(error) => (0..self.topics.len()).for_each(|topic| self.give_up_topic(topic, &error)),
+            Err(error) => self.give_up(|_| true, &DeliveryCause::Client(error)),
         }
     }
 }

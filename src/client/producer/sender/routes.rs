@@ -6,10 +6,10 @@ use std::time::Duration;
 use crate::net::outgoing::Connection;
 use crate::types::BrokerId;
 
+use super::super::super::address::Bootstrap;
 use super::super::super::error::ClientError;
 use super::super::super::metadata::TopicMetadata;
 use super::super::delivery::DeliveryCause;
-use super::super::queue::Batch;
 use super::{Event, Sender};
 
 impl Sender {
@@ -66,18 +66,7 @@ impl Sender {
                 topic.newest.send_replace(metadata);
             }
             Err(error) if error.is_retriable() => {}
-            Err(error) => self.give_up_topic(index, &error),
-        }
-    }
-
-    pub(super) fn give_up_topic(&mut self, topic: usize, error: &ClientError) {
-        let is_its = |&queue: &usize| self.roads[queue].topic == topic;
-        let active: Vec<usize> = self.active.iter().copied().filter(is_its).collect();
-        for queue in active {
-            let batches: Vec<Batch> = self.roads[queue].queue.take_all_waiting().collect();
-            for batch in batches {
-                self.over(queue, batch, Err(DeliveryCause::Client(error.clone())));
-            }
+            Err(error) => self.give_up(|topic| topic == index, &DeliveryCause::Client(error)),
         }
     }
 
@@ -86,6 +75,10 @@ impl Sender {
         link.is_connecting = false;
         match connection {
             Ok(connection) => link.connection = Some(connection),
+            // A directory has one broker: nobody else could lead.
+            Err(error) if error.is_fatal() && matches!(self.cluster.bootstrap(), Bootstrap::Dial(_)) => {
+                self.give_up(|_| true, &DeliveryCause::Client(error));
+            }
             Err(_) => {
                 // Perhaps it is gone for good: ask who leads now, after a pause.
                 let now = self.now();

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use super::super::super::error::ClientError;
 use super::super::delivery::{DeliveryCause, DeliveryError};
-use super::super::queue::{Batch, Identity};
+use super::super::queue::Identity;
 use super::super::transactions::Adder;
 use super::{Event, Sender};
 
@@ -69,13 +69,7 @@ impl Sender {
         if self.transaction.as_ref().is_none_or(|transaction| transaction.failure.is_none()) {
             return false;
         }
-        let active: Vec<usize> = self.active.iter().copied().collect();
-        for queue in active {
-            let batches: Vec<Batch> = self.roads[queue].queue.take_all_waiting().collect();
-            for batch in batches {
-                self.over(queue, batch, Err(DeliveryCause::TakenBack));
-            }
-        }
+        self.give_up(|_| true, &DeliveryCause::TakenBack);
         true
     }
 

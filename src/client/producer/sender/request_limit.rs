@@ -1,0 +1,117 @@
+//! A broker's `socket.request.max.bytes`.
+//!
+//! A broker does not answer a larger request, it closes the connection. That looks like a broker that died, and the batch
+//! would be sent again until it expires. So the broker is asked for its limit, over the connection that the batches take,
+//! before an unusually large batch and when a batch has met a closed connection repeatedly.
+
+use crate::net::outgoing::Connection;
+use crate::protocol::messages::describe_configs_request::{DescribeConfigsRequest, DescribeConfigsResource};
+use crate::types::BrokerId;
+
+use super::super::delivery::DeliveryCause;
+use super::{Event, Sender};
+
+const KEY: &str = "socket.request.max.bytes";
+/// Kafka's default for it.
+const DEFAULT_BYTES: usize = 100 << 20;
+/// The resource type of a broker in DescribeConfigs.
+const BROKER_RESOURCE: i8 = 4;
+/// What a request takes beside its batches, at most, and what each partition adds, with its topic's name.
+const REQUEST_OVERHEAD_BYTES: usize = 1 << 10;
+pub(super) const PARTITION_OVERHEAD_BYTES: usize = 300;
+/// Batches above this are rare enough to be worth a question in advance.
+const LARGE_BYTES: usize = 2 << 20;
+/// One closed connection is a restart of the broker; so many for one batch may have to do with the batch.
+const DROPS_SUSPECT: u32 = 2;
+/// Where the broker keeps its limit to itself, a batch of at least this size is too large after so many.
+const DROPS_CONVINCING: u32 = 6;
+const SUSPECT_BYTES: usize = 64 << 10;
+
+/// What is known of the limit behind one connection.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(in super::super) enum RequestLimit {
+    #[default]
+    Unasked,
+    Asking,
+    /// The client may not describe the broker's configuration.
+    Untold,
+    Bytes(usize),
+}
+
+impl RequestLimit {
+    /// How many bytes the batches of one request may have together.
+    pub(super) fn room(self) -> usize {
+        match self {
+            Self::Bytes(limit) => limit.saturating_sub(REQUEST_OVERHEAD_BYTES),
+            _ => usize::MAX,
+        }
+    }
+
+    /// Why a batch of `size` bytes, whose connection was closed `drops` times, is not to be sent.
+    pub(super) fn refusal(self, size: usize, drops: u32) -> Option<DeliveryCause> {
+        let is_suspect = drops >= DROPS_SUSPECT;
+        let (is_beyond, limit) = match self {
+            Self::Bytes(limit) => (size > limit || (is_suspect && size > self.room()), Some(limit)),
+            Self::Untold if size > DEFAULT_BYTES => (is_suspect, None),
+            Self::Untold => (size > SUSPECT_BYTES && drops >= DROPS_CONVINCING, None),
+            Self::Unasked | Self::Asking => (false, None),
+        };
+        is_beyond.then_some(DeliveryCause::RequestTooLarge { size, limit })
+    }
+}
+
+impl Sender {
+    /// Asks for the limit if the next batch of one of the `queues` calls for it; whether sending has to wait for that.
+    pub(super) fn asks_for_limit(
+        &mut self,
+        broker: BrokerId,
+        connection: &Connection,
+        queues: &[usize],
+    ) -> bool {
+        let calls_for_it = |&queue: &usize| {
+            let queue = &self.roads[queue].queue;
+            queue.next_weight() > LARGE_BYTES || queue.next_drops() >= DROPS_SUSPECT
+        };
+        let link = self.links.entry(broker).or_default();
+        if link.limit != RequestLimit::Unasked || !queues.iter().any(calls_for_it) {
+            return false;
+        }
+        link.limit = RequestLimit::Asking;
+        let connection = connection.clone();
+        self.beside(async move {
+            let limit = ask(broker, &connection).await.map_or(RequestLimit::Untold, RequestLimit::Bytes);
+            Event::Limited { broker, limit }
+        });
+        true
+    }
+}
+
+async fn ask(broker: BrokerId, connection: &Connection) -> Option<usize> {
+    let resource = DescribeConfigsResource {
+        resource_type: BROKER_RESOURCE,
+        resource_name: broker.to_string().as_str().into(),
+        configuration_keys: Some(vec![KEY.into()]),
+        ..Default::default()
+    };
+    let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
+    let answer = connection.call(&request).await.ok()?;
+    let config = answer.results.first()?.configs.iter().find(|config| &*config.name == KEY)?;
+    config.value.as_deref()?.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_batch_is_refused_by_a_known_limit_at_once_and_by_an_unknown_one_only_after_closed_connections() {
+        let is_refused = |limit: RequestLimit, size, drops| limit.refusal(size, drops).is_some();
+        let known = RequestLimit::Bytes(100_000);
+        assert!(is_refused(known, 100_001, 0) && !is_refused(known, 90_000, 50));
+        assert!(!is_refused(known, 99_900, 0) && is_refused(known, 99_900, 2));
+        let untold = RequestLimit::Untold;
+        assert!(!is_refused(untold, 200 << 20, 1) && is_refused(untold, 200 << 20, 2));
+        assert!(!is_refused(untold, 1 << 20, 5) && is_refused(untold, 1 << 20, 6));
+        assert!(!is_refused(untold, 1_000, 50));
+    }
+}
