@@ -8,7 +8,7 @@ use klamm::config::STANDARD_AUTHORIZER;
 use crate::serving::{Said, Serving, klamm, run};
 
 /// A broker where only nobody in particular may do everything, and a listener where anna logs in.
-fn start() -> (Serving, String) {
+pub fn start() -> (Serving, String) {
     let folder = tempfile::tempdir().unwrap();
     let socket = folder.path().join("guarded");
     let settings = [
@@ -27,7 +27,7 @@ fn start() -> (Serving, String) {
 }
 
 /// Runs a command as anna.
-fn as_anna(guarded: &str, arguments: &[&str]) -> Said {
+pub fn as_anna(guarded: &str, arguments: &[&str]) -> Said {
     let mut command = klamm();
     command.args(arguments).args(["-b", guarded, "-X", "security.protocol=SASL_PLAINTEXT"]);
     command.args([

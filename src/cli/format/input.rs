@@ -63,13 +63,36 @@ impl Splitter {
         }
     }
 
-    /// Whether the input is text from its first byte on, so that a byte-order mark there is none of its data.
+    /// Whether the input is meant to be lines of text. Only then may its encoding be guessed at: between other delimiters,
+    /// bytes that look like UTF-16 or like a byte-order mark are data.
     #[must_use]
     pub fn reads_text(&self) -> bool {
+        let ends_lines = |end: &[u8]| is_text(end) && end.iter().any(|byte| matches!(byte, b'\n' | b'\r'));
+        self.terminator().is_some_and(ends_lines)
+            && match self {
+                Self::Delimited(delimited) => delimited.key_delimiter.iter().all(|key| is_text(key.needle())),
+                Self::Format(format) => format.steps.iter().all(Step::is_text),
+                _ => true,
+            }
+    }
+
+    /// Whether a byte-order mark of UTF-8 at the front of the input is none of its data.
+    #[must_use]
+    pub fn skips_mark(&self) -> bool {
+        self.reads_text() || matches!(self, Self::Format(format) if format.cannot_begin_with_mark())
+    }
+
+    /// What ends every record but the last.
+    #[must_use]
+    pub fn terminator(&self) -> Option<&[u8]> {
         match self {
-            Self::Delimited(_) | Self::Json | Self::JsonValues { .. } => true,
-            Self::Format(format) => format.begins_with_text(),
-            Self::Whole { .. } => false,
+            Self::Delimited(delimited) => Some(delimited.delimiter.needle()),
+            Self::Format(format) => match format.steps.last() {
+                Some(Step::Literal(end)) => Some(end),
+                _ => None,
+            },
+            Self::Json | Self::JsonValues { .. } => Some(b"\n"),
+            Self::Whole { .. } => None,
         }
     }
 
@@ -95,6 +118,12 @@ impl Splitter {
             Self::Format(_) | Self::Whole { .. } => None,
         }
     }
+}
+
+/// Whether a delimiter is something that text files have.
+fn is_text(delimiter: &[u8]) -> bool {
+    let is_binary = |c: char| c.is_control() && !matches!(c, '\t' | '\n' | '\r');
+    std::str::from_utf8(delimiter).is_ok_and(|text| !text.contains(is_binary))
 }
 
 /// The answer of [`Splitter::resume`].
@@ -230,6 +259,17 @@ enum Step {
     Headers(Vec<Step>),
 }
 
+impl Step {
+    fn is_text(&self) -> bool {
+        match self {
+            Self::Literal(literal) => is_text(literal),
+            Self::Number(_, form) => !matches!(form, NumberForm::Big(_) | NumberForm::Little(_)),
+            Self::Headers(steps) => steps.iter().all(Self::is_text),
+            Self::Text { .. } | Self::Time(_) => true,
+        }
+    }
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Field {
     Topic,
@@ -291,8 +331,12 @@ impl InputFormat {
         Ok(Self { steps, empty_is_null })
     }
 
-    fn begins_with_text(&self) -> bool {
-        !matches!(self.steps.first(), Some(Step::Number(_, NumberForm::Big(_) | NumberForm::Little(_))))
+    fn cannot_begin_with_mark(&self) -> bool {
+        match self.steps.first() {
+            Some(Step::Literal(literal)) => !literal.starts_with(&Mark::Utf8.bytes()[..1]),
+            Some(Step::Text { form, .. }) => !matches!(form, Form::Matching(_) | Form::Text(TextForm::Raw)),
+            step => step.is_some_and(Step::is_text),
+        }
     }
 
     fn ends_with_a_line(&self) -> bool {

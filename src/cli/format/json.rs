@@ -163,6 +163,9 @@ pub fn read_with(line: &[u8], has_schemas: (bool, bool)) -> Result<InputRecord<'
 /// kcat -J writes bytes as they are, text or not.
 fn not_json(line: &[u8], error: &serde_json::Error) -> String {
     match std::str::from_utf8(line) {
+        Ok(_) if error.to_string().starts_with("recursion limit") => {
+            format!("JSON that is nested too deeply, at column {}: 127 levels are read", error.column())
+        }
         Ok(_) => format!("not JSON: {error}"),
         Err(error) => format!(
             "not UTF-8 from byte {} on, so not JSON; bytes that are no text stand in base64, as \"value_base64\" \

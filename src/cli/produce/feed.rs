@@ -3,6 +3,7 @@
 
 use std::borrow::Cow;
 use std::io::Write as _;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -14,25 +15,31 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc};
 
 use crate::audit::Tally;
-use crate::client::{Cluster, Delivery, NewRecord, Producer, ProducerOptions, TopicHandle};
+use crate::client::{AppendError, Cluster, Delivery, NewRecord, Producer, ProducerOptions, TopicHandle};
 use crate::exit::{Exit, Signals};
 use crate::format::InputRecord;
-use crate::format::input::{Resume, Splitter, Take};
+use crate::format::input::{Splitter, Take};
+use crate::format::terminal::escape_text;
 use crate::output::Output;
 use crate::record::{HeaderRef, NOT_BEFORE_HEADER};
 use crate::runtime::Runtime;
+use crate::saved::Mark;
 use crate::schemas::Encoder;
 use crate::types::Clock;
 
 use super::bell::Bell;
-use super::delay::{Due, prepare_topic};
+use super::delay::Due;
+use super::encoding::{HEAD_BYTES, not_text, refuse_utf16};
+use super::oversize::SizeLimit;
 use super::report::Reporter;
 use super::source::{Source, Wake};
 use super::transaction::{Commits, Open};
 
-/// What a record may take beside key and value, roughly: an input that is larger than the largest request and
-/// this cannot be one record.
-const OVERHEAD_BYTES: usize = 64 << 10;
+/// How long `--json` waits for its first line before it creates the topic all the same, for readers that start early.
+const FIRST_LINE_PATIENCE: Duration = Duration::from_secs(2);
+
+/// Timestamps that are a day between 1973 and 2286 as seconds, and early in 1970 as milliseconds.
+const LIKE_SECONDS: Range<i64> = 100_000_000..10_000_000_000;
 
 /// What is to be sent, and how.
 pub(super) struct Feed {
@@ -44,6 +51,9 @@ pub(super) struct Feed {
     pub(super) is_report: bool,
     pub(super) is_json: bool,
     pub(super) is_tee: bool,
+    pub(super) is_raw: bool,
+    /// The `-b` or `-d` of the command line, for commands that messages suggest.
+    pub(super) target: String,
     pub(super) count_max: u64,
     /// When transactions end, where there are any.
     pub(super) commits: Option<Commits>,
@@ -115,21 +125,28 @@ pub(super) struct Run<'a> {
     pub(super) runtime: &'a Runtime,
     pub(super) clock: Arc<dyn Clock>,
     linger: Duration,
-    record_max: usize,
+    pub(super) limit: SizeLimit,
+    pub(super) cluster: Cluster,
+    pub(super) transactional_id: Option<String>,
     pub(super) producer: Producer,
     deliveries: std::sync::mpsc::Receiver<Delivery>,
     bell: Arc<Bell>,
     pub(super) reporter: Reporter,
     pub(super) interrupt: Arc<Interrupt>,
     pub(super) output: &'a mut Output,
-    /// The topic of all records.
-    topic: Option<TopicHandle>,
+    /// The topic of all records, once it is open.
+    pub(super) topic: Option<TopicHandle>,
     /// Records, blanks and errors so far: the number of the next record's line, less one.
     pub(super) tag: u64,
     sent: u64,
     not_sent: u64,
     /// Records that end in the first half of a line end of Windows.
     returns: u64,
+    /// Whether the current input is plainly no text.
+    is_binary: bool,
+    has_warned_of_seconds: bool,
+    /// Blank lines without a key, by tag, and their error: they are errors only if more than blank lines follows.
+    blank_lines: Option<(Range<u64>, String)>,
     now_ms: i64,
     pub(super) open: Open,
 }
@@ -144,13 +161,14 @@ impl Feed {
         tally: Option<Arc<Mutex<Tally>>>,
         output: &mut Output,
     ) -> anyhow::Result<Exit> {
-        if let (Some(due), Some(topic)) = (self.fixed.due, &self.topic) {
-            runtime.block_on(prepare_topic(&cluster, topic, due, output))?;
-        }
         let _inside = runtime.enter();
         let clock = Arc::clone(&cluster.options().clock);
-        let (linger, record_max) = (options.linger, options.request_bytes_max + OVERHEAD_BYTES);
-        let (producer, delivered) = Producer::start(cluster, options)?;
+        let limit = SizeLimit::new(self, &options);
+        let (mut producer, delivered) = Producer::start(cluster.clone(), options.clone())?;
+        producer.halt_on_fatal_error();
+        if limit.follows_topic {
+            producer.send_any_size();
+        }
         let bell = Arc::new(Bell::new()?);
         let (ringing, deliveries) = std::sync::mpsc::channel();
         runtime.spawn(ring_for(delivered, ringing, Arc::clone(&bell)));
@@ -158,11 +176,13 @@ impl Feed {
             feed: self,
             runtime,
             clock,
-            linger,
-            record_max,
+            linger: options.linger,
+            limit,
+            transactional_id: options.transactional_id,
             producer,
             deliveries,
-            reporter: Reporter::new(self.is_report, self.is_json, self.commits.is_some(), tally),
+            reporter: Reporter::new(self, cluster.options().clone(), tally),
+            cluster,
             interrupt: Interrupt::listen(runtime, &bell, self.commits),
             bell,
             output,
@@ -171,6 +191,9 @@ impl Feed {
             sent: 0,
             not_sent: 0,
             returns: 0,
+            is_binary: false,
+            has_warned_of_seconds: false,
+            blank_lines: None,
             now_ms: 0,
             open: Open::default(),
         };
@@ -180,6 +203,7 @@ impl Feed {
         let flushed = run.flush();
         run.tell_returns();
         run.reporter.conclude(run.output);
+        run.advise_on_size();
         outcome?;
         flushed?;
         // A signal that came after the last commit has changed nothing.
@@ -215,26 +239,18 @@ fn encode<'a>(encoder: Option<&Encoder>, text: Option<&'a [u8]>) -> Result<Optio
 
 impl Run<'_> {
     fn all_inputs(&mut self) -> anyhow::Result<()> {
-        if let Some(topic) = &self.feed.topic {
-            let topic = self.runtime.block_on(self.producer.open_topic(topic))?;
-            self.topic = Some(topic);
-            if let Some(partition) = self.feed.fixed.partition {
-                let count = self.producer.partition_count(topic);
-                anyhow::ensure!(
-                    (partition as usize) < count,
-                    "topic {} has no partition {partition}: it has {count}",
-                    self.feed.topic.as_deref().unwrap_or_default()
-                );
-            }
-        }
-        self.begin()?;
         let stdin = [PathBuf::from("-")];
         let files = if self.feed.files.is_empty() { &stdin[..] } else { &self.feed.files };
-        // A file that is missing, or cannot be meant, is found before anything of another one is sent.
+        // A file that is missing, or cannot be meant, is found before a topic is created or anything is sent.
         let sources = files.iter().map(|path| Source::open(path)).collect::<anyhow::Result<Vec<_>>>()?;
         if self.feed.splitter.reads_text() {
-            sources.iter().try_for_each(Source::check_encoding)?;
+            sources.iter().try_for_each(|source| refuse_utf16(&source.name, &source.peek()?))?;
         }
+        // JSON lines that turn out to be no records leave no topic behind.
+        if !self.feed.is_json || sources[0].wait(&self.bell, Some(FIRST_LINE_PATIENCE))? == Wake::Nothing {
+            self.open_named_topic()?;
+        }
+        self.begin()?;
         for mut source in sources {
             if self.is_over() {
                 break;
@@ -242,77 +258,113 @@ impl Run<'_> {
             self.reporter.places.begin(self.tag, &source.name);
             let bar = source.size.map(|size| self.output.progress_bytes(size, &source.name));
             self.input(&mut source, bar.as_ref())?;
+            self.blank_lines = None;
             if let Some(bar) = bar {
                 bar.finish_and_clear();
             }
         }
+        if self.reporter.failed == 0 && !self.interrupt.is_set() {
+            self.open_named_topic()?;
+        }
         Ok(())
     }
 
-    fn is_over(&self) -> bool {
+    pub(super) fn is_over(&self) -> bool {
         let has_failed = self.feed.commits.is_some() && self.reporter.failed > 0;
-        self.interrupt.ends_input() || self.sent >= self.feed.count_max || has_failed
+        self.interrupt.ends_input()
+            || self.sent >= self.feed.count_max
+            || has_failed
+            || self.reporter.has_halted()
     }
 
     /// One input to its end.
     fn input(&mut self, source: &mut Source, bar: Option<&ProgressBar>) -> anyhow::Result<()> {
-        loop {
+        let (mut is_begun, mut searched) = (false, 0);
+        while !source.is_exhausted() {
             self.wait_for_input(source)?;
             if self.is_over() {
-                return Ok(());
+                break;
             }
-            if !source.fill(self.record_max).with_context(|| source.name.clone())? {
+            if !source.fill(self.limit.input_bytes()).with_context(|| source.name.clone())? {
                 self.too_long(source)?;
-                continue;
+                searched = 0;
+                // What follows the record may have been read with it.
+                if source.is_exhausted() {
+                    break;
+                }
             }
-            if self.feed.splitter.reads_text() && !source.begin_text()? {
-                continue;
+            is_begun = is_begun || self.begin_input(source)?;
+            if is_begun && source.may_have_record(searched, self.feed.splitter.terminator()) {
+                self.now_ms = self.clock.now_ms();
+                let taken = self.take_all(source)?;
+                if let Some(bar) = bar {
+                    bar.inc(taken as u64);
+                }
             }
-            self.now_ms = self.clock.now_ms();
-            let taken = self.take_all(source)?;
-            if let Some(bar) = bar {
-                bar.inc(taken as u64);
-            }
+            searched = source.bytes().0.len();
             self.tell_deliveries()?;
             self.producer.send_lingering();
             self.end_if_due()?;
-            let (rest, is_last) = source.bytes();
-            if is_last && rest.is_empty() {
-                return Ok(());
-            }
         }
+        Ok(())
+    }
+
+    /// Looks at the first bytes of an input; false where there are too few to tell.
+    fn begin_input(&mut self, source: &mut Source) -> anyhow::Result<bool> {
+        let (bytes, is_last) = source.bytes();
+        if !self.feed.splitter.skips_mark() {
+            return Ok(true);
+        }
+        if !is_last && Mark::may_follow(bytes) {
+            return Ok(false);
+        }
+        if self.feed.splitter.reads_text() {
+            let head = &bytes[..bytes.len().min(HEAD_BYTES)];
+            refuse_utf16(&source.name, head)?;
+            self.is_binary = not_text(&source.name, head).map(|warning| self.output.warn(warning)).is_some();
+        }
+        if Mark::of(bytes) == Some(Mark::Utf8) {
+            source.consume(Mark::Utf8.bytes().len());
+        }
+        Ok(true)
     }
 
     /// Appends every whole record that the source holds; returns the bytes they took.
     fn take_all(&mut self, source: &mut Source) -> anyhow::Result<usize> {
         let (bytes, is_last) = source.bytes();
-        let reads_lines = self.feed.splitter.reads_lines();
+        let counts_returns = self.feed.splitter.reads_lines() && !self.is_binary;
         let mut at = 0;
         let whole_is_empty = is_last && bytes.is_empty() && self.is_empty_file_a_record();
         while (at < bytes.len() || whole_is_empty) && !self.is_over() {
-            match self.feed.splitter.take(&bytes[at..], is_last) {
+            let rest = &bytes[at..];
+            match self.feed.splitter.take(rest, is_last) {
                 Take::More => break,
                 Take::Skip(taken) => {
                     self.tag += 1;
                     at += taken;
                 }
                 Take::Record(taken, record) => {
+                    self.refuse_blank_lines();
                     self.tag += 1;
-                    if reads_lines && record.value.as_deref().is_some_and(|value| value.ends_with(b"\r")) {
+                    if counts_returns && record.value.as_deref().is_some_and(|value| value.ends_with(b"\r")) {
                         self.returns += 1;
                     }
                     self.append(&record)?;
                     if self.feed.is_tee {
-                        self.output.write_all(&bytes[at..at + taken])?;
+                        self.tee(&rest[..taken])?;
                     }
                     at += taken;
                     if whole_is_empty {
                         break;
                     }
                 }
+                // Blank lines, which a format cannot read, are no error at the end of the input.
+                Take::Wrong(0, _) if self.feed.splitter.reads_text() && rest.trim_ascii().is_empty() => {
+                    at += if is_last { rest.len() } else { 0 };
+                    break;
+                }
                 Take::Wrong(taken, why) => {
-                    self.tag += 1;
-                    self.refuse(&why);
+                    self.no_record(&rest[..taken], why);
                     anyhow::ensure!(
                         taken > 0,
                         "{}: the input is malformed from there on; the rest is not sent",
@@ -326,6 +378,36 @@ impl Run<'_> {
         Ok(at)
     }
 
+    fn tee(&mut self, input: &[u8]) -> std::io::Result<()> {
+        match self.output.is_terminal() && !self.feed.is_raw {
+            true => self.output.write_all(&escape_text(input)),
+            false => self.output.write_all(input),
+        }
+    }
+
+    /// A piece of the input, with its delimiter, is no record.
+    fn no_record(&mut self, piece: &[u8], why: String) {
+        let line = self.feed.splitter.terminator().map(|end| piece.strip_suffix(end).unwrap_or(piece));
+        if !piece.is_empty() && line.is_some_and(|line| line.trim_ascii().is_empty()) {
+            self.tag += 1;
+            self.blank_lines.get_or_insert((self.tag..self.tag, why)).0.end += 1;
+            return;
+        }
+        self.refuse_blank_lines();
+        self.tag += 1;
+        self.not_sent += 1;
+        self.reporter.unreadable(self.tag, &why, self.output);
+    }
+
+    /// More than blank lines follows: those that were held back are errors.
+    pub(super) fn refuse_blank_lines(&mut self) {
+        let Some((tags, why)) = self.blank_lines.take() else { return };
+        for tag in tags {
+            self.not_sent += 1;
+            self.reporter.not_sent(tag, &why, self.output);
+        }
+    }
+
     /// With `-D ''` an empty file is a record with an empty value.
     fn is_empty_file_a_record(&self) -> bool {
         matches!(self.feed.splitter, Splitter::Whole { .. })
@@ -333,20 +415,11 @@ impl Run<'_> {
 
     fn append(&mut self, record: &InputRecord<'_>) -> anyhow::Result<()> {
         let fixed = &self.feed.fixed;
-        let topic = match (self.topic, &record.topic) {
-            (Some(topic), _) => topic,
-            (None, Some(name)) => match self.runtime.block_on(self.producer.open_topic(name)) {
-                Ok(topic) => topic,
-                Err(error) => {
-                    self.refuse(&error.to_string());
-                    return Ok(());
-                }
-            },
-            (None, None) => {
-                self.refuse("it names no topic, and none is given");
-                return Ok(());
-            }
-        };
+        self.reporter.found_record(self.output);
+        let Some(topic) = self.topic_of(record)? else { return Ok(()) };
+        if let Some(timestamp) = record.timestamp_ms {
+            self.warn_of_seconds(timestamp);
+        }
         let (of_key, of_value) = &self.feed.encoders;
         let key = record.key.as_deref().or(fixed.key.as_deref());
         let encoded = encode(of_key.as_ref(), key).map_err(|why| format!("the key: {why}"));
@@ -384,9 +457,39 @@ impl Run<'_> {
                 self.sent += 1;
                 self.count_in()?;
             }
-            Err(error) => self.refuse(&error.to_string()),
+            Err(error) => {
+                if let AppendError::TooLarge { size, .. } = error {
+                    let name = self.feed.topic.as_deref().or(record.topic.as_deref());
+                    self.reporter.note_oversize(name.unwrap_or_default(), size);
+                }
+                self.refuse(&error.to_string());
+            }
         }
         if self.producer.has_room() { Ok(()) } else { self.wait_for_room() }
+    }
+
+    /// Where a record goes; `None` where it is refused for having no place to go.
+    fn topic_of(&mut self, record: &InputRecord<'_>) -> anyhow::Result<Option<TopicHandle>> {
+        match (self.topic, &record.topic) {
+            (Some(topic), _) => Ok(Some(topic)),
+            _ if self.feed.topic.is_some() => self.open_named_topic(),
+            (None, Some(name)) => self.open_own_topic(name),
+            (None, None) => {
+                self.refuse("it names no topic, and none is given");
+                Ok(None)
+            }
+        }
+    }
+
+    /// The value is kept, so that a copy stays exact.
+    fn warn_of_seconds(&mut self, timestamp: i64) {
+        if LIKE_SECONDS.contains(&timestamp) && !std::mem::replace(&mut self.has_warned_of_seconds, true) {
+            self.output.warn(format_args!(
+                "{}: the timestamp {timestamp} looks like seconds, but timestamps are milliseconds: it is sent as it is, \
+                 a time in 1970, and retention may delete such records at once; multiply it by 1000",
+                self.reporter.places.name(self.tag)
+            ));
+        }
     }
 
     /// A file that Windows saved goes out as it came; whoever did not mean that hears of it.
@@ -406,55 +509,26 @@ impl Run<'_> {
     }
 
     /// A record is not sent.
-    fn refuse(&mut self, why: &str) {
+    pub(super) fn refuse(&mut self, why: &str) {
         self.not_sent += 1;
         self.reporter.not_sent(self.tag, why, self.output);
-    }
-
-    /// A record longer than any request: it is left out, and what follows it is found if it can be.
-    fn too_long(&mut self, source: &mut Source) -> anyhow::Result<()> {
-        self.tag += 1;
-        let why = format!("it is longer than {} bytes (max.request.size)", self.record_max - OVERHEAD_BYTES);
-        self.refuse(&why);
-        loop {
-            let (bytes, is_last) = source.bytes();
-            let length = bytes.len();
-            match self.feed.splitter.resume(bytes) {
-                Some(Resume::At(at)) => {
-                    source.consume(at);
-                    return Ok(());
-                }
-                Some(Resume::Later(_)) if is_last => {
-                    source.consume(length);
-                    return Ok(());
-                }
-                Some(Resume::Later(count)) => source.consume(count),
-                None => anyhow::bail!(
-                    "{}: where the record behind it begins cannot be known; the rest is not sent",
-                    source.name
-                ),
-            }
-            source.fill(self.record_max)?;
-        }
     }
 
     // --- waiting ---
 
     /// Returns when the input has more (or its end), or all is over. A pause longer than `linger.ms` sends
     /// what is there; what a person types is sent line by line.
-    fn wait_for_input(&mut self, source: &Source) -> anyhow::Result<()> {
+    pub(super) fn wait_for_input(&mut self, source: &Source) -> anyhow::Result<()> {
         match source.wait(&self.bell, Some(Duration::ZERO))? {
             Wake::Input => return Ok(()),
-            Wake::Bell if self.interrupt.ends_input() => return Ok(()),
             Wake::Bell | Wake::Nothing => self.tell_deliveries()?,
         }
         self.output.flush_all()?;
         let mut patience = Some(if source.is_terminal { Duration::ZERO } else { self.linger });
-        loop {
+        while !self.is_over() {
             let patience_now = [patience, self.due_in()].into_iter().flatten().min();
             match source.wait(&self.bell, patience_now)? {
                 Wake::Input => return Ok(()),
-                Wake::Bell if self.interrupt.ends_input() => return Ok(()),
                 Wake::Bell => {
                     self.tell_deliveries()?;
                     self.output.flush_all()?;
@@ -466,6 +540,7 @@ impl Run<'_> {
                 }
             }
         }
+        Ok(())
     }
 
     fn wait_for_room(&mut self) -> anyhow::Result<()> {

@@ -5,9 +5,13 @@
 
 mod bell;
 mod delay;
+mod encoding;
+mod extent;
 mod feed;
+mod oversize;
 mod report;
 mod source;
+mod topics;
 mod transaction;
 
 use std::path::PathBuf;
@@ -38,6 +42,8 @@ const INPUT_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 #[command(after_help = "\
 Without a flag that says otherwise, each line is the value of one record; empty lines are records too.
 Format strings (-f) are those of 'klamm consume -f', so that what one prints the other sends again.
+Timestamps in records (--json, %T) are milliseconds and are sent as they are. A record may take 1MiB (-X max.request.size); \
+with --json and -f, as much as its topic takes. On a full disk the command stops at once and says up to which line it wrote.
 
 Examples:
   klamm produce numbers < numbers.txt
@@ -88,7 +94,7 @@ pub struct Args {
     #[arg(short = 'H', long = "header", value_name = "NAME=VALUE")]
     headers: Vec<String>,
 
-    /// The timestamp of every record that has none of its own: ISO 8601, epoch milliseconds, -15m
+    /// The timestamp of every record that has none of its own: ISO 8601, epoch seconds or milliseconds, 09:30, -15m
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     timestamp: Option<String>,
 
@@ -128,6 +134,10 @@ pub struct Args {
     /// Print the input again, record by record, as it is sent
     #[arg(short = 'T', long, conflicts_with = "report")]
     tee: bool,
+
+    /// With --tee, print control characters as they are on a terminal too
+    #[arg(long, requires = "tee")]
+    raw: bool,
 
     /// Stop after so many records
     #[arg(short = 'c', long, value_name = "N")]
@@ -314,10 +324,25 @@ fn feed(args: &Args) -> anyhow::Result<Feed> {
         is_report: args.report,
         is_json: args.reads_json(),
         is_tee: args.tee,
+        is_raw: args.raw,
+        target: target_flag(&args.connection),
         count_max: args.count.unwrap_or(u64::MAX),
         commits: None,
         encoders: (None, None),
     })
+}
+
+/// The flag that points another command at the same cluster or directory, with a blank in front.
+fn target_flag(connection: &Connection) -> String {
+    let (flag, value) = match (&connection.bootstrap, &connection.dir) {
+        (Some(bootstrap), _) => ("-b", bootstrap.clone()),
+        (None, Some(dir)) => ("-d", dir.display().to_string()),
+        (None, None) => return String::new(),
+    };
+    match value.chars().all(|c| c.is_alphanumeric() || "/.,:_-".contains(c)) {
+        true => format!(" {flag} {value}"),
+        false => format!(" {flag} '{}'", value.replace('\'', "'\\''")),
+    }
 }
 
 fn splitter(args: &Args) -> anyhow::Result<Splitter> {

@@ -12,9 +12,8 @@ use anyhow::Context as _;
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
-use crate::saved::{Mark, unmarked_utf16};
-
 use super::bell::Bell;
+use super::encoding::HEAD_BYTES;
 
 /// A block: as large as is read at once.
 const BLOCK_BYTES: usize = 256 << 10;
@@ -32,8 +31,6 @@ pub(super) struct Source {
     start: usize,
     end: usize,
     is_at_end: bool,
-    /// Whether the first bytes were looked at.
-    is_begun: bool,
 }
 
 impl Source {
@@ -57,55 +54,39 @@ impl Source {
             start: 0,
             end: 0,
             is_at_end: false,
-            is_begun: false,
         })
     }
 
-    /// Refuses a file in UTF-16 before anything is read from it; of what is no file nothing can be known yet.
-    pub(super) fn check_encoding(&self) -> anyhow::Result<()> {
-        let mut head = [0; 2];
-        if self.size.is_some() {
-            let position = (&self.file).stream_position().with_context(|| self.name.clone())?;
-            self.file.read_at(&mut head, position).with_context(|| self.name.clone())?;
+    /// The first bytes of a file, without consuming them; of what is no file nothing can be known yet.
+    pub(super) fn peek(&self) -> anyhow::Result<Vec<u8>> {
+        if self.size.is_none() {
+            return Ok(Vec::new());
         }
-        self.refuse_utf16(Mark::of(&head))
+        let mut head = vec![0; HEAD_BYTES];
+        let position = (&self.file).stream_position().with_context(|| self.name.clone())?;
+        let count = self.file.read_at(&mut head, position).with_context(|| self.name.clone())?;
+        head.truncate(count);
+        Ok(head)
     }
 
-    fn refuse_utf16(&self, mark: Option<Mark>) -> anyhow::Result<()> {
-        anyhow::ensure!(
-            !matches!(mark, Some(Mark::Utf16Little | Mark::Utf16Big)),
-            "{} is UTF-16, and nothing of it is sent: 'iconv -f UTF-16 -t UTF-8' makes UTF-8 of it; with -D '' a file is \
-             sent as it is",
-            self.name
-        );
-        Ok(())
-    }
-
-    /// Looks at the first bytes of a text, once: a byte-order mark is none of its data. False where there are too few
-    /// to tell.
-    ///
-    /// # Errors
-    /// Where it is UTF-16.
-    pub(super) fn begin_text(&mut self) -> anyhow::Result<bool> {
+    /// Whether the bytes at hand may hold a whole record. The first `searched` of them are known to hold none, so one can
+    /// only have come with a `terminator` behind them: a long record is searched once, not once for every block.
+    pub(super) fn may_have_record(&self, searched: usize, terminator: Option<&[u8]>) -> bool {
         let (bytes, is_last) = self.bytes();
-        if self.is_begun {
-            return Ok(true);
-        }
-        if !is_last && Mark::may_follow(bytes) {
-            return Ok(false);
-        }
-        let mark = Mark::of(bytes);
-        self.refuse_utf16(mark)?;
-        if let Some(encoding) = unmarked_utf16(bytes) {
-            anyhow::bail!(
-                "{} looks like {encoding}, and nothing of it is sent: 'iconv -f {encoding} -t UTF-8' makes UTF-8 of it; \
-                 with -D '' a file is sent as it is",
-                self.name
-            );
-        }
-        self.is_begun = true;
-        self.consume(mark.map_or(0, |mark| mark.bytes().len()));
-        Ok(true)
+        let Some(terminator) = terminator.filter(|_| !is_last && searched >= BLOCK_BYTES) else {
+            return true;
+        };
+        memchr::memmem::find(&bytes[searched.saturating_sub(terminator.len())..], terminator).is_some()
+    }
+
+    /// Leaves the rest unread.
+    pub(super) fn abandon(&mut self) {
+        (self.start, self.is_at_end) = (self.end, true);
+    }
+
+    /// Whether everything is consumed.
+    pub(super) fn is_exhausted(&self) -> bool {
+        self.is_at_end && self.start == self.end
     }
 
     /// What was read and not consumed, and whether nothing follows it.

@@ -5,10 +5,15 @@ use std::time::Duration;
 
 use anyhow::anyhow;
 
+use crate::acls::denial::explain;
 use crate::client::TransactionError;
+use crate::protocol::ErrorCode;
 use crate::types::{parse_duration, print_duration};
 
 use super::feed::Run;
+
+/// How long an abort is waited for after a fatal error, which the coordinator is likely to meet too.
+const ABORT_PATIENCE: Duration = Duration::from_secs(1);
 
 /// When a part of the input is committed: `1000` records, or `10s`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,7 +67,8 @@ impl Run<'_> {
     /// Begins a transaction, where there are to be any.
     pub(super) fn begin(&mut self) -> anyhow::Result<()> {
         if self.feed.commits.is_some() {
-            self.runtime.block_on(self.producer.begin())?;
+            let begun = self.runtime.block_on(self.producer.begin());
+            begun.map_err(|error| self.explain(error))?;
             (self.open.is_open, self.open.since, self.open.records) = (true, None, 0);
         }
         Ok(())
@@ -134,6 +140,7 @@ impl Run<'_> {
                 // Whoever fenced us has ended the transaction.
                 aborted = self.producer.abort() => matches!(aborted, Ok(()) | Err(TransactionError::Fenced { .. })),
                 () = self.interrupt.reached(2) => false,
+                () = self.clock.wait(ABORT_PATIENCE), if self.reporter.has_halted() => false,
             }
         });
         self.say_taken_back(aborted);
@@ -160,6 +167,12 @@ impl Run<'_> {
         let age = self.open.since.map_or(Duration::ZERO, |since| self.clock.elapsed().saturating_sub(since));
         match error {
             TransactionError::Fenced { .. } if age >= commits.timeout => outlasted(commits.timeout),
+            TransactionError::Refused(error)
+                if error.code() == Some(ErrorCode::TransactionalIdAuthorizationFailed) =>
+            {
+                let id = self.transactional_id.as_deref().unwrap_or_default();
+                explain(error, self.cluster.options(), "write", &format!("transactional-id:{id}"))
+            }
             error => error.into(),
         }
     }

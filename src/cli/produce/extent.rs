@@ -1,0 +1,105 @@
+//! How far the input is written when `produce` has to stop, as on a full disk.
+//!
+//! Each partition stops by itself, so the written lines need not be a prefix of the input. The report names the last line up
+//! to which nothing is missing, and then what is written behind it.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use crate::client::Delivery;
+
+use super::report::Places;
+
+/// So many ranges of lines are listed; more are described by partition.
+const RANGES_MAX: usize = 10;
+
+/// The records that were acknowledged, and those that the stop has cost.
+#[derive(Debug, Default)]
+pub(super) struct Extent {
+    /// The last acknowledged record of each partition.
+    ends: BTreeMap<(Arc<str>, i32), u64>,
+    /// No more than `buffer.memory` held when it stopped.
+    missing: Vec<Range<u64>>,
+    /// The last of the missing records that the broker may have all the same.
+    last_doubtful: Option<u64>,
+}
+
+impl Extent {
+    pub(super) fn written(&mut self, delivery: &Delivery) {
+        if let Some(run) = delivery.tags.runs().next_back() {
+            self.ends.insert((Arc::clone(&delivery.topic), delivery.partition), run.end - 1);
+        }
+    }
+
+    pub(super) fn missed(&mut self, delivery: &Delivery, maybe_written: bool) {
+        self.missing.extend(delivery.tags.runs());
+        let last = delivery.tags.runs().next_back().map(|run| run.end - 1);
+        self.last_doubtful = self.last_doubtful.max(last.filter(|_| maybe_written));
+    }
+
+    /// `written up to line 7 of stdin`, and further lines where that is not all. `unit` is `line` or `record`.
+    pub(super) fn describe(&mut self, places: &Places, unit: &str) -> (String, Vec<String>) {
+        self.missing.sort_unstable_by_key(|range| range.start);
+        let complete = self.missing.first().map_or(0, |range| range.start - 1);
+        let later = self.written_behind();
+        let summary = match places.find(complete) {
+            Some((name, number)) => format!("written up to {unit} {number} of {name}"),
+            None if later.is_empty() => "nothing is written".to_owned(),
+            None => format!("the first {unit} is not written"),
+        };
+        let mut details = Vec::new();
+        if later.len() > RANGES_MAX {
+            let ends = self.ends.iter().filter(|(_, end)| **end > complete);
+            let ends = ends
+                .map(|((topic, partition), end)| format!("{topic}-{partition} up to {}", places.name(*end)));
+            let ends = ends.collect::<Vec<_>>().join(", ");
+            details.push(format!("these partitions also have their {unit}s behind it: {ends}"));
+        } else if !later.is_empty() {
+            let ranges: Vec<_> = later.iter().map(|range| places.range(range.start, range.end - 1)).collect();
+            details.push(format!("also written, to other partitions: {}", ranges.join(", ")));
+        }
+        if let Some(last) = self.last_doubtful {
+            details.push(format!("further {unit}s up to {} may be written too", places.name(last)));
+        }
+        (summary, details)
+    }
+
+    /// What lies between the missing ranges, which are sorted, up to the last acknowledged record.
+    fn written_behind(&self) -> Vec<Range<u64>> {
+        let end = self.ends.values().max().map_or(0, |last| last + 1);
+        let starts = self.missing.iter().skip(1).map(|range| range.start).chain([end]);
+        let gaps = self.missing.iter().zip(starts).map(|(range, next)| range.end..next.min(end));
+        gaps.filter(|gap| !gap.is_empty()).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn describe(ends: &[u64], missing: impl IntoIterator<Item = (u64, u64)>) -> (String, Vec<String>) {
+        let mut places = Places::default();
+        places.begin(0, "a");
+        places.begin(10, "b");
+        let ends = (0..).zip(ends).map(|(partition, end)| (("t".into(), partition), *end)).collect();
+        let missing = missing.into_iter().map(|(first, last)| first..last + 1).collect();
+        Extent { ends, missing, last_doubtful: None }.describe(&places, "line")
+    }
+
+    #[test]
+    fn the_last_line_before_the_first_missing_one_is_named_with_its_file() {
+        assert_eq!(describe(&[], [(1, 5)]), ("nothing is written".to_owned(), vec![]));
+        assert_eq!(describe(&[10], [(15, 20), (11, 14)]), ("written up to line 10 of a".to_owned(), vec![]));
+        assert_eq!(describe(&[12], [(13, 20)]).0, "written up to line 2 of b");
+    }
+
+    #[test]
+    fn what_other_partitions_took_behind_it_is_named_too() {
+        let (summary, details) = describe(&[4, 16], [(17, 30), (5, 8), (13, 15)]);
+        assert_eq!(summary, "written up to line 4 of a");
+        assert_eq!(details, ["also written, to other partitions: a:9 to b:2, b:6"]);
+        let (_, details) = describe(&[2, 59], (2..40).map(|half| (2 * half, 2 * half)));
+        assert_eq!(details, ["these partitions also have their lines behind it: t-1 up to b:49"]);
+    }
+}

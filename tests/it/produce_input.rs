@@ -1,0 +1,54 @@
+//! What `produce` makes of its input, and what it and its neighbours say when something stands in the way.
+
+mod encodings;
+mod full_disk;
+mod messages;
+mod sizes;
+
+use std::io::{Seek as _, Write as _};
+use std::process::Command;
+
+use tempfile::TempDir;
+
+use crate::serving::{Said, klamm, run};
+
+/// Runs a command with `input` on its stdin.
+fn run_with(command: &mut Command, input: &[u8]) -> Said {
+    let mut file = tempfile::tempfile().unwrap();
+    file.write_all(input).unwrap();
+    file.rewind().unwrap();
+    run(command.stdin(file))
+}
+
+/// A log directory, used without a server.
+struct LogDir(TempDir);
+
+impl LogDir {
+    fn new() -> Self {
+        Self(tempfile::tempdir().unwrap())
+    }
+
+    fn klamm(&self, arguments: &[&str], input: &[u8]) -> Said {
+        run_with(klamm().args(arguments).arg("-d").arg(self.0.path()), input)
+    }
+
+    /// Produces `input`, which must succeed; returns what was said.
+    #[track_caller]
+    fn produce(&self, arguments: &[&str], input: &[u8]) -> String {
+        let said = self.klamm(&[&["produce"], arguments].concat(), input);
+        assert_eq!(said.code, Some(0), "{arguments:?}: {said:?}");
+        said.err
+    }
+
+    #[track_caller]
+    fn consume(&self, topic: &str, format: &str) -> String {
+        self.klamm(&["consume", topic, "-e", "-f", format], b"").well()
+    }
+}
+
+/// The words of the command that `said` suggests behind `klamm`, up to the end of its line or quotes.
+#[track_caller]
+fn suggested<'a>(said: &'a str, command: &str) -> Vec<&'a str> {
+    let start = said.find(&format!("klamm {command}")).unwrap_or_else(|| panic!("no {command} in {said}"));
+    said[start..].split(['\'', '\n']).next().unwrap().split(' ').skip(1).collect()
+}

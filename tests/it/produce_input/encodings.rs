@@ -1,0 +1,88 @@
+//! Only lines of text are guessed at; everything else is bytes.
+
+use super::LogDir;
+
+#[test]
+fn bytes_between_other_delimiters_than_line_ends_are_never_taken_for_an_encoding() {
+    let dir = LogDir::new();
+    let cases: [(&[&str], &[u8], &str); 10] = [
+        (&["-D", "\\0"], b"x\0y\0", "=78|=79|"),
+        (&["-D", "\\0"], b"\xff\xfe\0\xef\xbb\xbf\0", "=fffe|=efbbbf|"),
+        (&["-D", "\\0"], b"\xef\xbb\xbfa\0", "=efbbbf61|"),
+        (&["-D", ";"], b"\xfe\xff;a;", "=feff|=61|"),
+        (&["-D", "\\n\\0"], b"a\0b\0\n\0", "=61006200|"),
+        (&["-K", "\\0"], b"k\0v\0\n\0\n", "6b=7600|=|"),
+        (&["-D", ""], b"a\0b\0", "=61006200|"),
+        (&["-f", "%k\\0%v\\0"], b"k\0v\0", "6b=76|"),
+        (&["-f", "%k:%V{big8}%v\\n"], b"\xff\xfe:\x01v\n", "fffe=76|"),
+        (&["-f", "%v"], b"\xef\xbb\xbfa", "=efbbbf61|"),
+    ];
+    for (index, (flags, input, expected)) in cases.into_iter().enumerate() {
+        let topic = format!("t{index}");
+        assert_eq!(dir.produce(&[&[topic.as_str()], flags].concat(), input), "", "{flags:?}");
+        assert_eq!(dir.consume(&topic, "%k{hex}=%v{hex}|"), expected, "{flags:?}");
+    }
+}
+
+#[test]
+fn a_mark_is_skipped_before_lines_and_before_a_format_that_begins_with_digits() {
+    let dir = LogDir::new();
+    dir.produce(&["t", "-D", "\\r\\n"], b"\xef\xbb\xbfa\r\n");
+    dir.produce(&["t", "-f", "%V:%v"], b"\xef\xbb\xbf1:b");
+    assert_eq!(dir.consume("t", "%v|"), "a|b|");
+}
+
+#[test]
+fn compressed_and_binary_files_are_sent_as_lines_with_one_warning_that_says_what_they_are() {
+    let dir = LogDir::new();
+    for (input, words) in [
+        (&b"\x1f\x8b\x08\0a\r\nb"[..], "zcat"),
+        (b"\x28\xb5\x2f\xfda\r\nb", "zstdcat"),
+        (b"\x89PNG\r\n\x1a\0", "binary"),
+    ] {
+        let said = dir.produce(&["t"], input);
+        assert!(said.contains(words) && said.lines().count() == 1, "{said}");
+        assert_eq!(dir.produce(&["whole", "-D", ""], input), "");
+    }
+    assert_eq!(dir.consume("t", "%o"), "012345");
+}
+
+#[test]
+fn blank_lines_without_a_key_are_errors_only_before_further_lines() {
+    let dir = LogDir::new();
+    assert_eq!(dir.produce(&["t", "-K", ":"], b"a:1\n\n \n\r\n"), "");
+    assert_eq!(dir.produce(&["t", "-K", ":", "-D", ";"], b"b:2;\n"), "");
+    assert_eq!(dir.produce(&["t", "-f", "%k:%v\\n"], b"c:3\n\n\n"), "");
+    let said = dir.klamm(&["produce", "t", "-K", ":"], b"d:4\n\ne:5\n\n").failed(1);
+    assert!(said.contains("stdin:2: ") && said.contains("1 of 3 records"), "{said}");
+    assert_eq!(dir.consume("t", "%k%v"), "a1b2c3d4e5");
+}
+
+#[test]
+fn a_timestamp_in_seconds_is_kept_and_warned_of_once() {
+    let dir = LogDir::new();
+    let json = b"{\"value\":\"a\",\"timestamp\":1700000000000}\n{\"value\":\"b\",\"timestamp\":1700000000}\n\
+        {\"value\":\"c\",\"timestamp\":1700000001}\n";
+    let text = b"1700000000000 a\n1700000000 b\n1700000001 c\n";
+    for (arguments, input) in [(&["json", "--json"][..], &json[..]), (&["text", "-f", "%T %v\\n"], text)] {
+        let said = dir.produce(arguments, input);
+        assert!(
+            said.contains("stdin:2: ") && said.contains("seconds") && said.lines().count() == 1,
+            "{said}"
+        );
+        assert_eq!(dir.consume(arguments[0], "%T %v\\n").as_bytes(), text);
+    }
+    assert_eq!(dir.produce(&["flag", "--timestamp", "1700000000"], b"a\n"), "");
+}
+
+#[test]
+fn a_password_with_a_blank_at_its_end_is_taken_with_a_warning() {
+    let dir = LogDir::new();
+    let added = dir.klamm(&["users", "add", "anna"], b"sesame \n");
+    assert!(
+        added.code == Some(0) && added.err.contains("blank") && !added.err.contains("sesame"),
+        "{added:?}"
+    );
+    let changed = dir.klamm(&["users", "passwd", "anna"], b"open sesame\r\n");
+    assert!(changed.code == Some(0) && !changed.err.contains("warning"), "{changed:?}");
+}

@@ -1,0 +1,64 @@
+//! On a full disk `produce` ends without waiting for more input, and says how far it got.
+
+use std::collections::BTreeSet;
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::ops::RangeInclusive;
+use std::process::Stdio;
+use std::sync::Arc;
+
+use klamm::storage::Disk;
+use klamm::storage::disk::DiskSpace;
+use klamm::storage::hostile::HostileDisk;
+
+use crate::harness::TestBroker;
+use crate::serving::{klamm, run};
+
+fn keyed_lines(numbers: RangeInclusive<u64>) -> Vec<u8> {
+    numbers.flat_map(|number| format!("{number}:{:100}\n", "").into_bytes()).collect()
+}
+
+/// Produces until the disk is full; returns what was said, and the numbers of the lines that are in the topic.
+async fn fill(partitions: i32) -> (String, BTreeSet<u64>) {
+    // 64 MiB of a large disk are kept for the node's own files.
+    let space = |free_bytes: u64| DiskSpace { total_bytes: 1 << 40, usable_bytes: (64 << 20) + free_bytes };
+    let disk = HostileDisk::new();
+    disk.set_space(space(600_000));
+    let wrapped = Arc::clone(&disk);
+    let broker = TestBroker::on(1, &[], move |_| Arc::<HostileDisk>::clone(&wrapped) as Arc<dyn Disk>).await;
+    broker.connect().create_topic("t", partitions, &[]).await;
+    let address = broker.node().ready().listeners[0].to_string();
+    let commands = tokio::task::spawn_blocking(move || {
+        let mut command = klamm();
+        command.args(["produce", "t", "-K", ":", "--report", "-X", "batch.size=20000", "-b", &address]);
+        let mut child =
+            command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        let (mut stdin, stdout) = (child.stdin.take().unwrap(), child.stdout.take().unwrap());
+        stdin.write_all(&keyed_lines(1..=100)).unwrap();
+        let mut reports = BufReader::new(stdout).lines();
+        assert_eq!(reports.by_ref().take(100).count(), 100);
+        disk.set_space(space(0));
+        // The command may end before it has read everything; the input stays open.
+        let _ = stdin.write_all(&keyed_lines(101..=5_000));
+        let reported = 100 + reports.count();
+        let ended = child.wait_with_output().unwrap();
+        assert_eq!(ended.status.code(), Some(1));
+        let keys = run(klamm().args(["consume", "t", "-e", "-f", "%k\\n", "-b", &address])).well();
+        assert_eq!(keys.lines().count(), reported);
+        (String::from_utf8(ended.stderr).unwrap(), keys.lines().map(|key| key.parse().unwrap()).collect())
+    });
+    commands.await.unwrap()
+}
+
+#[tokio::test]
+async fn the_one_error_names_the_line_up_to_which_nothing_is_missing() {
+    for partitions in [1, 5] {
+        let (said, written) = fill(partitions).await;
+        let complete = (1..=5_000).take_while(|number| written.contains(number)).count();
+        assert!(said.contains("the disk is full") && said.matches("error").count() == 1, "{said}");
+        assert!(said.contains(&format!("written up to line {complete} of stdin\n")), "{complete}: {said}");
+        match written.len() > complete {
+            true => assert!(said.contains(&format!("stdin:{}", written.last().unwrap())), "{said}"),
+            false => assert_eq!(said.lines().count(), 1, "{said}"),
+        }
+    }
+}
