@@ -55,9 +55,9 @@ class Floor:
 def built() -> Path:
     """The program, built anew where it has changed."""
     target = ROOT / "target/floor"
-    command = ["cargo", "build", "-q", "--release", "--locked", "--target-dir", str(target)]
+    command = ["cargo", "build", "-q", "--release", "--locked", "--example", "floor", "--target-dir", str(target)]
     subprocess.run(command, check=True, cwd=HERE / "floor")
-    return target / "release/floor"
+    return target / "release/examples/floor"
 
 
 def create(broker: Any, topic: str) -> None:
