@@ -208,12 +208,6 @@ impl Query {
         Ok(self.first(record.value, || variables(topic, record), is_true)?.is_some())
     }
 
-    /// As [`Query::test`]; false where that fails.
-    #[must_use]
-    pub fn holds(&self, topic: &str, record: &RecordRef<'_>) -> bool {
-        self.test(topic, record).unwrap_or(false)
-    }
-
     /// What it finds in `value`: text as it is, anything else as JSON; `None` where it finds nothing, or `value` is no JSON.
     ///
     /// # Errors

@@ -144,6 +144,10 @@ async fn read(connection: &Connection, topic: &TopicName, output: &mut Output) -
                 "{partition}: the counts at offsets {from}-{} are already deleted",
                 to.saturating_sub(1)
             )),
+            Pulled::Warning(partition, text) => output.warn(format_args!("{partition}: {text}")),
+            Pulled::Damage(partition, text) | Pulled::Failure(partition, text) => {
+                anyhow::bail!("{partition}: {text}")
+            }
             Pulled::Failed(partition, error) => anyhow::bail!("{partition}: {error}"),
         }
     }

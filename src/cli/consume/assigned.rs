@@ -300,7 +300,7 @@ fn advance(places: &mut Places, pulled: Pulled) {
         Pulled::Ended(partition) | Pulled::Failed(partition, _) => {
             return drop(places.insert(partition, None));
         }
-        Pulled::Delayed(..) => return,
+        Pulled::Delayed(..) | Pulled::Warning(..) | Pulled::Damage(..) | Pulled::Failure(..) => return,
     };
     if let Some(Some(place)) = places.get_mut(&partition) {
         (place.start, place.start_epoch) = (start, Some(epoch).filter(|epoch| *epoch >= 0));

@@ -54,6 +54,15 @@ impl Notices {
             }
             Pulled::MadeAgain { partition, topic_id } => self.made_again(partition, *topic_id, output),
             Pulled::Delayed(partition, error) => self.delayed(partition, error, output),
+            Pulled::Warning(partition, text) => output.warn(format_args!("{partition}: {text}")),
+            Pulled::Damage(partition, text) => {
+                self.has_damage = true;
+                output.error(format_args!("{partition}: {text}"));
+            }
+            Pulled::Failure(partition, text) => {
+                self.has_failed = true;
+                output.error(format_args!("{partition}: {text}"));
+            }
             Pulled::Failed(partition, error) => self.failed(partition, error, output),
         }
     }

@@ -78,6 +78,12 @@ pub enum Pulled {
     /// A partition cannot be read for now, which may pass: it is tried on. Only a patient consumer says so
     /// ([`ConsumerOptions::is_patient`]).
     Delayed(TopicPartition, ClientError),
+    /// Something in a log directory is odd; reading goes on.
+    Warning(TopicPartition, String),
+    /// Records in a log directory are damaged or missing; reading goes on behind them.
+    Damage(TopicPartition, String),
+    /// Something in a log directory could not be read; reading goes on, and the result is incomplete.
+    Failure(TopicPartition, String),
     /// A partition cannot be read on.
     Failed(TopicPartition, ConsumeError),
 }

@@ -133,6 +133,7 @@ async fn read_assigned(
                 told.push(error.to_string());
             }
             Pulled::Failed(_, error) => told.push(error.to_string()),
+            Pulled::Warning(_, text) | Pulled::Damage(_, text) | Pulled::Failure(_, text) => told.push(text),
         }
     }
     (values, told)
