@@ -7,12 +7,17 @@ use crate::exit::{Exit, block_on};
 use crate::output::Output;
 use crate::partitions::Partitions;
 
+use super::csv::Row;
 use super::show::{Which, views};
 use super::source::Source;
 
 /// Print the committed offsets of groups, to save them or to copy them to another cluster.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
+In CSV, names are quoted by RFC 4180 where they need it. A name that a spreadsheet would take for a formula (it begins with \
+=, +, - or @) is quoted and gets an apostrophe in front. 'klamm groups reset --from-file' takes that away again; Kafka's \
+tool does not.
+
 Examples:
   klamm groups export billing > billing.json
   klamm groups export --all --csv > offsets.csv
@@ -53,8 +58,9 @@ pub(super) fn run(args: &ExportArgs, output: &mut Output) -> anyhow::Result<Exit
                 }
                 if args.csv {
                     // Kafka's tool expects the group's name where it is given several, and only there.
-                    let group = if views.len() > 1 { format!("{},", view.group) } else { String::new() };
-                    output.line(format_args!("{group}{topic},{number},{}", committed.offset))?;
+                    let group = (views.len() > 1).then(|| view.group.clone());
+                    Row { group, topic: topic.to_owned(), partition: number, offset: committed.offset }
+                        .print(output)?;
                 } else {
                     output.json(&json!({
                         "group": view.group,

@@ -1,11 +1,13 @@
 //! `klamm groups`: consumer groups and share groups, who is in them, how far they are, and moving or forgetting their offsets.
 
 mod ask;
+mod csv;
 mod delete;
 mod export;
 mod held;
 mod in_flight;
 mod lag;
+mod offsets_file;
 mod plan;
 mod reset;
 mod show;
@@ -18,7 +20,7 @@ use clap::Subcommand;
 
 pub(crate) use ask::describe;
 pub(crate) use delete::delete_group;
-pub use plan::parse_file as read_offsets;
+pub use offsets_file::parse_file as read_offsets;
 pub(crate) use view::MemberView;
 
 use crate::exit::Exit;

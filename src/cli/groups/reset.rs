@@ -7,14 +7,16 @@ use anyhow::bail;
 
 use crate::args::Connection;
 use crate::client::{Committed, Group, Identity};
-use crate::exit::{Exit, block_on, usage};
+use crate::exit::{Exit, bad_file, block_on, usage};
 use crate::output::{Output, Table};
 use crate::partitions::{Partitions, expand};
 use crate::protocol::ErrorCode;
 use crate::saved;
 use crate::types::{Clock, SystemClock, TopicName, TopicPartition, parse_duration, parse_time};
 
-use super::plan::{Change, FileOffsets, Target, parse_file};
+use super::csv::Row;
+use super::offsets_file::{FileOffsets, parse_file};
+use super::plan::{Change, Target};
 use super::source::Source;
 use super::view::GroupView;
 
@@ -130,7 +132,8 @@ impl To {
             Target::TimeMs(now_ms - duration_ms(text).map_err(|error| wrong("by-duration", &error))?)
         } else if let Some(file) = &self.from_file {
             let text = saved::read(file)?;
-            let found = parse_file(&text, group).map_err(|error| wrong("from-file", &error))?;
+            let name = if file.as_os_str() == "-" { "standard input".into() } else { file.to_string_lossy() };
+            let found = parse_file(&text, group).map_err(|error| bad_file(format!("{name}: {error}")))?;
             return Ok(Wish::File(found));
         } else if self.to_earliest {
             Target::Earliest
@@ -166,6 +169,12 @@ pub(super) fn run(args: &ResetArgs, output: &mut Output) -> anyhow::Result<Exit>
     if let Wish::File(FileOffsets { of: Some(of), .. }) = &wish {
         output.say(format_args!(
             "the file has the offsets of group {of}; they are used for group {}",
+            args.group
+        ));
+    }
+    if let Wish::File(FileOffsets { similar: Some(similar), .. }) = &wish {
+        output.warn(format_args!(
+            "the lines of group '{similar}' are not used: its name differs from '{}' by quotes or blanks",
             args.group
         ));
     }
@@ -378,7 +387,8 @@ fn show(args: &ResetArgs, changes: &[Change], output: &mut Output) -> anyhow::Re
             object["executed"] = args.execute.into();
             output.json(&object)?;
         } else if args.csv {
-            output.line(format_args!("{topic},{partition},{offset}"))?;
+            Row { group: None, topic: topic.clone(), partition: *partition, offset: *offset }
+                .print(output)?;
         } else {
             let current = current.map(|current| current.to_string()).unwrap_or_default();
             let lag = (end - offset).max(0).to_string();

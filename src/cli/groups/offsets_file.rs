@@ -1,0 +1,221 @@
+//! The file of `groups reset --from-file`: JSON lines, or CSV.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::Deserialize;
+
+use super::csv::{Row, SEPARATORS, named_separator, unescaped};
+use crate::client::Committed;
+use crate::observe::printable;
+use crate::types::{TopicName, TopicPartition};
+
+/// A line of `groups export`, or of `groups lag --json`.
+#[derive(Debug, Deserialize)]
+struct Line {
+    group: Option<String>,
+    topic: String,
+    partition: i32,
+    #[serde(alias = "current")]
+    offset: Option<i64>,
+    #[serde(default)]
+    leader_epoch: Option<i32>,
+    #[serde(default)]
+    metadata: Option<String>,
+}
+
+impl From<Row> for Line {
+    fn from(Row { group, topic, partition, offset }: Row) -> Self {
+        Self { group, topic, partition, offset: Some(offset), leader_epoch: None, metadata: None }
+    }
+}
+
+/// The lines that say something, with their numbers.
+type Lines = Vec<(usize, Line)>;
+
+/// Offsets of a group, as a file has them.
+#[derive(Debug, Default)]
+pub struct FileOffsets {
+    pub offsets: BTreeMap<TopicPartition, Committed>,
+    /// Whose they are in the file, where that is another group.
+    pub of: Option<String>,
+    /// A group whose lines were passed over, and whose name differs from the wanted one only by quotes or blanks.
+    pub similar: Option<String>,
+}
+
+/// Reads what `groups export` wrote, or Kafka's CSV: `topic,partition,offset`, `group,topic,partition,offset`. Where the
+/// file has one group, `group` stands in its place; where it has several, the lines of others are passed over.
+///
+/// # Errors
+/// What is wrong with it, and in which line; or which groups it has, where `group` is none of several.
+pub fn parse_file(text: &str, group: &str) -> Result<FileOffsets, String> {
+    let lines = parse_lines(text, group)?;
+    let groups: BTreeSet<&str> = lines.iter().filter_map(|(_, line)| line.group.as_deref()).collect();
+    let is_one = groups.len() == 1;
+    if groups.len() > 1 && !groups.contains(group) && lines.iter().all(|(_, line)| line.group.is_some()) {
+        let names: Vec<&str> = groups.into_iter().collect();
+        return Err(format!("the file has offsets of the groups {}, but none of {group}", names.join(", ")));
+    }
+    let of = groups.first().filter(|of| is_one && **of != group).map(|of| (*of).to_owned());
+    let is_similar = |name: &&&str| **name != group && name.trim().trim_matches('"') == group;
+    let similar = groups.iter().find(is_similar).filter(|_| !is_one).map(|name| (*name).to_owned());
+    let mut offsets = BTreeMap::new();
+    for (number, line) in lines {
+        let at = |why: String| format!("line {number}: {why}");
+        let Line { group: of, topic, partition, offset, leader_epoch, metadata } = line;
+        // What was never committed has nothing to go back to.
+        let Some(offset) = offset else { continue };
+        if !is_one && of.is_some_and(|of| of != group) {
+            continue;
+        }
+        let topic = TopicName::new(&topic).map_err(|error| at(error.to_string()))?;
+        if partition < 0 || offset < 0 {
+            return Err(at("partition and offset are numbers from 0".to_owned()));
+        }
+        let partition = TopicPartition::new(topic, partition);
+        let committed = Committed {
+            offset,
+            leader_epoch: leader_epoch.unwrap_or(-1),
+            metadata: metadata.unwrap_or_default(),
+        };
+        if offsets.insert(partition.clone(), committed).is_some() {
+            return Err(at(format!("{partition} is given twice")));
+        }
+    }
+    Ok(FileOffsets { offsets, of, similar })
+}
+
+/// Earlier versions wrote names without quoting them, so `"a",t,0,5` may be of the group `a` or of `"a"`. Where a file
+/// can be read in both ways, the reading that has `group` is taken; where both have it, the one that export writes
+/// exactly like this.
+fn parse_lines(text: &str, group: &str) -> Result<Lines, String> {
+    let has_group = |lines: &Lines| lines.iter().any(|(_, line)| line.group.as_deref() == Some(group));
+    let unquoted = unquoted_lines(text, group);
+    let is_from_spreadsheet = unquoted.is_none() || text.contains("\r\n");
+    let (mut lines, is_exact) = match standard_lines(text) {
+        Ok(read) => read,
+        Err(error) => return unquoted.ok_or(error),
+    };
+    if let Some(unquoted) = unquoted.filter(has_group)
+        && !(is_exact && has_group(&lines))
+    {
+        return Ok(unquoted);
+    }
+    // A spreadsheet saves an escaped name without its quotes.
+    if is_from_spreadsheet && !is_exact && !has_group(&lines) {
+        let names = lines.iter_mut().filter_map(|(_, line)| line.group.as_mut());
+        names.filter(|name| unescaped(name) == group).for_each(|name| group.clone_into(name));
+    }
+    Ok(lines)
+}
+
+/// JSON and RFC 4180; and whether every line is exactly as `groups export --csv` writes it.
+fn standard_lines(mut text: &str) -> Result<(Lines, bool), String> {
+    let (mut lines, mut number, mut is_exact) = (Vec::new(), 1, true);
+    let mut separators = SEPARATORS.to_vec();
+    while !text.is_empty() {
+        let at = |why: String| format!("line {number}: {why}");
+        let (first, mut rest) = text.split_once('\n').unwrap_or((text, ""));
+        let first = first.trim_end_matches('\r');
+        if first.trim_start().starts_with('{') {
+            let line = serde_json::from_str(first.trim()).map_err(|error| at(error.to_string()))?;
+            lines.push((number, line));
+            is_exact = false;
+        } else if let Some(separator) = named_separator(first) {
+            separators.retain(|other| *other != separator);
+            separators.insert(0, separator);
+            is_exact = false;
+        } else {
+            let row;
+            (row, rest) = match Row::read(text, &separators) {
+                Ok(read) => read,
+                Err(why) => (Some(Row::unquoted(first).ok_or_else(|| at(why))?), rest),
+            };
+            let source = &text[..text.len() - rest.len()];
+            is_exact &= row.as_ref().is_some_and(|row| row.text() == source.trim_end_matches('\n'));
+            lines.extend(row.map(|row| (number, row.into())));
+        }
+        number += text[..text.len() - rest.len()].matches('\n').count();
+        text = rest;
+    }
+    Ok((lines, is_exact))
+}
+
+/// The file as earlier versions wrote it, if it can be one: nothing is quoted, and control characters are escaped.
+fn unquoted_lines(text: &str, group: &str) -> Option<Lines> {
+    let escaped = printable(group);
+    let read = |(index, line): (usize, &str)| {
+        let mut row = Row::unquoted(line)?;
+        if row.group.as_deref() == Some(&*escaped) {
+            row.group = Some(group.to_owned());
+        }
+        Some((index + 1, row.into()))
+    };
+    text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()).map(read).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn partition(topic: &str, number: i32) -> TopicPartition {
+        TopicPartition::new(TopicName::new(topic).unwrap(), number)
+    }
+
+    #[test]
+    fn files_of_kafka_and_ours_are_read() {
+        let kafka = "t,0,5\n\"g\",\"u\",1,7\nother,t,1,9\n";
+        let read = parse_file(kafka, "g").unwrap().offsets;
+        assert_eq!(read.len(), 2);
+        assert_eq!((read[&partition("t", 0)].offset, read[&partition("u", 1)].offset), (5, 7));
+        let ours = "{\"group\":\"g\",\"topic\":\"t\",\"partition\":0,\"offset\":5,\"leader_epoch\":2,\"metadata\":\"m\"}\n\
+                    {\"group\":\"g\",\"topic\":\"t\",\"partition\":1,\"current\":6,\"lag\":3}\n\
+                    {\"group\":\"g\",\"topic\":\"t\",\"partition\":2,\"current\":null}\n\n";
+        let read = parse_file(ours, "g").unwrap().offsets;
+        let first = Committed { offset: 5, leader_epoch: 2, metadata: "m".to_owned() };
+        assert_eq!((&read[&partition("t", 0)], read[&partition("t", 1)].offset, read.len()), (&first, 6, 2));
+    }
+
+    #[test]
+    fn the_one_group_of_a_file_gives_way_to_the_one_that_is_named_and_one_of_several_does_not() {
+        let json = "{\"group\":\"old\",\"topic\":\"t\",\"partition\":0,\"offset\":5}\n";
+        for one in [json, "old,t,0,5\n"] {
+            let read = parse_file(one, "new").unwrap();
+            assert_eq!((read.offsets[&partition("t", 0)].offset, read.of.as_deref()), (5, Some("old")));
+            assert_eq!(parse_file(one, "old").unwrap().of, None);
+        }
+        let several = "old,t,0,5\nother,t,0,6\n";
+        assert_eq!(parse_file(several, "other").unwrap().offsets[&partition("t", 0)].offset, 6);
+        let error = parse_file(several, "new").unwrap_err();
+        assert!(error.contains("old, other") && error.contains("new"), "{error}");
+    }
+
+    #[test]
+    fn what_spreadsheets_save_is_read_as_kafkas_file() {
+        let clean = parse_file("g,t,0,5\ng,t,1,7\n", "g").unwrap().offsets;
+        for saved in [
+            "g;t;0;5\r\ng;t;1;7\r\n",
+            "g\tt\t0\t5\r\n\"g\"\tt\t1\t7",
+            "Group;Topic;Partition;Offset\n;;;\ng;t;0;5;;\ng;t;1;7;;\n",
+            "group,topic,partition,offset\n,,,\ng,t,0,5,\ng,t,1,7,\n",
+        ] {
+            assert_eq!(parse_file(saved, "g").unwrap().offsets, clean, "{saved:?}");
+        }
+        // A separator of spreadsheets may be part of a name.
+        assert_eq!(parse_file("a;b,t,0,5", "a;b").unwrap().of, None);
+    }
+
+    #[test]
+    fn a_wrong_line_is_named_by_its_number() {
+        for (text, what) in [
+            ("t,0,5\nt,0", "line 2: topic,partition,offset"),
+            ("t,x,5", "line 1: \"x\""),
+            ("t,0,-1", "line 1: partition and offset"),
+            ("a b,0,1", "line 1: "),
+            ("{\"topic\":\"t\"}", "line 1: "),
+            ("t,0,1\nt,0,2", "line 2: t-0 is given twice"),
+        ] {
+            let error = parse_file(text, "g").unwrap_err();
+            assert!(error.starts_with(what), "{error}");
+        }
+    }
+}
