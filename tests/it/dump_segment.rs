@@ -14,6 +14,7 @@ fn dump(args: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_klamm"))
         .arg("dump-segment")
         .args(args)
+        .env_remove("KLAMM_DIR")
         .current_dir(root())
         .output()
         .unwrap()
@@ -265,5 +266,6 @@ fn wrong_usage_and_missing_files_are_told_apart() {
     assert_eq!(missing.status.code(), Some(1));
     assert!(stderr(&missing).contains("no-such-folder/00000000000000000000.log"), "{}", stderr(&missing));
     let unknown = dump(&["Cargo.toml"]);
+    assert_eq!(unknown.status.code(), Some(1));
     assert!(stderr(&unknown).contains("Ignoring unknown file Cargo.toml"), "{}", stderr(&unknown));
 }

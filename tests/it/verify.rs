@@ -648,5 +648,5 @@ async fn a_directory_in_use_is_not_repaired() {
         Command::new(env!("CARGO_BIN_EXE_klamm")).args(["verify", "--repair"]).arg(&root).output().unwrap();
     assert_eq!(output.status.code(), Some(1));
     let said = String::from_utf8(output.stderr).unwrap();
-    assert!(said.contains("is in use by a broker: stop it before it is repaired"), "{said}");
+    assert!(said.contains("is in use by another process") && said.contains("stop it before"), "{said}");
 }

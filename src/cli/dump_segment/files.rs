@@ -1,30 +1,32 @@
-//! From paths to lines: finds the files, reads each by its kind, and keeps count of what is wrong.
+//! From paths to lines: reads each file by its kind, and keeps count of what is wrong.
 
 use std::fmt;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use indicatif::ProgressBar;
 
+use crate::consume::Conditions;
 use crate::dump_segment::KafkaOptions;
-use crate::dump_segment::indexes;
+use crate::dump_segment::coverage::Coverage;
 use crate::dump_segment::json::JsonLines;
-use crate::dump_segment::lines::{BatchLine, Field, Lines, Target};
+use crate::dump_segment::lines::{Field, Lines, Target};
 use crate::dump_segment::range::Range;
+use crate::dump_segment::restore::Restore;
+use crate::dump_segment::targets::Found;
 use crate::dump_segment::text::KafkaLines;
+use crate::dump_segment::{batches, indexes};
 use crate::exit::Exit;
 use crate::output::Output;
-use crate::query::Query;
-use crate::record::{BatchError, BatchRef, InflateLimits, LegacyMessage, MAGIC, Scratch, advance_sequence};
-use crate::schemas::{Decoded, Decoder};
+use crate::record::{InflateLimits, Scratch, advance_sequence};
+use crate::schemas::Decoder;
 use crate::storage::checkpoint;
-use crate::storage::disk::{Disk, read_small};
-use crate::storage::inspect::{
-    BatchScan, Content, OffsetIndexFile, RawBatch, ScanFault, TransactionIndexFile,
-};
+use crate::storage::disk::Disk;
+use crate::storage::inspect::{Content, TransactionIndexFile};
 use crate::storage::producer_snapshot;
-use crate::types::{Offset, TopicPartition};
+use crate::storage::verify::RegularFiles;
+use crate::types::Offset;
 
 /// A batch that a broker took may inflate far: memory is taken for one record at a time.
 pub(super) const LIMITS: InflateLimits = InflateLimits { floor_bytes: 4 << 30, ratio: 1_000 };
@@ -41,52 +43,6 @@ pub(super) fn progress(disk: &dyn Disk, targets: &[Target], output: &Output) -> 
     (total >= PROGRESS_BYTES_MIN).then(|| output.progress_bytes(total, "reading"))
 }
 
-/// What the system says of a file that is not there.
-fn missing() -> io::Error {
-    nix::errno::Errno::ENOENT.into()
-}
-
-/// The files below `path` in the order in which they are read; a file stands for itself. Names that are none of
-/// Kafka's are given to `ignored`.
-pub(super) fn targets(
-    disk: &dyn Disk,
-    path: &Path,
-    ignored: &mut dyn FnMut(&Path),
-) -> io::Result<Vec<Target>> {
-    let Ok(entries) = disk.list(path) else {
-        // Not a folder. Whether it exists is found out when it is opened.
-        let content = path.file_name().and_then(|name| Content::of(name.to_str()?));
-        let Some(content) = content else {
-            disk.stat(path)?.ok_or_else(missing)?;
-            ignored(path);
-            return Ok(Vec::new());
-        };
-        let folder = std::path::absolute(path)?;
-        let folder = folder.parent().and_then(Path::file_name).and_then(|name| name.to_str());
-        let partition = folder.and_then(TopicPartition::from_dir_name);
-        return Ok(vec![Target { path: path.to_owned(), content, partition }]);
-    };
-    let name = std::path::absolute(path)?;
-    let partition = name.file_name().and_then(|name| name.to_str()).and_then(TopicPartition::from_dir_name);
-    let mut files = Vec::new();
-    let mut folders = Vec::new();
-    for entry in entries {
-        let path = path.join(&entry.name);
-        match Content::of(&entry.name) {
-            _ if entry.is_folder => folders.push(path),
-            Some(Content::Lock) => {}
-            Some(content) => files.push(Target { path, content, partition: partition.clone() }),
-            None => ignored(&path),
-        }
-    }
-    files.sort_by(|a, b| a.content.place().cmp(&b.content.place()).then_with(|| a.path.cmp(&b.path)));
-    folders.sort();
-    for folder in folders {
-        files.extend(targets(disk, &folder, ignored)?);
-    }
-    Ok(files)
-}
-
 /// One run of the command.
 pub(super) struct Dump<'o> {
     pub(super) disk: Arc<dyn Disk>,
@@ -94,43 +50,57 @@ pub(super) struct Dump<'o> {
     pub(super) output: &'o mut Output,
     pub(super) verify_index_only: bool,
     pub(super) index_sanity_check: bool,
-    deep: bool,
-    max_bytes: Option<u64>,
-    range: Range,
+    pub(super) deep: bool,
+    /// A folder stands for its logs alone: entries of other files would pass for records.
+    only_batches: bool,
+    pub(super) max_bytes: Option<u64>,
+    pub(super) range: Range,
     /// Reads records by their schemas.
     pub(super) decoder: Option<Decoder>,
     /// `--where`.
-    pub(super) conditions: Vec<Query>,
+    pub(super) conditions: Option<Conditions>,
+    /// Where records are printed without what tells good ones from bad ones.
+    pub(super) restore: Option<Restore>,
     pub(super) scratch: Scratch,
     /// Only where stdout is no terminal: there the lines themselves show that it goes on.
-    progress: Option<ProgressBar>,
+    pub(super) progress: Option<ProgressBar>,
     is_damaged: bool,
     has_failed: bool,
+}
+
+/// How things are printed.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Form {
+    pub(super) json: bool,
+    /// Control characters are not escaped on a terminal either.
+    pub(super) raw: bool,
 }
 
 impl<'o> Dump<'o> {
     pub(super) fn new(
         disk: Arc<dyn Disk>,
         options: &KafkaOptions,
-        json: bool,
+        Form { json, raw }: Form,
         range: Range,
         output: &'o mut Output,
     ) -> Self {
-        let records = options.records();
+        let records = options.records(output.is_terminal() && !raw);
         let deep = options.deep_iteration || records.contents;
         let lines: Box<dyn Lines> =
             if json { Box::new(JsonLines::new(records, deep)) } else { Box::new(KafkaLines::new(records)) };
         Self {
-            disk,
+            disk: RegularFiles::on(disk),
             lines,
             output,
             verify_index_only: options.verify_index_only,
             index_sanity_check: options.index_sanity_check,
             deep,
+            only_batches: json && deep && !options.verify_index_only && !options.index_sanity_check,
             max_bytes: options.max_bytes,
             range,
             decoder: None,
-            conditions: Vec::new(),
+            conditions: None,
+            restore: (json && deep && records.skip_metadata).then(Restore::default),
             scratch: Scratch::new(),
             progress: None,
             is_damaged: false,
@@ -139,189 +109,48 @@ impl<'o> Dump<'o> {
     }
 
     pub(super) fn run(mut self, paths: &[PathBuf]) -> anyhow::Result<Exit> {
-        let mut found = Vec::new();
-        for path in paths {
-            let output = &mut *self.output;
-            let mut ignored =
-                |path: &Path| output.say(format_args!("Ignoring unknown file {}", path.display()));
-            match targets(&*self.disk, path, &mut ignored) {
-                Ok(targets) if targets.is_empty() && path.is_dir() => {
-                    self.failed(format_args!("{}: it has no files of a log directory", path.display()));
-                }
-                Ok(targets) => found.extend(targets),
-                Err(error) => self.failed(format_args!("{}: {error}", path.display())),
-            }
+        let found = Found::at(&*self.disk, paths, self.only_batches, self.output);
+        for path in &found.ignored {
+            self.output.say(format_args!("Ignoring unknown file {}", path.display()));
         }
         if !self.output.is_terminal() {
-            self.progress = progress(&*self.disk, &found, self.output);
+            self.progress = progress(&*self.disk, &found.targets, self.output);
         }
-        for target in found {
-            self.file(&target)?;
+        let mut coverage = Coverage::new(Arc::clone(&self.disk), &found.folders, &found.targets);
+        for (index, target) in found.targets.iter().enumerate() {
+            self.lines.begin(self.output, target)?;
+            let dumped = match target.content.holds_batches() {
+                true => batches::log(&mut self, target, &found.targets[index + 1..], &mut coverage),
+                false => self.content(target),
+            };
+            match dumped {
+                Err(Fault::Output(error)) => return Err(error.into()),
+                Err(Fault::Condition(error)) => return Err(error),
+                Err(Fault::File(error)) => self.failed(format_args!("{target}: {error}")),
+                Ok(()) => {}
+            }
         }
         self.progress.iter().for_each(ProgressBar::finish_and_clear);
-        Ok(if self.is_damaged { Exit::Damage } else { Exit::failed_if(self.has_failed) })
-    }
-
-    /// Dumps one file. Errors are those of stdout; what is wrong with the file is said.
-    fn file(&mut self, target: &Target) -> anyhow::Result<()> {
-        self.lines.begin(self.output, target)?;
-        match self.content(target) {
-            Err(Fault::Output(error)) => Err(error.into()),
-            Err(Fault::File(error)) => {
-                self.failed(format_args!("{target}: {error}"));
-                Ok(())
-            }
-            Ok(()) => Ok(()),
+        if self.max_bytes.is_none() {
+            self.is_damaged |= coverage.report(&self.range.offsets(), self.output);
         }
+        if let Some(restore) = &self.restore {
+            self.is_damaged |= restore.report(self.output);
+        }
+        if let Some(conditions) = &mut self.conditions {
+            conditions.report(self.output);
+        }
+        Ok(if self.is_damaged { Exit::Damage } else { Exit::failed_if(self.has_failed || found.has_failed) })
     }
 
     fn content(&mut self, target: &Target) -> Result<(), Fault> {
         match target.content {
-            Content::Log(_) | Content::MetadataSnapshot(..) | Content::Bootstrap => self.log(target),
             Content::OffsetIndex(base) => indexes::offset_index(self, target, base),
             Content::TimeIndex(base) => indexes::time_index(self, target, base),
             Content::TransactionIndex(base) => self.transaction_index(target, base),
             Content::ProducerSnapshot(_) => self.producer_snapshot(target),
             _ => self.small_file(target),
         }
-    }
-
-    fn log(&mut self, target: &Target) -> Result<(), Fault> {
-        let bytes_max = self.max_bytes.unwrap_or(u64::MAX);
-        let from = self.first_position(target);
-        let mut scan = BatchScan::open(&*self.disk, &target.path, from, bytes_max)?;
-        let mut order = Order::default();
-        loop {
-            match scan.next() {
-                Ok(Some(raw)) => {
-                    self.entry(target, &raw, &mut order)?;
-                    self.progress.iter().for_each(|bar| bar.inc(raw.bytes.len() as u64));
-                }
-                Ok(None) => break,
-                Err(ScanFault::Io(error)) => return Err(error.into()),
-                Err(fault) => {
-                    self.damage(format_args!("{target}: {fault}"));
-                    break;
-                }
-            }
-        }
-        if scan.bytes_left() > 0 && self.max_bytes.is_none() {
-            self.lines.trailing(self.output, target, scan.bytes_left()).map_err(Fault::Output)?;
-            let (count, position) = (scan.bytes_left(), scan.position());
-            self.damage(format_args!(
-                "{target}: position {position}: {count} bytes are not a complete batch"
-            ));
-        }
-        order.tell(target, self.output);
-        Ok(())
-    }
-
-    /// Where to begin for the first offset that is asked for: by the index beside the log, if there is a sound one.
-    fn first_position(&self, target: &Target) -> u64 {
-        let (Content::Log(base), Some(first)) = (target.content, self.range.first_offset()) else { return 0 };
-        let index = OffsetIndexFile::read(&*self.disk, &target.path.with_extension("index"), base);
-        match index {
-            Ok(index) if index.sanity_fault().is_none() => index.position_before(first),
-            _ => 0,
-        }
-    }
-
-    fn entry(&mut self, target: &Target, raw: &RawBatch<'_>, order: &mut Order) -> Result<(), Fault> {
-        let read = match raw.frame() {
-            Ok(frame) if frame.magic == MAGIC => match raw.batch() {
-                Ok(batch) => self.batch(target, raw.position, &batch, order)?,
-                Err(error) => Err(error),
-            },
-            Ok(_) => match LegacyMessage::first(raw.bytes) {
-                Ok(message) => self.legacy(target, raw.position, &message)?,
-                Err(error) => Err(error),
-            },
-            Err(error) => Err(error),
-        };
-        if let Err(error) = read {
-            self.damage(format_args!("{target}: position {}: {error}", raw.position));
-        }
-        Ok(())
-    }
-
-    fn batch(
-        &mut self,
-        target: &Target,
-        position: u64,
-        batch: &BatchRef<'_>,
-        order: &mut Order,
-    ) -> Result<Result<(), BatchError>, Fault> {
-        let checked = batch.check_crc();
-        let line = BatchLine { position, batch: *batch, is_valid: checked.is_ok() };
-        if let Some(last) = order.batch(batch) {
-            let base = batch.header.base_offset;
-            self.damage(format_args!("{target}: position {position}: offset {base} follows {last}"));
-        }
-        if !self.range.may_touch(&batch.header) {
-            return Ok(checked);
-        }
-        self.lines.batch(self.output, target, &line).map_err(Fault::Output)?;
-        if let Err(error) = &checked {
-            self.damage(format_args!("{target}: position {position}: {error}"));
-        }
-        if !self.deep {
-            return Ok(Ok(()));
-        }
-        let mut records = match batch.records(&LIMITS, &mut self.scratch) {
-            Ok(records) => records,
-            Err(error) => return Ok(Err(error)),
-        };
-        while let Some(record) = records.next() {
-            let record = match record {
-                Ok(record) => record,
-                Err(error) => return Ok(Err(error)),
-            };
-            order.record(record.offset);
-            if !self.range.has_record(record.offset, record.timestamp_ms) {
-                continue;
-            }
-            let decoded = match self.decoder.as_mut().map(|decoder| decoder.decode(&record)).transpose() {
-                Ok(decoded) => decoded.unwrap_or_default(),
-                // It is shown as it is.
-                Err(why) => {
-                    self.output.error(format_args!("{target}: offset {}: {why}", record.offset));
-                    self.has_failed = true;
-                    Decoded::default()
-                }
-            };
-            let record = decoded.over(&record);
-            let topic = target.partition.as_ref().map_or("", |partition| partition.topic.as_str());
-            if self.conditions.iter().all(|condition| condition.holds(topic, &record)) {
-                self.lines.record(self.output, target, &line, &record).map_err(Fault::Output)?;
-            }
-        }
-        Ok(Ok(()))
-    }
-
-    fn legacy(
-        &mut self,
-        target: &Target,
-        position: u64,
-        message: &LegacyMessage<'_>,
-    ) -> Result<Result<(), BatchError>, Fault> {
-        if !self.range.has_record(message.offset, message.timestamp_ms) {
-            return Ok(Ok(()));
-        }
-        self.lines.legacy_batch(self.output, target, position, message).map_err(Fault::Output)?;
-        if !message.is_valid() {
-            self.damage(format_args!("{target}: position {position}: CRC-32 mismatch"));
-        }
-        if !self.deep {
-            return Ok(Ok(()));
-        }
-        let mut printed = Ok(());
-        let read = message.for_each(&LIMITS, &mut self.scratch, |inner| {
-            if printed.is_ok() {
-                printed = self.lines.legacy_record(self.output, target, inner);
-            }
-        });
-        printed.map_err(Fault::Output)?;
-        Ok(read)
     }
 
     fn transaction_index(&mut self, target: &Target, base: Offset) -> Result<(), Fault> {
@@ -399,13 +228,15 @@ impl<'o> Dump<'o> {
     }
 
     fn small_bytes(&self, target: &Target) -> Result<Vec<u8>, Fault> {
-        let stat = self.disk.stat(&target.path)?.ok_or_else(missing)?;
-        if stat.len > SMALL_FILE_BYTES_MAX {
-            let error = format!("{} bytes are too many for such a file", stat.len);
-            return Err(io::Error::other(error).into());
+        let file = target.open(&*self.disk)?;
+        let len = file.len()?;
+        if len > SMALL_FILE_BYTES_MAX {
+            return Err(io::Error::other(format!("{len} bytes are too many for such a file")).into());
         }
-        let bytes = read_small(&*self.disk, &target.path)?;
-        Ok(bytes.ok_or_else(missing)?)
+        let mut bytes = vec![0; len as usize];
+        let filled = file.read_at(&mut bytes, 0)?;
+        bytes.truncate(filled);
+        Ok(bytes)
     }
 
     pub(super) fn print(&mut self, target: &Target, fields: &[(&str, Field)]) -> Result<(), Fault> {
@@ -417,7 +248,7 @@ impl<'o> Dump<'o> {
         self.output.error(what);
     }
 
-    fn failed(&mut self, what: fmt::Arguments<'_>) {
+    pub(super) fn failed(&mut self, what: fmt::Arguments<'_>) {
         self.has_failed = true;
         self.output.error(what);
     }
@@ -427,6 +258,8 @@ impl<'o> Dump<'o> {
 pub(super) enum Fault {
     /// Stdout takes no more: the command ends.
     Output(io::Error),
+    /// `--where` cannot be decided for any record: the command ends.
+    Condition(anyhow::Error),
     /// The file cannot be read: the next one is dumped.
     File(io::Error),
 }
@@ -440,38 +273,6 @@ impl From<io::Error> for Fault {
 impl From<io::ErrorKind> for Fault {
     fn from(kind: io::ErrorKind) -> Self {
         Self::File(kind.into())
-    }
-}
-
-/// The offsets of one log, in the order in which they come by.
-#[derive(Default)]
-struct Order {
-    last_of_batch: Option<Offset>,
-    last_record: Option<Offset>,
-    gaps: Vec<(Offset, Offset)>,
-}
-
-impl Order {
-    /// Notes a batch; the offset that it should come after, where it does not.
-    fn batch(&mut self, batch: &BatchRef<'_>) -> Option<Offset> {
-        let last = self.last_of_batch.replace(batch.header.last_offset());
-        last.filter(|&last| batch.header.base_offset <= last)
-    }
-
-    fn record(&mut self, offset: Offset) {
-        let last = self.last_record.replace(offset);
-        self.gaps.extend(last.filter(|last| last.next() != offset).map(|last| (last, offset)));
-    }
-
-    /// Says where offsets are missing: cleaning leaves such gaps, and so does loss.
-    fn tell(&self, target: &Target, output: &mut Output) {
-        if self.gaps.is_empty() {
-            return;
-        }
-        output.say(format_args!("Non-consecutive offsets in {target}"));
-        for (last, next) in &self.gaps {
-            output.say(format_args!("  {last} is followed by {next}"));
-        }
     }
 }
 

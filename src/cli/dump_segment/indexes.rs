@@ -6,6 +6,7 @@ use crate::record::{BatchError, LegacyMessage, NO_TIMESTAMP, Scratch};
 use crate::storage::inspect::{
     BatchScan, OFFSET_ENTRY_SIZE, OffsetIndexFile, RawBatch, ScanFault, TIME_ENTRY_SIZE, TimeIndexFile,
 };
+use crate::storage::place::{Suffix, file_name};
 use crate::types::Offset;
 
 const PASSED: &str = "passed sanity check";
@@ -19,7 +20,7 @@ pub(super) fn offset_index(dump: &mut Dump<'_>, target: &Target, base: Offset) -
     if dump.index_sanity_check {
         return sanity(dump, target, index.sanity_fault());
     }
-    let mut log = open_log(dump, target);
+    let mut log = open_log(dump, target, base);
     let mut mismatches = Vec::new();
     for (slot, entry) in index.entries.iter().enumerate() {
         // No entry points at the beginning of its log: this one is the first zero of an index that was made and
@@ -59,7 +60,7 @@ pub(super) fn time_index(dump: &mut Dump<'_>, target: &Target, base: Offset) -> 
         return sanity(dump, target, times.sanity_fault());
     }
     let offsets = OffsetIndexFile::read(&*dump.disk, &target.path.with_extension("index"), base).ok();
-    let mut log = open_log(dump, target);
+    let mut log = open_log(dump, target, base);
     let mut findings = Findings::default();
     let mut previous_ms = NO_TIMESTAMP;
     for (slot, entry) in times.entries.iter().enumerate() {
@@ -99,8 +100,8 @@ fn sanity(dump: &mut Dump<'_>, target: &Target, fault: Option<String>) -> Result
 }
 
 /// The log of an index; without it the index is shown but not compared.
-fn open_log(dump: &mut Dump<'_>, target: &Target) -> Option<BatchScan> {
-    let path = target.path.with_extension("log");
+fn open_log(dump: &mut Dump<'_>, target: &Target, base: Offset) -> Option<BatchScan> {
+    let path = target.path.with_file_name(file_name(base, Suffix::Log));
     match BatchScan::open(&*dump.disk, &path, 0, u64::MAX) {
         Ok(scan) => Some(scan),
         Err(error) => {

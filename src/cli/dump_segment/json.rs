@@ -10,6 +10,7 @@ use serde_json::{Map, Value, json};
 use crate::dump_segment::decode::{Control, RecordDecoder, Shown, control};
 use crate::dump_segment::lines::{BatchLine, Entry, Field, Lines, RecordOptions, Target};
 use crate::format::json::write_string;
+use crate::format::terminal::escape_json;
 use crate::output::Output;
 use crate::record::{Codec, ControlKey, ControlType, Headers, LegacyMessage, RecordRef, TimestampType};
 use crate::types::Offset;
@@ -25,6 +26,10 @@ pub(super) struct JsonLines {
 impl JsonLines {
     pub(super) fn new(options: RecordOptions, deep: bool) -> Self {
         Self { options, deep, line: Vec::new() }
+    }
+
+    fn print(&self, out: &mut Output) -> io::Result<()> {
+        if self.options.escapes { out.write_all(&escape_json(&self.line)) } else { out.write_all(&self.line) }
     }
 
     /// An object that begins with the partition, where the folder names one.
@@ -131,7 +136,7 @@ impl Lines for JsonLines {
             object.boolean("valid", line.is_valid);
         }
         object.end();
-        out.write_all(&self.line)
+        self.print(out)
     }
 
     fn legacy_batch(
@@ -179,7 +184,7 @@ impl Lines for JsonLines {
             object.boolean("valid", message.is_valid());
         }
         object.end();
-        out.write_all(&self.line)
+        self.print(out)
     }
 
     fn entry(&mut self, out: &mut Output, target: &Target, entry: Entry<'_>) -> io::Result<()> {
@@ -201,6 +206,10 @@ impl Lines for JsonLines {
     }
 
     fn trailing(&mut self, out: &mut Output, target: &Target, count: u64) -> io::Result<()> {
+        // It would pass for a record; stderr says it too.
+        if self.deep {
+            return Ok(());
+        }
         out.json(&json!({"file": target.to_string(), "invalid_bytes_at_end": count}))
     }
 }

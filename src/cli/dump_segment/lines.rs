@@ -3,13 +3,15 @@
 
 use std::fmt;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use crate::dump_segment::decode::RecordDecoder;
 use crate::output::Output;
 use crate::record::{BatchRef, LegacyMessage, RecordRef};
+use crate::storage::disk::{Access, Disk, DiskFile};
 use crate::storage::inspect::Content;
-use crate::types::TopicPartition;
+use crate::types::{Offset, TopicPartition};
 
 /// The file that is being dumped.
 #[derive(Debug, Clone)]
@@ -19,6 +21,34 @@ pub(super) struct Target {
     pub(super) content: Content,
     /// By the folder's name, where it is a partition's.
     pub(super) partition: Option<TopicPartition>,
+    /// Its name is not Kafka's for this content, so the files beside it need not belong to it.
+    pub(super) is_renamed: bool,
+    /// What came out of it, where it is a pipe.
+    pub(super) copy: Option<Arc<dyn DiskFile>>,
+}
+
+impl Target {
+    /// A file that has its own name.
+    pub(super) fn new(path: PathBuf, content: Content, partition: Option<TopicPartition>) -> Self {
+        Self { path, content, partition, is_renamed: false, copy: None }
+    }
+
+    pub(super) fn open(&self, disk: &dyn Disk) -> io::Result<Arc<dyn DiskFile>> {
+        self.copy.clone().map_or_else(|| disk.open(&self.path, Access::Read), Ok)
+    }
+
+    /// The base offset, where it is a log that has its own name.
+    pub(super) fn segment(&self) -> Option<Offset> {
+        match self.content {
+            Content::Log(base) if !self.is_renamed => Some(base),
+            _ => None,
+        }
+    }
+
+    /// Empty for the working directory.
+    pub(super) fn folder(&self) -> &Path {
+        self.path.parent().unwrap_or(Path::new(""))
+    }
 }
 
 impl fmt::Display for Target {
@@ -43,6 +73,8 @@ pub(super) struct RecordOptions {
     /// `--skip-record-metadata`: nothing but those.
     pub(super) skip_metadata: bool,
     pub(super) decoder: RecordDecoder,
+    /// Control characters are escaped: stdout is a terminal, and there is no `--raw`.
+    pub(super) escapes: bool,
 }
 
 /// One value of an entry that is neither batch nor record.

@@ -3,6 +3,8 @@
 //! Reads only. Damage is said on stderr with file and position, the rest is dumped all the same, and the exit
 //! code is 3.
 
+mod batches;
+mod coverage;
 mod decode;
 mod files;
 mod indexes;
@@ -11,25 +13,30 @@ mod java_text;
 mod json;
 mod lines;
 mod range;
+mod restore;
+mod runs;
 mod summary;
+mod targets;
 mod text;
+mod transactions;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::client::ClientConfig;
+use crate::consume::Conditions;
 pub use crate::dump_segment::decode::DecoderClass;
 use crate::dump_segment::decode::RecordDecoder;
-use crate::dump_segment::files::Dump;
+use crate::dump_segment::files::{Dump, Form};
 use crate::dump_segment::lines::RecordOptions;
 use crate::dump_segment::range::{Bound, Range};
 use crate::exit::{Exit, usage};
 use crate::output::Output;
-use crate::query::Query;
 use crate::runtime::Runtime;
 use crate::schemas::{Decoder, RegistryArgs};
 use crate::storage::{Disk, RealDisk};
 use crate::types::{Clock, SystemClock};
+use crate::verify::paths;
 
 /// Show the content of the files of a log directory.
 ///
@@ -38,13 +45,23 @@ use crate::types::{Clock, SystemClock};
 /// it. The default output is that of kafka-dump-log, whose options are accepted. Nothing is locked or written; a
 /// directory may be in use.
 ///
-/// Damage goes to stderr, and the exit code is 3: a wrong checksum, a malformed batch, an index entry that points to
-/// the wrong place.
+/// A file of another name, a pipe, and - for standard input are recognised by their content. A pipe is copied to a
+/// temporary file first.
+///
+/// Damage goes to stderr, and the exit code is 3: a wrong checksum, a malformed or incomplete batch, an index entry that
+/// points to the wrong place, offsets missing from a folder that compaction cannot explain. The dump goes on at the next
+/// intact batch.
+///
+/// With --print-data-log --skip-record-metadata --json the output is input for 'klamm produce --json'. It leaves out
+/// records of corrupt batches, of aborted transactions and of those that are still open, and counts them on stderr. Use
+/// 'set -o pipefail' to see the exit code.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   klamm dump-segment /var/lib/klamm/orders-0/00000000000000000000.log --print-data-log
   klamm dump-segment /var/lib/klamm/orders-0 --summary
+  klamm dump-segment -d /var/lib/klamm orders --summary
+  zcat segment.log.gz | klamm dump-segment - --print-data-log
   klamm dump-segment /var/lib/klamm/orders-0 --deep-iteration --from 1000 --to 1010
   klamm dump-segment /var/lib/klamm/orders-0 --print-data-log --json --from @-15m | jq .value
   klamm dump-segment /var/lib/klamm/orders-0 --print-data-log --schemas http://localhost:8081 --where '.id == 7'
@@ -52,23 +69,32 @@ Examples:
     klamm produce --json orders
   klamm dump-segment --cluster-metadata-decoder --files /var/lib/klamm/__cluster_metadata-0/00000000000000000000.log")]
 pub struct Args {
-    /// Files, or folders of files
-    #[arg(value_name = "PATH", required_unless_present = "files")]
+    /// Files, folders of files, or - for standard input; with -d also topics, and paths in that directory [default: all of it]
+    #[arg(value_name = "PATH")]
     paths: Vec<PathBuf>,
 
     /// The same, separated by commas
     #[arg(long, value_name = "FILE,…", value_delimiter = ',')]
     files: Vec<PathBuf>,
 
-    /// One JSON object a line: batches, or their records with --deep-iteration or --print-data-log
+    /// The log directory to read [env: KLAMM_DIR]
+    #[arg(short, long, value_name = "DIR")]
+    dir: Option<PathBuf>,
+
+    /// One JSON object a line: batches, or their records with --deep-iteration or --print-data-log; then a folder stands
+    /// for its logs alone
     #[arg(long)]
     json: bool,
+
+    /// Do not escape control characters in records on a terminal; pipes and files never get them escaped
+    #[arg(long)]
+    raw: bool,
 
     /// A table of segments instead of their content
     #[arg(long, conflicts_with_all = ["deep_iteration", "print_data_log"])]
     summary: bool,
 
-    /// Only records from this offset or time on
+    /// Only records from this offset or time on; a time of day such as @09:30 is today, in UTC
     #[arg(long, value_name = "OFFSET|@TIME", allow_hyphen_values = true)]
     from: Option<String>,
 
@@ -168,7 +194,7 @@ impl KafkaOptions {
         }
     }
 
-    fn records(&self) -> RecordOptions {
+    fn records(&self, escapes: bool) -> RecordOptions {
         let decoder = self.decoder();
         let any_class = self.key_decoder_class.is_some() || self.value_decoder_class.is_some();
         let is_plain = matches!(decoder, RecordDecoder::Plain { .. });
@@ -176,6 +202,7 @@ impl KafkaOptions {
             contents: self.print_data_log || any_class || !is_plain,
             skip_metadata: self.skip_record_metadata,
             decoder,
+            escapes,
         }
     }
 }
@@ -190,20 +217,21 @@ pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
         text.as_deref().map(|text| Bound::parse(text, now_ms)).transpose().map_err(usage)
     };
     let range = Range { from: bound(&args.from)?, to: bound(&args.to)? };
-    let paths: Vec<PathBuf> = args.paths.into_iter().chain(args.files).collect();
+    let names: Vec<PathBuf> = args.paths.into_iter().chain(args.files).collect();
+    let paths = paths::resolve(args.dir.as_slice(), &names);
+    if paths.is_empty() {
+        return Err(usage("name files or folders, or a log directory with '-d DIR'"));
+    }
     if args.summary {
         return summary::run(&paths, args.json, output);
     }
-    let conditions = args
-        .conditions
-        .iter()
-        .map(|text| Query::compile(text).map_err(|why| usage(format!("'--where {text}': {why}"))));
-    let conditions = conditions.collect::<anyhow::Result<_>>()?;
+    let conditions = Conditions::compile(&args.conditions)?;
     let runtime = Runtime::new(1)?;
     let registry =
         args.registry.named().map(|_| args.registry.registry(&ClientConfig::default())).transpose()?;
-    let mut dump = Dump::new(RealDisk::new(), &args.kafka, args.json, range, output);
-    dump.conditions = conditions;
+    let mut dump =
+        Dump::new(RealDisk::new(), &args.kafka, Form { json: args.json, raw: args.raw }, range, output);
+    dump.conditions = Some(conditions).filter(|conditions| !conditions.is_empty());
     dump.decoder = registry.map(|registry| Decoder::new(registry, runtime.handle().clone()));
     dump.run(&paths)
 }
@@ -223,5 +251,5 @@ pub fn dump_all(disk: Arc<dyn Disk>, path: &Path, json: bool, output: &mut Outpu
         cluster_metadata_decoder: is_of("__cluster_metadata"),
         ..KafkaOptions::default()
     };
-    Dump::new(disk, &options, json, Range::default(), output).run(&[path.to_owned()])
+    Dump::new(disk, &options, Form { json, raw: false }, Range::default(), output).run(&[path.to_owned()])
 }

@@ -49,6 +49,15 @@ impl Range {
             && !self.to.is_some_and(|to| to.is_at_or_before(header.base_offset, i64::MIN))
     }
 
+    /// The offsets that may be in it.
+    pub(super) fn offsets(&self) -> std::ops::Range<Offset> {
+        let end = match self.to {
+            Some(Bound::Offset(offset)) => offset,
+            _ => Offset(i64::MAX),
+        };
+        self.first_offset().unwrap_or(Offset::ZERO)..end
+    }
+
     /// The offset before which nothing is shown.
     pub(super) fn first_offset(&self) -> Option<Offset> {
         match self.from {

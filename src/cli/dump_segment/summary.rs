@@ -3,17 +3,22 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use jiff::Timestamp;
 use serde_json::json;
 
-use crate::dump_segment::files::{progress, targets};
+use crate::dump_segment::coverage::{Coverage, Seen};
+use crate::dump_segment::files::progress;
 use crate::dump_segment::lines::Target;
+use crate::dump_segment::range::Range;
+use crate::dump_segment::targets::Found;
 use crate::exit::Exit;
 use crate::output::{Output, Table};
 use crate::record::{BatchError, BatchRef, Codec, LegacyMessage, MAGIC, NO_TIMESTAMP};
 use crate::storage::disk::{Disk, RealDisk};
-use crate::storage::inspect::{BatchScan, RawBatch, ScanFault};
+use crate::storage::inspect::{LogWalk, RawBatch, Step};
+use crate::storage::verify::RegularFiles;
 use crate::types::{ByteSize, Offset};
 
 /// What is counted of one log.
@@ -35,12 +40,12 @@ struct Segment {
 }
 
 impl Segment {
-    fn entry(&mut self, raw: &RawBatch<'_>) {
+    fn entry(&mut self, raw: &RawBatch<'_>, is_intact: bool) {
         self.batches += 1;
         self.bytes += raw.bytes.len() as u64;
         let seen = match raw.frame() {
             Ok(frame) if frame.magic == MAGIC => {
-                raw.batch().and_then(|batch| self.batch(raw.position, &batch))
+                raw.batch().and_then(|batch| self.batch(raw.position, &batch, is_intact))
             }
             Ok(_) => LegacyMessage::first(raw.bytes).map(|message| self.legacy(raw.position, &message)),
             Err(error) => Err(error),
@@ -50,7 +55,7 @@ impl Segment {
         }
     }
 
-    fn batch(&mut self, position: u64, batch: &BatchRef<'_>) -> Result<(), BatchError> {
+    fn batch(&mut self, position: u64, batch: &BatchRef<'_>, is_intact: bool) -> Result<(), BatchError> {
         let header = &batch.header;
         self.offsets(position, header.base_offset, header.last_offset());
         self.timestamp(header.base_timestamp_ms);
@@ -62,7 +67,7 @@ impl Segment {
         }
         self.control_batches += u64::from(header.is_control());
         self.transactional_batches += u64::from(header.is_transactional() && !header.is_control());
-        batch.check_crc()
+        if is_intact { Ok(()) } else { batch.check_crc() }
     }
 
     fn legacy(&mut self, position: u64, message: &LegacyMessage<'_>) {
@@ -102,18 +107,10 @@ impl Segment {
 
 /// Prints a row for each log below the paths.
 pub(super) fn run(paths: &[PathBuf], json: bool, output: &mut Output) -> anyhow::Result<Exit> {
-    let disk = RealDisk::new();
-    let mut logs = Vec::new();
-    let mut has_failed = false;
-    for path in paths {
-        match targets(&*disk, path, &mut |_| {}) {
-            Ok(targets) => logs.extend(targets.into_iter().filter(|target| target.content.holds_batches())),
-            Err(error) => {
-                has_failed = true;
-                output.error(format_args!("{}: {error}", path.display()));
-            }
-        }
-    }
+    let disk: Arc<dyn Disk> = RegularFiles::on(RealDisk::new());
+    let Found { targets: mut logs, folders, mut has_failed, .. } = Found::at(&*disk, paths, true, output);
+    logs.retain(|target| target.content.holds_batches());
+    let mut coverage = Coverage::new(Arc::clone(&disk), &folders, &logs);
     let progress = progress(&*disk, &logs, output);
     let mut table = Table::new([
         "FILE",
@@ -131,14 +128,15 @@ pub(super) fn run(paths: &[PathBuf], json: bool, output: &mut Output) -> anyhow:
     let (mut rows, mut filled) = (Vec::new(), BTreeSet::new());
     let mut is_damaged = false;
     for log in &logs {
-        let segment = match read(&*disk, log, |bytes| progress.iter().for_each(|bar| bar.inc(bytes))) {
-            Ok(segment) => segment,
-            Err(error) => {
-                has_failed = true;
-                output.error(format_args!("{log}: {error}"));
-                continue;
-            }
-        };
+        let segment =
+            match read(&*disk, log, &mut coverage, |bytes| progress.iter().for_each(|bar| bar.inc(bytes))) {
+                Ok(segment) => segment,
+                Err(error) => {
+                    has_failed = true;
+                    output.error(format_args!("{log}: {error}"));
+                    continue;
+                }
+            };
         is_damaged |= !segment.damage.is_empty();
         if json {
             output.json(&as_json(log, &segment))?;
@@ -153,6 +151,7 @@ pub(super) fn run(paths: &[PathBuf], json: bool, output: &mut Output) -> anyhow:
         }
     }
     progress.iter().for_each(|bar| bar.finish_and_clear());
+    is_damaged |= coverage.report(&Range::default().offsets(), output);
     // Among partitions with records, those without would be all there is to see.
     let all = rows.len();
     rows.retain(|(folder, _)| filled.is_empty() || filled.contains(folder));
@@ -164,27 +163,40 @@ pub(super) fn run(paths: &[PathBuf], json: bool, output: &mut Output) -> anyhow:
     Ok(if is_damaged { Exit::Damage } else { Exit::failed_if(has_failed) })
 }
 
-fn read(disk: &dyn Disk, log: &Target, mut advance: impl FnMut(u64)) -> io::Result<Segment> {
-    let mut scan = BatchScan::open(disk, &log.path, 0, u64::MAX)?;
-    let mut segment = Segment::default();
-    loop {
-        match scan.next() {
-            Ok(Some(raw)) => {
-                segment.entry(&raw);
+fn read(
+    disk: &dyn Disk,
+    log: &Target,
+    coverage: &mut Coverage,
+    mut advance: impl FnMut(u64),
+) -> io::Result<Segment> {
+    let mut walk = LogWalk::new(log.open(disk)?, 0, u64::MAX)?;
+    let place = coverage.folder_of(log);
+    if let Some((folder, base)) = place {
+        walk = walk.within(base, folder.logs_after(base).next());
+    }
+    let (mut segment, mut seen) = (Segment::default(), Seen::default());
+    while let Some(step) = walk.next()? {
+        match step {
+            Step::Entry { raw, is_intact } => {
+                segment.entry(&raw, is_intact);
                 advance(raw.bytes.len() as u64);
+                match (raw.batch(), raw.last_offset()) {
+                    (Ok(batch), _) if is_intact => seen.batch(&batch.header),
+                    (_, Ok(last)) if is_intact => seen.legacy(log.segment().unwrap_or(last), last),
+                    _ => {}
+                }
             }
-            Ok(None) => break,
-            Err(ScanFault::Io(error)) => return Err(error),
-            Err(fault) => {
-                segment.damage.push(fault.to_string());
-                break;
-            }
+            Step::Unreadable(bytes) if bytes.is_tail && coverage.is_active(log) => {}
+            Step::Unreadable(bytes) => segment.damage.push(bytes.to_string()),
         }
     }
-    if scan.bytes_left() > 0 {
-        let (count, position) = (scan.bytes_left(), scan.position());
-        segment.damage.push(format!("position {position}: {count} bytes are not a complete batch"));
+    if let Some(((_, named), first)) =
+        place.zip(segment.first_offset).filter(|((_, named), first)| first < named)
+    {
+        segment.damage.push(format!("it begins with offset {first}, but its name says {named}"));
     }
+    seen.is_damaged = !segment.damage.is_empty();
+    coverage.add(log, seen);
     Ok(segment)
 }
 

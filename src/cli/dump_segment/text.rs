@@ -2,10 +2,13 @@
 
 use std::io::{self, Write};
 
+use serde_json::Value;
+
 use crate::dump_segment::decode::{Control, Shown, control};
 use crate::dump_segment::java_json;
 use crate::dump_segment::java_text::java_text;
 use crate::dump_segment::lines::{BatchLine, Entry, Field, Lines, RecordOptions, Target};
+use crate::format::terminal::{escape_json, escape_text};
 use crate::output::Output;
 use crate::record::{Codec, ControlKey, ControlType, LegacyMessage, RecordRef, TimestampType};
 use crate::storage::inspect::Content;
@@ -21,6 +24,27 @@ impl KafkaLines {
         Self { options }
     }
 
+    /// Writes what a client or a file's name chose.
+    fn text(&self, out: &mut Output, text: &[u8]) -> io::Result<()> {
+        if self.options.escapes { out.write_all(&escape_text(text)) } else { out.write_all(text) }
+    }
+
+    fn show(&self, out: &mut Output, shown: &Shown<'_>) -> io::Result<()> {
+        match shown {
+            Shown::Text(text) => self.text(out, text.as_bytes()),
+            Shown::Json(value) => self.json(out, value),
+        }
+    }
+
+    fn json(&self, out: &mut Output, value: &Value) -> io::Result<()> {
+        if !self.options.escapes {
+            return java_json::write(out, value);
+        }
+        let mut json = Vec::new();
+        java_json::write(&mut json, value)?;
+        out.write_all(&escape_json(&json))
+    }
+
     fn contents(
         &self,
         out: &mut Output,
@@ -32,12 +56,12 @@ impl KafkaLines {
         let mut prefix = if self.options.skip_metadata { "| " } else { " " };
         if let Some(key) = &key {
             write!(out, "{prefix}key: ")?;
-            show(out, key)?;
+            self.show(out, key)?;
             prefix = " ";
         }
         if let Some(value) = &value {
             write!(out, "{prefix}payload: ")?;
-            show(out, value)?;
+            self.show(out, value)?;
         }
         Ok(())
     }
@@ -45,7 +69,7 @@ impl KafkaLines {
 
 impl Lines for KafkaLines {
     fn begin(&mut self, out: &mut Output, target: &Target) -> io::Result<()> {
-        writeln!(out, "Dumping {target}")?;
+        self.text(out, format!("Dumping {target}\n").as_bytes())?;
         match target.content {
             Content::Log(offset) => writeln!(out, "Log starting offset: {offset}"),
             Content::Bootstrap => writeln!(out, "KRaft bootstrap snapshot"),
@@ -109,12 +133,12 @@ impl Lines for KafkaLines {
                 record.sequence,
             )?;
             for (index, header) in record.headers.iter().enumerate() {
-                let comma = if index == 0 { "" } else { "," };
-                write!(out, "{comma}{}", java_text(header.key))?;
+                out.write_all(if index == 0 { b"" } else { b"," })?;
+                self.text(out, java_text(header.key).as_bytes())?;
             }
             out.write_all(b"]")?;
             if header.is_control() {
-                control_record(out, record)?;
+                control_record(self, out, record)?;
             }
         }
         if self.options.contents && !header.is_control() {
@@ -171,24 +195,25 @@ impl Lines for KafkaLines {
 
     fn entry(&mut self, out: &mut Output, _target: &Target, entry: Entry<'_>) -> io::Result<()> {
         for (index, (name, field)) in entry.iter().enumerate() {
-            let space = if index == 0 { "" } else { " " };
-            write!(out, "{space}{name}: ")?;
+            out.write_all(if index == 0 { b"" } else { b" " })?;
+            self.text(out, name.as_bytes())?;
+            out.write_all(b": ")?;
             match field {
                 Field::Number(number) => write!(out, "{number}")?,
                 Field::Optional(number) => optional(out, *number)?,
-                Field::Text(text) => out.write_all(text.as_bytes())?,
+                Field::Text(text) => self.text(out, text.as_bytes())?,
             }
         }
         out.write_all(b"\n")
     }
 
     fn remark(&mut self, out: &mut Output, target: &Target, remark: &str) -> io::Result<()> {
-        writeln!(out, "{target} {remark}.")
+        self.text(out, format!("{target} {remark}.\n").as_bytes())
     }
 
     fn trailing(&mut self, out: &mut Output, target: &Target, count: u64) -> io::Result<()> {
         let name = target.path.file_name().unwrap_or_default().to_string_lossy();
-        writeln!(out, "Found {count} invalid bytes at the end of {name}")
+        self.text(out, format!("Found {count} invalid bytes at the end of {name}\n").as_bytes())
     }
 }
 
@@ -209,14 +234,7 @@ fn timestamp_type(message: &LegacyMessage<'_>) -> &'static str {
     message.timestamp_type().map_or("NoTimestampType", TimestampType::name)
 }
 
-fn show(out: &mut Output, shown: &Shown<'_>) -> io::Result<()> {
-    match shown {
-        Shown::Text(text) => out.write_all(text.as_bytes()),
-        Shown::Json(value) => java_json::write(out, value),
-    }
-}
-
-fn control_record(out: &mut Output, record: &RecordRef<'_>) -> io::Result<()> {
+fn control_record(lines: &KafkaLines, out: &mut Output, record: &RecordRef<'_>) -> io::Result<()> {
     let kind = record.key.and_then(ControlKey::parse).map_or(ControlType::Unknown(-1), |key| key.kind);
     match control(kind, record.value) {
         Ok(Control::End { marker, coordinator_epoch }) => {
@@ -224,7 +242,7 @@ fn control_record(out: &mut Output, record: &RecordRef<'_>) -> io::Result<()> {
         }
         Ok(Control::Message { label, json }) => {
             write!(out, " {label} ")?;
-            java_json::write(out, &json)
+            lines.json(out, &json)
         }
         Ok(Control::Unknown { id }) => write!(out, " controlType: UNKNOWN({id})"),
         Err(why) => write!(out, " controlType: {kind:?} ({why})"),

@@ -27,7 +27,7 @@ pub(super) fn metadata_folder(directory: &Path) -> PathBuf {
 }
 
 /// Reads what the metadata log says; `None` where there is none. A log that cannot be read is a finding too.
-pub(super) fn read(disk: &Arc<dyn Disk>, directory: &Path) -> Option<(Known, Option<Finding>)> {
+pub(crate) fn read(disk: &Arc<dyn Disk>, directory: &Path) -> Option<(Known, Option<Finding>)> {
     const ADVICE: &str = "if --repair fixes nothing else in this folder, replace it with that of a backup or of \
     another controller";
     let folder = metadata_folder(directory);

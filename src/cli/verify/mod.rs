@@ -4,8 +4,9 @@
 //! Reads only, unless it is to repair; a directory may be in use. What a running broker changes under the reader is
 //! looked at again before it is called damage.
 
-mod known;
+pub(crate) mod known;
 mod pass;
+pub(crate) mod paths;
 mod repair;
 mod replicas;
 mod report;
@@ -56,14 +57,19 @@ Examples:
   klamm verify /var/lib/klamm
   klamm verify /data/1 /data/2 --json | jq 'select(.severity == \"damage\")'
   klamm verify /var/lib/klamm/orders-0
+  klamm verify -d /var/lib/klamm orders
   klamm verify /backup/orders-0/00000000000000000000.log && echo sound
   klamm verify /var/lib/klamm --repair
   klamm verify -b kafka1:9092
   klamm verify -b kafka1:9092 orders payments --json")]
 pub struct Args {
-    /// Log directories, folders of partitions, or files in one; with -b topics [default: all]
-    #[arg(value_name = "PATH|TOPIC", required_unless_present = "bootstrap")]
+    /// Log directories, folders of partitions, or files in one; with -b or -d topics [default: all]
+    #[arg(value_name = "PATH|TOPIC")]
     paths: Vec<PathBuf>,
+
+    /// A log directory to check; repeat it for several disks [env: KLAMM_DIR]
+    #[arg(short, long, value_name = "DIR", conflicts_with = "bootstrap")]
+    dir: Vec<PathBuf>,
 
     /// Compare the replicas in this cluster
     #[arg(short, long, value_name = "HOST:PORT[,…]", conflicts_with = "repair")]
@@ -73,7 +79,7 @@ pub struct Args {
     #[arg(long)]
     json: bool,
 
-    /// Repair what can be repaired, and keep what is removed in .kept files. No broker may use the directories
+    /// Repair what can be repaired, and keep what is removed in .kept files. No other process may use the directories
     #[arg(long)]
     repair: bool,
 
@@ -108,15 +114,26 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         output.say(format_args!("no such files: comparing topics of {bootstrap} (KLAMM_BOOTSTRAP)"));
         return compare(args, &bootstrap, output);
     }
+    let paths = paths::resolve(&args.dir, &args.paths);
+    if paths.is_empty() {
+        return Err(usage(
+            "name what to check: paths, a log directory with '-d DIR', or a cluster with '-b HOST:PORT'",
+        ));
+    }
+    if args.dir.is_empty() && args.paths.is_empty() && bootstrap_of_environment().is_some() {
+        return Err(usage(
+            "KLAMM_BOOTSTRAP and KLAMM_DIR are both set: choose with '-b HOST:PORT' or '-d DIR', or unset one",
+        ));
+    }
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let threads = args.threads.unwrap_or(cores);
     let shown = report::Shown { json: args.json, quiet: args.quiet };
     if args.repair {
         let real: Arc<dyn Disk> = RealDisk::new();
-        return repair::run(&real, &args.paths, threads, shown, output);
+        return repair::run(&real, &paths, threads, shown, output);
     }
     let mut pass = Pass::new(threads);
-    for path in &args.paths {
+    for path in &paths {
         pass.add(path);
     }
     let checked = pass.run(output);
@@ -135,8 +152,12 @@ pub fn repair(disk: &Arc<dyn Disk>, path: &Path, output: &mut Output) -> anyhow:
 fn meant_cluster(args: &Args) -> Option<String> {
     let is_topic =
         |path: &PathBuf| !path.exists() && path.to_str().is_some_and(|name| TopicName::new(name).is_ok());
-    let bootstrap = std::env::var("KLAMM_BOOTSTRAP").ok().filter(|list| !list.is_empty())?;
-    (!args.repair && args.paths.iter().all(is_topic)).then_some(bootstrap)
+    let are_topics = !args.paths.is_empty() && args.paths.iter().all(is_topic);
+    bootstrap_of_environment().filter(|_| !args.repair && args.dir.is_empty() && are_topics)
+}
+
+fn bootstrap_of_environment() -> Option<String> {
+    std::env::var("KLAMM_BOOTSTRAP").ok().filter(|list| !list.is_empty())
 }
 
 /// The other half of the command: replicas in a cluster.

@@ -10,8 +10,8 @@ use crate::output::Output;
 use crate::storage::inspect::Content;
 use crate::storage::reader::PartitionFolder;
 use crate::storage::verify::{
-    Counts, Finding, Findings, Known, LogCheck, LogOutcome, Node, Plan, RegularFiles, Severity, State,
-    Surveyed, folder_of, is_log_directory, state_of,
+    Counts, Finding, Findings, Known, LogCheck, LogOutcome, Node, Plan, RegularFiles, Remedy, Severity,
+    State, Surveyed, folder_of, is_log_directory, state_of,
 };
 use crate::storage::{Disk, RealDisk};
 use crate::verify::{known, workers};
@@ -139,6 +139,13 @@ impl Checked {
         self.findings.iter().any(|finding| finding.file == folder && finding.severity == Severity::Note)
     }
 
+    /// What is said of the node's directories that were not given.
+    pub(super) fn absent_directories(&self) -> impl Iterator<Item = &Finding> {
+        let is_absence =
+            |finding: &&Finding| finding.file == self.target && matches!(finding.remedy, Remedy::Person(_));
+        self.findings.iter().filter(|_| self.is_whole).filter(is_absence)
+    }
+
     /// The folders that damage was found in.
     fn damaged_folders(&self) -> HashSet<PathBuf> {
         let damage = self.findings.iter().filter(|finding| finding.severity == Severity::Damage);
@@ -156,6 +163,13 @@ impl Checked {
             (self.damage, self.hidden) = (0, 0);
         }
     }
+}
+
+/// Where a finding is listed. What is wrong with a log comes first: indexes, snapshots and checkpoints that disagree with
+/// it only follow from that.
+fn place(finding: &Finding) -> impl Ord + '_ {
+    let is_of_log = finding.file.extension().is_some_and(|extension| extension == "log");
+    (!is_of_log, &finding.file, finding.position, finding.offset)
 }
 
 /// See the module.
@@ -313,9 +327,7 @@ impl Pass {
             let damage = checked.findings.iter().filter(|finding| finding.severity == Severity::Damage);
             checked.damage = damage.count() as u64;
         }
-        checked
-            .findings
-            .sort_by(|a, b| (&a.file, a.position, a.offset).cmp(&(&b.file, b.position, b.offset)));
+        checked.findings.sort_by(|a, b| place(a).cmp(&place(b)));
         Ok(checked)
     }
 

@@ -80,22 +80,15 @@ struct Place {
 impl Place {
     /// Takes the lock of `directory`, unless this repair has it already.
     fn take(disk: &Arc<dyn Disk>, target: &Path, directory: PathBuf, held: bool) -> anyhow::Result<Self> {
-        let state = state_of(&**disk, &directory)?;
-        let in_use =
-            || format!("{} is in use by a broker: stop it before it is repaired", directory.display());
-        if state == State::Running {
-            bail!(in_use());
-        }
-        let lock = match state {
-            // A copy of some folders is nobody's, and gets no lock file.
-            State::Copy => None,
-            _ if held => None,
-            _ => match disk.lock(&directory.join(LOCK_FILE)) {
-                Ok(lock) => Some(lock),
-                Err(LockError::Held { .. }) => bail!(in_use()),
-                Err(error) => return Err(error.into()),
-            },
+        // A copy of some folders is nobody's, and gets no lock file.
+        let is_copy = state_of(&**disk, &directory)? == State::Copy;
+        let lock = match (!is_copy && !held).then(|| disk.lock(&directory.join(LOCK_FILE))).transpose() {
+            Ok(lock) => lock,
+            Err(error @ LockError::Held { .. }) => bail!("{error}: stop it before the directory is repaired"),
+            Err(error) => return Err(error.into()),
         };
+        // Only under the lock does it stay as it is found.
+        let state = state_of(&**disk, &directory)?;
         Ok(Self { target: target.to_owned(), directory, state, _lock: lock })
     }
 }

@@ -67,6 +67,9 @@ pub(super) fn conclude(
             near(&one.target).display()
         ));
     }
+    for finding in checked.iter().flat_map(Checked::absent_directories) {
+        output.warn(format_args!("{}: {}", near(&finding.file).display(), finding.what));
+    }
     // A wrong path must not pass for a sound directory.
     let is_strange = |one: &&Checked| one.files == 0 && one.counts.batches == 0 && one.damage == 0;
     let strange: Vec<&Checked> = checked.iter().filter(is_strange).collect();

@@ -7,6 +7,7 @@ use super::super::checkpoint::{
     LOG_START_OFFSET_FILE, META_PROPERTIES_FILE, PARTITION_METADATA_FILE, RECOVERY_POINT_FILE,
 };
 
+const SOCKET_FILE: &str = ".klamm.sock";
 /// The digits before a suffix.
 const OFFSET_DIGITS: usize = 20;
 /// The digits of the epoch in a metadata snapshot's name.
@@ -59,6 +60,21 @@ impl Content {
             LOCK_FILE => Self::Lock,
             _ => return Self::of_numbered(name),
         })
+    }
+
+    /// The same for a name that has got a prefix or more suffixes: `old-….log`, `….log.bak`, `….index.2.kept`.
+    #[must_use]
+    pub fn of_renamed(name: &str) -> Option<Self> {
+        let mut digits = name.as_bytes().windows(OFFSET_DIGITS);
+        let name = &name[digits.position(|run| run.iter().all(u8::is_ascii_digit)).unwrap_or(0)..];
+        let ends = name.rmatch_indices(['.', '~']).map(|(at, _)| at);
+        std::iter::once(name.len()).chain(ends).find_map(|end| Self::of(&name[..end]))
+    }
+
+    /// Whether it is the name of the socket that a running klamm keeps in its log directory, and a killed one leaves.
+    #[must_use]
+    pub fn is_socket(name: &str) -> bool {
+        name.starts_with(SOCKET_FILE)
     }
 
     fn of_numbered(name: &str) -> Option<Self> {

@@ -7,6 +7,7 @@
 mod content;
 mod indexes;
 mod scan;
+mod walk;
 
 pub use content::Content;
 pub use indexes::{
@@ -14,3 +15,4 @@ pub use indexes::{
     TransactionIndexFile,
 };
 pub use scan::{BatchScan, RawBatch, ScanFault};
+pub use walk::{LogWalk, Step, Unreadable};

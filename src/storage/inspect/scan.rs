@@ -7,7 +7,7 @@ use std::sync::Arc;
 use thiserror::Error;
 
 use super::super::disk::{Access, Disk, DiskFile};
-use crate::record::{BatchError, BatchFrame, BatchRef, FRAME_SIZE, LOG_OVERHEAD, MAGIC};
+use crate::record::{BatchError, BatchFrame, BatchRef, FRAME_SIZE, LOG_OVERHEAD, LegacyMessage, MAGIC};
 use crate::types::Offset;
 
 /// What is read at once; batches that are larger are read whole.
@@ -56,6 +56,15 @@ impl<'a> RawBatch<'a> {
         BatchRef::first(self.bytes)
     }
 
+    /// Whether its checksum matches, whatever the magic.
+    #[must_use]
+    pub fn is_intact(&self) -> bool {
+        match self.batch() {
+            Ok(batch) => batch.check_crc().is_ok(),
+            Err(_) => LegacyMessage::first(self.bytes).is_ok_and(|message| message.is_valid()),
+        }
+    }
+
     /// Offset of the last record, whatever the magic.
     ///
     /// # Errors
@@ -90,7 +99,17 @@ impl BatchScan {
     pub fn open(disk: &dyn Disk, path: &Path, from: u64, bytes_max: u64) -> io::Result<Self> {
         let file = disk.open(path, Access::Read)?;
         let end = file.len()?.min(bytes_max);
-        Ok(Self { file, position: from.min(end), end, window: Vec::new(), window_at: 0, filled: 0 })
+        Ok(Self::of(file, from, end))
+    }
+
+    /// A scan of `file` from `from` to `end`.
+    pub(super) fn of(file: Arc<dyn DiskFile>, from: u64, end: u64) -> Self {
+        Self { file, position: from.min(end), end, window: Vec::new(), window_at: 0, filled: 0 }
+    }
+
+    /// Goes on from `position` to `end`, also where the scan was over.
+    pub(super) fn restart(&mut self, position: u64, end: u64) {
+        (self.position, self.end) = (position.min(end), end);
     }
 
     /// Goes on at `position`, where a batch must begin. What is in the window already is not read again.

@@ -241,15 +241,19 @@ fn left_over<T: Entry, const N: usize>(
     offset: impl Fn(&T) -> Offset,
 ) -> io::Result<()> {
     let finding = |what: String| Finding::damage(path, what, Remedy::MakeIndex).as_bad_as(severity);
+    let (at, mut beyond) = (entries.position(), None);
     while let Some(entry) = entries.peek()? {
-        // A broker appends to the log first: what it added since is none of ours.
-        if !is_growing {
-            let what = "an entry has a position beyond the end of the log".to_owned();
-            let finding = finding(what).as_bad_as(rest_severity);
-            report.findings.push(finding.at(entries.position()).of(offset(&entry)));
-        }
+        beyond.get_or_insert((offset(&entry), 0)).1 += 1;
         report.entries += 1;
         entries.next();
+    }
+    // A broker appends to the log first: what it added since is none of ours.
+    if let Some((first, count)) = beyond.filter(|_| !is_growing) {
+        let what = match count {
+            1 => "an entry has a position beyond the end of the log".to_owned(),
+            _ => format!("{count} entries have positions beyond the end of the log"),
+        };
+        report.findings.push(finding(what).as_bad_as(rest_severity).at(at).of(first));
     }
     let position = entries.position();
     match entries.tail()? {

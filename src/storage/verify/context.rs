@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use super::compaction::Compaction;
 use super::finding::Severity;
 use crate::METADATA_TOPIC;
 use crate::disk::Disk;
@@ -60,6 +61,7 @@ pub(super) struct Context {
     pub(super) recovery_point: Option<Offset>,
     /// The topic is compacted, or was once.
     pub(super) is_compacted: bool,
+    pub(super) compaction: Compaction,
     /// The log's neighbours and checkpoints are there to be held against it.
     pub(super) is_whole: bool,
 }

@@ -17,6 +17,7 @@ use crate::checkpoint::{
 };
 use crate::disk::Disk;
 use crate::inspect::Content;
+use crate::place::{Suffix, file_name};
 use crate::reader::{FolderKind, PartitionFolder};
 use crate::types::{LeaderEpoch, Offset, TopicPartition};
 
@@ -95,6 +96,7 @@ impl Plan {
                 _ if Content::of(&entry.name).is_some() && disk.is_special(&path)? => {
                     plan.findings.push(Finding::no_file(path, entry.is_folder));
                 }
+                _ if Content::is_socket(&entry.name) && !entry.is_folder => {}
                 _ if entry.is_folder => {
                     let what = "not a partition's folder";
                     plan.findings
@@ -305,6 +307,8 @@ impl Concluding<'_> {
             }
             _ => {}
         }
+        self.last_segments(of(&facts.recovery_points).flatten());
+        self.first_segments(of(&facts.log_starts).flatten(), known);
         if !is_clean {
             return;
         }
@@ -328,6 +332,34 @@ impl Concluding<'_> {
         self.latest_epoch(known.map(|known| known.leader_epoch));
         if let Some(cleaned) = of(&facts.cleaned).flatten().filter(|cleaned| *cleaned > log.end) {
             self.odd(CLEANER_OFFSET_FILE, &format!("{cleaned}, but the log ends at {}", log.end));
+        }
+    }
+
+    /// A log that was cut between two batches, or has lost its last segments, has no damage in its own bytes.
+    fn last_segments(&mut self, flushed: Option<Offset>) {
+        let log = self.log;
+        let Some(flushed) = flushed.filter(|flushed| *flushed > log.end) else { return };
+        let (base, bytes) = log.last_segment.unwrap_or((log.end, 0));
+        let what = format!(
+            "offsets {} to {} were flushed, and are missing at the end of the log",
+            log.end,
+            flushed + -1
+        );
+        let finding = Finding::damage(log.folder.join(file_name(base, Suffix::Log)), what, Remedy::RESTORE);
+        self.findings.push(finding.at(bytes).of(log.end));
+    }
+
+    /// Retention moves the start of the first leader epoch with the log's. Where that is still before the first
+    /// segment, something else has taken segments away; or a crash came between the two.
+    fn first_segments(&mut self, listed: Option<Offset>, known: Option<&Known>) {
+        let log = self.log;
+        let (Some(first), Some(start)) = (log.first_base, log.first_epoch_start.max(listed)) else { return };
+        let is_local = known.and_then(|known| known.topic(self.partition)).is_some() && !log.is_tiered;
+        if start < first && is_local && self.facts.state() != State::Running {
+            let what = format!("offsets {start} to {} are missing before the first segment", first + -1);
+            let finding =
+                Finding::damage(log.folder.join(file_name(first, Suffix::Log)), what, Remedy::RESTORE);
+            self.findings.push(finding.of(start).as_bad_as(self.facts.severity()));
         }
     }
 

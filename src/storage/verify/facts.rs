@@ -173,6 +173,32 @@ impl Facts {
         &self.path
     }
 
+    /// The partitions that have had records here, as the checkpoint of recovery points says.
+    pub fn partitions(&self) -> impl Iterator<Item = &TopicPartition> {
+        let points = self.recovery_points.iter().flatten();
+        points.filter(|(_, point)| **point > Offset::ZERO).map(|(partition, _)| partition)
+    }
+
+    /// The offset up to which a partition was flushed.
+    #[must_use]
+    pub fn recovery_point(&self, partition: &TopicPartition) -> Option<Offset> {
+        self.recovery_points.as_ref()?.get(partition).copied()
+    }
+
+    /// The offset that a partition's log begins with, where it is listed.
+    #[must_use]
+    pub fn log_start(&self, partition: &TopicPartition) -> Option<Offset> {
+        self.log_starts.as_ref()?.get(partition).copied()
+    }
+
+    /// Whether the metadata log assigns a partition to this directory.
+    #[must_use]
+    pub fn is_home_of(&self, partition: &TopicPartition, known: &Known) -> bool {
+        let Some(meta) = &self.meta else { return false };
+        let assigned = known.partition(partition).and_then(|known| known.directory_on(meta.node_id?));
+        assigned.is_some() && assigned == meta.directory_id
+    }
+
     pub(super) fn severity(&self) -> Severity {
         if self.state == State::Clean { Severity::Damage } else { Severity::Note }
     }

@@ -84,6 +84,9 @@ pub enum Remedy {
 }
 
 impl Remedy {
+    /// For offsets that are missing.
+    pub(super) const RESTORE: Self = Self::Person("restore them from a backup or another replica");
+
     /// Whether `--repair` mends it.
     #[must_use]
     pub fn mends(&self) -> bool {

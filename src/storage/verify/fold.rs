@@ -35,6 +35,9 @@ struct Joined {
     /// What cleaning explains: kept apart until it is known whether the log was cleaned.
     unless_cleaned: Findings,
     is_cleaned: bool,
+    /// Gaps between segments, by the offsets behind them, and where the last segment with traces of a cleaning ends.
+    between: Vec<(Offset, Finding)>,
+    traces_to: Offset,
     is_damaged: bool,
     epochs: EpochTally,
     segment: SegmentTimes,
@@ -132,6 +135,10 @@ impl Joined {
         self.stopped_at = report.stopped_at;
         self.next = Some(report.next);
         self.is_cleaned |= report.is_compacted;
+        let may_be_cleaned = context.is_compacted && (!report.gaps.is_empty() || unit.file_end == 0);
+        if let Some(next) = context.next_base(unit.slot).filter(|_| report.has_traces || may_be_cleaned) {
+            self.traces_to = next;
+        }
         self.is_damaged |= report.is_damaged;
         self.segment.is_damaged |= report.is_damaged;
         self.counts.add(&report.counts);
@@ -172,7 +179,9 @@ impl Joined {
     fn chain(&mut self, context: &Context, unit: &Unit, report: &UnitReport) {
         let Some(next) = self.next else { return };
         let path = context.path(context.segments[unit.slot].base, Suffix::Log);
-        if report.expected > next {
+        if report.expected > next && unit.is_first() {
+            self.gap_before(context, unit.slot, next..report.expected);
+        } else if report.expected > next {
             self.gap(&path, Some(unit.start), next, report.expected);
         } else if report.expected < next {
             let what = format!(
@@ -183,6 +192,22 @@ impl Joined {
             self.findings
                 .push(Finding::damage(path, what, Remedy::LeftAlone).at(unit.start).of(report.expected));
         }
+    }
+
+    /// Offsets are missing before the segment in `slot`: a segment is missing, or the one before it was cut or emptied.
+    fn gap_before(&mut self, context: &Context, slot: usize, missing: std::ops::Range<Offset>) {
+        let (from, last) = (missing.start, missing.end + -1);
+        let before = context.segments[slot.saturating_sub(1)];
+        let (path, what) = match before.bytes {
+            0 => (before.base, format!("it is empty: offsets {from} to {last} are missing")),
+            _ => (
+                context.segments[slot].base,
+                format!("offsets {from} to {last} are missing before this segment"),
+            ),
+        };
+        let what = format!("{what}, which compaction does not explain");
+        let finding = Finding::damage(context.path(path, Suffix::Log), what, Remedy::RESTORE).at(0).of(from);
+        self.between.push((missing.end, finding));
     }
 
     fn gap(&mut self, path: &std::path::Path, position: Option<u64>, from: Offset, to: Offset) {
@@ -332,6 +357,11 @@ impl Joined {
     fn finish(mut self, context: &Context) -> Folded {
         if !self.is_cleaned && !context.is_compacted {
             self.findings.append(std::mem::take(&mut self.unless_cleaned));
+        }
+        for (end, finding) in std::mem::take(&mut self.between) {
+            if let Some(severity) = context.compaction.judge(end, self.traces_to) {
+                self.findings.push(finding.as_bad_as(severity));
+            }
         }
         self.judge_epochs(context);
         Folded { findings: self.findings, end: self.next, counts: self.counts }

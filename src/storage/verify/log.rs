@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
+use super::compaction::Compaction;
 use super::context::{Context, SegmentFiles, State};
 use super::entries::OffsetEntries;
 use super::facts::{Facts, Known, read_bounded};
@@ -29,7 +30,7 @@ const UNIT_BYTES: u64 = 8 << 20;
 /// The id of the topic of the metadata log.
 const METADATA_TOPIC_ID: Uuid = Uuid::ONE;
 /// What `--repair` puts its side files' names together with.
-pub(super) const KEPT_SUFFIX: &str = ".kept";
+pub const KEPT_SUFFIX: &str = ".kept";
 
 /// A partition's log, to be read unit by unit, on as many threads as there are.
 #[derive(Debug)]
@@ -59,6 +60,8 @@ pub struct LogOutcome {
     pub is_tiered: bool,
     /// The base offset of the first segment.
     pub first_base: Option<Offset>,
+    /// The base offset and the size of the last one.
+    pub last_segment: Option<(Offset, u64)>,
     /// The offset behind the last sound batch.
     pub end: Offset,
     /// Where the first epoch begins that is listed.
@@ -135,10 +138,8 @@ impl LogCheck {
         let listed_start = of(|facts| &facts.log_starts);
         let log_start = first_base.max(listed_start.unwrap_or(first_base));
         let topic = partition.as_ref().and_then(|partition| known?.topic(partition));
-        let is_compacted = names.has_cleaned
-            || topic.is_some_and(|topic| topic.is_compacted)
-            || of(|facts| &facts.cleaned).is_some()
-            || partition.as_ref().is_some_and(is_compacted_by_kafka);
+        let compaction = Compaction::of(partition.as_ref(), current, known);
+        let is_compacted = names.has_cleaned || compaction.is_compacted == Some(true);
         let mut context = Context {
             disk,
             folder: folder.to_owned(),
@@ -149,6 +150,7 @@ impl LogCheck {
             log_start,
             recovery_point: of(|facts| &facts.recovery_points),
             is_compacted,
+            compaction,
             is_whole: true,
             partition,
         };
@@ -247,6 +249,7 @@ impl LogCheck {
             start: context.log_start,
             is_tiered,
             first_base: context.segments.first().map(|first| first.base),
+            last_segment: context.segments.last().map(|last| (last.base, last.bytes)),
             end,
             first_epoch_start: context.epochs.as_ref().and_then(|epochs| Some(epochs.first()?.1)),
             latest_epoch: context.epochs.as_ref().and_then(|epochs| epochs.last()).copied(),
@@ -258,11 +261,6 @@ impl LogCheck {
             findings,
         }
     }
-}
-
-/// Kafka compacts these whatever its configuration says.
-fn is_compacted_by_kafka(partition: &TopicPartition) -> bool {
-    matches!(partition.topic.as_str(), "__consumer_offsets" | "__transaction_state" | "__share_group_state")
 }
 
 impl Names {

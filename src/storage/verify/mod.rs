@@ -16,6 +16,7 @@
 //! whole entries that an index lacks (when one is due depends on settings of the time): look-ups read further.
 
 mod beside;
+mod compaction;
 mod context;
 mod directory;
 mod entries;
@@ -35,12 +36,15 @@ mod transactions;
 mod unit;
 mod window;
 
+pub use compaction::Compaction;
 pub use context::State;
 pub use directory::{Plan, folder_of, is_log_directory};
 pub use facts::{Facts, Known, KnownBroker, KnownPartition, KnownQuorum, KnownTopic, state_of};
 pub use finding::{FINDINGS_MAX, Finding, Findings, Remedy, Severity};
-pub use log::{LogCheck, LogOutcome};
+pub use log::{KEPT_SUFFIX, LogCheck, LogOutcome};
+pub use producers::read_marker;
 pub use regular::RegularFiles;
 pub use repair::{Done, mend_checkpoints, mend_folder, mend_own};
+pub(crate) use resync::next_intact;
 pub use together::{Node, Surveyed};
 pub use unit::{Counts, Tools};

@@ -170,7 +170,8 @@ impl Trail {
 }
 
 /// Whether a control batch aborts; `None` where it holds no marker: cleaned away, or of the quorum's.
-fn read_marker(batch: &BatchRef<'_>, scratch: &mut Scratch) -> Option<bool> {
+#[must_use]
+pub fn read_marker(batch: &BatchRef<'_>, scratch: &mut Scratch) -> Option<bool> {
     let mut records = batch.records(&InflateLimits::default(), scratch).ok()?;
     let record = records.next()?.ok()?;
     EndMarker::parse(record.value?)?;

@@ -1,8 +1,11 @@
 //! Finding the next sound batch behind bytes that are none, so that one bad batch does not hide the rest of its file.
 
 use std::io;
+use std::ops::Range;
+use std::sync::Arc;
 
-use super::window::{TRUSTED_SIZE_MAX, Window};
+use super::window::{Buffer, TRUSTED_SIZE_MAX, Window};
+use crate::disk::DiskFile;
 use crate::record::{BATCH_HEADER_SIZE, BatchFrame, BatchHeader, BatchRef, Codec};
 use crate::types::Offset;
 
@@ -13,12 +16,24 @@ const MAGIC_BYTE: u8 = 2;
 /// The attribute bits that mean something.
 const KNOWN_ATTRIBUTES: i16 = 0b111_1111;
 
+/// [`next_sound`] for a reader with a buffer of its own: the position, in `bytes` of a file, which begin with the bad ones.
+pub(crate) fn next_intact(
+    file: &Arc<dyn DiskFile>,
+    bytes: Range<u64>,
+    expected: Option<Offset>,
+    limit: Option<Offset>,
+) -> io::Result<Option<u64>> {
+    let mut buffer = Buffer::default();
+    let mut window = Window::new(Arc::clone(file), &mut buffer, bytes.end);
+    Ok(next_sound(&mut window, bytes.start, expected, limit)?.map(|(position, _)| position))
+}
+
 /// The first sound batch behind `bad` whose offsets are at least `expected` and below `limit`: its position and base
 /// offset. First where the bad batch's own length leads, then byte by byte.
 pub(super) fn next_sound(
     window: &mut Window<'_>,
     bad: u64,
-    expected: Offset,
+    expected: Option<Offset>,
     limit: Option<Offset>,
 ) -> io::Result<Option<(u64, Offset)>> {
     if let Ok(frame) = BatchFrame::parse(window.bytes(bad, BATCH_HEADER_SIZE)?)
@@ -50,7 +65,7 @@ pub(super) fn next_sound(
 fn sound_at(
     window: &mut Window<'_>,
     position: u64,
-    expected: Offset,
+    expected: Option<Offset>,
     limit: Option<Offset>,
 ) -> io::Result<Option<Offset>> {
     let end = window.end();
@@ -68,9 +83,9 @@ fn sound_at(
     Ok(is_sound.then_some(header.base_offset))
 }
 
-fn is_plausible(header: &BatchHeader, expected: Offset, limit: Option<Offset>) -> bool {
-    header.base_offset >= expected
-        && header.base_offset - expected <= i64::from(i32::MAX)
+fn is_plausible(header: &BatchHeader, expected: Option<Offset>, limit: Option<Offset>) -> bool {
+    let is_near = |expected: Offset| (0..=i64::from(i32::MAX)).contains(&(header.base_offset - expected));
+    expected.map_or(header.base_offset >= Offset::ZERO, is_near)
         && limit.is_none_or(|limit| header.last_offset() < limit)
         && header.attributes & !KNOWN_ATTRIBUTES == 0
         && matches!(header.codec(), Ok(Codec::None | Codec::Gzip | Codec::Snappy | Codec::Lz4 | Codec::Zstd))

@@ -215,6 +215,7 @@ impl Node {
         }
         check.twins();
         check.assigned();
+        check.absent_directories();
         check.metadata();
         check.findings
     }
@@ -405,6 +406,37 @@ impl<'a> Together<'a> {
             let remedy = Remedy::Person(if is_alone { LOST } else { COPY });
             let path = one.path().join(partition.to_string());
             self.push(one, Finding::damage(path, what, remedy).as_bad_as(severity));
+        }
+    }
+
+    /// Partitions that the metadata log has in a directory of this node that is not among the given ones. It may only
+    /// not have been named.
+    fn absent_directories(&mut self) {
+        const ADVICE: &str = "name all directories of the node; if one is missing or empty, mount its disk";
+        let (Some(known), Some(first)) = (self.known, self.node.members.first()) else { return };
+        let Some(node_id) = first.node_id() else { return };
+        let (claimed, places) = (self.node.claimed(), self.node.places());
+        let mut absent: BTreeMap<Uuid, Vec<TopicPartition>> = BTreeMap::new();
+        for (topic, number, registered) in known.partitions() {
+            let directory = registered.directory_on(node_id).filter(|id| !claimed.contains(id));
+            let (Some(directory), Ok(topic)) = (directory, TopicName::new(topic)) else { continue };
+            let partition = TopicPartition::new(topic, number);
+            if !places.contains_key(&partition) {
+                absent.entry(directory).or_default().push(partition);
+            }
+        }
+        for (directory, partitions) in absent {
+            let others = match partitions.len() - 1 {
+                0 => String::new(),
+                more => format!(" and {more} more"),
+            };
+            let what = format!(
+                "the node's log directory with directory.id {directory} is not among the given ones: partition {}{others} \
+                cannot be checked",
+                partitions[0]
+            );
+            let finding = Finding::damage(first.path(), what, Remedy::Person(ADVICE));
+            self.push(first, finding.as_bad_as(Severity::Note));
         }
     }
 

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::beside::{Beside, BesideReport};
+use super::compaction::Compaction;
 use super::context::{Context, State};
 use super::finding::{Finding, Findings, Remedy};
 use super::order::{Misplaced, Order};
@@ -128,6 +129,8 @@ pub(super) struct UnitReport {
     pub(super) gaps: Vec<(u64, Offset, Offset)>,
     /// Fewer records than offsets, or a delete horizon: it was compacted.
     pub(super) is_compacted: bool,
+    /// The same, but for the empty batches of a repair.
+    pub(super) has_traces: bool,
     pub(super) is_damaged: bool,
     pub(super) epochs: EpochTally,
     pub(super) events: Vec<Event>,
@@ -311,6 +314,7 @@ impl Reader<'_> {
         report.counts.records += u64::try_from(header.record_count).unwrap_or(0);
         report.is_compacted |= i64::from(header.record_count) <= i64::from(header.last_offset_delta)
             || header.delete_horizon_ms().is_some();
+        report.has_traces |= Compaction::shows_in(header);
         report.max_timestamp_ms = report.max_timestamp_ms.max(header.max_timestamp_ms);
         report.epochs.add(context, position, header);
         trail.batch(position, &batch, scratch);
@@ -352,7 +356,7 @@ impl Reader<'_> {
         let limit = self.context.next_base(self.unit.slot);
         let file_end = self.window.end();
         self.report.is_damaged = true;
-        let (end, resumes) = match next_sound(&mut self.window, position, first, limit)? {
+        let (end, resumes) = match next_sound(&mut self.window, position, Some(first), limit)? {
             Some((end, base)) => (end, Some(base)),
             None => (file_end, limit),
         };

@@ -1,0 +1,77 @@
+//! A set of offsets, kept as runs.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use crate::types::Offset;
+
+/// From the first offset of each run to the one behind its last. No two runs touch.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Runs(BTreeMap<Offset, Offset>);
+
+impl Runs {
+    pub(super) fn add(&mut self, offsets: Range<Offset>) {
+        let Range { mut start, mut end } = offsets;
+        if start >= end {
+            return;
+        }
+        // Batches come in order, so nearly all of them only make the last run longer.
+        if let Some(mut last) = self.0.last_entry().filter(|last| *last.get() == start) {
+            last.insert(end);
+            return;
+        }
+        while let Some((&from, &to)) = self.0.range(..=end).next_back().filter(|(_, to)| **to >= start) {
+            self.0.remove(&from);
+            (start, end) = (start.min(from), end.max(to));
+        }
+        self.0.insert(start, end);
+    }
+
+    pub(super) fn add_all(&mut self, other: Self) {
+        other.0.into_iter().for_each(|(start, end)| self.add(start..end));
+    }
+
+    pub(super) fn contains(&self, offsets: &Range<Offset>) -> bool {
+        self.0.range(..=offsets.start).next_back().is_some_and(|(_, end)| *end >= offsets.end)
+    }
+
+    /// The parts of `within` that are not in the set.
+    pub(super) fn gaps(&self, within: Range<Offset>) -> Vec<Range<Offset>> {
+        let before = self.0.range(..within.start).next_back();
+        let (mut gaps, mut next) =
+            (Vec::new(), before.map_or(within.start, |(_, end)| within.start.max(*end)));
+        for (&start, &end) in self.0.range(within.start..).take_while(|(start, _)| **start < within.end) {
+            gaps.extend((next < start).then_some(next..start));
+            next = next.max(end);
+        }
+        gaps.extend((next < within.end).then_some(next..within.end));
+        gaps
+    }
+
+    /// Where the first run at or behind `offset` begins.
+    pub(super) fn first_from(&self, offset: Offset) -> Option<Offset> {
+        self.0.range(offset..).next().map(|(start, _)| *start)
+    }
+
+    /// The offset behind the last run.
+    pub(super) fn end(&self) -> Option<Offset> {
+        self.0.last_key_value().map(|(_, end)| *end)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn runs_are_joined_in_any_order() {
+        let range = |start, end| Offset(start)..Offset(end);
+        let mut runs = Runs::default();
+        for (start, end) in [(10, 12), (0, 3), (12, 15), (5, 7), (2, 5), (20, 20)] {
+            runs.add(range(start, end));
+        }
+        assert_eq!(runs.gaps(range(1, 17)), [range(7, 10), range(15, 17)]);
+        assert!(runs.contains(&range(0, 7)) && !runs.contains(&range(6, 11)));
+        assert_eq!(runs.end(), Some(Offset(15)));
+    }
+}

@@ -1,0 +1,59 @@
+//! What `-d DIR` and `KLAMM_DIR` mean to the commands that take paths, `verify` and `dump-segment`.
+
+use std::path::{Path, PathBuf};
+
+use crate::storage::reader::{FolderKind, PartitionFolder};
+use crate::storage::verify::is_log_directory;
+use crate::storage::{Disk, RealDisk};
+
+/// The directory that the environment names.
+fn directory_of_environment() -> Option<PathBuf> {
+    std::env::var_os("KLAMM_DIR").filter(|dir| !dir.is_empty()).map(PathBuf::from)
+}
+
+/// The paths that are meant. Without names, they are the directories of `-d`, or that of the environment. A name is
+/// looked for in these: a partition's folder, a file, or a topic, which stands for all its partitions. A path that exists
+/// as it is given comes before the environment's directory, and after those of `-d`.
+pub(crate) fn resolve(flagged: &[PathBuf], names: &[PathBuf]) -> Vec<PathBuf> {
+    let disk = RealDisk::new();
+    let directories = match flagged {
+        [] => Vec::from_iter(directory_of_environment()),
+        _ => flagged.to_vec(),
+    };
+    let mut paths = Vec::new();
+    for name in names {
+        let is_own = name.is_absolute() || name.as_os_str() == "-" || (flagged.is_empty() && name.exists());
+        let inside = directories.iter().filter(|_| !is_own).flat_map(|dir| in_directory(&*disk, dir, name));
+        let inside: Vec<PathBuf> = inside.collect();
+        match flagged.first() {
+            _ if !inside.is_empty() => paths.extend(inside),
+            // So the error says where it was looked for.
+            Some(first) if !is_own && !name.exists() => paths.push(first.join(name)),
+            _ => paths.push(name.clone()),
+        }
+    }
+    // `-d first second` names two directories.
+    let are_directories = || paths.iter().all(|path| is_log_directory(&*disk, path).unwrap_or(false));
+    if paths.is_empty() || (!flagged.is_empty() && are_directories()) {
+        paths.retain(|path| !directories.contains(path));
+        paths.splice(..0, directories);
+    }
+    paths
+}
+
+fn in_directory(disk: &dyn Disk, directory: &Path, name: &Path) -> Vec<PathBuf> {
+    let path = directory.join(name);
+    if path.exists() {
+        return vec![path];
+    }
+    let entries = disk.list(directory).unwrap_or_default();
+    let folders = entries.iter().filter(|entry| entry.is_folder);
+    let mut folders: Vec<PartitionFolder> = folders
+        .filter_map(|entry| PartitionFolder::parse(&directory.join(&entry.name)))
+        .filter(|folder| {
+            folder.kind == FolderKind::Current && name.as_os_str() == folder.partition.topic.as_str()
+        })
+        .collect();
+    folders.sort_by_key(|folder| folder.partition.partition);
+    folders.into_iter().map(|folder| folder.path).collect()
+}

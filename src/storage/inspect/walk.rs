@@ -1,0 +1,138 @@
+//! All of a file of batches, damaged or not: behind bytes that are no batch, the next intact one is searched for as
+//! `verify` searches for it.
+
+use std::fmt;
+use std::io;
+use std::sync::Arc;
+
+use super::scan::{BatchScan, RawBatch, ScanFault};
+use crate::disk::DiskFile;
+use crate::types::Offset;
+use crate::verify::next_intact;
+
+/// What comes next in a file.
+#[derive(Debug)]
+pub enum Step<'a> {
+    /// A batch, or what its length field makes of a corrupt one.
+    Entry {
+        raw: RawBatch<'a>,
+        /// Its checksum matches.
+        is_intact: bool,
+    },
+    Unreadable(Unreadable),
+}
+
+/// Bytes that are no batch.
+#[derive(Debug, Clone, Copy)]
+pub struct Unreadable {
+    pub position: u64,
+    pub count: u64,
+    /// They reach to the end of the file; else an intact batch follows.
+    pub is_tail: bool,
+    /// The length field, where it is too small for a batch.
+    bad_length: Option<i32>,
+}
+
+impl Unreadable {
+    /// Whether the file ends amid a batch.
+    #[must_use]
+    pub fn is_torn(&self) -> bool {
+        self.is_tail && self.bad_length.is_none()
+    }
+}
+
+impl fmt::Display for Unreadable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { position, count, is_tail, bad_length } = *self;
+        match bad_length {
+            Some(length) => write!(f, "{}; {count} bytes are skipped", ScanFault::Lost { position, length })?,
+            None => write!(f, "position {position}: {count} bytes are not a complete batch")?,
+        }
+        if is_tail {
+            Ok(())
+        } else {
+            write!(f, "; the next intact batch is at position {}", position + count)
+        }
+    }
+}
+
+/// See the module.
+#[derive(Debug)]
+pub struct LogWalk {
+    file: Arc<dyn DiskFile>,
+    scan: BatchScan,
+    position: u64,
+    end: u64,
+    /// The file goes on behind `end`: a batch that is cut there is not damaged.
+    is_limited: bool,
+    /// The offsets that a batch behind damage may have. Without them, a batch inside a record's value would pass.
+    expected: Option<Offset>,
+    limit: Option<Offset>,
+    /// Where the last search found an intact batch; the end where it found none.
+    intact_at: u64,
+}
+
+impl LogWalk {
+    /// A walk over the first `bytes_max` bytes of `file`, from `from` on, where a batch must begin.
+    ///
+    /// # Errors
+    /// What the system says.
+    pub fn new(file: Arc<dyn DiskFile>, from: u64, bytes_max: u64) -> io::Result<Self> {
+        let len = file.len()?;
+        let end = len.min(bytes_max);
+        let scan = BatchScan::of(Arc::clone(&file), from, end);
+        let (position, is_limited) = (from.min(end), end < len);
+        Ok(Self { file, scan, position, end, is_limited, expected: None, limit: None, intact_at: 0 })
+    }
+
+    /// The same for a segment whose offsets are known to begin at `base`, and to end before `limit`.
+    #[must_use]
+    pub fn within(self, base: Offset, limit: Option<Offset>) -> Self {
+        Self { expected: Some(base), limit, ..self }
+    }
+
+    /// The next step; `None` at the end.
+    ///
+    /// # Errors
+    /// What the system says.
+    #[allow(clippy::should_implement_trait, reason = "each batch borrows the walk")]
+    pub fn next(&mut self) -> io::Result<Option<Step<'_>>> {
+        let position = self.position;
+        if position >= self.end {
+            return Ok(None);
+        }
+        self.scan.restart(position, self.end);
+        let (entry_end, is_intact, bad_length) = match self.scan.next() {
+            Ok(Some(raw)) => {
+                let is_intact = raw.is_intact();
+                if is_intact {
+                    self.expected = raw.last_offset().ok().map(Offset::next);
+                }
+                (Some(position + raw.bytes.len() as u64), is_intact, None)
+            }
+            Ok(None) if self.is_limited => return Ok(None),
+            Ok(None) => (None, false, None),
+            Err(ScanFault::Lost { length, .. }) => (None, false, Some(length)),
+            Err(ScanFault::Io(error)) => return Err(error),
+        };
+        let bound = if is_intact || entry_end == Some(self.end) { self.end } else { self.search(position)? };
+        let Some(entry_end) = entry_end.filter(|entry_end| *entry_end <= bound) else {
+            self.position = bound;
+            let (count, is_tail) = (bound - position, bound == self.end);
+            return Ok(Some(Step::Unreadable(Unreadable { position, count, is_tail, bad_length })));
+        };
+        self.position = entry_end;
+        self.scan.seek(position);
+        let raw = self.scan.next().map_err(io::Error::other)?;
+        Ok(raw.map(|raw| Step::Entry { raw, is_intact }))
+    }
+
+    /// Where the first intact batch behind `bad` begins. One search serves all corrupt batches before it.
+    fn search(&mut self, bad: u64) -> io::Result<u64> {
+        if self.intact_at <= bad {
+            let found = next_intact(&self.file, bad..self.end, self.expected, self.limit)?;
+            self.intact_at = found.unwrap_or(self.end);
+        }
+        Ok(self.intact_at)
+    }
+}

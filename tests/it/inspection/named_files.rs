@@ -1,0 +1,129 @@
+//! What the commands make of their arguments: files of any name, pipes, `-d`, and a terminal as stdout.
+
+use std::fs::{self, File};
+use std::io::{Read as _, Write as _};
+use std::os::unix::net::UnixListener;
+use std::process::Stdio;
+
+use super::{Desk, RESTORE, batch, segment, values};
+use crate::serving::{Serving, klamm, run};
+
+fn log() -> Vec<u8> {
+    [batch(5_000_000_000, None, &["a"]), batch(5_000_000_001, None, &["b"])].concat()
+}
+
+#[test]
+fn a_log_of_any_name_is_read_by_its_content() {
+    let desk = Desk::new();
+    for name in ["x.log", "x", "00000000005000000000.log.bak", "00000000000000000000.index", "7.log.0.kept"] {
+        desk.save(name, log());
+        let said = desk.restore(&[name]);
+        assert_eq!((values(&said), said.code), (vec!["a".to_owned(), "b".to_owned()], Some(0)), "{name}");
+        let text = desk.klamm(&["dump-segment", name]).well();
+        assert!(text.starts_with(&format!("Dumping {name}\nLog starting offset: 5000000000\n")), "{text}");
+        assert_eq!(desk.klamm(&["dump-segment", name, "--summary", "--json"]).json()[0]["records"], 2);
+    }
+    desk.save("zeroed", [vec![0; 100], log()].concat());
+    let said = desk.restore(&["zeroed"]);
+    assert_eq!((values(&said).len(), said.code), (2, Some(3)));
+    desk.save("cut", &log()[..65]);
+    desk.restore(&["cut"]).failed(3);
+    desk.save("epochs", "0\n1\n3 7\n");
+    assert!(desk.klamm(&["dump-segment", "epochs"]).well().contains("epoch: 3 startOffset: 7"));
+}
+
+#[test]
+fn a_named_file_that_is_none_of_kafkas_fails() {
+    let desk = Desk::new();
+    for (content, why) in [
+        (&b"some notes, and more notes\n"[..], "no record batches"),
+        (b"", "it is empty"),
+        (b"\x1f\x8b\x08", "zcat"),
+    ] {
+        desk.save("file", content);
+        for flag in ["--json", "--summary"] {
+            assert!(desk.klamm(&["dump-segment", "file", flag]).failed(1).contains(why), "{why} {flag}");
+        }
+    }
+}
+
+#[test]
+fn standard_input_and_pipes_are_read() {
+    let desk = Desk::new();
+    for name in ["-", "/dev/stdin"] {
+        for (input, code, lines) in [(log(), 0, 2), (Vec::new(), 1, 0)] {
+            let mut command = desk.command(&["dump-segment", name]);
+            command.args(RESTORE).env("TMPDIR", desk.path("")).stdin(Stdio::piped()).stdout(Stdio::piped());
+            let mut child = command.stderr(Stdio::null()).spawn().unwrap();
+            child.stdin.take().unwrap().write_all(&input).unwrap();
+            let ended = child.wait_with_output().unwrap();
+            assert_eq!(
+                (ended.status.code(), String::from_utf8(ended.stdout).unwrap().lines().count()),
+                (Some(code), lines)
+            );
+        }
+    }
+    assert_eq!(fs::read_dir(desk.path("")).unwrap().count(), 0, "no copy is left");
+}
+
+#[test]
+fn a_directory_is_named_by_flag_or_environment_and_its_socket_is_no_finding() {
+    let desk = Desk::new();
+    desk.save("lines", "a\nb\n");
+    desk.klamm(&["produce", "t", "lines", "-d", "d"]).well();
+    for name in ["d/.klamm.sock", "d/.klamm.sock.new"] {
+        let _ = fs::remove_file(desk.path(name));
+        UnixListener::bind(desk.path(name)).unwrap();
+    }
+    let by_environment = |arguments: &[&str]| run(desk.command(arguments).env("KLAMM_DIR", "d"));
+    for command in ["verify", "dump-segment"] {
+        let by_path = desk.klamm(&[command, "d"]);
+        assert!(!by_path.out.contains("sock") && !by_path.err.contains("sock"), "{by_path:?}");
+        let whole = by_path.well();
+        assert_eq!(desk.klamm(&[command, "-d", "d"]).well(), whole);
+        assert_eq!(by_environment(&[command]).well(), whole);
+        let partition = desk.klamm(&[command, "d/t-0"]).well();
+        for name in ["t", "t-0", "d/t-0"] {
+            assert_eq!(desk.klamm(&[command, "-d", "d", name]).well(), partition, "{command} {name}");
+            assert_eq!(by_environment(&[command, name]).well(), partition, "{command} {name}");
+        }
+        assert!(desk.klamm(&[command, "-d", "d", "other"]).failed(1).contains("d/other"));
+        assert!(desk.klamm(&[command]).failed(2).contains("-d DIR"));
+    }
+    desk.klamm(&["verify", "--repair", "-d", "d"]).well();
+}
+
+#[test]
+fn a_repair_names_the_process_that_holds_the_directory() {
+    let broker = Serving::start(&[]);
+    let said = broker.read(&["verify", "--repair"]).failed(1);
+    assert!(said.contains(&format!("pid {}", broker.pid())) && !said.contains("-b "), "{said}");
+}
+
+#[test]
+fn control_characters_are_escaped_on_a_terminal_only() {
+    let desk = Desk::new();
+    let (name, value) = (segment("t-0", 0), "a\x1b]0;x\x07\u{9b}b");
+    desk.save(&name, batch(0, None, &[value]));
+    let on_terminal = |more: &[&str]| {
+        let terminal = nix::pty::openpty(None, None).unwrap();
+        let status = klamm()
+            .args(["dump-segment", "--print-data-log"])
+            .arg(desk.path(&name))
+            .args(more)
+            .stdout(terminal.slave)
+            .status();
+        assert!(status.unwrap().success());
+        let (mut screen, mut shown) = (File::from(terminal.master), Vec::new());
+        while !shown.ends_with(b"b\r\n") && !shown.ends_with(b"}\r\n") {
+            let mut byte = [0];
+            screen.read_exact(&mut byte).unwrap();
+            shown.extend(byte);
+        }
+        String::from_utf8(shown).unwrap()
+    };
+    assert!(on_terminal(&[]).contains(r"payload: a\x1b]0;x\x07\xc2\x9bb"));
+    assert!(on_terminal(&["--json"]).contains(r"a\u001b]0;x\u0007\u009bb"));
+    assert!(on_terminal(&["--raw"]).contains(value));
+    assert!(desk.klamm(&["dump-segment", "--print-data-log", &name]).well().contains(value));
+}

@@ -1,0 +1,111 @@
+//! `groups export --csv` and `groups reset --from-file`: names come back as they were, and none is a formula.
+
+use klamm::cli::groups::read_offsets;
+
+use super::Desk;
+use crate::serving::Serving;
+
+/// Groups, and their cells.
+const NAMES: [(&str, &str); 18] = [
+    ("plain", "plain"),
+    ("two words;more", "two words;more"),
+    ("billing,eu", r#""billing,eu""#),
+    ("\"plain\"", r#""""plain""""#),
+    ("\"open", r#""""open""#),
+    (" plain ", r#"" plain ""#),
+    ("=1+1", r#""'=1+1""#),
+    ("'=1+1", r#""''=1+1""#),
+    ("''=1,2", r#""'''=1,2""#),
+    ("'tis", "'tis"),
+    ("+a", r#""'+a""#),
+    ("-a", r#""'-a""#),
+    ("@a", r#""'@a""#),
+    ("\ta", "\"'\ta\""),
+    ("\ra", "\"'\ra\""),
+    ("a\nb,t,0,1\r\n", "\"a\nb,t,0,1\r\n\""),
+    ("a;=1", r#""a;=1""#),
+    ("{a}", r#""{a}""#),
+];
+
+/// The one offset that `file` has for `group`, under that very name.
+#[track_caller]
+fn offset_of(file: &str, group: &str) -> i64 {
+    let read = read_offsets(file, group).unwrap_or_else(|error| panic!("{group:?}: {error}"));
+    assert_eq!((read.offsets.len(), read.of), (1, None), "{group:?}");
+    read.offsets.values().next().unwrap().offset
+}
+
+#[test]
+fn names_are_quoted_are_no_formulas_and_come_back_exactly() {
+    let (broker, desk) = (Serving::start(&[]), Desk::new());
+    let ask = |arguments: &[&str]| {
+        desk.klamm(&[&arguments[..2], &["-b", broker.address()], &arguments[2..]].concat())
+    };
+    desk.save("lines", "x\n".repeat(NAMES.len()));
+    ask(&["produce", "t", "lines"]).well();
+    for (offset, (name, _)) in NAMES.iter().enumerate() {
+        ask(&["groups", "reset", "--to", &offset.to_string(), "--execute", "--", name, "t"]).well();
+    }
+    let file = ask(&["groups", "export", "--all", "--csv"]).well();
+    desk.save("offsets.csv", &file);
+    for (offset, (name, cell)) in NAMES.iter().enumerate() {
+        assert!(format!("\n{file}").contains(&format!("\n{cell},t,0,{offset}\n")), "{cell}: {file}");
+        let shown = ask(&["groups", "reset", "--from-file", "offsets.csv", "--csv", "--", name]).well();
+        assert_eq!(shown, format!("t,0,{offset}\n"), "{name:?}");
+    }
+}
+
+#[test]
+fn a_topic_that_begins_with_a_hyphen_is_no_formula_either() {
+    let desk = Desk::new();
+    desk.klamm(&["topics", "create", "-d", "d", "--", "-t"]).well();
+    for file in ["-t,0,0\n", "\"'-t\",0,0\n", "'-t,0,0\n"] {
+        desk.save("offsets.csv", file);
+        let shown = desk.klamm(&["groups", "reset", "g", "--from-file", "offsets.csv", "--csv", "-d", "d"]);
+        assert_eq!(shown.well(), "\"'-t\",0,0\n");
+    }
+}
+
+#[test]
+fn files_without_quoting_are_read_as_they_were_written() {
+    let escaped = |name: &str| klamm::observe::printable(name).into_owned();
+    let line = |offset: usize| format!("{},t,0,{offset}\n", escaped(NAMES[offset].0));
+    let all: String = (0..NAMES.len()).map(line).collect();
+    for (offset, (name, _)) in NAMES.iter().enumerate() {
+        let with_plain = line(offset) + if offset > 0 { "plain,t,0,0\n" } else { "" };
+        for file in [&all, &line(offset), &with_plain] {
+            assert_eq!(offset_of(file, name), offset as i64, "{name:?} in {file:?}");
+        }
+    }
+    assert!(read_offsets("'=1+1,t,0,5\nother,t,0,6\n", "=1+1").is_err());
+}
+
+#[test]
+fn what_a_spreadsheet_saves_is_read() {
+    for (file, group) in [
+        ("sep=,\r\ng,t,0,5\r\n", "g"),
+        ("sep=;\ngroup;topic;partition;offset\na,b;t;0;5\n", "a,b"),
+        ("\"sep=|\"\ng|t|0|5\n", "g"),
+        ("sep=,\nbilling,eu,t,0,5\n", "billing,eu"),
+        ("\"g,t,0,5\"\n", "g"),
+        (" \"g\" , \"t\" , 0 , \"5\" \n", "g"),
+        ("'=1+1,t,0,5\r\nother,t,0,6\r\n", "=1+1"),
+    ] {
+        assert_eq!(offset_of(file, group), 5, "{file:?}");
+    }
+}
+
+#[test]
+fn a_wrong_file_is_refused_with_its_line_and_the_cause_and_without_the_usage() {
+    let desk = Desk::new();
+    for (file, cause) in [
+        ("t,0,\"1,200\"\n", "line 1: \"1,200\" is not a plain number"),
+        ("\"a\nb\",t,0,1\ng;t;0;1,200,000\n", "line 3: \"1,200,000\" is not a plain number"),
+        ("t,0,1.2E+07\n", "is not a plain number"),
+        ("t,0\n", "line 1: topic,partition,offset"),
+    ] {
+        desk.save("offsets.csv", file);
+        let said = desk.klamm(&["groups", "reset", "g", "--from-file", "offsets.csv", "-d", "d"]).failed(2);
+        assert!(said.contains("offsets.csv: ") && said.contains(cause) && !said.contains("Usage"), "{said}");
+    }
+}
