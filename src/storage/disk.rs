@@ -1,4 +1,4 @@
-//! The seam to the machine: every system call that `storage` makes, and all of its `unsafe`, is in this file.
+//! The seam to the machine: every system call that `storage` makes is in this module, and all of its `unsafe` in this file.
 //!
 //! [`Disk`] and [`DiskFile`] are `dyn`, at the height of system calls, so that a hostile disk can stand in for
 //! [`RealDisk`]. Nothing here knows a batch or an offset. Bytes are counted by [`FileKind`], so that a test can
@@ -8,6 +8,9 @@
 //! page cache; only [`DiskFile::sync`] and [`Disk::sync_dir`] make it survive a power cut.
 
 #![allow(unsafe_code, reason = "mapping a file is unsafe; this is the one module that may")]
+
+mod lock;
+mod owner;
 
 use std::fmt;
 use std::fs;
@@ -21,16 +24,16 @@ use std::sync::atomic::Ordering;
 use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
-use nix::fcntl::{FallocateFlags, FcntlArg, fallocate, fcntl};
 use nix::libc;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
-use thiserror::Error;
 
 use crate::types::duration_of_ms;
+use lock::Locks;
 
 pub use super::disk_stats::{DiskStats, FileKind, KindStats};
 pub use super::region::Region;
+pub use lock::{DiskLock, LockError, LockFile, LockState, OnLock, Reservation};
 
 /// How a file is opened. All may read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -69,39 +72,6 @@ pub struct DiskSpace {
     pub total_bytes: u64,
     /// What an ordinary user may still write.
     pub usable_bytes: u64,
-}
-
-/// Why a lock was not given.
-#[derive(Debug, Error)]
-pub enum LockError {
-    /// Somebody else holds it.
-    #[error(
-        "{} is in use by another broker{}",
-        path.parent().unwrap_or(path).display(),
-        holder.map(|pid| format!(" (pid {pid})")).unwrap_or_default()
-    )]
-    Held {
-        /// The lock file.
-        path: PathBuf,
-        /// Its holder, where the kernel tells (it does for Java's locks, not for ours).
-        holder: Option<i32>,
-    },
-    /// The lock file could not be opened or locked.
-    #[error("{path} cannot be locked: {source}")]
-    Io {
-        /// The lock file.
-        path: PathBuf,
-        /// What the system said.
-        source: io::Error,
-    },
-}
-
-/// Keeps a lock until it is dropped.
-pub trait DiskLock: Send + Sync + fmt::Debug {
-    /// Takes so much room on the disk for the lock's file, beyond its end: it stays as long as it is. 0 gives it back.
-    fn keep_room(&self, _bytes: u64) -> io::Result<()> {
-        Ok(())
-    }
 }
 
 /// A file system.
@@ -261,26 +231,37 @@ pub struct RealDisk {
     stats: Arc<DiskStats>,
     /// From how many open files on they are closed after use.
     files_max: usize,
-    /// Locks that were taken through this disk, and are held.
-    held: HeldLocks,
+    locks: Locks,
 }
-
-type HeldLocks = Arc<parking_lot::Mutex<Vec<PathBuf>>>;
 
 impl RealDisk {
     /// A disk that has counted nothing yet. Half of the files that the system allows may be kept open for later:
     /// connections need some, too.
     #[must_use]
     pub fn new() -> Arc<Self> {
-        let limit = getrlimit(Resource::RLIMIT_NOFILE).map_or(u64::MAX, |(_, hard)| hard);
-        Self::with_files_max(usize::try_from(limit / 2).unwrap_or(usize::MAX))
+        Self::with_files_max(default_files_max())
+    }
+
+    /// The same, which calls `on_lock` for each directory that it locks.
+    #[must_use]
+    pub fn observed_by(on_lock: Box<OnLock>) -> Arc<Self> {
+        Arc::new(Self {
+            stats: Arc::default(),
+            files_max: default_files_max(),
+            locks: Locks::observed_by(on_lock),
+        })
     }
 
     /// One on which files are closed after use from so many open ones on.
     #[must_use]
     pub fn with_files_max(files_max: usize) -> Arc<Self> {
-        Arc::new(Self { stats: Arc::default(), files_max, held: HeldLocks::default() })
+        Arc::new(Self { stats: Arc::default(), files_max, locks: Locks::default() })
     }
+}
+
+fn default_files_max() -> usize {
+    let limit = getrlimit(Resource::RLIMIT_NOFILE).map_or(u64::MAX, |(_, hard)| hard);
+    usize::try_from(limit / 2).unwrap_or(usize::MAX)
 }
 
 #[derive(Debug)]
@@ -296,44 +277,6 @@ impl Drop for RealFile {
     }
 }
 
-#[derive(Debug)]
-struct RealLock {
-    file: fs::File,
-    path: PathBuf,
-    held: HeldLocks,
-}
-
-impl Drop for RealLock {
-    /// Closing the file alone would leave the lock with a process that is just being started: until it becomes
-    /// another program, it has a copy of every open file.
-    fn drop(&mut self) {
-        // Closing gives up what this cannot.
-        let _ = fcntl(&self.file, FcntlArg::F_OFD_SETLK(&whole_file(libc::F_UNLCK)));
-        self.held.lock().retain(|path| *path != self.path);
-    }
-}
-
-impl DiskLock for RealLock {
-    fn keep_room(&self, bytes: u64) -> io::Result<()> {
-        if bytes == 0 {
-            return self.file.set_len(0);
-        }
-        let len = i64::try_from(bytes).map_err(io::Error::other)?;
-        Ok(fallocate(&self.file, FallocateFlags::FALLOC_FL_KEEP_SIZE, 0, len)?)
-    }
-}
-
-/// A lock of this kind from the first byte to the last.
-const fn whole_file(kind: libc::c_int) -> libc::flock {
-    libc::flock {
-        l_type: kind as libc::c_short,
-        l_whence: libc::SEEK_SET as libc::c_short,
-        l_start: 0,
-        l_len: 0,
-        l_pid: 0,
-    }
-}
-
 fn absent_is_fine(result: io::Result<()>) -> io::Result<()> {
     match result {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
@@ -345,10 +288,13 @@ impl Disk for RealDisk {
     fn open(&self, path: &Path, access: Access) -> io::Result<Arc<dyn DiskFile>> {
         let mut options = fs::OpenOptions::new();
         options.read(true).write(access != Access::Read);
-        options
-            .create(matches!(access, Access::Create | Access::Replace))
-            .truncate(access == Access::Replace);
-        let file = Arc::new(options.open(path)?);
+        options.truncate(access == Access::Replace);
+        let file = Arc::new(match access {
+            Access::Read | Access::Write => options.open(path)?,
+            Access::Create | Access::Replace => {
+                owner::open_or_create(options, path, self.locks.owner_for(path))?
+            }
+        });
         let kind = FileKind::of(path);
         self.stats.of(kind).opens.fetch_add(1, Ordering::Relaxed);
         self.stats.open_files.fetch_add(1, Ordering::Relaxed);
@@ -382,7 +328,7 @@ impl Disk for RealDisk {
     }
 
     fn create_folder(&self, path: &Path) -> io::Result<()> {
-        fs::create_dir_all(path)
+        owner::create_folder(path, self.locks.owner_for(path))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -402,43 +348,11 @@ impl Disk for RealDisk {
     }
 
     fn lock(&self, path: &Path) -> Result<Box<dyn DiskLock>, LockError> {
-        let failed = |source| LockError::Io { path: path.to_owned(), source };
-        let file = fs::OpenOptions::new()
-            .read(true)
-            .write(true)
-            .create(true)
-            .truncate(false)
-            .open(path)
-            .map_err(failed)?;
-        let wanted = whole_file(libc::F_WRLCK);
-        match fcntl(&file, FcntlArg::F_OFD_SETLK(&wanted)) {
-            Ok(_) => {
-                self.held.lock().push(path.to_owned());
-                let held = Arc::clone(&self.held);
-                Ok(Box::new(RealLock { file, path: path.to_owned(), held }))
-            }
-            Err(nix::Error::EAGAIN | nix::Error::EACCES) => {
-                let mut conflicting = wanted;
-                let asked = fcntl(&file, FcntlArg::F_OFD_GETLK(&mut conflicting));
-                let holder = (asked.is_ok() && conflicting.l_pid > 0).then_some(conflicting.l_pid);
-                Err(LockError::Held { path: path.to_owned(), holder })
-            }
-            Err(error) => Err(failed(error.into())),
-        }
+        self.locks.take(path)
     }
 
     fn is_locked(&self, path: &Path) -> io::Result<bool> {
-        if self.held.lock().iter().any(|held| held == path) {
-            return Ok(false);
-        }
-        let file = match fs::File::open(path) {
-            Ok(file) => file,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
-            Err(error) => return Err(error),
-        };
-        let mut conflicting = whole_file(libc::F_WRLCK);
-        fcntl(&file, FcntlArg::F_OFD_GETLK(&mut conflicting))?;
-        Ok(conflicting.l_type != libc::F_UNLCK as libc::c_short)
+        self.locks.is_held_by_another(path)
     }
 
     fn is_special(&self, path: &Path) -> io::Result<bool> {

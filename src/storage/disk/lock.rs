@@ -1,0 +1,275 @@
+//! The lock of a log directory: the whole-file fcntl lock on `.lock` that Java's `FileChannel.tryLock` takes.
+
+use std::fmt;
+use std::fs;
+use std::io;
+use std::os::fd::{AsFd, BorrowedFd};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use nix::fcntl::{FallocateFlags, FcntlArg, fallocate, fcntl};
+use nix::libc;
+use parking_lot::Mutex;
+use thiserror::Error;
+
+use super::owner::{self, Owner};
+use crate::checkpoint::LOCK_FILE;
+
+/// Why a lock was not given.
+#[derive(Debug, Error)]
+pub enum LockError {
+    /// Somebody else holds it.
+    #[error(
+        "{} is in use by another process{}",
+        path.parent().unwrap_or(path).display(),
+        holder.map(|pid| format!(" (pid {pid})")).unwrap_or_default()
+    )]
+    Held {
+        /// The lock file.
+        path: PathBuf,
+        /// Its holder's pid, where it can be found.
+        holder: Option<i32>,
+    },
+    /// The lock file could not be opened or locked.
+    #[error("{path} cannot be locked: {source}")]
+    Io {
+        /// The lock file.
+        path: PathBuf,
+        /// What the system said.
+        source: io::Error,
+    },
+}
+
+/// Keeps a lock until it is dropped.
+pub trait DiskLock: Send + Sync + fmt::Debug {
+    /// Takes so much room on the disk for the lock's file, beyond its end: it stays as long as it is. 0 gives it back.
+    fn keep_room(&self, _bytes: u64) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Called with a directory that has just been locked. What it returns is dropped before the lock is given up.
+pub type OnLock = dyn Fn(&Path) -> Option<Box<dyn Send + Sync>> + Send + Sync;
+
+/// The lock files that are held, each with the owner that new files beside and below it get.
+type Held = Arc<Mutex<Vec<(PathBuf, Option<Owner>)>>>;
+
+/// The locks that were taken through one disk.
+#[derive(Default)]
+pub(super) struct Locks {
+    held: Held,
+    on_lock: Option<Box<OnLock>>,
+}
+
+impl fmt::Debug for Locks {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.held.fmt(f)
+    }
+}
+
+impl Locks {
+    pub(super) fn observed_by(on_lock: Box<OnLock>) -> Self {
+        Self { held: Held::default(), on_lock: Some(on_lock) }
+    }
+
+    pub(super) fn take(&self, path: &Path) -> Result<Box<dyn DiskLock>, LockError> {
+        let failed = |source| LockError::Io { path: path.to_owned(), source };
+        let directory = path.parent().unwrap_or(path);
+        let owner = Owner::to_keep(directory);
+        let file = owner::open_or_create(read_and_write(), path, owner).map_err(failed)?;
+        match fcntl(&file, FcntlArg::F_OFD_SETLK(&whole_file(libc::F_WRLCK))) {
+            Ok(_) => {
+                self.held.lock().push((path.to_owned(), owner));
+                let companion = self.on_lock.as_ref().and_then(|on_lock| on_lock(directory));
+                Ok(Box::new(RealLock {
+                    file,
+                    path: path.to_owned(),
+                    held: Arc::clone(&self.held),
+                    companion,
+                }))
+            }
+            Err(nix::Error::EAGAIN | nix::Error::EACCES) => {
+                Err(LockError::Held { path: path.to_owned(), holder: LockFile(file).holder_pid() })
+            }
+            Err(error) => Err(failed(error.into())),
+        }
+    }
+
+    pub(super) fn is_held_by_another(&self, path: &Path) -> io::Result<bool> {
+        if self.held.lock().iter().any(|(held, _)| held == path) {
+            return Ok(false);
+        }
+        match fs::File::open(path) {
+            Ok(file) => Ok(conflicting_pid(&file)?.is_some()),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Who is to own a new file at `path`, where that is not this process's user.
+    pub(super) fn owner_for(&self, path: &Path) -> Option<Owner> {
+        let held = self.held.lock();
+        let is_below = |lock: &Path| lock.parent().is_some_and(|directory| path.starts_with(directory));
+        held.iter().find_map(|(lock, owner)| owner.filter(|_| is_below(lock)))
+    }
+}
+
+struct RealLock {
+    file: fs::File,
+    path: PathBuf,
+    held: Held,
+    /// What [`OnLock`] has returned.
+    companion: Option<Box<dyn Send + Sync>>,
+}
+
+impl fmt::Debug for RealLock {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "RealLock({})", self.path.display())
+    }
+}
+
+impl Drop for RealLock {
+    fn drop(&mut self) {
+        drop(self.companion.take());
+        unlock(&self.file);
+        self.held.lock().retain(|(path, _)| *path != self.path);
+    }
+}
+
+impl DiskLock for RealLock {
+    fn keep_room(&self, bytes: u64) -> io::Result<()> {
+        if bytes == 0 {
+            return self.file.set_len(0);
+        }
+        let len = i64::try_from(bytes).map_err(io::Error::other)?;
+        Ok(fallocate(&self.file, FallocateFlags::FALLOC_FL_KEEP_SIZE, 0, len)?)
+    }
+}
+
+/// Who holds a directory's lock.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LockState {
+    Free,
+    /// A lock of an open file description, as klamm takes it.
+    Klamm,
+    /// A lock of a process, as Apache Kafka takes it.
+    Foreign,
+}
+
+/// A directory's `.lock`, open for writing and not locked. To have it proves the right to write there.
+#[derive(Debug)]
+pub struct LockFile(fs::File);
+
+impl LockFile {
+    /// Opens the one of `directory`; makes nothing.
+    ///
+    /// # Errors
+    /// It is missing, or may not be written.
+    pub fn open(directory: &Path) -> io::Result<Self> {
+        read_and_write().open(directory.join(LOCK_FILE)).map(Self)
+    }
+
+    /// Who holds it now. Where the file system cannot tell, whoever tries to lock it hears why.
+    #[must_use]
+    pub fn state(&self) -> LockState {
+        match conflicting_pid(&self.0) {
+            Ok(None) | Err(_) => LockState::Free,
+            Ok(Some(-1)) => LockState::Klamm,
+            Ok(Some(_)) => LockState::Foreign,
+        }
+    }
+
+    /// The pid of who holds it. The kernel names none for klamm's kind of lock, so the open files of all processes that
+    /// this one may look at are searched: for messages only.
+    #[must_use]
+    pub fn holder_pid(&self) -> Option<i32> {
+        if let pid @ 1.. = conflicting_pid(&self.0).ok()?? {
+            return Some(pid);
+        }
+        let ours = self.0.metadata().ok()?;
+        let holds = |pid: &i32| {
+            fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten().any(|fd| {
+                let info = format!("/proc/{pid}/fdinfo/{}", fd.file_name().display());
+                // By the name first: to ask another file for its inode may wait for a file system that hangs.
+                fs::read_link(fd.path()).is_ok_and(|target| target.ends_with(LOCK_FILE))
+                    && fs::metadata(fd.path())
+                        .is_ok_and(|it| (it.dev(), it.ino()) == (ours.dev(), ours.ino()))
+                    && fs::read_to_string(info).is_ok_and(|info| info.contains("\nlock:"))
+            })
+        };
+        fs::read_dir("/proc")
+            .ok()?
+            .filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok())
+            .find(holds)
+    }
+}
+
+impl AsFd for LockFile {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.0.as_fd()
+    }
+}
+
+/// Asks commands to leave a directory's lock to this process, which is waiting for it. It is a shared fcntl lock on the
+/// directory itself: that needs no file, ends with its process, and does not meet a script's `flock DIR`.
+#[derive(Debug)]
+pub struct Reservation(fs::File);
+
+impl Reservation {
+    /// Reserves `directory`, where it exists and its file system has such locks.
+    #[must_use]
+    pub fn make(directory: &Path) -> Option<Self> {
+        let file = open_directory(directory)?;
+        fcntl(&file, FcntlArg::F_OFD_SETLK(&whole_file(libc::F_RDLCK))).ok()?;
+        Some(Self(file))
+    }
+
+    /// Whether somebody has reserved `directory`.
+    #[must_use]
+    pub fn exists(directory: &Path) -> bool {
+        open_directory(directory).is_some_and(|file| matches!(conflicting_pid(&file), Ok(Some(_))))
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        unlock(&self.0);
+    }
+}
+
+fn open_directory(directory: &Path) -> Option<fs::File> {
+    // With the dot, what is no directory is not opened: a pipe would block.
+    fs::File::open(directory.join(".")).ok()
+}
+
+fn read_and_write() -> fs::OpenOptions {
+    let mut options = fs::OpenOptions::new();
+    options.read(true).write(true);
+    options
+}
+
+/// Closing the file alone would leave the lock with a process that is just being started: until it becomes another
+/// program, it has a copy of every open file.
+fn unlock(file: &fs::File) {
+    // Closing gives up what this cannot.
+    let _ = fcntl(file, FcntlArg::F_OFD_SETLK(&whole_file(libc::F_UNLCK)));
+}
+
+/// The pid in any lock that another open file has on this one: -1 for klamm's kind, 0 from another pid namespace.
+fn conflicting_pid(file: &fs::File) -> io::Result<Option<i32>> {
+    let mut conflicting = whole_file(libc::F_WRLCK);
+    fcntl(file, FcntlArg::F_OFD_GETLK(&mut conflicting))?;
+    Ok((conflicting.l_type != libc::F_UNLCK as libc::c_short).then_some(conflicting.l_pid))
+}
+
+/// A lock of this kind from the first byte to the last.
+const fn whole_file(kind: libc::c_int) -> libc::flock {
+    libc::flock {
+        l_type: kind as libc::c_short,
+        l_whence: libc::SEEK_SET as libc::c_short,
+        l_start: 0,
+        l_len: 0,
+        l_pid: 0,
+    }
+}

@@ -1,0 +1,63 @@
+//! What root creates in another user's log directory belongs to that user, whose broker could not write it otherwise.
+//!
+//! Only what was created just now is given away, through its open file: the directory's owner could have put a link to any
+//! file of root's under the same name.
+
+use std::fs;
+use std::io;
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, fchown};
+use std::path::Path;
+
+use nix::libc;
+use nix::unistd::geteuid;
+
+/// The user and the group of a log directory.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Owner {
+    uid: u32,
+    gid: u32,
+}
+
+impl Owner {
+    /// The owner of `directory`, where this process is root's and the directory is not.
+    pub(super) fn to_keep(directory: &Path) -> Option<Self> {
+        let found = fs::metadata(directory).ok().filter(|_| geteuid().is_root())?;
+        ((found.uid(), found.gid()) != (0, 0)).then(|| Self { uid: found.uid(), gid: found.gid() })
+    }
+
+    fn give(self, file: &fs::File, path: &Path) {
+        if let Err(error) = fchown(file, Some(self.uid), Some(self.gid)) {
+            // Some file systems have no owners, and some do not let root change them.
+            tracing::debug!(path = %path.display(), %error, "the new file does not get the directory's owner");
+        }
+    }
+}
+
+/// Opens a file by `options`, and creates it for `owner` where it is missing.
+pub(super) fn open_or_create(
+    mut options: fs::OpenOptions,
+    path: &Path,
+    owner: Option<Owner>,
+) -> io::Result<fs::File> {
+    let Some(owner) = owner else { return options.create(true).open(path) };
+    match options.clone().create_new(true).open(path) {
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => options.open(path),
+        created => created.inspect(|file| owner.give(file, path)),
+    }
+}
+
+/// Creates a folder and those above it for `owner`; one that exists is fine.
+pub(super) fn create_folder(path: &Path, owner: Option<Owner>) -> io::Result<()> {
+    let Some(owner) = owner else { return fs::create_dir_all(path) };
+    let missing: Vec<&Path> =
+        path.ancestors().take_while(|it| !it.as_os_str().is_empty() && !it.exists()).collect();
+    fs::create_dir_all(path)?;
+    for folder in missing {
+        let opened = fs::OpenOptions::new()
+            .read(true)
+            .custom_flags(libc::O_DIRECTORY | libc::O_NOFOLLOW)
+            .open(folder)?;
+        owner.give(&opened, folder);
+    }
+    Ok(())
+}
