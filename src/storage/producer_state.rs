@@ -401,6 +401,20 @@ impl ProducerStates {
         before - self.producers.len()
     }
 
+    /// Expiry goes by the timestamps of records, so a running producer that copies old records looks expired. It may be
+    /// about to send a batch again whose answer the restart has cost: those that wrote last stay until the next expiry.
+    fn expire_all_but_the_latest(&mut self, now_ms: i64, expiration_ms: i64) {
+        const KEPT: usize = 256;
+        let last_offset = |producer: &Producer| producer.last_batch().map(|batch| batch.last_offset);
+        let mut offsets: Vec<Offset> =
+            self.producers.values().filter_map(|producer| last_offset(producer)).collect();
+        offsets.sort_unstable();
+        let kept_from = offsets.get(offsets.len().saturating_sub(KEPT)).copied().unwrap_or_default();
+        self.producers.retain(|_, producer| {
+            last_offset(producer) >= Some(kept_from) || !producer.is_expired(now_ms, expiration_ms)
+        });
+    }
+
     pub(super) fn active(&self) -> impl ExactSizeIterator<Item = ActiveProducer> + '_ {
         self.producers.iter().map(|(producer_id, producer)| ActiveProducer {
             producer_id: *producer_id,
@@ -436,7 +450,7 @@ impl ProducerStates {
             match producer_snapshot::parse(&bytes.unwrap_or_default()) {
                 Ok(entries) => {
                     entries.iter().for_each(|entry| self.take_over(entry));
-                    self.expire(now_ms, expiration_ms);
+                    self.expire_all_but_the_latest(now_ms, expiration_ms);
                     (self.end_offset, self.last_snapshot_offset) = (offset, offset);
                     return Ok(());
                 }
