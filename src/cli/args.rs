@@ -9,11 +9,11 @@ use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::parser::ValueSource;
 use clap::{Arg, Command};
 
-use crate::client::{Bootstrap, ClientConfig, ClientOptions, Cluster};
+use crate::client::{Backoff, Bootstrap, ClientConfig, ClientOptions, Cluster};
 use crate::config::properties;
 use crate::directory::Directory;
 use crate::embedded::Embedded;
-use crate::exit::{Exit, block_on, usage};
+use crate::exit::{Exit, bad_file, block_on, usage};
 use crate::observe::printable;
 use crate::output::Output;
 use crate::saved;
@@ -36,7 +36,7 @@ pub struct Connection {
     #[arg(short, long, value_name = "DIR", help_heading = WHERE_TO)]
     pub dir: Option<PathBuf>,
 
-    /// Give up when no broker answers for this long
+    /// Give up when the brokers, or the process that holds the directory, do not answer for this long
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = TimeoutParser,
           help_heading = WHERE_TO)]
     pub timeout: Timeout,
@@ -81,8 +81,8 @@ impl TypedValueParser for TimeoutParser {
 pub struct ClientProperties {
     /// Read client properties from a file, as Kafka's tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]
     #[arg(short = 'F', long, value_name = "FILE",
-          value_parser = PathBufValueParser::new().try_map(|path| Properties::read(&path)), help_heading = WHERE_TO)]
-    pub command_config: Option<Properties>,
+          value_parser = PathBufValueParser::new().map(|path| Properties::read(&path)), help_heading = WHERE_TO)]
+    pub command_config: Option<Result<Properties, String>>,
 
     /// Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file
     #[arg(short = 'X', value_name = "KEY=VALUE", value_parser = parse_property, help_heading = WHERE_TO)]
@@ -101,7 +101,7 @@ impl Properties {
     fn read(path: &Path) -> Result<Self, String> {
         let text = saved::read(path).map_err(|error| printable(&format!("{error:#}")).into_owned())?;
         let (bootstraps, pairs) = properties::parse(&text)
-            .map_err(|error| error.to_string())?
+            .map_err(|error| format!("{}: {error}", path.display()))?
             .into_iter()
             .partition::<Vec<_>, _>(|(key, _)| key == "bootstrap.servers");
         Ok(Self { bootstrap: bootstraps.into_iter().next_back().map(|(_, list)| list), pairs })
@@ -109,17 +109,23 @@ impl Properties {
 }
 
 impl ClientProperties {
+    /// The file that a flag names. It is read once, with the command line, because it may be a pipe.
+    fn named(&self) -> anyhow::Result<Option<&Properties>> {
+        let named = self.command_config.as_ref().map(Result::as_ref).transpose();
+        named.map_err(|error| bad_file(format!("'--command-config': {error}")))
+    }
+
     /// The file that a flag names, else the environment.
     fn file(
         &self,
         environment: impl Fn(&str) -> Option<OsString>,
     ) -> anyhow::Result<Option<Cow<'_, Properties>>> {
-        if let Some(file) = &self.command_config {
+        if let Some(file) = self.named()? {
             return Ok(Some(Cow::Borrowed(file)));
         }
         let Some(path) = environment("KLAMM_CLIENT_CONFIG") else { return Ok(None) };
         let file = Properties::read(Path::new(&path));
-        Ok(Some(Cow::Owned(file.map_err(|error| usage(format!("KLAMM_CLIENT_CONFIG: {error}")))?)))
+        Ok(Some(Cow::Owned(file.map_err(|error| bad_file(format!("KLAMM_CLIENT_CONFIG: {error}")))?)))
     }
 
     /// What they come to; what has no effect here is said. What they say of security counts where it `connects`.
@@ -140,7 +146,7 @@ impl ClientProperties {
         let mut notes = Vec::new();
         if let Some(file) = self.file(variable)? {
             let outcome = config.set_all(pairs(&file.pairs));
-            notes = outcome.map_err(|error| usage(format!("'--command-config': {error}")))?;
+            notes = outcome.map_err(|error| bad_file(format!("'--command-config': {error}")))?;
         }
         notes.extend(config.set_all(pairs(&self.x)).map_err(|error| usage(format!("'-X': {error}")))?);
         if connects {
@@ -225,8 +231,8 @@ impl Connection {
         }
     }
 
-    /// Runs `work`, which changes what exists, against what is meant: a cluster, or a broker inside this
-    /// process on a directory, which must be one already.
+    /// Runs `work`, which changes what exists, against what is meant: a cluster, or a
+    /// directory, which must be one already.
     ///
     /// # Errors
     /// Where no broker answers, the directory cannot be used, or `work` fails.
@@ -260,7 +266,7 @@ impl Connection {
         })
     }
 
-    /// Connects to the cluster that is meant, or to a broker inside this process on the directory.
+    /// Connects to the cluster that is meant, or to the broker of the directory.
     pub(crate) async fn open(&self, output: &mut Output) -> anyhow::Result<(Cluster, Option<Embedded>)> {
         let options = match self.target()? {
             Target::Cluster(_) => self.options(output)?,
@@ -272,7 +278,7 @@ impl Connection {
     /// The same for a client with `options`. Whoever gets an [`Embedded`] stops it before the command ends.
     pub(crate) async fn connect(
         &self,
-        options: ClientOptions,
+        mut options: ClientOptions,
     ) -> anyhow::Result<(Cluster, Option<Embedded>)> {
         let dir = match self.target()? {
             Target::Cluster(list) => {
@@ -282,7 +288,11 @@ impl Connection {
             }
             Target::Dir(dir) => dir,
         };
-        let embedded = Embedded::start(&dir).await?;
+        let embedded = Embedded::start(&dir, self.timeout.time).await?;
+        if options.backoff == Backoff::default() {
+            // A directory's next holder is there within milliseconds.
+            options.backoff = Backoff { first: Duration::from_millis(10), max: Duration::from_millis(200) };
+        }
         match Cluster::connect(embedded.bootstrap(), options).await {
             Ok(cluster) => Ok((cluster, Some(embedded))),
             Err(error) => {
@@ -293,13 +303,13 @@ impl Connection {
     }
 
     fn target_with(&self, environment: impl Fn(&str) -> Option<OsString>) -> anyhow::Result<Target> {
+        let named = self.properties.named()?;
         if let Some(bootstrap) = &self.bootstrap {
             return Ok(Target::Cluster(bootstrap.clone()));
         }
         if let Some(dir) = &self.dir {
             return Ok(Target::Dir(dir.clone()));
         }
-        let named = self.properties.command_config.as_ref();
         if let Some(bootstrap) = named.and_then(|file| file.bootstrap.as_ref()) {
             return Ok(Target::Cluster(bootstrap.clone()));
         }

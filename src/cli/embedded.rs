@@ -1,119 +1,160 @@
-//! `-d DIR` for commands that write: the broker that `serve` runs, inside this process, without a port. The
-//! client speaks to it over Unix socket pairs.
+//! `-d DIR` for commands that write. Any number of them share a directory: the process that holds its lock runs the broker,
+//! and serves the others on a Unix socket. When it exits or is killed, the next command that needs the broker starts it.
+//!
+//! The client sees a broker whose connections sometimes end. Idempotent producers and group members cope with that as they
+//! do with a restart.
+
+mod broker;
+mod holder;
+mod holder_client;
+mod socket;
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
-use parking_lot::Mutex;
-use tokio::net::UnixStream;
+use anyhow::bail;
+use tokio::sync::Mutex;
 
-use crate::client::{Bootstrap, Dial};
-use crate::config::{BrokerConfig, Layers, STANDARD_AUTHORIZER};
-use crate::exit::usage;
+use crate::client::{Bootstrap, Dial, Dialed};
 use crate::observe;
-use crate::server::{NodeOptions, RunningNode, StartError};
-use crate::storage::DirectoryError;
-use crate::storage::disk::LockError;
+use crate::storage::checkpoint::{LOCK_FILE, META_PROPERTIES_FILE};
+use crate::types::Boxed;
+use broker::{Broker, Ending};
+pub(crate) use holder::Holder;
+use holder_client::HolderClient;
+use socket::{Request, SOCKET_FILE};
 
-/// A broker in this process.
+/// The broker of a log directory, in this process or in another.
 pub struct Embedded {
-    door: Arc<Door>,
+    access: Arc<Access>,
 }
 
-/// Why the broker did not start, and what to do where another one runs.
-fn refused(dir: &Path, error: StartError) -> anyhow::Error {
-    match error {
-        StartError::Directory(DirectoryError::Lock(held @ LockError::Held { .. })) => {
-            anyhow::anyhow!("{held}: use -b HOST:PORT")
-        }
-        // They name the directory themselves.
-        StartError::Directory(error) => error.into(),
-        error => anyhow::Error::from(error).context(dir.display().to_string()),
-    }
-}
-
-/// Whoever serves the directory may keep by a file what this process would delete by default: it deletes nothing. Whoever
-/// can write to the directory may do everything, the ACLs of the cluster included.
-fn config(dir: &Path, layers: Layers) -> anyhow::Result<BrokerConfig> {
-    let flags = [("authorizer.class.name", STANDARD_AUTHORIZER), ("super.users", "User:ANONYMOUS")];
-    let flags = flags.map(|(key, value)| (key.to_owned(), value.to_owned())).to_vec();
-    let layers = Layers { dirs: vec![dir.to_owned()], flags, ..layers };
-    let (config, _) = BrokerConfig::load(layers).map_err(|error| usage(error.to_string()))?;
-    Ok(config.with_unknown_file().0)
-}
-
-async fn start(dir: &Path, layers: Layers, listens: bool) -> anyhow::Result<RunningNode> {
-    observe::log_to_stderr("warn");
-    let options = NodeOptions { listens, ..NodeOptions::new(config(dir, layers)?) };
-    RunningNode::start(options).await.map_err(|error| refused(dir, error))
-}
-
-/// The broker while it runs.
-struct Door {
-    broker: Mutex<Option<RunningNode>>,
+struct Access {
+    dir: PathBuf,
+    /// The broker in this process, while there is one.
+    own: Mutex<Option<Broker>>,
+    other: HolderClient,
+    /// A task that outlives the command must not start a broker that nobody stops.
+    is_stopped: AtomicBool,
 }
 
 impl Embedded {
-    /// Starts the broker on `dir`, on the current runtime; a new directory is formatted.
+    /// Finds the process that holds `dir`, or starts the broker on it; a new directory is formatted.
     ///
     /// # Errors
-    /// Where the directory cannot be used: another broker has it, its disk fails, it is of a newer format.
-    pub async fn start(dir: &Path) -> anyhow::Result<Self> {
-        let broker = start(dir, Layers::default(), false).await?;
-        Ok(Self { door: Arc::new(Door { broker: Mutex::new(Some(broker)) }) })
+    /// Where the directory cannot be used, or its holder is silent for `timeout`.
+    pub async fn start(dir: &Path, timeout: Duration) -> anyhow::Result<Self> {
+        let embedded = Self::new(dir, timeout, None);
+        embedded.access.connect().await?;
+        Ok(embedded)
     }
 
-    /// As [`Embedded::start`], with a port that the system chooses; returns where it listens besides.
+    /// Starts the broker in this process, with a port that the system chooses; returns where it listens besides.
     ///
     /// # Errors
-    /// As [`Embedded::start`].
-    pub async fn listening(dir: &Path) -> anyhow::Result<(Self, String)> {
-        let layers = Layers { listen: vec!["127.0.0.1:0".to_owned()], ..Layers::default() };
-        let broker = start(dir, layers, true).await?;
-        let address = broker.ready().listeners.first().map(ToString::to_string).unwrap_or_default();
-        Ok((Self { door: Arc::new(Door { broker: Mutex::new(Some(broker)) }) }, address))
+    /// As [`Embedded::start`], and where another broker serves the directory.
+    pub async fn listening(dir: &Path, timeout: Duration) -> anyhow::Result<(Self, String)> {
+        let mut broker = Broker::listening(dir, timeout)?;
+        let address = broker.address().await?;
+        Ok((Self::new(dir, timeout, Some(broker)), address))
+    }
+
+    fn new(dir: &Path, timeout: Duration, own: Option<Broker>) -> Self {
+        // A command says by itself that the disk is full.
+        observe::log_to_stderr("warn,klamm_storage::room=off");
+        warn_of_other_files(dir);
+        let (other, is_stopped) = (HolderClient::new(dir, timeout), AtomicBool::new(false));
+        Self { access: Arc::new(Access { dir: dir.to_owned(), own: Mutex::new(own), other, is_stopped }) }
     }
 
     /// How clients in this process reach it.
     #[must_use]
     pub fn bootstrap(&self) -> Bootstrap {
-        Bootstrap::Dial(Arc::<Door>::clone(&self.door))
+        Bootstrap::Dial(Arc::<Access>::clone(&self.access))
     }
 
-    /// Stops in order; everything is on disk when this returns.
+    /// Has the housekeeping done, and stops the broker where it is this process's. Everything is on disk when this returns.
     ///
     /// # Errors
-    /// Where not every directory is clean.
+    /// Where that cannot be promised.
     pub async fn stop(self) -> anyhow::Result<()> {
-        let broker = self.door.broker.lock().take();
-        match broker {
-            Some(broker) => Ok(broker.shutdown().await?),
-            None => Ok(()),
+        let Access { dir, own, other, is_stopped } = &*self.access;
+        is_stopped.store(true, Ordering::Relaxed);
+        let mut own = own.lock().await;
+        loop {
+            if let Some(mut broker) = own.take()
+                && broker.finish().await? == Ending::Finished
+            {
+                return Ok(());
+            }
+            if other.ask(Request::Sync).await?.is_some() {
+                return Ok(());
+            }
+            // A holder that was killed has left acknowledged records in the page cache.
+            *own = Some(Broker::start(dir)?);
         }
     }
 }
 
-impl Dial for Door {
-    fn dial(&self) -> io::Result<UnixStream> {
-        let (ours, theirs) = UnixStream::pair()?;
-        match &*self.broker.lock() {
-            Some(broker) => broker.attach(theirs),
-            None => return Err(io::Error::new(io::ErrorKind::ConnectionRefused, "the broker has stopped")),
+impl Drop for Embedded {
+    /// A command that is interrupted still leaves the directory clean.
+    fn drop(&mut self) {
+        self.access.is_stopped.store(true, Ordering::Relaxed);
+        if let Ok(mut own) = self.access.own.try_lock() {
+            *own = None;
         }
-        Ok(ours)
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+impl Access {
+    async fn connect(&self) -> anyhow::Result<Dialed> {
+        let mut own = self.own.lock().await;
+        loop {
+            if self.is_stopped.load(Ordering::Relaxed) {
+                bail!("the command has ended");
+            }
+            if let Some(broker) = &mut *own
+                && let Some(stream) = broker.connect().await?
+            {
+                return Ok(stream.into());
+            }
+            *own = None;
+            if let Some(stream) = self.other.ask(Request::Connect).await? {
+                return Ok(Dialed { stream, unresponsive: self.other.unresponsive() });
+            }
+            *own = Some(Broker::start(&self.dir)?);
+        }
+    }
+}
 
-    #[test]
-    fn nothing_is_deleted_by_a_default_beside_whoever_serves_the_directory() {
-        let config = config(Path::new("/d"), Layers::default()).unwrap();
-        assert_eq!(config.topic_defaults.retention_ms, None);
-        assert!(config.groups.offsets_retention_ms > 4_000 * 365 * 86_400_000);
-        assert_eq!(config.log_dirs, [Path::new("/d")]);
+impl Dial for Access {
+    fn dial(&self) -> Boxed<'_, io::Result<Dialed>> {
+        Box::pin(async { self.connect().await.map_err(|error| io::Error::other(crate::in_one_line(&error))) })
+    }
+
+    fn has_successors(&self) -> bool {
+        true
+    }
+}
+
+/// Warns where a log directory is about to be made among files that are not its own: `-d .` is easily typed.
+pub(crate) fn warn_of_other_files(dir: &Path) {
+    let Ok(entries) = dir.read_dir() else { return };
+    let mut others = entries.flatten().map(|entry| entry.file_name().to_string_lossy().into_owned());
+    // Another command may be formatting it just now.
+    let is_ours = |name: &str| {
+        [LOCK_FILE, SOCKET_FILE, "lost+found"].contains(&name) || name.starts_with(META_PROPERTIES_FILE)
+    };
+    if let Some(other) = others.find(|name| !is_ours(name))
+        && !dir.join(META_PROPERTIES_FILE).exists()
+    {
+        tracing::warn!(
+            "{} is not a log directory yet, and has other files such as {other}: topics will be stored among them. Give -d a \
+            folder of its own",
+            dir.display()
+        );
     }
 }

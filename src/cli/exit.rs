@@ -73,6 +73,16 @@ pub fn usage(message: impl Into<String>) -> anyhow::Error {
     Usage(message.into()).into()
 }
 
+/// What a file holds is wrong: exit 2 as for [`Usage`], but without the usage line, which would not help.
+#[derive(Debug, Error)]
+#[error("{0}")]
+pub struct BadFile(pub String);
+
+/// A [`BadFile`] error as `anyhow` carries it. The message names the file, the place in it and the remedy.
+pub fn bad_file(message: impl Into<String>) -> anyhow::Error {
+    BadFile(message.into()).into()
+}
+
 /// Whoever read our stdout has gone: the command ends quietly with exit 0, as `| head` expects.
 #[derive(Debug, Error)]
 #[error("the reader of standard output has closed it")]

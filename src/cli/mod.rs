@@ -72,14 +72,14 @@ use std::process::ExitCode;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
 
-use crate::exit::{Exit, StdoutClosed, Usage};
+use crate::exit::{BadFile, Exit, StdoutClosed, Usage};
 use crate::observe::printable;
 use crate::output::Output;
 
 /// Apache Kafka's core as one Unix program.
 ///
-/// One binary: a broker on Kafka's own log directories and wire protocol, and the tools around it. Every
-/// command talks to any Kafka cluster with -b, or works on a log directory with -d and no server at all.
+/// One binary: a broker on Kafka's own log directories and wire protocol, and the tools around it. Commands
+/// talk to any Kafka cluster with -b. Most also work on a log directory with -d and no server at all, any number at once.
 #[derive(Debug, Parser)]
 #[command(
     name = "klamm",
@@ -88,8 +88,8 @@ use crate::output::Output;
     arg_required_else_help = true,
     disable_help_subcommand = true,
     after_help = "\
-Commands use the cluster at -b HOST:PORT[,…] (or KLAMM_BOOTSTRAP), or the log directory -d DIR (or KLAMM_DIR); with \
-neither, the broker at localhost:9092.
+Commands use the cluster at -b HOST:PORT[,…] (or KLAMM_BOOTSTRAP), or, where their help lists it, the log directory \
+-d DIR (or KLAMM_DIR); with neither, the broker at localhost:9092.
 Exit codes: 0 done, 1 failed in whole or in part, 2 wrong usage, 3 damage or mismatch found, 4 the checked condition \
 does not hold, 130 interrupted.
 
@@ -172,7 +172,32 @@ impl Command {
 /// The whole tree, unbuilt: what the manual pages and completions are made from.
 #[must_use]
 pub fn command() -> clap::Command {
-    Cli::command()
+    NEED_A_CLUSTER.iter().fold(Cli::command(), |command, path| without_dir(command, path))
+}
+
+/// The commands that cannot work on a directory; a name stands for all commands below it.
+const NEED_A_CLUSTER: &[&[&str]] = &[
+    &["check"],
+    &["cluster"],
+    &["log-dirs", "move"],
+    &["metrics"],
+    &["reassign"],
+    &["top"],
+    &["transactions"],
+];
+
+/// Leaves `-d` out of the help of the commands at and below `path`. Given all the same, it gets an error that says why.
+fn without_dir(command: clap::Command, path: &[&str]) -> clap::Command {
+    match path.split_first() {
+        Some((first, rest)) => {
+            command.mut_subcommands(
+                |below| if below.get_name() == *first { without_dir(below, rest) } else { below },
+            )
+        }
+        None => command
+            .mut_args(|arg| if arg.get_id() == "dir" { arg.hide(true) } else { arg })
+            .mut_subcommands(|below| without_dir(below, path)),
+    }
 }
 
 /// Runs the command that `args` (the program's name first) ask for, and says what the shell shall see.
@@ -223,7 +248,7 @@ fn judge(error: &anyhow::Error, matches: &ArgMatches, output: &mut Output) -> Ex
         return (*exit).into();
     }
     output.error(in_one_line(error));
-    Exit::Failed.into()
+    if error.is::<BadFile>() { Exit::Usage.into() } else { Exit::Failed.into() }
 }
 
 /// An error with its causes, those left out that the text before them already says.

@@ -63,16 +63,14 @@ pub struct Args {
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     observe::log_to_stderr("info");
     let tls = args.certificate.as_ref().map(|file| tls(file, args.key.as_ref())).transpose()?;
-    let is_alone = matches!(args.connection.target()?, Target::Dir(_));
-    if is_alone && args.login {
+    if args.login && matches!(args.connection.target()?, Target::Dir(_)) {
         return Err(usage(
             "'--login' needs a cluster that knows the users: name a broker with '-b HOST:PORT'",
         ));
     }
     let logins = if args.login { Some(args.connection.client_config(output)?) } else { None };
-    args.connection.for_writing(output, async |cluster, output| {
-        serve(args, (cluster, is_alone), logins, tls, output).await
-    })
+    args.connection
+        .for_writing(output, async |cluster, output| serve(args, cluster, logins, tls, output).await)
 }
 
 /// Those that share a topic elect who writes to it.
@@ -101,7 +99,7 @@ fn tls(certificate: &std::path::Path, key: Option<&PathBuf>) -> anyhow::Result<A
 
 async fn serve(
     args: &Args,
-    (cluster, is_alone): (Cluster, bool),
+    cluster: Cluster,
     logins: Option<ClientConfig>,
     tls: Option<Arc<TlsServer>>,
     output: &mut Output,
@@ -125,7 +123,7 @@ async fn serve(
         host: args.advertise.clone(),
         topic: args.topic.clone(),
         group: group(&args.topic),
-        is_alone,
+        is_alone: false,
     };
     let mut registry = RunningRegistry::start(options, listener).await?;
     output.line(format_args!("ready listener={scheme}://{}", registry.address()))?;

@@ -19,6 +19,7 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread::available_parallelism;
+use std::time::Duration;
 
 use anyhow::{Context, anyhow};
 
@@ -27,17 +28,17 @@ use crate::config::{
     BrokerConfig, ClientAuth, ConfigError, Layers, Listener, ListenerTls, REGISTRY_URL, SecurityProtocol,
     properties,
 };
-use crate::exit::{Exit, Signals, usage};
+use crate::embedded::{Holder, warn_of_other_files};
+use crate::exit::{Exit, Signals, bad_file, usage};
 use crate::observe;
 use crate::output::Output;
 use crate::saved;
 use crate::server::{
     AskedTopic, AskedUser, AuditFile, AuditLog, AuditTarget, ClientCertificate, ClientFiles, KnowSchemas,
-    NamedSchema, NodeOptions, OwnTls, OwnUsers, Reached, Ready, RunningNode, StartError, StopError,
+    NamedSchema, NodeOptions, OwnTls, OwnUsers, Reached, Ready, RunningNode, StopError,
 };
-use crate::storage::DirectoryError;
-use crate::storage::disk::{LockError, return_large_allocations};
-use crate::types::TopicName;
+use crate::storage::disk::return_large_allocations;
+use crate::types::{TopicName, parse_duration};
 use environment::EnvironmentArgs;
 use klamm_registry::RunningRegistry;
 use topics::TopicArgs;
@@ -47,6 +48,9 @@ use topics::TopicArgs;
 /// Serves clients of Apache Kafka from a log directory in Kafka's format, and creates the directory where it is
 /// missing. Prints `ready node=… listener=…` on stdout once it accepts requests, and tells systemd (Type=notify). Log lines
 /// go to stderr; KLAMM_LOG sets their level (error, warn, info, debug).
+///
+/// Commands with -d DIR keep working beside it: it takes the directory over from those that run, and serves them through
+/// the socket DIR/.klamm.sock. DIR/.lock is empty, but reserves up to 8 MiB so that a broker can start on a full disk.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -128,6 +132,10 @@ pub struct Args {
     /// Set a configuration key of Kafka; wins over the file
     #[arg(long = "set", value_name = "KEY=VALUE", value_parser = parse_property)]
     settings: Vec<(String, String)>,
+
+    /// Give up when a command that holds the directory does not answer for this long
+    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse_duration)]
+    timeout: Duration,
 }
 
 /// What this node makes for itself and its clients.
@@ -144,6 +152,8 @@ struct Own {
     registry: Option<String>,
     /// It stands in for one of Kafka's container images.
     is_for_image: bool,
+    /// How long a command that holds a log directory may be silent.
+    timeout: Duration,
 }
 
 /// Serves until a signal comes.
@@ -161,7 +171,7 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
         let scheme = if tls.is_some() { "https" } else { "http" };
         args.settings.insert(0, (REGISTRY_URL.to_owned(), format!("{scheme}://{address}")));
     }
-    let is_for_image = args.environment.environment;
+    let (is_for_image, timeout) = (args.environment.environment, args.timeout);
     let users = users::read(&args.users, |name| std::env::var(name).ok())?;
     let mut layers = args.layers(|name| std::env::var_os(name).filter(|value| !value.is_empty()))?;
     if is_for_image {
@@ -177,8 +187,9 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     topics::check(&topics, &config)?;
     warn_of_open_doors(&config);
     metrics::warn_of_open_door(&config);
+    config.log_dirs.iter().for_each(|dir| warn_of_other_files(dir));
     let (config, own) = prepare(config, tls, users)?;
-    let mut own = Own { topics, registry, is_for_image, ..own };
+    let mut own = Own { topics, registry, is_for_image, timeout, ..own };
     let audit = audit.map(|target| open_audit(&target, audit_allowed, &config)).transpose()?;
     let workers = available_parallelism().map_or(2, usize::from);
     let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -301,7 +312,7 @@ async fn serve(
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
     let mut signals = Signals::all()?;
-    let mut broker = tokio::select! {
+    let (mut broker, mut holder) = tokio::select! {
         started = start(config, &mut *own) => started?,
         exit = signals.next() => return Ok(exit),
     };
@@ -322,6 +333,7 @@ async fn serve(
                 None => break Exit::Done,
                 Some(exit) => break exit,
             },
+            request = holder.next() => holder.handle(request, &mut broker),
             () = ended(&mut registry) => return Err(anyhow!("the registry of schemas has ended; the log lines above say why")),
             () = broker.failed() => return Err(anyhow!("all log directories have failed; the next start will recover their logs")),
         }
@@ -366,11 +378,12 @@ async fn stop(broker: RunningNode, audit: Option<AuditFile>) -> Result<(), StopE
 }
 
 /// Starts the broker; its users can log in and its topics are there when this returns.
-async fn start(config: BrokerConfig, own: &mut Own) -> anyhow::Result<RunningNode> {
-    let options = NodeOptions { awaits_schemas: own.registry.is_some(), ..NodeOptions::new(config) };
-    let mut broker = RunningNode::start(options).await.map_err(refused)?;
+async fn start(config: BrokerConfig, own: &mut Own) -> anyhow::Result<(RunningNode, Holder)> {
+    let awaits_schemas = own.registry.is_some();
+    let options = || NodeOptions { awaits_schemas, ..NodeOptions::new(config.clone()) };
+    let (mut broker, holder) = Holder::take_over(options, own.timeout).await?;
     match complete(&mut broker, own).await {
-        Ok(()) => Ok(broker),
+        Ok(()) => Ok((broker, holder)),
         Err(error) => {
             broker.shutdown().await?;
             Err(error)
@@ -456,16 +469,6 @@ impl Own {
     }
 }
 
-/// Why the broker did not start, and what to do where another one runs.
-fn refused(error: StartError) -> anyhow::Error {
-    match error {
-        StartError::Directory(DirectoryError::Lock(held @ LockError::Held { .. })) => {
-            anyhow!("{held}: stop that broker first, or serve another directory")
-        }
-        error => error.into(),
-    }
-}
-
 /// Says of each further signal that it changes nothing; never resolves.
 async fn ignore(signals: &mut Signals) {
     loop {
@@ -481,9 +484,9 @@ async fn ignore(signals: &mut Signals) {
 fn read_properties(path: &Path) -> anyhow::Result<properties::Pairs> {
     let name = path.display();
     let bytes = fs::read(path).with_context(|| format!("cannot read {name}"))?;
-    let wrong = |error: ConfigError| usage(format!("{name}: {error}"));
+    let wrong = |error: ConfigError| bad_file(format!("{name}: {error}"));
     if saved::Mark::of(&bytes).is_some() || saved::unmarked_utf16(&bytes).is_some() {
-        let text = saved::decode(&bytes).map_err(|why| usage(format!("{name}: {why}")))?;
+        let text = saved::decode(&bytes).map_err(|why| bad_file(format!("{name}: {why}")))?;
         return properties::parse(&text).map_err(wrong);
     }
     let (pairs, warning) = properties::parse_bytes(&bytes).map_err(wrong)?;
@@ -556,6 +559,7 @@ mod tests {
             cluster_id: None,
             config: None,
             settings: Vec::new(),
+            timeout: Duration::ZERO,
         }
     }
 

@@ -1,4 +1,4 @@
-//! Where a client begins: a list of brokers, or the one in this process.
+//! Where a client begins: a list of brokers, or that of a log directory.
 
 use std::fmt;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use crate::net::outgoing::{Address, Dial, InvalidAddress};
 pub enum Bootstrap {
     /// Any of these brokers.
     Addresses(Vec<Address>),
-    /// Every connection, to whichever broker, is made by this function: a broker inside this process.
+    /// Every connection, to whichever broker, is made by this function: the broker of a log directory.
     Dial(Arc<dyn Dial>),
 }
 
@@ -44,7 +44,7 @@ impl fmt::Display for Bootstrap {
                 }
                 Ok(())
             }
-            Self::Dial(_) => f.write_str("the broker in this process"),
+            Self::Dial(_) => f.write_str("the directory's broker"),
         }
     }
 }

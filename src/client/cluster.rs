@@ -24,6 +24,9 @@ use super::options::ClientOptions;
 const FENCED: &str = "it does not answer, and the controller has fenced it";
 /// How long the last attempt at a first broker may take beyond the time that was given.
 const LAST_ATTEMPT: Duration = Duration::from_millis(250);
+/// How often in a row a request is sent again to the next holder of a log directory: the request itself may be what
+/// ends its connection.
+const TAKEOVERS_MAX: u32 = 20;
 
 /// Traffic that must not wait behind other traffic gets a connection of its own: answers come in order, and
 /// a long poll would hold everything behind it.
@@ -229,9 +232,30 @@ impl Cluster {
     /// # Errors
     /// Where none can be reached, or the request was sent and not answered.
     pub async fn any<R: Request>(&self, request: &R) -> Result<R::Response, ClientError> {
-        let connection = self.home().await?;
-        let version = connection.version_of::<R>(i16::MAX)?;
-        Ok(connection.start(request, version, self.patience_with_any(R::KEY))?.answer().await?)
+        self.across_takeovers(|| async {
+            let connection = self.home().await?;
+            let version = connection.version_of::<R>(i16::MAX)?;
+            Ok(connection.start(request, version, self.patience_with_any(R::KEY))?.answer().await?)
+        })
+        .await
+    }
+
+    /// Runs `attempt` again while its connection ends because another process takes a log directory over. That is no
+    /// failure, and no caller should have to expect it.
+    async fn across_takeovers<T, Fut>(&self, attempt: impl Fn() -> Fut) -> Result<T, ClientError>
+    where
+        Fut: Future<Output = Result<T, ClientError>>,
+    {
+        let has_successors = matches!(&self.inner.bootstrap, Bootstrap::Dial(dial) if dial.has_successors());
+        let mut retries = if has_successors { TAKEOVERS_MAX } else { 0 };
+        loop {
+            match attempt().await {
+                Err(ClientError::Connection(ConnectionError::Disconnected { .. })) if retries > 0 => {
+                    retries -= 1
+                }
+                outcome => return outcome,
+            }
+        }
     }
 
     /// How long a broker may take that any other one could stand in for.
@@ -300,7 +324,10 @@ impl Cluster {
     /// # Errors
     /// Where it cannot be reached, or does not answer.
     pub async fn send<R: Request>(&self, broker: BrokerId, request: &R) -> Result<R::Response, ClientError> {
-        Ok(self.connection(broker, Lane::Requests).await?.call(request).await?)
+        self.across_takeovers(|| async {
+            Ok(self.connection(broker, Lane::Requests).await?.call(request).await?)
+        })
+        .await
     }
 
     /// Sends `request` to the leader of `partition`.
@@ -380,7 +407,7 @@ impl Cluster {
         self.latest().brokers.get(&broker)?.address.clone().or_else(|| self.stand_in())
     }
 
-    /// A broker in this process has no address, and needs none.
+    /// The broker of a log directory has no address, and needs none.
     fn stand_in(&self) -> Option<Address> {
         matches!(self.inner.bootstrap, Bootstrap::Dial(_)).then(|| Address::Unix("in-process".into()))
     }
@@ -415,8 +442,10 @@ impl Cluster {
                     let share = until.saturating_sub(now) / left;
                     match self.open_until(address, now + share.max(LAST_ATTEMPT)).await {
                         Ok(connection) => return Ok(home.insert(connection).clone()),
-                        // The others know the same users.
-                        Err(ClientError::Connection(error @ ConnectionError::Login { .. })) => {
+                        // The others know the same users, and a directory has no others.
+                        Err(ClientError::Connection(
+                            error @ (ConnectionError::Login { .. } | ConnectionError::Directory { .. }),
+                        )) => {
                             return Err(error.into());
                         }
                         Err(error) => {
@@ -468,7 +497,9 @@ impl Cluster {
             Bootstrap::Dial(dial) => Target::Dial(dial.as_ref()),
             Bootstrap::Addresses(_) => Target::Address(address),
         };
-        Ok(Connection::connect_until(&target, &self.inner.options.of_connection(), deadline).await?)
+        let options = self.inner.options.of_connection();
+        self.across_takeovers(|| async { Ok(Connection::connect_until(&target, &options, deadline).await?) })
+            .await
     }
 }
 

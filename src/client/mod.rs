@@ -74,7 +74,7 @@ pub use topic_changes::TopicChange;
 
 pub use crate::net::http::{Answered, HttpError, Question, Url};
 pub use crate::net::outgoing::{
-    Address, ApiVersions, Connection, ConnectionError, Dial, Entered, Entry, InvalidAddress, Login, Pending,
-    Written,
+    Address, ApiVersions, Connection, ConnectionError, Dial, Dialed, Entered, Entry, InvalidAddress, Login,
+    Pending, Written,
 };
 pub use crate::net::tls::{BlockingTlsStream, TlsClient};

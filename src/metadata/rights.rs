@@ -144,8 +144,15 @@ impl Rights {
     #[must_use]
     pub fn new(authorizer: &Arc<Authorizer>, acls: &Arc<AclIndex>, origin: &Origin) -> Self {
         let asker = Asker { principal: origin.principal.to_string(), host: origin.host };
-        let (authorizer, acls) = (Arc::clone(authorizer), Arc::clone(acls));
-        Self(Some(Arc::new(Case { authorizer, acls, asker, api: origin.api })))
+        let authorizer = match origin.principal.is_directory_writer() {
+            // Whoever could edit the files is a super user, and as such appears in the audit log.
+            true => Arc::new(Authorizer {
+                super_users: [asker.principal.clone()].into(),
+                allows_without_acl: false,
+            }),
+            false => Arc::clone(authorizer),
+        };
+        Self(Some(Arc::new(Case { authorizer, acls: Arc::clone(acls), asker, api: origin.api })))
     }
 
     /// The rights of another broker, if that is who asks: everything.

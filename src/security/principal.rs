@@ -7,6 +7,8 @@ use thiserror::Error;
 
 /// The kind that all of Kafka's own authentications give.
 pub const USER: &str = "User";
+/// The type of a command that has come through the socket of a log directory. No login gives it.
+const UID: &str = "Uid";
 
 /// Who a request comes from.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -35,6 +37,18 @@ impl Principal {
     #[must_use]
     pub fn anonymous() -> Self {
         Self::user("ANONYMOUS")
+    }
+
+    /// A process of this user id that has proved that it may write the node's log directory.
+    #[must_use]
+    pub fn directory_writer(uid: u32) -> Self {
+        Self { kind: UID.to_owned(), name: uid.to_string(), by_token: false }
+    }
+
+    /// Whether it is a [`Principal::directory_writer`].
+    #[must_use]
+    pub fn is_directory_writer(&self) -> bool {
+        self.kind == UID && !self.by_token
     }
 
     /// Whether they are one and the same, however each has proved it.

@@ -41,6 +41,7 @@ mod handlers;
 mod intake;
 mod lifecycle;
 mod lifeline;
+mod local_commands;
 mod login;
 mod lone_controller;
 mod metrics;
@@ -64,6 +65,7 @@ mod telemetry;
 
 pub use audit_log::{AuditFile, AuditLog, AuditTarget};
 pub use client_files::{ClientCertificate, ClientFiles, ClientFilesError, ClientLogin, ClientTls, Reached};
+pub use local_commands::Work;
 pub use own_tls::{OwnTls, OwnTlsError};
 pub use own_topics::{AskedTopic, AskedTopicError};
 pub use own_users::{AskedUser, OwnUsers, OwnUsersError};

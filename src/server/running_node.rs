@@ -125,14 +125,18 @@ impl RunningNode {
         &self.ready
     }
 
-    /// Serves a connected stream: the embedded mode's way in.
+    /// Serves a connected stream as an anonymous client.
     pub fn attach(&self, stream: UnixStream) {
         self.attach_as(stream, Principal::anonymous());
     }
 
     /// The same for whoever this process says is on the other end.
     pub fn attach_as(&self, stream: UnixStream, principal: Principal) {
-        let mut peer = Peer::new("PLAINTEXT".into(), "embedded".into(), None);
+        self.attach_at("PLAINTEXT", stream, principal);
+    }
+
+    pub(super) fn attach_at(&self, listener: &str, stream: UnixStream, principal: Principal) {
+        let mut peer = Peer::new(listener.into(), "embedded".into(), None);
         peer.principal = Arc::new(principal);
         if let Part::Broker(serving) = &self.part {
             serving.gate.attach(Socket::Unix(stream), peer);

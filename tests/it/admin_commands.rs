@@ -301,18 +301,17 @@ fn a_directory_without_a_broker_is_changed_by_one_inside_the_command() {
 }
 
 #[test]
-fn a_directory_in_use_is_shown_and_not_changed() {
+fn a_directory_in_use_is_shown_and_changed_through_its_broker() {
     let broker = Serving::start(&[]);
     broker.ask(&["topics", "create", "t"]).well();
     assert!(broker.read(&["topics", "delete", "t"]).well().contains("would delete t: 1 partition(s)"));
     assert!(broker.read(&["offsets", "trim", "t=end"]).well().contains("would delete 0 offsets of t-0"));
     for change in [
-        &["topics", "delete", "t", "--execute"][..],
+        &["configs", "set", "topic:t", "retention.ms=1000"][..],
         &["topics", "create", "u"],
-        &["configs", "set", "topic:t", "retention.ms=1000"],
+        &["topics", "delete", "t", "--execute"],
     ] {
-        let said = broker.read(change).failed(1);
-        assert!(said.contains("in use by another broker") && said.contains("-b HOST:PORT"), "{said}");
+        broker.read(change).well();
     }
-    assert_eq!(broker.ask(&["topics", "list"]).well(), "t\n");
+    assert_eq!(broker.ask(&["topics", "list"]).well(), "u\n");
 }

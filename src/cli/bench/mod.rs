@@ -130,7 +130,7 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
         Target::Cluster(_) => args.bench.run(output)?,
         Target::Dir(dir) => {
             let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
-            let (embedded, address) = runtime.block_on(Embedded::listening(&dir))?;
+            let (embedded, address) = runtime.block_on(Embedded::listening(&dir, shared.timeout))?;
             (shared.bootstrap, shared.dir) = (Some(address), None);
             let report = args.bench.run(output);
             runtime.block_on(embedded.stop())?;

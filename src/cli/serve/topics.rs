@@ -79,7 +79,7 @@ fn parse(text: &str) -> Result<AskedTopic, String> {
         }
     }
     for (key, value) in settings {
-        add_setting(&mut topic, key, value)?;
+        add_setting(&mut topic, key, &value)?;
     }
     Ok(topic)
 }
@@ -106,14 +106,14 @@ pub(super) fn parse_list(text: &str, separator: &str) -> Result<Vec<AskedTopic>,
 fn add_word(topics: &mut Vec<AskedTopic>, word: &str) -> Result<bool, String> {
     let setting = word.strip_prefix("--config=").unwrap_or(word).split_once('=');
     if let (Some((key, value)), Some(topic)) = (setting, topics.last_mut()) {
-        add_setting(topic, key, value.to_owned())?;
+        add_setting(topic, key, value)?;
         return Ok(key == POLICY);
     }
     let counts = word.splitn(4, ':').collect::<Vec<_>>();
     let mut topic = parse_counts(&counts[..counts.len().min(3)].join(":"))?;
     let policy = counts.get(3);
     if let Some(policy) = policy {
-        add_setting(&mut topic, POLICY, (*policy).to_owned())?;
+        add_setting(&mut topic, POLICY, policy)?;
     }
     topics.push(topic);
     Ok(policy.is_some())
@@ -129,8 +129,8 @@ fn add_policy(topic: &mut AskedTopic, word: &str) -> bool {
     is_another
 }
 
-fn add_setting(topic: &mut AskedTopic, key: &str, value: String) -> Result<(), String> {
-    match topic.settings.insert(key.to_owned(), value) {
+fn add_setting(topic: &mut AskedTopic, key: &str, value: &str) -> Result<(), String> {
+    match topic.settings.insert(key.to_owned(), crate::config::without_unit(key, value)) {
         Some(_) => Err(format!("topic {} has {key} twice", topic.name)),
         None => Ok(()),
     }

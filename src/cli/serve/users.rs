@@ -8,7 +8,7 @@ use anyhow::Context as _;
 
 use super::AskedUser;
 use crate::config::NODES;
-use crate::exit::usage;
+use crate::exit::{bad_file, usage};
 use crate::saved;
 use crate::security::Secret;
 
@@ -61,10 +61,10 @@ fn password(
     };
     let password = text.lines().next().unwrap_or_default();
     if password.is_empty() {
-        return Err(usage(format!("--user {name}: the password is empty")));
+        return Err(bad_file(format!("--user {name}: the password is empty")));
     }
     if password.trim() != password || password.contains(|c: char| c.is_control() || c == '\\') {
-        return Err(usage(format!(
+        return Err(bad_file(format!(
             "--user {name}: the password begins or ends with a blank, or has a backslash or a control character, and clients would read \
             another one from their files"
         )));

@@ -29,7 +29,7 @@ use super::address::Address;
 use super::error::ConnectionError;
 use super::frames::{FrameError, READ_STEP_BYTES, WRITE_SLICES_MAX, read_frame, write_all};
 use super::options::ConnectionOptions;
-use super::stream::{self, ReadHalf, Target, Way, WriteHalf};
+use super::stream::{self, Dial, Dialed, ReadHalf, Target, Way, WriteHalf};
 use super::versions::ApiVersions;
 
 /// After so long at most, the next address of a name is tried beside the one that is silent.
@@ -66,7 +66,7 @@ struct Shared {
     versions: OnceLock<ApiVersions>,
     queue: Mutex<Queue>,
     tasks: OnceLock<[AbortHandle; 2]>,
-    /// Logs in again in time.
+    /// Logs in again in time, or closes the connection to a directory's broker that does not answer.
     keeper: OnceLock<AbortHandle>,
 }
 
@@ -102,7 +102,8 @@ impl Connection {
         Self::connect_until(&Target::Address(address), options, deadline).await
     }
 
-    /// As [`Connection::connect`], until `deadline` on the options' clock, to whatever `target` is.
+    /// As [`Connection::connect`], to whatever `target` is. An address has until `deadline` on the options' clock; a
+    /// [`Dial`] decides by itself how long it waits.
     ///
     /// # Errors
     /// As [`Connection::connect`].
@@ -113,22 +114,46 @@ impl Connection {
     ) -> Boxed<'a, Result<Self, ConnectionError>> {
         Box::pin(async move {
             let peer: Arc<str> = target.to_string().into();
-            let mut options = options.clone();
-            if matches!(target, Target::Dial(_)) {
-                // Whoever is in this process need not prove who it is.
-                options.login = None;
-            }
+            let address = match target {
+                Target::Address(address) => address,
+                Target::Dial(dial) => return Self::dial(peer, *dial, options).await,
+            };
             let connecting = async {
-                let ways = stream::ways(target, options.tls.as_ref())
+                let ways = stream::ways(address, options.tls.as_ref())
                     .await
                     .map_err(|error| refused(&peer, error))?;
-                Self::connect_by_any(&peer, ways, &options, deadline).await
+                Self::connect_by_any(&peer, ways, options, deadline).await
             };
             tokio::select! {
                 outcome = connecting => outcome,
                 () = options.clock.wait_until(deadline) => Err(refused(&peer, io::ErrorKind::TimedOut.into())),
             }
         })
+    }
+
+    /// Connects to the broker of a log directory, which asks for no login.
+    async fn dial(
+        peer: Arc<str>,
+        dial: &dyn Dial,
+        options: &ConnectionOptions,
+    ) -> Result<Self, ConnectionError> {
+        const UNRESPONSIVE: &str = "it does not answer";
+        let dialed =
+            dial.dial().await.map_err(|error| ConnectionError::Directory { why: error.to_string().into() });
+        let Dialed { stream, mut unresponsive } = dialed?;
+        let options = ConnectionOptions { login: None, ..options.clone() };
+        let connection = tokio::select! {
+            opened = Self::open(Arc::clone(&peer), stream::split_unix(stream), options) => opened?,
+            () = &mut unresponsive => return Err(ConnectionError::Disconnected { peer, why: UNRESPONSIVE.into() }),
+        };
+        let weak = connection.downgrade();
+        connection.keep_by(async move {
+            unresponsive.await;
+            if let Some(connection) = weak.upgrade() {
+                connection.close(UNRESPONSIVE);
+            }
+        });
+        Ok(connection)
     }
 
     /// The first connection that comes about. Who refuses, and who says nothing for a while, has the next way tried as

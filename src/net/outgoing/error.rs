@@ -18,6 +18,9 @@ pub enum ConnectionError {
     /// Both ends do not agree on who they are, or on how to speak: another attempt ends the same way.
     #[error("cannot connect to {peer}: {why}")]
     Security { peer: Arc<str>, why: Arc<str> },
+    /// A log directory cannot be used, or the process that holds it does not answer.
+    #[error("{why}")]
+    Directory { why: Arc<str> },
     /// The broker closed the connection, or it broke.
     #[error("the connection to {peer} broke: {why}")]
     Disconnected { peer: Arc<str>, why: Arc<str> },
@@ -105,6 +108,7 @@ impl ConnectionError {
             self,
             Self::Connect { .. }
                 | Self::Security { .. }
+                | Self::Directory { .. }
                 | Self::Encode { .. }
                 | Self::UnsupportedVersion { .. }
                 | Self::Refused { .. }

@@ -17,7 +17,8 @@ use crate::protocol::messages::metadata_response::{
 };
 use crate::protocol::{ApiKey, Decoder, Message, Request};
 
-use crate::net::outgoing::Dial;
+use crate::net::outgoing::{Dial, Dialed};
+use crate::types::Boxed;
 
 /// One request that came.
 pub(crate) struct Asked {
@@ -150,11 +151,13 @@ pub(crate) async fn listen_tcp(script: impl Fn(Asked) -> Reply + Send + Sync + '
 }
 
 impl Dial for Fake {
-    fn dial(&self) -> io::Result<UnixStream> {
-        let (ours, theirs) = UnixStream::pair()?;
-        let connection = self.connections.fetch_add(1, Ordering::SeqCst);
-        tokio::spawn(serve(connection, theirs, Arc::clone(&self.script)));
-        Ok(ours)
+    fn dial(&self) -> Boxed<'_, io::Result<Dialed>> {
+        Box::pin(async {
+            let (ours, theirs) = UnixStream::pair()?;
+            let connection = self.connections.fetch_add(1, Ordering::SeqCst);
+            tokio::spawn(serve(connection, theirs, Arc::clone(&self.script)));
+            Ok(ours.into())
+        })
     }
 }
 

@@ -11,14 +11,33 @@ use tokio::net::{TcpStream, UnixStream};
 
 use super::address::Address;
 use crate::tls::TlsClient;
+use crate::types::Boxed;
 
-/// Makes connections to a broker that has no address, because it runs in this process.
+/// Makes connections to the broker of a log directory, which has no address.
 pub trait Dial: Send + Sync {
-    /// One end of a fresh connection; the broker has the other.
+    /// A fresh connection. It takes as long as the broker needs to start.
     ///
     /// # Errors
-    /// What the system says, or that the broker is gone.
-    fn dial(&self) -> io::Result<UnixStream>;
+    /// Why there will be none: another attempt ends the same way.
+    fn dial(&self) -> Boxed<'_, io::Result<Dialed>>;
+
+    /// Whether a connection that ends means no more than that another process takes the broker's place.
+    fn has_successors(&self) -> bool {
+        false
+    }
+}
+
+/// What [`Dial`] makes.
+pub struct Dialed {
+    pub stream: UnixStream,
+    /// Resolves when the other end, though it keeps the connection open, is not to be waited for any longer.
+    pub unresponsive: Boxed<'static, ()>,
+}
+
+impl From<UnixStream> for Dialed {
+    fn from(stream: UnixStream) -> Self {
+        Self { stream, unresponsive: Box::pin(std::future::pending()) }
+    }
 }
 
 /// What is read from a broker.
@@ -30,7 +49,7 @@ pub(super) type WriteHalf = Box<dyn AsyncWrite + Send + Unpin>;
 pub enum Target<'a> {
     /// A broker with an address.
     Address(&'a Address),
-    /// The broker in this process.
+    /// The broker of a log directory.
     Dial(&'a dyn Dial),
 }
 
@@ -38,27 +57,24 @@ impl fmt::Display for Target<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Address(address) => address.fmt(f),
-            Self::Dial(_) => f.write_str("the broker in this process"),
+            Self::Dial(_) => f.write_str("the directory's broker"),
         }
     }
 }
 
-/// One way to a target: a name may have several.
+/// One way to an address: a name may have several.
 pub(super) enum Way {
-    /// A connection is there already.
-    Made(UnixStream),
     Unix(PathBuf),
     Tcp(SocketAddr),
     /// The same, to a host whose certificate must have this name.
     Tls(SocketAddr, String, Arc<TlsClient>),
 }
 
-/// Every way to `target`, in the order in which they are to be tried.
-pub(super) async fn ways(target: &Target<'_>, tls: Option<&Arc<TlsClient>>) -> io::Result<Vec<Way>> {
-    Ok(match target {
-        Target::Dial(dial) => vec![Way::Made(dial.dial()?)],
-        Target::Address(Address::Unix(path)) => vec![Way::Unix(path.clone())],
-        Target::Address(Address::Tcp { host, port }) => {
+/// Every way to `address`, in the order in which they are to be tried.
+pub(super) async fn ways(address: &Address, tls: Option<&Arc<TlsClient>>) -> io::Result<Vec<Way>> {
+    Ok(match address {
+        Address::Unix(path) => vec![Way::Unix(path.clone())],
+        Address::Tcp { host, port } => {
             let way = |address| match tls {
                 None => Way::Tcp(address),
                 Some(tls) => Way::Tls(address, host.clone(), Arc::clone(tls)),
@@ -71,7 +87,6 @@ pub(super) async fn ways(target: &Target<'_>, tls: Option<&Arc<TlsClient>>) -> i
 impl Way {
     pub(super) async fn connect(self) -> io::Result<(ReadHalf, WriteHalf)> {
         match self {
-            Self::Made(stream) => Ok(split_unix(stream)),
             Self::Unix(path) => Ok(split_unix(UnixStream::connect(path).await?)),
             Self::Tcp(address) => {
                 let (read, write) = connect_tcp(address).await?.into_split();
@@ -99,7 +114,7 @@ async fn connect_tcp(address: SocketAddr) -> io::Result<TcpStream> {
 /// The last that the system says, where none of the name's addresses takes the connection.
 pub async fn knock(address: &Address) -> io::Result<()> {
     let mut outcome = Err(io::ErrorKind::NotFound.into());
-    for way in ways(&Target::Address(address), None).await? {
+    for way in ways(address, None).await? {
         outcome = way.connect().await.map(drop);
         if outcome.is_ok() {
             break;

@@ -19,7 +19,7 @@ use crate::replication::Partition;
 use crate::storage::cleaner::{
     CleanError, Cleaned, Cleaning, CleaningLimits, CompactionRules, Progress, Throttle,
 };
-use crate::storage::{Checkpoint, Dirtiness, StorageError};
+use crate::storage::{Checkpoint, Dirtiness, Log, StorageError};
 use crate::types::{Uuid, duration_of_ms, random};
 
 /// Half a thread's share of `log.cleaner.io.buffer.size` is read at a time, within these bounds.
@@ -31,6 +31,8 @@ struct Cleaner {
     throttle: Mutex<Throttle>,
     /// Topic id and number of the partitions that cannot be cleaned.
     uncleanable: Mutex<BTreeSet<(Uuid, i32)>>,
+    /// Logs of which a round would read more are left alone.
+    round_bytes_max: u64,
 }
 
 /// A log that is being cleaned.
@@ -49,7 +51,7 @@ enum Pause {
 
 /// Runs until the broker stops; then what is under way is ended and cleared away.
 pub async fn run(node: Arc<Node>) {
-    let cleaner = Arc::new(Cleaner { node, throttle: Mutex::default(), uncleanable: Mutex::default() });
+    let cleaner = Cleaner::new(node, u64::MAX);
     let node = &cleaner.node;
     let mut running = JoinSet::new();
     loop {
@@ -73,6 +75,33 @@ pub async fn run(node: Arc<Node>) {
         }
     }
     while running.join_next().await.is_some() {}
+}
+
+/// For a broker that is about to stop: cleans the logs that are due, one after the other, and begins no further one after
+/// `budget`. A round cannot be resumed, so it either runs to its end or, above `round_bytes_max`, not at all.
+pub async fn catch_up(node: Arc<Node>, budget: Duration, round_bytes_max: u64) {
+    const LOOK: Duration = Duration::from_millis(10);
+    let cleaner = Cleaner::new(node, round_bytes_max);
+    let node = &cleaner.node;
+    if threads(&node.config().cleaner) == 0 || !node.partitions.compacts() {
+        return;
+    }
+    let deadline = node.clock.elapsed() + budget;
+    while node.clock.elapsed() < deadline && !*node.stopping.borrow() {
+        let finder = Arc::clone(&cleaner);
+        let Ok(Some(job)) = spawn_blocking(move || finder.grab_filthiest()).await else { break };
+        clean(Arc::clone(&cleaner), job).await;
+    }
+    for (partition, dirtiness) in cleaner.due() {
+        if !cleaner.takes(&dirtiness) {
+            warn!(partition = %partition.id(), "the log is too large to be compacted by a short command: run 'klamm serve'");
+            continue;
+        }
+        // The stop would abort a round that `run` has begun.
+        while partition.look(Log::is_being_cleaned) {
+            node.clock.wait(LOOK).await;
+        }
+    }
 }
 
 fn threads(config: &CleanerConfig) -> usize {
@@ -115,8 +144,24 @@ async fn clean(cleaner: Arc<Cleaner>, job: Job) {
 }
 
 impl Cleaner {
-    /// Claims the log with the largest dirty share among those that are due.
+    fn new(node: Arc<Node>, round_bytes_max: u64) -> Arc<Self> {
+        Arc::new(Self { node, throttle: Mutex::default(), uncleanable: Mutex::default(), round_bytes_max })
+    }
+
+    fn takes(&self, dirtiness: &Dirtiness) -> bool {
+        dirtiness.clean_bytes + dirtiness.cleanable_bytes <= self.round_bytes_max
+    }
+
+    /// Claims the log with the largest dirty share among those that are due and not being cleaned.
     fn grab_filthiest(&self) -> Option<Job> {
+        let mut due = self.due();
+        due.retain(|(_, dirtiness)| self.takes(dirtiness));
+        due.sort_by(|(_, one), (_, other)| other.ratio().total_cmp(&one.ratio()));
+        due.into_iter().find_map(|(partition, _)| self.begin(partition))
+    }
+
+    /// The logs that are dirty enough to be cleaned.
+    fn due(&self) -> Vec<(Arc<Partition>, Dirtiness)> {
         let mut due: Vec<(Arc<Partition>, Dirtiness)> = Vec::new();
         for partition in self.node.partitions.all() {
             let config = partition.config();
@@ -129,15 +174,14 @@ impl Cleaner {
             let now_ms = self.node.clock.now_ms();
             let looked = partition.with_log(-1, |log| {
                 let dirtiness = log.dirtiness(&rules, now_ms)?;
-                Ok((!log.is_being_cleaned() && dirtiness.is_due(&rules)).then_some(dirtiness))
+                Ok(dirtiness.is_due(&rules).then_some(dirtiness))
             });
             match looked {
                 Ok(dirtiness) => due.extend(dirtiness.map(|dirtiness| (partition, dirtiness))),
                 Err(error) => self.node.note_failure(&partition, &error),
             }
         }
-        due.sort_by(|(_, one), (_, other)| other.ratio().total_cmp(&one.ratio()));
-        due.into_iter().find_map(|(partition, _)| self.begin(partition))
+        due
     }
 
     fn begin(&self, partition: Arc<Partition>) -> Option<Job> {

@@ -158,6 +158,33 @@ fn work(node: &Node, job: Job) {
     }
 }
 
+/// Frees the space of deleted topics and trimmed records now, without the delays of a broker that stays. With `retention`,
+/// also that of what the topics' settings no longer keep. Blocks.
+pub fn free_space(node: &Node, retention: bool) {
+    let now_ms = node.clock.now_ms();
+    let mut trimmed = Vec::new();
+    for partition in node.partitions.all() {
+        let is_trimmed = partition.with_log(-1, |log| {
+            if log.log_start_offset() >= log.log_end_offset() {
+                // The active segment is never deleted.
+                log.roll(now_ms)?;
+            }
+            Ok(log.segment_base_offsets().nth(1).is_some_and(|second| second <= log.log_start_offset()))
+        });
+        match is_trimmed {
+            Ok(true) => trimmed.push(partition),
+            Ok(false) => {}
+            Err(error) => node.note_failure(&partition, &error),
+        }
+    }
+    delete_all_retired(node, &trimmed, now_ms);
+    if retention {
+        retain_all(node, now_ms);
+    }
+    // Readers keep the files that they have open.
+    node.directories.tick(i64::MAX);
+}
+
 /// Log starts are moved, then they are written down, and only then files go: see [`Log::retire`].
 ///
 /// [`Log::retire`]: crate::storage::Log::retire
@@ -170,6 +197,10 @@ fn retain_all(node: &Node, now_ms: i64) {
             Err(error) => node.note_failure(&partition, &error),
         }
     }
+    delete_all_retired(node, &due, now_ms);
+}
+
+fn delete_all_retired(node: &Node, due: &[Arc<Partition>], now_ms: i64) {
     if !due.is_empty() {
         checkpoint(node, Checkpoint::LogStartOffset);
     }

@@ -1,7 +1,6 @@
 //! One connection against brokers that answer from a script.
 
 use super::super::fake::{self, Asked, Fake, Reply};
-use super::super::stream::Dial;
 use super::*;
 use tokio::io::AsyncWriteExt as _;
 

@@ -1,0 +1,215 @@
+//! The broker that `serve` runs, inside a command's process. It has threads of its own, so that it keeps serving other commands
+//! while this one is blocked, and so that nothing of it is left once it has handed the directory over.
+
+use std::future::pending;
+use std::os::unix::net::UnixStream as StdUnixStream;
+use std::path::{Path, PathBuf};
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use anyhow::{anyhow, bail};
+use nix::unistd::geteuid;
+use tokio::net::UnixStream;
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::sync::watch;
+
+use super::holder::Holder;
+use crate::config::{BrokerConfig, Layers, STANDARD_AUTHORIZER};
+use crate::runtime::Runtime;
+use crate::server::{NodeOptions, RunningNode, StartError, Work};
+use crate::storage::disk::{LockFile, LockState};
+
+/// A broker in this process, from its start to its end. Dropping it stops it in order.
+pub(super) struct Broker {
+    orders: UnboundedSender<Order>,
+    state: watch::Receiver<State>,
+    thread: Option<JoinHandle<()>>,
+}
+
+enum Order {
+    Attach(StdUnixStream),
+    /// Do the housekeeping, then stop.
+    Finish,
+    Stop,
+}
+
+#[derive(Clone)]
+enum State {
+    Starting,
+    /// With its address, where it listens.
+    Serving(String),
+    /// It does not hold the lock any longer.
+    Ended(Result<Ending, String>),
+}
+
+/// Why a broker has ended well.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Ending {
+    /// The housekeeping is done, and everything is on disk.
+    Finished,
+    /// Another process has the directory, or is about to.
+    Replaced,
+}
+
+type Started = anyhow::Result<Option<(RunningNode, Holder)>>;
+
+impl Broker {
+    /// Begins to start one without a port, unless another process gets the lock first.
+    pub(super) fn start(dir: &Path) -> anyhow::Result<Self> {
+        let (options, dir) = (NodeOptions::new(config(dir, Layers::default())?), dir.to_owned());
+        Self::spawn(async move || {
+            Holder::try_start(NodeOptions { listens: false, ..options })
+                .await
+                .or_else(|error| refused(&dir, error))
+        })
+    }
+
+    /// Begins to start one with a port, in place of a command that holds the directory.
+    pub(super) fn listening(dir: &Path, timeout: Duration) -> anyhow::Result<Self> {
+        let config = config(dir, Layers { listen: vec!["127.0.0.1:0".to_owned()], ..Layers::default() })?;
+        Self::spawn(async move || {
+            Holder::take_over(|| NodeOptions::new(config.clone()), timeout).await.map(Some)
+        })
+    }
+
+    fn spawn(start: impl AsyncFnOnce() -> Started + Send + 'static) -> anyhow::Result<Self> {
+        let ((orders, received), (states, state)) = (unbounded_channel(), watch::channel(State::Starting));
+        let thread = thread::Builder::new().name("broker".to_owned()).spawn(move || {
+            let ending = Runtime::new(2).map_err(anyhow::Error::from).and_then(|runtime| {
+                runtime.block_on(async {
+                    let Some((node, holder)) = start().await? else { return Ok(Ending::Replaced) };
+                    let address = node.ready().listeners.first().map(ToString::to_string);
+                    states.send_replace(State::Serving(address.unwrap_or_default()));
+                    serve(node, holder, received).await
+                })
+            });
+            states.send_replace(State::Ended(ending.map_err(|error| crate::in_one_line(&error))));
+        })?;
+        Ok(Self { orders, state, thread: Some(thread) })
+    }
+
+    /// Where it listens, once it does.
+    pub(super) async fn address(&mut self) -> anyhow::Result<String> {
+        match self.wait_for(|state| !matches!(state, State::Starting)).await? {
+            State::Serving(address) => Ok(address),
+            _ => bail!("the broker has stopped"),
+        }
+    }
+
+    /// A new connection; `None` where another process has taken its place.
+    ///
+    /// # Errors
+    /// Why it did not start, or has failed.
+    pub(super) async fn connect(&mut self) -> anyhow::Result<Option<UnixStream>> {
+        self.wait_for(|state| !matches!(state, State::Starting)).await?;
+        let (ours, theirs) = UnixStream::pair()?;
+        match self.orders.send(Order::Attach(theirs.into_std()?)) {
+            Ok(()) => Ok(Some(ours)),
+            Err(_) => self.ended().await.map(|_| None),
+        }
+    }
+
+    /// Has it do the housekeeping and stop.
+    ///
+    /// # Errors
+    /// Why it did not start, or did not leave the directory clean.
+    pub(super) async fn finish(&mut self) -> anyhow::Result<Ending> {
+        // One that takes no more orders is ending by itself.
+        let _ = self.orders.send(Order::Finish);
+        self.ended().await
+    }
+
+    async fn ended(&mut self) -> anyhow::Result<Ending> {
+        let State::Ended(Ok(ending)) = self.wait_for(|state| matches!(state, State::Ended(_))).await? else {
+            unreachable!("a failure is an error, and no other state is waited for")
+        };
+        Ok(ending)
+    }
+
+    async fn wait_for(&mut self, wanted: impl FnMut(&State) -> bool) -> anyhow::Result<State> {
+        match self.state.wait_for(wanted).await.map(|state| state.clone()) {
+            Ok(State::Ended(Err(failure))) => Err(anyhow!(failure)),
+            Ok(state) => Ok(state),
+            Err(_) => bail!("the broker has panicked"),
+        }
+    }
+}
+
+impl Drop for Broker {
+    fn drop(&mut self) {
+        let _ = self.orders.send(Order::Stop);
+        // A recovery may take long, and loses nothing where the process ends in the middle of it.
+        let is_starting = matches!(*self.state.borrow(), State::Starting);
+        if let Some(thread) = self.thread.take().filter(|_| !is_starting) {
+            // A panic has been reported where it happened.
+            let _ = thread.join();
+        }
+    }
+}
+
+/// Serves this command and the others until there is a reason to stop, and stops.
+async fn serve(
+    mut node: RunningNode,
+    mut holder: Holder,
+    mut orders: UnboundedReceiver<Order>,
+) -> anyhow::Result<Ending> {
+    let mut housekeeping: Work<()> = Box::pin(pending());
+    let ending = loop {
+        tokio::select! {
+            order = orders.recv() => match order {
+                Some(Order::Attach(stream)) => node.attach_command(UnixStream::from_std(stream)?, geteuid().as_raw()),
+                Some(Order::Finish) => housekeeping = node.maintain(),
+                Some(Order::Stop) | None => break Ending::Replaced,
+            },
+            request = holder.next() => holder.handle(request, &mut node),
+            _ = &mut housekeeping => break Ending::Finished,
+            // The stop says what has failed.
+            () = node.failed() => break Ending::Replaced,
+        }
+        if holder.is_asked_to_release() {
+            break Ending::Replaced;
+        }
+    };
+    drop(orders);
+    node.shutdown().await?;
+    Ok(ending)
+}
+
+/// Why the broker did not start.
+fn refused(dir: &Path, error: StartError) -> Started {
+    // What was looked at before the lock may have been another command's work in progress.
+    if LockFile::open(dir).is_ok_and(|lock| lock.state() != LockState::Free) {
+        return Ok(None);
+    }
+    match error {
+        // They name the directory themselves.
+        StartError::Directory(error) => Err(error.into()),
+        error => Err(anyhow::Error::from(error).context(dir.display().to_string())),
+    }
+}
+
+/// Whoever serves the directory may keep by a file what this process would delete by default: it deletes nothing. Whoever
+/// can write to the directory may do everything, the ACLs of the cluster included. A group has no other members to wait for.
+fn config(dir: &Path, layers: Layers) -> anyhow::Result<BrokerConfig> {
+    let flags = [
+        ("authorizer.class.name", STANDARD_AUTHORIZER),
+        ("super.users", "User:ANONYMOUS"),
+        ("group.initial.rebalance.delay.ms", "0"),
+    ];
+    let flags = flags.map(|(key, value)| (key.to_owned(), value.to_owned())).to_vec();
+    let (config, _) = BrokerConfig::load(Layers { dirs: vec![PathBuf::from(dir)], flags, ..layers })?;
+    Ok(config.with_unknown_file().0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn nothing_is_deleted_by_a_default_beside_whoever_serves_the_directory() {
+        let config = config(Path::new("/d"), Layers::default()).unwrap();
+        assert_eq!(config.topic_defaults.retention_ms, None);
+        assert!(config.groups.offsets_retention_ms > 4_000 * 365 * 86_400_000);
+        assert_eq!(config.log_dirs, [Path::new("/d")]);
+    }
+}

@@ -1,0 +1,209 @@
+//! The process that holds a log directory's lock, as other commands see it. The socket is there for exactly as long as the
+//! lock; requests that come while the broker starts or stops wait for it.
+
+use std::future::pending;
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::net::{UnixListener, UnixStream};
+use tokio::runtime::Handle;
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::task::JoinHandle;
+use tracing::{debug, warn};
+
+use super::holder_client::HolderClient;
+use super::socket::{Request, Role, SocketDirectory, write_line};
+use crate::config::BrokerConfig;
+use crate::server::{NodeOptions, RunningNode, StartError};
+use crate::storage::disk::{LockError, Reservation};
+use crate::storage::{DirectoryError, RealDisk};
+use crate::types::{Clock, SystemClock, task};
+
+/// How long a connection may take to make its request.
+const REQUEST_WAIT: Duration = Duration::from_secs(10);
+/// The pause when the process has no file descriptor left for a connection.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(200);
+/// How often commands may get the lock first: those that had found it free just before it was reserved.
+const TAKEOVER_RETRIES: u32 = 50;
+
+/// The requests of other commands. Those that wait when it is dropped are made again to the next holder.
+pub(crate) struct Holder {
+    role: Role,
+    requests: UnboundedReceiver<Incoming>,
+    /// The connections of those who wait for the lock.
+    releases: Vec<UnixStream>,
+}
+
+/// A request of somebody who may write the directory.
+pub(crate) struct Incoming {
+    request: Request,
+    stream: UnixStream,
+    uid: u32,
+}
+
+impl Holder {
+    /// Starts the broker of a command; `None` where another process has got the lock first.
+    pub(super) async fn try_start(options: NodeOptions) -> Result<Option<(RunningNode, Self)>, StartError> {
+        match Self::start(options, Role::Command).await {
+            Err(error) if is_lock_held(&error) => Ok(None),
+            started => started.map(Some),
+        }
+    }
+
+    /// Starts a broker that stays, in place of commands that hold its directories.
+    ///
+    /// # Errors
+    /// Another broker runs there, a holder is silent for `timeout`, or why the broker cannot start.
+    pub(crate) async fn take_over(
+        options: impl Fn() -> NodeOptions,
+        timeout: Duration,
+    ) -> anyhow::Result<(RunningNode, Self)> {
+        let mut retries = TAKEOVER_RETRIES;
+        loop {
+            let options = options();
+            let BrokerConfig { log_dirs, metadata_log_dir, .. } = &options.config;
+            let mut reservations = Vec::new();
+            for dir in log_dirs.iter().chain([metadata_log_dir]) {
+                reservations.push(Reservation::make(dir));
+                HolderClient::new(dir, timeout).ask(Request::Release).await?;
+            }
+            let role = role_of(&options.config);
+            match Self::start(options, role).await {
+                Err(error) if is_lock_held(&error) && retries > 0 => retries -= 1,
+                started => return Ok(started?),
+            }
+        }
+    }
+
+    async fn start(options: NodeOptions, role: Role) -> Result<(RunningNode, Self), StartError> {
+        let (incoming, requests) = unbounded_channel();
+        let acceptor = Acceptor { role: role.clone(), incoming, runtime: Handle::current() };
+        let disk = RealDisk::observed_by(Box::new(move |dir| match acceptor.listen(dir) {
+            Ok(listening) => Some(Box::new(listening)),
+            Err(error) => {
+                debug!(
+                    "no other command can use {} meanwhile: cannot make its socket: {error}",
+                    dir.display()
+                );
+                None
+            }
+        }));
+        let node = RunningNode::start(NodeOptions { disk, ..options }).await?;
+        Ok((node, Self { role, requests, releases: Vec::new() }))
+    }
+
+    /// The next request.
+    pub(crate) async fn next(&mut self) -> Incoming {
+        match self.requests.recv().await {
+            Some(incoming) => incoming,
+            None => pending().await,
+        }
+    }
+
+    /// Has `node` do what is asked for; waits for nothing.
+    pub(crate) fn handle(&mut self, incoming: Incoming, node: &mut RunningNode) {
+        let Incoming { request, mut stream, uid } = incoming;
+        match request {
+            // The socket has room for these lines, unless the command is gone.
+            Request::Connect if stream.try_write(b"ok\n").is_ok() => node.attach_command(stream, uid),
+            Request::Release if self.role == Role::Command => self.releases.push(stream),
+            Request::Release => drop(stream.try_write(b"failed\n")),
+            Request::Sync => {
+                // A broker that stays applies retention when its configuration says.
+                let synced = node.sync(self.role == Role::Command);
+                task::spawn(async move {
+                    let Some(synced) = synced.await else { return };
+                    let line = synced.map_or_else(|error| format!("failed {error}"), |()| "ok".to_owned());
+                    // Nobody is left to hear of a failure.
+                    let _ = write_line(&mut stream, &line).await;
+                });
+            }
+            Request::Connect | Request::Ping => {}
+        }
+    }
+
+    /// Whether `serve` waits for the lock.
+    pub(super) fn is_asked_to_release(&self) -> bool {
+        !self.releases.is_empty()
+    }
+}
+
+fn is_lock_held(error: &StartError) -> bool {
+    matches!(error, StartError::Directory(DirectoryError::Lock(LockError::Held { .. })))
+}
+
+fn role_of(config: &BrokerConfig) -> Role {
+    if config.quorum.is_none() {
+        return Role::Serve;
+    }
+    let for_clients = config.advertised_listeners.iter().find(|listener| !listener.controller);
+    Role::Cluster(for_clients.map(|listener| listener.address.to_string()).unwrap_or_default())
+}
+
+/// Accepts on the sockets of a broker's directories, and gives the first answer.
+#[derive(Clone)]
+struct Acceptor {
+    role: Role,
+    incoming: UnboundedSender<Incoming>,
+    runtime: Handle,
+}
+
+/// A socket that is accepted on, until this is dropped.
+struct Listening {
+    directory: Arc<SocketDirectory>,
+    task: JoinHandle<()>,
+}
+
+impl Drop for Listening {
+    fn drop(&mut self) {
+        self.directory.remove_socket();
+        self.task.abort();
+    }
+}
+
+impl Acceptor {
+    fn listen(&self, dir: &Path) -> io::Result<Listening> {
+        let _inside = self.runtime.enter();
+        let directory = Arc::new(SocketDirectory::open(dir)?);
+        let listener = UnixListener::from_std(directory.bind()?)?;
+        Ok(Listening { task: task::spawn(self.clone().accept(listener, Arc::clone(&directory))), directory })
+    }
+
+    async fn accept(self, listener: UnixListener, directory: Arc<SocketDirectory>) {
+        let clock = SystemClock::new();
+        loop {
+            let Ok((stream, _)) = listener.accept().await else {
+                clock.wait(ACCEPT_PAUSE).await;
+                continue;
+            };
+            let (acceptor, directory, clock) = (self.clone(), Arc::clone(&directory), Arc::clone(&clock));
+            task::spawn(async move {
+                // A command whose connection ends asks again.
+                tokio::select! {
+                    biased;
+                    _ = acceptor.greet(stream, &directory) => {}
+                    () = clock.wait(REQUEST_WAIT) => {}
+                }
+            });
+        }
+    }
+
+    async fn greet(&self, mut stream: UnixStream, directory: &SocketDirectory) -> io::Result<()> {
+        let uid = stream.peer_cred()?.uid();
+        let request = match directory.receive(&stream).await? {
+            Ok(request) => request,
+            Err(why) => {
+                warn!(uid, "a process is refused at the directory's socket: {why}");
+                return write_line(&mut stream, &format!("refused {why}")).await;
+            }
+        };
+        write_line(&mut stream, &self.role.to_string()).await?;
+        if request != Request::Ping && !matches!(self.role, Role::Cluster(_)) {
+            // Where the holder is gone, so is the connection.
+            let _ = self.incoming.send(Incoming { request, stream, uid });
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,246 @@
+//! The Unix socket in a log directory, on which the holder of its lock serves other commands. Each connection has one request:
+//!
+//! ```text
+//! command: klamm 1 connect|sync|release|ping DEVICE:INODE    of the directory; with its .lock, open for writing (SCM_RIGHTS)
+//! holder:  command | serve | cluster [ADDRESS] | refused WHY  at once, also while its broker starts or stops
+//! holder:  ok | failed WHY                                    when it is done; after connect, Kafka's protocol follows
+//! ```
+//!
+//! A connection that ends before the second answer means that the holder has gone: the command asks the next one.
+//!
+//! The open `.lock` proves that the command may write the directory, by all that the kernel goes by: groups, ACLs, read-only
+//! mounts. The socket's own mode could not show the last.
+
+use std::fmt;
+use std::fs::{self, File, Metadata};
+use std::io::{self, IoSlice, IoSliceMut};
+use std::mem::MaybeUninit;
+use std::os::fd::{AsFd as _, AsRawFd as _, OwnedFd};
+use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _, lchown};
+use std::os::unix::net::UnixListener;
+use std::path::{Path, PathBuf};
+
+use nix::fcntl::{FcntlArg, OFlag, fcntl};
+use nix::sys::stat::{FchmodatFlags, Mode, fchmodat};
+use nix::unistd::{UnlinkatFlags, geteuid, unlinkat};
+use rustix::net::{
+    RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer, SendAncillaryMessage,
+    SendFlags, recvmsg, sendmsg,
+};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, Interest};
+use tokio::net::UnixStream;
+
+use crate::storage::checkpoint::LOCK_FILE;
+use crate::storage::disk::LockFile;
+
+pub(super) const SOCKET_FILE: &str = ".klamm.sock";
+/// How every request begins: the version of this protocol.
+const PREFIX: &str = "klamm 1 ";
+/// What `sockaddr_un` has room for.
+const PATH_BYTES_MAX: usize = 107;
+const LINE_BYTES_MAX: usize = 8_192;
+
+/// What a command wants of the holder.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Request {
+    /// To be a client of its broker.
+    Connect,
+    /// That everything acknowledged is on disk, and deleted records are not.
+    Sync,
+    /// That it gives the lock up.
+    Release,
+    /// Only the first answer.
+    Ping,
+}
+
+impl Request {
+    const ALL: [Self; 4] = [Self::Connect, Self::Sync, Self::Release, Self::Ping];
+
+    fn name(self) -> &'static str {
+        match self {
+            Self::Connect => "connect",
+            Self::Sync => "sync",
+            Self::Release => "release",
+            Self::Ping => "ping",
+        }
+    }
+}
+
+/// What holds the directory.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Role {
+    /// A command, which releases it to `serve`.
+    Command,
+    /// `serve`, of a node that is alone.
+    Serve,
+    /// A node of a cluster, with its address for clients where it has one. It serves no commands here.
+    Cluster(String),
+}
+
+impl Role {
+    /// Reads the holder's first answer.
+    ///
+    /// # Errors
+    /// Why the holder refuses the request.
+    pub(super) fn parse(line: &str) -> Result<Self, &str> {
+        match line.split_once(' ').unwrap_or((line, "")) {
+            ("command", _) => Ok(Self::Command),
+            ("serve", _) => Ok(Self::Serve),
+            ("cluster", address) => Ok(Self::Cluster(address.to_owned())),
+            (_, why) => Err(why),
+        }
+    }
+}
+
+impl fmt::Display for Role {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Command => f.write_str("command"),
+            Self::Serve => f.write_str("serve"),
+            Self::Cluster(address) => write!(f, "cluster {address}"),
+        }
+    }
+}
+
+/// A log directory as the place of its socket.
+#[derive(Debug)]
+pub(super) struct SocketDirectory {
+    path: PathBuf,
+    folder: File,
+    identity: String,
+    lock: Metadata,
+}
+
+impl SocketDirectory {
+    pub(super) fn open(path: &Path) -> io::Result<Self> {
+        let folder = File::open(path.join("."))?;
+        let (identity, lock) = (identity(&folder.metadata()?), fs::metadata(path.join(LOCK_FILE))?);
+        Ok(Self { path: path.to_owned(), folder, identity, lock })
+    }
+
+    /// A path of the socket that is short enough to be its address.
+    fn address(&self) -> PathBuf {
+        let direct = self.path.join(SOCKET_FILE);
+        match direct.as_os_str().len() <= PATH_BYTES_MAX {
+            true => direct,
+            false => format!("/proc/self/fd/{}/{SOCKET_FILE}", self.folder.as_raw_fd()).into(),
+        }
+    }
+
+    /// Binds the socket, with the owner and the mode of `.lock`. Only the lock's holder may: any socket that is there was left
+    /// by a killed process, or copied.
+    pub(super) fn bind(&self) -> io::Result<UnixListener> {
+        let address = self.address();
+        self.remove_socket();
+        let listener = UnixListener::bind(&address)?;
+        listener.set_nonblocking(true)?;
+        // Where these fail, the socket serves this process's user alone.
+        let _ = lchown(&address, geteuid().is_root().then_some(self.lock.uid()), Some(self.lock.gid()));
+        let mode = Mode::from_bits_truncate(self.lock.mode() & 0o666);
+        let _ = fchmodat(&self.folder, SOCKET_FILE, mode, FchmodatFlags::NoFollowSymlink);
+        Ok(listener)
+    }
+
+    pub(super) fn remove_socket(&self) {
+        // One that stays is as harmless as after a kill.
+        let _ = unlinkat(&self.folder, SOCKET_FILE, UnlinkatFlags::NoRemoveDir);
+    }
+
+    /// Connects to the socket. A link in its place is not followed: it could lead root to any other socket.
+    pub(super) async fn connect(&self) -> io::Result<UnixStream> {
+        let address = self.address();
+        if !fs::symlink_metadata(&address)?.file_type().is_socket() {
+            return Err(io::ErrorKind::NotFound.into());
+        }
+        UnixStream::connect(address).await
+    }
+
+    /// Whether a process of `uid` that listens on the socket may write the directory's files.
+    pub(super) fn trusts(&self, uid: u32) -> bool {
+        const WRITABLE_BY_OTHERS: u32 = 0o022;
+        const STICKY: u32 = 0o1000;
+        let Ok(folder) = self.folder.metadata() else { return false };
+        // Whoever could make the socket there could replace every file, too.
+        let is_shared = folder.mode() & WRITABLE_BY_OTHERS != 0 && folder.mode() & STICKY == 0;
+        is_shared || [0, geteuid().as_raw(), folder.uid(), self.lock.uid()].contains(&uid)
+    }
+
+    /// Sends a request with the proof that this process may write the directory.
+    pub(super) async fn send(
+        &self,
+        stream: &UnixStream,
+        request: Request,
+        proof: &LockFile,
+    ) -> io::Result<()> {
+        let line = format!("{PREFIX}{} {}\n", request.name(), self.identity);
+        let send = || {
+            let (mut space, files) =
+                ([MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))], [proof.as_fd()]);
+            let mut control = SendAncillaryBuffer::new(&mut space);
+            control.push(SendAncillaryMessage::ScmRights(&files));
+            Ok(sendmsg(stream, &[IoSlice::new(line.as_bytes())], &mut control, SendFlags::NOSIGNAL)?)
+        };
+        stream.async_io(Interest::WRITABLE, send).await.map(drop)
+    }
+
+    /// Receives a request; the inner error is why it is refused.
+    pub(super) async fn receive(&self, stream: &UnixStream) -> io::Result<Result<Request, &'static str>> {
+        let receive = || {
+            let (mut space, mut line) =
+                ([MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))], [0; 128]);
+            let mut control = RecvAncillaryBuffer::new(&mut space);
+            let count =
+                recvmsg(stream, &mut [IoSliceMut::new(&mut line)], &mut control, RecvFlags::CMSG_CLOEXEC)?
+                    .bytes;
+            let proof = control.drain().find_map(|message| match message {
+                RecvAncillaryMessage::ScmRights(mut files) => files.next(),
+                _ => None,
+            });
+            Ok((String::from_utf8_lossy(&line[..count]).into_owned(), proof))
+        };
+        let (line, proof) = stream.async_io(Interest::READABLE, receive).await?;
+        Ok(self.check(&line, proof))
+    }
+
+    fn check(&self, line: &str, proof: Option<OwnedFd>) -> Result<Request, &'static str> {
+        const UNKNOWN: &str = "it is another version of klamm, which does not know the request";
+        if !proof.is_some_and(|proof| self.is_writable_lock(&proof.into())) {
+            return Err("only who may write the directory's files may use its socket");
+        }
+        let (name, directory) =
+            line.strip_prefix(PREFIX).and_then(|rest| rest.trim_end().split_once(' ')).ok_or(UNKNOWN)?;
+        if directory != self.identity {
+            return Err(
+                "it serves another directory, whose .lock is linked to this one's: remove the copy's .lock",
+            );
+        }
+        Request::ALL.into_iter().find(|request| request.name() == name).ok_or(UNKNOWN)
+    }
+
+    fn is_writable_lock(&self, file: &File) -> bool {
+        let access =
+            fcntl(file, FcntlArg::F_GETFL).map(|flags| OFlag::from_bits_truncate(flags) & OFlag::O_ACCMODE);
+        access == Ok(OFlag::O_RDWR) && file.metadata().is_ok_and(|it| identity(&it) == identity(&self.lock))
+    }
+}
+
+fn identity(file: &Metadata) -> String {
+    format!("{}:{}", file.dev(), file.ino())
+}
+
+/// Writes one of the holder's answers.
+pub(super) async fn write_line(stream: &mut UnixStream, line: &str) -> io::Result<()> {
+    stream.write_all(format!("{}\n", line.replace('\n', " ")).as_bytes()).await
+}
+
+/// Reads one of the holder's answers, and not a byte more.
+pub(super) async fn read_line(stream: &mut UnixStream) -> io::Result<String> {
+    let mut line = Vec::new();
+    while line.len() < LINE_BYTES_MAX {
+        match stream.read_u8().await? {
+            b'\n' => break,
+            byte => line.push(byte),
+        }
+    }
+    Ok(String::from_utf8_lossy(&line).into_owned())
+}

@@ -1,0 +1,113 @@
+//! Who may use a directory's socket, with which rights, and whose its files are.
+
+use std::io::{IoSlice, Read as _};
+use std::os::fd::AsRawFd as _;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
+use std::os::unix::net::UnixStream;
+use std::os::unix::process::CommandExt as _;
+
+use nix::sys::socket::{ControlMessage, MsgFlags, sendmsg};
+use nix::unistd::geteuid;
+
+use super::*;
+
+const SERVICE: u32 = 4_001;
+const STRANGER: u32 = 4_002;
+
+#[test]
+fn the_socket_serves_only_who_shows_the_lock_open_for_writing() {
+    let dir = Dir::new();
+    let _holder = dir.writer("produce a");
+    let folder = fs::metadata(&dir.path).unwrap();
+    let request = format!("klamm 1 connect {}:{}\n", folder.dev(), folder.ino());
+    let answer = |proof: Option<(&str, bool)>| {
+        let open =
+            |(name, write)| fs::OpenOptions::new().read(true).write(write).open(dir.path.join(name)).unwrap();
+        let (mut stream, proof) =
+            (UnixStream::connect(dir.path.join(".klamm.sock")).unwrap(), proof.map(open));
+        let files: Vec<_> = proof.iter().map(fs::File::as_raw_fd).collect();
+        let (line, control) = ([IoSlice::new(request.as_bytes())], [ControlMessage::ScmRights(&files)]);
+        sendmsg::<()>(stream.as_raw_fd(), &line, &control, MsgFlags::empty(), None).unwrap();
+        let mut word = [0; 7];
+        stream.read_exact(&mut word).unwrap();
+        word
+    };
+    for proof in [None, Some((".lock", false)), Some(("meta.properties", true))] {
+        assert_eq!(&answer(proof), b"refused", "{proof:?}");
+    }
+    assert_eq!(&answer(Some((".lock", true))), b"command");
+}
+
+#[test]
+fn a_command_has_all_rights_beside_a_broker_with_logins_and_is_audited_by_uid() {
+    let dir = Dir::new();
+    let audit = dir.above.path().join("audit.json");
+    let mut server = dir.serve(&format!("--user anna --audit-log {} --audit-allowed", audit.display()));
+    dir.well("produce secret", "x\n");
+    dir.well("acls allow bert consume topic:secret group:g", "");
+    succeeded(&server.end_by(Signal::SIGTERM));
+    let (log, principal) = (fs::read_to_string(audit).unwrap(), format!("\"Uid:{}\"", geteuid()));
+    for request in ["Produce", "CreateAcls"] {
+        assert!(
+            log.lines().any(|line| line.contains(&principal) && line.contains(request)),
+            "{request}: {log}"
+        );
+    }
+}
+
+/// A directory of [`SERVICE`], and commands of any user on it; `None` unless this is root.
+fn of_service() -> Option<(Dir, impl Fn(&Dir, u32, &str) -> Command)> {
+    if !geteuid().is_root() {
+        eprintln!("skipped: only root can act as other users");
+        return None;
+    }
+    let dir = Dir::new();
+    fs::create_dir(&dir.path).unwrap();
+    chown(&dir.path, Some(SERVICE), Some(SERVICE)).unwrap();
+    fs::set_permissions(dir.above.path(), fs::Permissions::from_mode(0o755)).unwrap();
+    // The build may lie where other users cannot go.
+    let program = dir.above.path().join("klamm");
+    succeeded(&Command::new("cp").arg(KLAMM).arg(&program).output().unwrap());
+    Some((dir, move |dir: &Dir, uid: u32, line: &str| {
+        let mut command = Command::new(&program);
+        command.args(line.split(' ')).arg("-d").arg(&dir.path).uid(uid).gid(uid).current_dir("/");
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        command
+    }))
+}
+
+#[test]
+fn what_root_writes_stays_the_owners_and_a_stranger_can_only_read() {
+    let Some((dir, as_user)) = of_service() else { return };
+    let mut root = dir.writer("produce a");
+    dir.well("consume a -g g -e", "");
+    succeeded(&run(&mut as_user(&dir, SERVICE, "produce a"), "owner\n"));
+    assert!(
+        failed(&run(&mut as_user(&dir, STRANGER, "produce a"), "stranger\n")).contains("Permission denied")
+    );
+    root.end_by(Signal::SIGKILL);
+    let is_foreign = |file: &fs::Metadata| (file.uid(), file.gid()) != (SERVICE, SERVICE);
+    let foreign: Vec<_> =
+        entries(&dir.path).into_iter().filter(|(_, file)| is_foreign(file)).map(|(path, _)| path).collect();
+    assert_eq!(foreign, [] as [PathBuf; 0]);
+
+    let mut owner = Running::start(&mut as_user(&dir, SERVICE, "produce a --report"));
+    owner.send("again");
+    dir.well("produce a", "root\n");
+    assert_eq!(
+        succeeded(&run(&mut as_user(&dir, STRANGER, "consume a -e"), "")),
+        "first\nowner\nagain\nroot\n"
+    );
+}
+
+#[test]
+fn a_new_directory_among_other_files_gets_one_warning() {
+    let dir = Dir::new();
+    fs::create_dir(&dir.path).unwrap();
+    fs::write(dir.path.join("notes.txt"), "mine").unwrap();
+    let said = [dir.run("produce a", "x\n"), dir.run("produce a", "y\n")].map(|output| {
+        succeeded(&output);
+        String::from_utf8(output.stderr).unwrap()
+    });
+    assert!(said[0].contains("other files such as notes.txt") && said[1].is_empty(), "{said:?}");
+}

@@ -1,0 +1,87 @@
+//! What commands that write do to a directory before they exit, alone or through another holder; and what they leave.
+
+use super::*;
+
+/// The bytes of all segments of `topic`, whatever they are called by now.
+fn stored_bytes(dir: &Dir, topic: &str) -> u64 {
+    let is_segment = |path: &Path| {
+        let below = path.strip_prefix(&dir.path).unwrap().to_str().unwrap();
+        below.starts_with(&format!("{topic}-")) && below.contains(".log")
+    };
+    entries(&dir.path).iter().filter(|(path, _)| is_segment(path)).map(|(_, file)| file.len()).sum()
+}
+
+/// Some 600 KB of values under ten keys.
+fn keyed(round: usize) -> String {
+    (0..600).map(|number| format!("{}:{round:01000}\n", number % 10)).collect()
+}
+
+#[test]
+fn delete_and_trim_free_the_space_before_they_exit() {
+    let holders: [fn(&Dir) -> Option<Running>; 3] =
+        [|_| None, |dir| Some(dir.writer("produce other")), |dir| Some(dir.serve(""))];
+    for holder in holders {
+        let dir = Dir::new();
+        let _holder = holder(&dir);
+        dir.well("produce gone", &lines(0..1_000));
+        dir.well("produce trimmed", &lines(0..1_000));
+        dir.well("topics delete gone --execute", "");
+        dir.well("offsets trim trimmed=end --execute", "");
+        assert_eq!((stored_bytes(&dir, "gone"), stored_bytes(&dir, "trimmed")), (0, 0));
+        dir.well("produce trimmed", "next\n");
+        assert_eq!(dir.well("consume trimmed -e -f %o:%s", ""), "1000:next");
+    }
+}
+
+#[test]
+fn short_commands_apply_the_retention_and_compaction_that_topics_set() {
+    let dir = Dir::new();
+    dir.well("topics create sized --config segment.bytes=1048576 --config retention.bytes=2000000", "");
+    dir.well("topics create newest --config segment.bytes=1048576 --config cleanup.policy=compact", "");
+    for round in 0..10 {
+        dir.well("produce sized", &keyed(round));
+        dir.well("produce newest -K :", &keyed(round));
+    }
+    let (sized, newest) = (stored_bytes(&dir, "sized"), stored_bytes(&dir, "newest"));
+    assert!((2_000_000..3_100_000).contains(&sized) && newest < 1_200_000, "{sized} and {newest} bytes");
+    assert!(dir.well("consume newest -e -K :", "").ends_with(&keyed(9)[590 * 1_003..]));
+    dir.well("verify", "");
+}
+
+#[test]
+fn old_records_go_by_their_topics_setting_and_never_by_a_default() {
+    let dir = Dir::new();
+    for topic in ["kept", "aging"] {
+        dir.well(&format!("produce {topic} --timestamp -30d"), "old\n");
+    }
+    dir.well("configs set topic:aging retention.ms=86400000", "");
+    assert_eq!((dir.well("consume kept -e", "").as_str(), stored_bytes(&dir, "aging")), ("old\n", 0));
+}
+
+#[test]
+fn commands_that_read_change_no_byte() {
+    let dir = Dir::new();
+    let mut server = dir.serve("--topic aging,retention.ms=1");
+    dir.well("produce aging", "old\n");
+    server.end_by(Signal::SIGKILL);
+    let state = || {
+        Vec::from_iter(
+            entries(&dir.path)
+                .into_iter()
+                .map(|(path, file)| (fs::read(&path).ok(), path, file.modified().unwrap())),
+        )
+    };
+    let before = state();
+    for line in [
+        "consume aging -e",
+        "topics describe",
+        "offsets get aging",
+        "groups list",
+        "log-dirs",
+        "verify",
+        "topics delete aging",
+    ] {
+        dir.well(line, "");
+    }
+    assert!(state() == before);
+}
