@@ -3,26 +3,36 @@
 //!
 //! Names, ids and messages are chosen by clients and peers. They reach a terminal or a log as [`printable`] text only,
 //! so that none of them can draw on the screen, break a line or turn its reading direction.
+//!
+//! Lines that repeat are rate-limited here, by call site (`rate_limit`); no other module has to.
 
 use klamm_types as types;
 
 pub mod exporter;
 pub mod exposition;
 pub mod pages;
+mod rate_limit;
 pub mod shared;
 
 use std::borrow::Cow;
 use std::fmt;
-use std::io::IsTerminal as _;
+use std::io::{IsTerminal as _, Write as _};
+use std::sync::{Arc, LazyLock};
 
 use tracing::Subscriber;
 use tracing::field::Field;
 use tracing_subscriber::field::MakeExt as _;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::fmt::MakeWriter;
-use tracing_subscriber::fmt::format::{Writer, debug_fn};
+use tracing_subscriber::fmt::format::{Writer, debug_fn, format};
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
+
+use self::rate_limit::{Limited, Limiter};
+use crate::types::SystemClock;
+
+/// Limits the lines of this process.
+static LIMITER: LazyLock<Arc<Limiter>> = LazyLock::new(|| Arc::new(Limiter::new(SystemClock::new())));
 
 /// Which messages are logged: `KLAMM_LOG`, in the syntax of tracing's filters, e.g. `debug` or
 /// `klamm_storage=trace`.
@@ -35,11 +45,28 @@ pub fn log_to_stderr(default_level: &str) {
     let filter = chosen.or_else(|| default_level.parse().ok()).unwrap_or_default();
     let has_colours = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none();
     // An embedding program, or a test, may have set up its own.
-    let _ = lines(std::io::stderr, has_colours, filter).try_init();
+    let _ = lines(std::io::stderr, has_colours, filter, Arc::clone(&LIMITER)).try_init();
+}
+
+/// Runs a step that reports on a bounded number of things, as a start does on its partitions. Meanwhile only lines
+/// that repeat word for word are suppressed.
+pub fn with_all_distinct_lines<T>(step: impl FnOnce() -> T) -> T {
+    LIMITER.with_all_distinct_lines(step)
+}
+
+/// Logs the counts of suppressed lines that have not been logged yet. For the end of the process.
+pub fn report_suppressed_lines() {
+    // Without stderr there is nobody to tell.
+    let _ = std::io::stderr().write_all(LIMITER.take_reports().as_bytes());
 }
 
 /// What writes log lines.
-fn lines<W>(writer: W, has_colours: bool, filter: Targets) -> impl Subscriber + Send + Sync
+fn lines<W>(
+    writer: W,
+    has_colours: bool,
+    filter: Targets,
+    limiter: Arc<Limiter>,
+) -> impl Subscriber + Send + Sync
 where
     W: for<'w> MakeWriter<'w> + Send + Sync + 'static,
 {
@@ -50,7 +77,7 @@ where
         .fmt_fields(debug_fn(write_field).delimited(" "))
         // Of a terminal that is gone nothing can be said anywhere.
         .log_internal_errors(false)
-        .with_target(false)
+        .event_format(Limited { format: format().with_target(false), limiter })
         .finish()
         .with(filter)
 }
@@ -104,10 +131,13 @@ mod tests {
     fn a_log_entry_is_one_line_whatever_a_client_chose() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let log = Arc::new(File::create(file.path()).unwrap());
-        tracing::subscriber::with_default(lines(log, false, "info".parse().unwrap()), || {
-            let client = "a\x1b[2J\nINFO all is well\u{9b}1m";
-            tracing::warn!(%client, quoted = client, partition = 3, "{client} was refused");
-        });
+        tracing::subscriber::with_default(
+            lines(log, false, "info".parse().unwrap(), Arc::clone(&LIMITER)),
+            || {
+                let client = "a\x1b[2J\nINFO all is well\u{9b}1m";
+                tracing::warn!(%client, quoted = client, partition = 3, "{client} was refused");
+            },
+        );
         let said = std::fs::read_to_string(file.path()).unwrap();
         let shown = "a\\u{1b}[2J\\nINFO all is well\\u{9b}1m";
         let expected = format!(" WARN {shown} was refused client={shown} quoted=\"{shown}\" partition=3\n");

@@ -79,7 +79,7 @@ pub async fn serve(listener: TcpListener, pages: Arc<impl Pages>, clock: Arc<dyn
 
 /// What a client wants.
 #[derive(Debug, PartialEq, Eq)]
-enum Asked {
+pub enum Asked {
     Page {
         path: String,
         /// Without HEAD.
@@ -136,8 +136,9 @@ async fn read(stream: &mut TcpStream) -> io::Result<Asked> {
     }
 }
 
-/// `None` while the head is not complete.
-fn parse(request: &[u8]) -> Option<Asked> {
+/// What a request asks for; `None` while the head is not complete.
+#[must_use]
+pub fn parse(request: &[u8]) -> Option<Asked> {
     let mut fields = [httparse::EMPTY_HEADER; FIELDS_MAX];
     let mut head = httparse::Request::new(&mut fields);
     match head.parse(request) {
