@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use thiserror::Error;
@@ -14,7 +15,7 @@ use crate::coordinator::LogError;
 use crate::node::Node;
 use crate::protocol::ErrorCode;
 use crate::replication::{Partition, PartitionError};
-use crate::types::{LeaderEpoch, Offset};
+use crate::types::{LeaderEpoch, Offset, task};
 
 /// How many partitions are read at a time, as in Kafka.
 const AT_A_TIME: usize = 2;
@@ -39,8 +40,22 @@ pub(super) fn load_all<S: Shard>(node: &Arc<Node>, slots: Vec<Arc<Slot<S>>>) {
     in_background(node, long);
 }
 
+/// Loads one again after a pause.
+pub(super) fn after<S: Shard>(node: &Arc<Node>, slot: Arc<Slot<S>>, pause: Duration) {
+    if pause.is_zero() {
+        return in_background(node, vec![slot]);
+    }
+    let node = Arc::clone(node);
+    task::spawn(async move {
+        tokio::select! {
+            () = node.clock.wait(pause) => in_background(&node, vec![slot]),
+            () = node.stopping() => {}
+        }
+    });
+}
+
 /// Loads these; whoever asks meanwhile is told so.
-pub(super) fn in_background<S: Shard>(node: &Arc<Node>, slots: Vec<Arc<Slot<S>>>) {
+fn in_background<S: Shard>(node: &Arc<Node>, slots: Vec<Arc<Slot<S>>>) {
     if slots.is_empty() {
         return;
     }

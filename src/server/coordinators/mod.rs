@@ -2,10 +2,12 @@
 //!
 //! A request is decided under its shard's lock, its records go to the page cache there and then, and its answer is
 //! given when everything that the shard has appended is committed. What fails to be appended costs the shard: it
-//! is loaded again from its log, and whoever waited is told to look for its coordinator again.
+//! is loaded again from its log, and whoever waited is told to look for its coordinator again. What the shard then
+//! repeats by itself, it repeats with growing pauses (`backoff`).
 //!
 //! A new kind is an implementation of [`Shard`] and a field of [`Node`].
 
+mod backoff;
 mod group_transactions;
 mod groups;
 mod load;

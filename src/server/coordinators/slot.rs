@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tracing::error;
 
+use super::backoff::{Backoff, Trigger};
 use super::shard::{Around, Asked, Effects, Shard, Step};
 use super::{Asking, Coordinators, Outcome, load, now_of};
 use crate::acknowledgement::until_durable;
@@ -30,6 +31,8 @@ pub struct Slot<S: Shard> {
     pub partition: Arc<Partition>,
     state: Mutex<State<S>>,
     next_deadline_ms: AtomicI64,
+    /// Outlives a reload. Locked after `state`, and only for a moment.
+    backoff: Mutex<Backoff>,
 }
 
 enum State<S: Shard> {
@@ -47,6 +50,8 @@ struct Active<S: Shard> {
     /// Requests whose answers come later.
     waiting: HashMap<Token, oneshot::Sender<Ready<S>>>,
     expires_at_ms: i64,
+    /// Set while timers rest after failed writes: when they go on.
+    timers_resume_ms: Option<i64>,
 }
 
 /// An answer, and what has to be committed before it is given.
@@ -68,6 +73,7 @@ impl<S: Shard> Slot<S> {
             partition,
             state: Mutex::new(State::Loading),
             next_deadline_ms: AtomicI64::new(NEVER_MS),
+            backoff: Mutex::default(),
         }
     }
 
@@ -84,7 +90,9 @@ impl<S: Shard> Slot<S> {
         if !matches!(*state, State::Loading) {
             return;
         }
-        *state = State::Active(Box::new(Active { shard, end, waiting: HashMap::new(), expires_at_ms }));
+        let timers_resume_ms = Some(self.backoff.lock().timers_resume_ms);
+        let active = Active { shard, end, waiting: HashMap::new(), expires_at_ms, timers_resume_ms };
+        *state = State::Active(Box::new(active));
         let taken = self.take(node, &mut state, None, Step::Loaded);
         drop(state);
         self.run_errands(node, taken);
@@ -250,14 +258,15 @@ impl<S: Shard> Slot<S> {
             let now_ms = now_of(node).timer_ms;
             let mut state = self.state.lock();
             let State::Active(active) = &mut *state else { return };
+            let next_ms = active.next_deadline_ms();
+            if next_ms > now_ms {
+                return self.next_deadline_ms.store(next_ms, Ordering::Release);
+            }
             let step = if active.expires_at_ms <= now_ms {
                 active.expires_at_ms = now_ms + S::expiry_interval_ms(&node.config()).max(1);
                 Step::Expire
-            } else if active.shard.next_deadline_ms().is_some_and(|due_ms| due_ms <= now_ms) {
-                Step::Tick
             } else {
-                let next_ms = active.next_deadline_ms();
-                return self.next_deadline_ms.store(next_ms, Ordering::Release);
+                Step::Tick
             };
             let taken = self.take(node, &mut state, None, step);
             drop(state);
@@ -303,14 +312,22 @@ impl<S: Shard> Slot<S> {
             epoch: self.epoch,
             node,
         };
+        let trigger = match step {
+            Step::Handle(_) => Trigger::Request,
+            Step::Tick | Step::Expire => Trigger::Timer,
+            Step::Loaded | Step::Follow(_) | Step::Hear(_) => Trigger::Event,
+        };
         let appended = active.shard.step(&around, step).map_err(AppendFailure::from).and_then(|effects| {
             let end = self.append(node, &effects.batches, now.wall_ms)?;
             Ok((effects, end))
         });
         let (Effects { answers, errands, .. }, end) = match appended {
             Ok(appended) => appended,
-            Err(failure) => return Err(self.reload(node, state, &failure)),
+            Err(failure) => return Err(self.reload(node, state, &failure, trigger)),
         };
+        if end.is_some() && active.timers_resume_ms.take().is_some() {
+            *self.backoff.lock() = Backoff::default();
+        }
         active.end = end.unwrap_or(active.end);
         let mut own = None;
         for (of, answer) in answers {
@@ -365,6 +382,7 @@ impl<S: Shard> Slot<S> {
         node: &Arc<Node>,
         state: &mut State<S>,
         failure: &AppendFailure,
+        trigger: Trigger,
     ) -> ErrorCode {
         error!(partition = %self.partition.id(), "cannot write records of {}: {failure}", S::WHAT);
         let code = failure.code();
@@ -372,14 +390,16 @@ impl<S: Shard> Slot<S> {
             active.refuse_waiting(code);
         }
         self.next_deadline_ms.store(NEVER_MS, Ordering::Release);
-        load::in_background(node, vec![Arc::clone(self)]);
+        let pause_ms = self.backoff.lock().failed(trigger, now_of(node).timer_ms);
+        load::after(node, Arc::clone(self), duration_of_ms(pause_ms));
         code
     }
 }
 
 impl<S: Shard> Active<S> {
     fn next_deadline_ms(&self) -> i64 {
-        self.shard.next_deadline_ms().unwrap_or(NEVER_MS).min(self.expires_at_ms)
+        let due_ms = self.shard.next_deadline_ms().unwrap_or(NEVER_MS).min(self.expires_at_ms);
+        self.timers_resume_ms.map_or(due_ms, |resume_ms| due_ms.max(resume_ms))
     }
 
     fn refuse_waiting(self, code: ErrorCode) {

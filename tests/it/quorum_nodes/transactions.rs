@@ -38,9 +38,14 @@ async fn coordinator(nodes: &Nodes, asked: usize) -> usize {
 
 /// The producer of the transaction, new.
 async fn producer(nodes: &Nodes, coordinator: usize) -> (i64, i16) {
+    producer_within(nodes, coordinator, 60_000).await
+}
+
+/// The same with a timeout for its transactions.
+async fn producer_within(nodes: &Nodes, coordinator: usize, transaction_timeout_ms: i32) -> (i64, i16) {
     let request = InitProducerIdRequest {
         transactional_id: Some("tx".into()),
-        transaction_timeout_ms: 60_000,
+        transaction_timeout_ms,
         producer_id: -1,
         producer_epoch: -1,
         ..InitProducerIdRequest::default()
@@ -218,4 +223,25 @@ async fn s1_3_group_mode_transactions_test_copies_are_whole_single_and_in_order_
     .await;
     drop(copiers);
     assert_eq!(records(&nodes, "copied"), given);
+}
+
+#[tokio::test]
+async fn a_coordinator_with_too_few_replicas_in_sync_pauses_and_aborts_once_they_are_back() {
+    let settings = ["transaction.state.log.min.isr=3", "transaction.state.log.num.partitions=1"];
+    let mut nodes = Nodes::start_with(&settings.map(|setting| ["--set", setting]).concat());
+    let coordinator = coordinator(&nodes, 0).await;
+    topic_at(&nodes, coordinator).await;
+    let producer = producer_within(&nodes, coordinator, 5_000).await;
+    assert_eq!(write(&nodes, coordinator, producer).await, "NONE");
+    assert!(nodes.stop((coordinator + 1) % 3).success());
+    let has_failed =
+        || async { (nodes.log(coordinator).matches("cannot write records").count() >= 4).then_some(()) };
+    eventually("the abort fails again and again", has_failed).await;
+    nodes.start_all();
+    nodes.all_in_sync("t", 3).await;
+    nodes.done(&["produce", "t"], "after\n");
+    let is_aborted = || async { (nodes.done(&["consume", "t", "-e"], "") == "after\n").then_some(()) };
+    eventually("the transaction is aborted", is_aborted).await;
+    let log = nodes.log(coordinator);
+    assert!(!log.contains("suppressed 100 lines like this: cannot write"), "{log}");
 }

@@ -1,0 +1,68 @@
+//! Pauses for a coordinator whose log takes no records, as under `min.insync.replicas`.
+//!
+//! After a failed write the shard is loaded again and finds the same thing to do, such as a transaction to abort. So its
+//! timers rest for a while, and it answers whatever needs no write. Where the write follows from the load itself, the
+//! load waits too.
+
+/// The pause after the second failure in a row; it doubles with each further one.
+const FIRST_PAUSE_MS: i64 = 200;
+/// As often as Kafka looks for transactions to abort.
+const PAUSE_MS_MAX: i64 = 10_000;
+/// Shorter, because a shard that is not loaded answers nobody.
+const LOAD_PAUSE_MS_MAX: i64 = 2_000;
+
+/// What made a shard write.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Trigger {
+    /// A client, who pauses by itself and must not delay the others.
+    Request,
+    Timer,
+    /// The load, or what followed from it or from the metadata.
+    Event,
+}
+
+/// The writes of one shard that have failed in a row.
+#[derive(Debug, Default)]
+pub(super) struct Backoff {
+    next_pause_ms: i64,
+    /// No timer of the shard is due before this.
+    pub(super) timers_resume_ms: i64,
+}
+
+impl Backoff {
+    /// Notes a failed write; returns how long to wait before the shard is loaded again.
+    pub(super) fn failed(&mut self, trigger: Trigger, now_ms: i64) -> i64 {
+        if trigger == Trigger::Request {
+            return 0;
+        }
+        let pause_ms = self.next_pause_ms;
+        self.next_pause_ms = (2 * pause_ms).clamp(FIRST_PAUSE_MS, PAUSE_MS_MAX);
+        self.timers_resume_ms = now_ms + pause_ms;
+        if trigger == Trigger::Event { pause_ms.min(LOAD_PAUSE_MS_MAX) } else { 0 }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn timers_rest_ever_longer_while_the_shard_is_loaded_at_once() {
+        let mut backoff = Backoff::default();
+        let rest = |_| {
+            assert_eq!(backoff.failed(Trigger::Timer, 5), 0);
+            backoff.timers_resume_ms - 5
+        };
+        let rests: Vec<i64> = (0..9).map(rest).collect();
+        assert_eq!(rests, [0, 200, 400, 800, 1_600, 3_200, 6_400, 10_000, 10_000]);
+    }
+
+    #[test]
+    fn a_load_that_leads_to_a_failed_write_is_delayed_and_a_client_delays_nobody() {
+        let mut backoff = Backoff::default();
+        assert!((0..9).all(|_| backoff.failed(Trigger::Request, 5) == 0));
+        assert_eq!(backoff.timers_resume_ms, 0);
+        let pauses: Vec<i64> = (0..7).map(|_| backoff.failed(Trigger::Event, 5)).collect();
+        assert_eq!(pauses, [0, 200, 400, 800, 1_600, 2_000, 2_000]);
+    }
+}
