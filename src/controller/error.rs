@@ -12,8 +12,11 @@ use crate::storage::{AppendError, StorageError, room_hint};
 pub enum ControllerError {
     /// The metadata belongs to a quorum with other members.
     #[error(
-        "{}: the quorum has the voters {voters:?}, so node {node_id} cannot run alone; start the directory with \
-        Apache Kafka, or remove the other voters there first (kafka-metadata-quorum remove-controller)",
+        "{}: the quorum has the voters {voters:?}, so node {node_id} cannot run alone. Start it as a member, with \
+        'klamm serve --node {node_id} --quorum ID@HOST:PORT,…' or its server.properties, beside a majority of the \
+        voters, and give commands -b HOST:PORT. To make it a lone node, first remove the others from the running \
+        cluster with 'klamm cluster remove-voter' and 'klamm cluster unregister'. 'klamm consume -d' reads its \
+        records without a quorum",
         file.display()
     )]
     OtherVoters {
@@ -39,8 +42,9 @@ pub enum ControllerError {
     },
     /// Other brokers are part of the cluster.
     #[error(
-        "{}: the cluster has other brokers, {brokers:?}, and this node runs alone; start the directory with Apache \
-        Kafka, or unregister them there first (kafka-cluster unregister)",
+        "{}: the cluster has other brokers, {brokers:?}, and this node runs alone. Start it as a member, with \
+        'klamm serve --node ID --quorum ID@HOST:PORT,…' or its server.properties, and give commands -b HOST:PORT. To \
+        make it a lone node, first remove the others from the running cluster with 'klamm cluster unregister'",
         file.display()
     )]
     OtherBrokers {

@@ -9,8 +9,9 @@ use crate::metadata::snapshot::SnapshotId;
 use crate::metadata::{Image, METADATA_VERSION, MetadataRecord};
 use crate::protocol::messages::voters_record::VotersRecord;
 use crate::storage::disk::read_small;
+use crate::storage::place::{Suffix, file_name};
 use crate::storage::{Disk, METADATA_TOPIC};
-use crate::types::Uuid;
+use crate::types::{Offset, Uuid};
 
 use super::error::ControllerError;
 use super::incarnation::is_adopted;
@@ -60,6 +61,19 @@ impl FoundMetadata {
         is_adopted(&self.replayed.image, node_id)
     }
 
+    /// Behind the last record that can be read.
+    #[must_use]
+    pub fn end_offset(&self) -> Offset {
+        self.replayed.end_offset
+    }
+
+    /// The files beside the log that were written when it was longer than it is now, each with the end it had then.
+    pub fn later_files(&self, claimant: &Claimant) -> impl Iterator<Item = (PathBuf, Offset)> {
+        let folder = claimant.folder();
+        let later = self.replayed.producer_snapshots.iter().filter(|offset| **offset > self.end_offset());
+        later.map(move |offset| (folder.join(file_name(*offset, Suffix::Snapshot)), *offset))
+    }
+
     /// Nothing was ever there, or the first start was cut short: nobody was told of what its log may hold.
     pub(super) fn is_new(&self) -> bool {
         self.replayed.snapshot.is_none() && self.state.is_none() && self.bootstrap.is_none()
@@ -67,7 +81,9 @@ impl FoundMetadata {
 }
 
 impl Claimant {
-    pub(super) fn folder(&self) -> PathBuf {
+    /// The folder of the metadata log.
+    #[must_use]
+    pub fn folder(&self) -> PathBuf {
         self.metadata_dir.join(format!("{METADATA_TOPIC}-0"))
     }
 

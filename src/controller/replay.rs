@@ -34,6 +34,8 @@ pub(super) struct Replayed {
     pub end_offset: Offset,
     /// The base offsets of the log's segments.
     pub segments: Vec<Offset>,
+    /// The offsets of its producer snapshots: a roll and a clean stop write one where the log ends.
+    pub producer_snapshots: Vec<Offset>,
     pub snapshot: Option<SnapshotId>,
     /// Bytes of batches behind it.
     pub bytes_since_snapshot: u64,
@@ -42,12 +44,14 @@ pub(super) struct Replayed {
 /// Reads the folder `__cluster_metadata-0`; one that is missing is a fresh start.
 pub(super) fn replay(disk: &dyn Disk, folder: &Path) -> Result<Replayed, ControllerError> {
     let names = names_in(disk, folder)?;
-    let mut segments: Vec<Offset> = names
-        .iter()
-        .filter_map(|name| parse_file_name(name))
-        .filter_map(|(offset, suffix)| (suffix == Suffix::Log).then_some(offset))
-        .collect();
-    segments.sort_unstable();
+    let offsets_of = |wanted: Suffix| {
+        let files = names.iter().filter_map(|name| parse_file_name(name));
+        let mut offsets: Vec<Offset> =
+            files.filter_map(|(offset, suffix)| (suffix == wanted).then_some(offset)).collect();
+        offsets.sort_unstable();
+        offsets
+    };
+    let segments = offsets_of(Suffix::Log);
     let whole = names.iter().filter_map(|name| match SnapshotName::parse(name)? {
         SnapshotName::Whole(id) => Some(id),
         SnapshotName::Part(_) | SnapshotName::Deleted(_) => None,
@@ -79,6 +83,7 @@ pub(super) fn replay(disk: &dyn Disk, folder: &Path) -> Result<Replayed, Control
         end_offset: replay.end_offset(),
         image: replay.finish(),
         segments,
+        producer_snapshots: offsets_of(Suffix::Snapshot),
         snapshot,
         bytes_since_snapshot: bytes,
     })

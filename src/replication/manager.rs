@@ -83,8 +83,9 @@ impl Partitions {
         threads: usize,
     ) -> Result<Self, StorageError> {
         let assigned = |id: &TopicPartition| {
-            let registration = image.partition(id.topic.as_str(), id.partition)?;
-            Some(registration.directory_of(node.0)).filter(|directory| !directory.is_reserved())
+            let directory =
+                image.partition(id.topic.as_str(), id.partition).map(|it| it.directory_of(node.0));
+            (image.topic(id.topic.as_str()).map(|topic| topic.id), directory.filter(|id| !id.is_reserved()))
         };
         let planned = directories.plan_assigned(clock.now_ms(), assigned, &mut random::id)?;
         let (moving, planned): (Vec<_>, Vec<_>) = planned.into_iter().partition(PlannedLog::is_future);
@@ -318,8 +319,7 @@ impl Partitions {
     pub fn drop_failed_directories(&self) -> usize {
         let failed: Vec<&Path> = self
             .directories
-            .all()
-            .iter()
+            .log_dirs()
             .filter(|d| d.health().failure().is_some())
             .map(|d| d.path())
             .collect();
@@ -332,7 +332,7 @@ impl Partitions {
                 partition.cancel_move();
             }
         }
-        self.directories.all().len() - failed.len()
+        self.directories.log_dirs().count() - failed.len()
     }
 
     /// Closes every log so that the next start reads none of them, on `threads` threads; returns what the
@@ -551,7 +551,7 @@ impl Partitions {
     ) -> Slot {
         let options = LogOptions::new(settings, config.producer_id_expiration_ms);
         let wanted = registration.directory_of(self.node.0);
-        let directory = self.directories.all().iter().find(|known| known.id() == Some(wanted));
+        let directory = self.directories.log_dirs().find(|known| known.id() == Some(wanted));
         let now_ms = self.clock.now_ms();
         let log = match directory {
             Some(directory) => directory.create_log(id.clone(), Some(topic.id), options, now_ms),

@@ -4,17 +4,21 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
+use tokio::sync::Notify;
 use tokio::task::JoinHandle;
-use tracing::warn;
+use tracing::{error, warn};
 
 use super::certificates::Certificates;
 use super::lifecycle::{self, Registration};
 use super::lifeline;
+use super::metrics::Watched;
 use super::quorum::door::Door;
 use super::running_node::{DRAIN_PATIENCE, StopError, mark_clean};
+use super::start::StartError;
 use crate::controller::Controller;
 use crate::storage::LogDirectories;
-use crate::types::{Clock, task};
+use crate::types::{Boxed, Clock, task};
 
 /// How often the metadata log is looked at: its retention, snapshots by time, and whether its disk works.
 const METADATA_LOOK: Duration = Duration::from_secs(60);
@@ -25,64 +29,114 @@ const NO_BROKER: i64 = -1;
 
 /// A controller alone.
 pub(super) struct LoneController {
-    controller: Controller,
-    door: Door,
     directories: Arc<LogDirectories>,
     clock: Arc<dyn Clock>,
     pub(super) certificates: Arc<Certificates>,
-    tasks: Vec<JoinHandle<()>>,
+    /// Empty while a new node waits for the id of its cluster.
+    running: Arc<Mutex<Option<RunningController>>>,
+    /// The rest of such a node's start.
+    starting: Option<JoinHandle<()>>,
+    start_failed: Arc<Notify>,
 }
 
-impl LoneController {
-    /// Begins its life: it is registered as soon as the quorum has a leader, which may need it to begin with. `waiting`
-    /// runs as long as it.
+/// What runs once the cluster is known.
+pub(super) struct RunningController {
+    controller: Controller,
+    door: Door,
+    tasks: Vec<JoinHandle<()>>,
+    _watched: Option<Watched>,
+}
+
+impl RunningController {
+    /// Begins its life: it is registered as soon as the quorum has a leader, which may need it to begin with.
+    /// `background` runs as long as it.
     pub(super) fn start(
         registration: Registration,
         controller: Controller,
-        waiting: impl Future<Output = ()> + Send + 'static,
+        background: impl Future<Output = ()> + Send + 'static,
         door: Door,
-        directories: Arc<LogDirectories>,
-        (clock, certificates): (Arc<dyn Clock>, Arc<Certificates>),
+        clock: &Arc<dyn Clock>,
+        watched: Option<Watched>,
     ) -> Self {
         let node_id = registration.node_id;
         let tasks = vec![
-            task::spawn(register(controller.clone(), registration, Arc::clone(&clock))),
-            task::spawn(maintain(controller.clone(), Arc::clone(&clock))),
+            task::spawn(register(controller.clone(), registration, Arc::clone(clock))),
+            task::spawn(maintain(controller.clone(), Arc::clone(clock))),
             task::spawn(controller.clone().remove_expired_tokens()),
             task::spawn(lifeline::watch(controller.clone(), node_id)),
-            task::spawn(waiting),
-            task::spawn(Arc::clone(&certificates).watch(Arc::clone(&clock))),
+            task::spawn(background),
         ];
-        Self { controller, door, directories, clock, certificates, tasks }
+        Self { controller, door, tasks, _watched: watched }
+    }
+}
+
+impl LoneController {
+    /// One that does not run yet.
+    pub(super) fn new(
+        directories: Arc<LogDirectories>,
+        clock: Arc<dyn Clock>,
+        certificates: Arc<Certificates>,
+    ) -> Self {
+        Self {
+            directories,
+            clock,
+            certificates,
+            running: Arc::default(),
+            starting: None,
+            start_failed: Arc::default(),
+        }
     }
 
-    /// Resolves when the disk of the metadata log has failed.
-    pub(super) async fn failed(&self) {
-        loop {
-            if self.directories.all().iter().all(|directory| directory.health().failure().is_some()) {
-                return;
+    pub(super) fn run(&self, running: RunningController) {
+        *self.running.lock() = Some(running);
+    }
+
+    /// Finishes the start in the background.
+    pub(super) fn run_later(&mut self, start: Boxed<'static, Result<RunningController, StartError>>) {
+        let (slot, failed) = (Arc::clone(&self.running), Arc::clone(&self.start_failed));
+        self.starting = Some(task::spawn(async move {
+            match start.await {
+                Ok(running) => *slot.lock() = Some(running),
+                Err(error) => {
+                    error!("the controller cannot start: {error}");
+                    failed.notify_one();
+                }
             }
-            self.clock.wait(METADATA_LOOK).await;
+        }));
+    }
+
+    /// Resolves when its directory has failed, or the rest of its start.
+    pub(super) async fn failed(&self) {
+        while self.directories.all().iter().any(|directory| directory.health().failure().is_none()) {
+            tokio::select! {
+                () = self.clock.wait(METADATA_LOOK) => {}
+                () = self.start_failed.notified() => return,
+            }
         }
     }
 
     /// Hands the office over, closes the log and marks the directory clean.
     pub(super) async fn shutdown(self) -> Result<(), StopError> {
-        for task in self.tasks {
-            task.abort();
-            // Cancelled is what it should be.
-            let _ = task.await;
-        }
-        self.controller.shutdown().await.map_err(|error| StopError::Broken(error.to_string()))?;
-        self.door.close(DRAIN_PATIENCE).await;
+        abort(self.starting).await;
+        let Some(running) = self.running.lock().take() else { return Ok(()) };
+        abort(running.tasks).await;
+        running.controller.shutdown().await.map_err(|error| StopError::Broken(error.to_string()))?;
+        running.door.close(DRAIN_PATIENCE).await;
         mark_clean(&self.directories, &[], NO_BROKER)
     }
 }
 
+async fn abort(tasks: impl IntoIterator<Item = JoinHandle<()>>) {
+    for task in tasks {
+        task.abort();
+        // Cancelled is what it should be.
+        let _ = task.await;
+    }
+}
+
 async fn register(controller: Controller, registration: Registration, clock: Arc<dyn Clock>) {
-    let mut is_said = false;
     while let Err(code) = lifecycle::register_controller(&controller, &registration).await {
-        if !lifecycle::has_no_leader(code) && !std::mem::replace(&mut is_said, true) {
+        if !lifecycle::has_no_leader(code) {
             warn!(code = code.name(), "this node is not registered as a controller yet; it keeps trying");
         }
         clock.wait(RETRY_PAUSE).await;

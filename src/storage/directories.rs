@@ -1,9 +1,13 @@
 //! All log directories of one broker.
 //!
-//! The first holds the metadata log. A directory that cannot be locked, or is another's, stops the start; one
-//! whose disk fails is offline, and the others go on. Nothing here runs by itself: the caller plans, opens the
-//! logs on as many threads as it likes, writes checkpoints and calls [`LogDirectories::tick`].
+//! One of them holds the metadata log; a separate `metadata.log.dir` holds nothing else. A directory that cannot be
+//! locked, or is another's, stops the start; one whose disk fails is offline, and the others go on. Nothing here runs
+//! by itself: the caller plans, opens the logs on as many threads as it likes, writes checkpoints and calls
+//! [`LogDirectories::tick`].
 
+mod duplicates;
+
+use std::cmp::Ordering;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -21,6 +25,10 @@ use crate::types::{TopicPartition, Uuid};
 pub struct LogDirectories {
     directories: Vec<Arc<LogDirectory>>,
     failed: Vec<(PathBuf, StorageError)>,
+    /// `metadata.log.dir`, where `log.dirs` does not name it.
+    metadata_only: Option<PathBuf>,
+    /// Not guarded.
+    disk: Arc<dyn Disk>,
 }
 
 impl LogDirectories {
@@ -47,9 +55,38 @@ impl LogDirectories {
             (true, Some((_, error))) => Err(error.into()),
             (_, last) => {
                 failed.extend(last);
-                Ok(Self { directories, failed })
+                Ok(Self { directories, failed, metadata_only: None, disk: Arc::clone(disk) })
             }
         }
+    }
+
+    /// Keeps partitions out of the directory at `path`: Apache Kafka looks for them in `log.dirs` alone.
+    pub fn reserve_for_metadata(&mut self, path: &Path) {
+        self.metadata_only = Some(path.to_owned());
+    }
+
+    /// Unlocks the directories at `paths`, and goes on without them.
+    pub fn release(&mut self, paths: &[PathBuf]) {
+        self.directories.retain(|directory| !paths.iter().any(|path| path == directory.path()));
+    }
+
+    /// Those of [`LogDirectories::all`] that hold partitions.
+    pub fn log_dirs(&self) -> impl Iterator<Item = &Arc<LogDirectory>> {
+        self.directories.iter().filter(|directory| !self.is_metadata_only(directory))
+    }
+
+    /// The ids that the broker registers.
+    #[must_use]
+    pub fn log_dir_ids(&self) -> Vec<Uuid> {
+        self.log_dirs().filter_map(|directory| directory.id()).collect()
+    }
+
+    fn is_metadata_only(&self, directory: &LogDirectory) -> bool {
+        self.metadata_only.as_deref() == Some(directory.path())
+    }
+
+    fn working_log_dirs(&self) -> impl Iterator<Item = &Arc<LogDirectory>> {
+        self.log_dirs().filter(|directory| directory.health().failure().is_none())
     }
 
     /// Those that were opened, in the order given; see [`LogDirectory::health`].
@@ -76,9 +113,39 @@ impl LogDirectories {
         log.folder().parent().and_then(|path| self.at(path))
     }
 
-    /// Checks that all directories belong to this node of this cluster and have ids of their own; then takes
-    /// their clean marks away and gives those that are new a `meta.properties`. Nothing is written before all
-    /// of them were checked.
+    /// Checks that directories with these properties belong to this node of this cluster, and have ids of their own.
+    ///
+    /// # Errors
+    /// `Foreign`.
+    pub fn check_identity<'a>(
+        properties: impl IntoIterator<Item = (&'a Path, MetaProperties)>,
+        cluster_id: &str,
+        node_id: i32,
+    ) -> Result<(), DirectoryError> {
+        let mut ids: Vec<Uuid> = Vec::new();
+        for (path, meta) in properties {
+            let foreign = |what, found: String, expected: String| {
+                Err(DirectoryError::Foreign { path: path.to_owned(), what, found, expected })
+            };
+            match (meta.cluster_id, meta.node_id, meta.directory_id) {
+                (Some(found), _, _) if found != cluster_id => {
+                    return foreign("cluster.id", found, cluster_id.to_owned());
+                }
+                (_, Some(found), _) if found != node_id => {
+                    return foreign("node.id", found.to_string(), node_id.to_string());
+                }
+                (_, _, Some(id)) if ids.contains(&id) => {
+                    let own = "an id of its own: the directory is a copy of another".to_owned();
+                    return foreign("directory.id", id.to_string(), own);
+                }
+                (_, _, id) => ids.extend(id),
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks the identity of all directories; then takes their clean marks away and gives those that are new a
+    /// `meta.properties`. Nothing is written before all of them were checked.
     ///
     /// # Errors
     /// `Foreign`, or the disk failed.
@@ -88,42 +155,16 @@ impl LogDirectories {
         node_id: i32,
         mut new_directory_id: impl FnMut() -> Uuid,
     ) -> Result<(), DirectoryError> {
-        let mut ids: Vec<Uuid> = Vec::new();
-        let mut claimed = Vec::with_capacity(self.directories.len());
+        let properties =
+            self.directories.iter().filter_map(|directory| Some((directory.path(), directory.meta()?)));
+        Self::check_identity(properties, cluster_id, node_id)?;
         for directory in &self.directories {
-            let meta = directory.meta().unwrap_or(MetaProperties {
-                version: 1,
-                cluster_id: None,
-                node_id: None,
-                directory_id: None,
-            });
-            let foreign = |what, found: String, expected: String| {
-                Err(DirectoryError::Foreign { path: directory.path().to_owned(), what, found, expected })
-            };
-            match (&meta.cluster_id, meta.node_id) {
-                (Some(found), _) if found != cluster_id => {
-                    return foreign("cluster.id", found.clone(), cluster_id.to_owned());
-                }
-                (_, Some(found)) if found != node_id => {
-                    return foreign("node.id", found.to_string(), node_id.to_string());
-                }
-                _ => {}
-            }
-            let directory_id = meta.directory_id.unwrap_or_else(&mut new_directory_id);
-            if ids.contains(&directory_id) {
-                let own = "an id of its own: the directory is a copy of another".to_owned();
-                return foreign("directory.id", directory_id.to_string(), own);
-            }
-            ids.push(directory_id);
             let complete = MetaProperties {
                 version: 1,
                 cluster_id: Some(cluster_id.to_owned()),
                 node_id: Some(node_id),
-                directory_id: Some(directory_id),
+                directory_id: Some(directory.id().unwrap_or_else(&mut new_directory_id)),
             };
-            claimed.push((directory, complete));
-        }
-        for (directory, complete) in claimed {
             directory.take_clean_mark()?;
             if directory.meta().as_ref() != Some(&complete) {
                 directory.write_meta(complete)?;
@@ -135,7 +176,7 @@ impl LogDirectories {
     /// The broker epoch of the last run, where all directories were left clean by the same; else `None`.
     #[must_use]
     pub fn clean_broker_epoch(&self) -> Option<i64> {
-        let mut epochs = self.directories.iter().map(|directory| directory.clean_broker_epoch());
+        let mut epochs = self.log_dirs().map(|directory| directory.clean_broker_epoch());
         let first = epochs.next()??;
         epochs.all(|epoch| epoch == Some(first)).then_some(first)
     }
@@ -146,18 +187,19 @@ impl LogDirectories {
     /// # Errors
     /// A partition was found twice. A directory whose disk fails is offline, and none of its logs is planned.
     pub fn plan(&self, now_ms: i64) -> Result<Vec<PlannedLog>, StorageError> {
-        self.plan_assigned(now_ms, |_| None, &mut || Uuid::ZERO)
+        self.plan_assigned(now_ms, |_| (None, None), &mut || Uuid::ZERO)
     }
 
-    /// As [`LogDirectories::plan`]; where a partition is in two directories, the one that it is `assigned` to
-    /// counts: a move between the two was all but over. The other log is put away.
+    /// As [`LogDirectories::plan`], with what the metadata says: `assigned` gives a partition's topic id and
+    /// directory id. Of two logs of one partition one is put away (see `duplicates`), and logs in a directory that is
+    /// reserved for metadata are moved out of it.
     ///
     /// # Errors
-    /// A partition was found twice, and neither log is where it should be.
+    /// A partition was found twice, and neither log is where it should be; or a log cannot be moved.
     pub fn plan_assigned(
         &self,
         now_ms: i64,
-        assigned: impl Fn(&TopicPartition) -> Option<Uuid>,
+        assigned: impl Fn(&TopicPartition) -> (Option<Uuid>, Option<Uuid>),
         draw_id: &mut dyn FnMut() -> Uuid,
     ) -> Result<Vec<PlannedLog>, StorageError> {
         let mut planned: Vec<PlannedLog> = Vec::new();
@@ -171,26 +213,93 @@ impl LogDirectories {
         planned.sort_by_key(key);
         let mut kept: Vec<PlannedLog> = Vec::with_capacity(planned.len());
         for log in planned {
-            let Some(twin) = kept.pop_if(|kept| key(kept) == key(&log)) else {
-                kept.push(log);
-                continue;
-            };
-            let (right, wrong) = choose(twin, log, &assigned)?;
-            tracing::warn!(
-                partition = %wrong.partition(), directory = %wrong.directory().path().display(),
-                "the partition has a second log in {}, its assigned directory; the log here is deleted", right.directory().path().display()
-            );
-            wrong.put_away_for_delete(draw_id(), now_ms)?;
-            kept.push(right);
+            match kept.pop_if(|kept| key(kept) == key(&log)) {
+                None => kept.push(log),
+                // Of two unfinished copies either will do.
+                Some(first) if first.is_future() => {
+                    log.put_away_for_delete(draw_id(), now_ms)?;
+                    kept.push(first);
+                }
+                Some(first) => {
+                    let (topic_id, directory) = assigned(log.partition());
+                    let pair = self.by_preference(first, log, directory)?;
+                    kept.push(duplicates::resolve(pair, topic_id, draw_id(), now_ms)?);
+                }
+            }
         }
-        Ok(kept)
+        self.vacate_metadata_dir(kept, draw_id, now_ms)
+    }
+
+    /// Two logs of one partition, the one that was served last first.
+    fn by_preference(
+        &self,
+        one: PlannedLog,
+        other: PlannedLog,
+        assigned: Option<Uuid>,
+    ) -> Result<(PlannedLog, PlannedLog), StorageError> {
+        // Apache Kafka makes a log anew that lies with the metadata, whatever it is assigned to.
+        let rank = |log: &PlannedLog| {
+            (!self.is_metadata_only(log.directory()), assigned.is_some() && log.directory().id() == assigned)
+        };
+        match rank(&one).cmp(&rank(&other)) {
+            Ordering::Greater => Ok((one, other)),
+            Ordering::Less => Ok((other, one)),
+            Ordering::Equal => {
+                let why = format!(
+                    "{} has a second log in {}; move one of the two out of its log directory",
+                    one.partition(),
+                    other.directory().path().display()
+                );
+                Err(StorageError::corrupt(one.directory().path(), why))
+            }
+        }
+    }
+
+    /// Moves the logs that lie in a directory reserved for metadata into the log directories.
+    fn vacate_metadata_dir(
+        &self,
+        planned: Vec<PlannedLog>,
+        draw_id: &mut dyn FnMut() -> Uuid,
+        now_ms: i64,
+    ) -> Result<Vec<PlannedLog>, StorageError> {
+        let Some(reserved) = self.metadata_only.as_deref().and_then(|path| self.at(path)) else {
+            return Ok(planned);
+        };
+        let (misplaced, mut planned): (Vec<_>, Vec<_>) =
+            planned.into_iter().partition(|log| self.is_metadata_only(log.directory()));
+        for log in misplaced {
+            if log.is_future() {
+                log.put_away_for_delete(draw_id(), now_ms)?;
+                continue;
+            }
+            let bytes = log.size_bytes()?;
+            let is_short =
+                |directory: &LogDirectory| !directory.space().is_ok_and(|space| space.usable_bytes > bytes);
+            let target = self.working_log_dirs().min_by_key(|it| (is_short(it), it.partition_count()));
+            let target = target.ok_or_else(|| self.no_log_dir())?;
+            tracing::warn!(
+                partition = %log.partition(), bytes,
+                "moving the log from {} to {}: metadata.log.dir holds only metadata",
+                reserved.path().display(), target.path().display()
+            );
+            planned.push(log.move_to(target, &*self.disk, draw_id())?);
+        }
+        reserved.home().checkpoints.remove(&*reserved.home().disk)?;
+        Ok(planned)
+    }
+
+    /// Why no log directory takes a log.
+    fn no_log_dir(&self) -> StorageError {
+        match self.log_dirs().find_map(|directory| directory.health().failure()) {
+            Some(offline) => offline.clone().into(),
+            None => StorageError::Refused("there is no log directory".to_owned()),
+        }
     }
 
     /// The directory for a new log: the one with the fewest partitions among those that work.
     #[must_use]
     pub fn for_new_log(&self) -> Option<&Arc<LogDirectory>> {
-        let works = |directory: &&Arc<LogDirectory>| directory.health().failure().is_none();
-        self.directories.iter().filter(works).min_by_key(|directory| directory.partition_count())
+        self.working_log_dirs().min_by_key(|directory| directory.partition_count())
     }
 
     /// Makes a new log where there is most room for it.
@@ -204,13 +313,7 @@ impl LogDirectories {
         options: LogOptions,
         now_ms: i64,
     ) -> Result<Log, StorageError> {
-        match self.for_new_log() {
-            Some(directory) => directory.create_log(partition, topic_id, options, now_ms),
-            None => match self.directories.first().and_then(|directory| directory.health().failure()) {
-                Some(offline) => Err(offline.clone().into()),
-                None => Err(StorageError::Refused("there is no log directory".to_owned())),
-            },
-        }
+        self.for_new_log().ok_or_else(|| self.no_log_dir())?.create_log(partition, topic_id, options, now_ms)
     }
 
     /// Takes a log out of the way; see [`LogDirectory::delete_log`].
@@ -226,7 +329,7 @@ impl LogDirectories {
 
     /// Takes back what the checkpoints say of logs that are about to be made. One whose disk fails is offline afterwards.
     pub fn forget(&self, partitions: &[TopicPartition]) {
-        for directory in self.directories.iter().filter(|directory| directory.health().failure().is_none()) {
+        for directory in self.working_log_dirs() {
             // The failure is the directory's, noted and logged by its guard.
             let _ = directory.forget(partitions);
         }
@@ -234,7 +337,7 @@ impl LogDirectories {
 
     /// Makes what was renamed in the directories survive a power cut. One whose disk fails is offline afterwards.
     pub fn sync_names(&self) {
-        for directory in self.directories.iter().filter(|directory| directory.health().failure().is_none()) {
+        for directory in self.working_log_dirs() {
             // The failure is the directory's, noted and logged by its guard.
             let _ = directory.sync_names();
         }
@@ -242,7 +345,7 @@ impl LogDirectories {
 
     /// Replaces one checkpoint in every directory that works. One whose disk fails is offline afterwards.
     pub fn write_checkpoint(&self, kind: Checkpoint, points: &[LogPoint]) {
-        for directory in self.directories.iter().filter(|directory| directory.health().failure().is_none()) {
+        for directory in self.working_log_dirs() {
             // The failure is the directory's, noted and logged by its guard.
             let _ = directory.write_checkpoint(kind, points);
         }
@@ -256,8 +359,11 @@ impl LogDirectories {
             self.tick(i64::MAX);
         }
         Checkpoint::ALL.into_iter().for_each(|kind| self.write_checkpoint(kind, points));
-        let is_clean =
-            |directory: &&Arc<LogDirectory>| directory.mark_clean(broker_epoch).unwrap_or_default();
+        // As in Apache Kafka, a directory of metadata alone has no mark: it would outlive a run of Kafka.
+        let is_clean = |directory: &&Arc<LogDirectory>| match self.is_metadata_only(directory) {
+            true => directory.health().failure().is_none(),
+            false => directory.mark_clean(broker_epoch).unwrap_or_default(),
+        };
         self.directories.iter().filter(is_clean).count()
     }
 
@@ -271,22 +377,4 @@ impl LogDirectories {
         }
         self.directories.iter().filter_map(|directory| directory.home().deletions.next_due_ms()).min()
     }
-}
-
-/// Of two logs of one partition the one that counts, and the other. Of two that are on their way in, either is
-/// as good.
-fn choose(
-    one: PlannedLog,
-    other: PlannedLog,
-    assigned: impl Fn(&TopicPartition) -> Option<Uuid>,
-) -> Result<(PlannedLog, PlannedLog), StorageError> {
-    let right = assigned(one.partition());
-    if right.is_some() && other.directory().id() == right {
-        return Ok((other, one));
-    }
-    if one.is_future() || right.is_some() && one.directory().id() == right {
-        return Ok((one, other));
-    }
-    let why = format!("{} has a second log in {}", one.partition(), other.directory().path().display());
-    Err(StorageError::corrupt(one.directory().path(), why))
 }

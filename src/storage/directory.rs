@@ -1,5 +1,7 @@
 //! One log directory: its lock, whose it is, its checkpoints, its clean mark, and whether it still works.
 
+mod transfer;
+
 use std::cell::Cell;
 use std::fmt;
 use std::io::ErrorKind;
@@ -100,6 +102,15 @@ impl LogDirectory {
         let mark = path.join(CLEAN_SHUTDOWN_FILE);
         let clean = read_small(&*disk, &mark).map_err(StorageError::io("read", &mark))?;
         let checkpoints = Arc::new(OffsetCheckpoints::read(&*disk, path)?);
+        if clean.is_some()
+            && checkpoints.has(Checkpoint::RecoveryPoint)
+            && !checkpoints.has(Checkpoint::LogStartOffset)
+        {
+            tracing::warn!(
+                "{} is missing or damaged: records that were trimmed may be readable again",
+                path.join(Checkpoint::LogStartOffset.file_name()).display()
+            );
+        }
         Ok(Arc::new(Self {
             path: path.to_owned(),
             home: LogHome { checkpoints, ..LogHome::new(disk) },
@@ -236,9 +247,20 @@ impl LogDirectory {
                 {
                     let is_future = kind == FolderKind::Future;
                     let (directory, topic_id) = (Arc::clone(self), Cell::default());
-                    planned.push(PlannedLog { directory, folder, partition, is_future, topic_id });
+                    planned.push(PlannedLog {
+                        directory,
+                        folder,
+                        partition,
+                        is_future,
+                        was_moved: false,
+                        topic_id,
+                    });
                 }
                 _ if entry.name.ends_with("-delete") => self.home.deletions.add_folder(folder, now_ms),
+                Some(PartitionFolder { kind: FolderKind::Stray, .. }) => tracing::warn!(
+                    folder = %folder.display(),
+                    "the folder was set aside and is not served; 'klamm dump-segment' reads its records"
+                ),
                 _ => {
                     tracing::warn!(folder = %folder.display(), "the folder is not a partition's and is ignored");
                 }
@@ -347,6 +369,8 @@ pub struct PlannedLog {
     folder: PathBuf,
     partition: TopicPartition,
     is_future: bool,
+    /// It comes from another directory, so the clean mark of this one says nothing about it.
+    was_moved: bool,
     /// Once it was read.
     topic_id: Cell<Option<Uuid>>,
 }
@@ -362,6 +386,12 @@ impl PlannedLog {
     #[must_use]
     pub fn directory(&self) -> &Arc<LogDirectory> {
         &self.directory
+    }
+
+    /// Its folder.
+    #[must_use]
+    pub fn folder(&self) -> &Path {
+        &self.folder
     }
 
     /// Whether it is on its way into the directory.
@@ -404,7 +434,9 @@ impl PlannedLog {
     /// # Errors
     /// As [`Log::open`].
     pub fn open(self, options: LogOptions, now_ms: i64) -> Result<(Log, Recovered), StorageError> {
-        let hints = OpenHints { topic_id: self.topic_id.get(), ..self.directory.hints(&self.partition) };
+        let hints = self.directory.hints(&self.partition);
+        let hints =
+            OpenHints { topic_id: self.topic_id.get(), clean: hints.clean && !self.was_moved, ..hints };
         let opened = Log::open(&self.directory.home, &self.folder, self.partition, options, hints, now_ms)?;
         self.directory.unopened.fetch_sub(1, Ordering::Relaxed);
         let (mut log, recovered) = opened;

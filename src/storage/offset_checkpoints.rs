@@ -153,6 +153,11 @@ impl OffsetCheckpoints {
         Ok(Self { directory: Arc::new(directory.to_owned()), written: Mutex::new(written) })
     }
 
+    /// Whether the file was found and could be read.
+    pub(super) fn has(&self, kind: Checkpoint) -> bool {
+        self.written.lock().contains_key(&kind)
+    }
+
     /// The log directory that they speak of.
     pub(super) fn directory(&self) -> &Arc<PathBuf> {
         &self.directory
@@ -200,6 +205,33 @@ impl OffsetCheckpoints {
             let is_kept = |(at, _): &(usize, _)| known.binary_search(at).is_err();
             let kept = before.iter().enumerate().filter(is_kept).map(|(_, entry)| entry.clone()).collect();
             self.replace(disk, &mut written, kind, kept)?;
+        }
+        Ok(())
+    }
+
+    /// Takes over what `source` says of a log that is about to move here from there.
+    pub(super) fn copy_entries(
+        &self,
+        disk: &dyn Disk,
+        source: &Self,
+        partition: &TopicPartition,
+    ) -> Result<(), StorageError> {
+        for kind in Checkpoint::ALL {
+            let entry = source.offset(kind, partition).map(|offset| (partition.clone(), offset));
+            let mut written = self.written.lock();
+            let others = written.get(&kind).into_iter().flatten().filter(|(known, _)| known != partition);
+            let mut offsets: Offsets = others.cloned().chain(entry).collect();
+            offsets.sort_unstable();
+            self.replace(disk, &mut written, kind, offsets)?;
+        }
+        Ok(())
+    }
+
+    /// Removes the files of a directory that holds no logs any more.
+    pub(super) fn remove(&self, disk: &dyn Disk) -> Result<(), StorageError> {
+        for kind in std::mem::take(&mut *self.written.lock()).into_keys() {
+            let path = self.directory.join(kind.file_name());
+            disk.remove_file(&path).map_err(StorageError::io("remove", &path))?;
         }
         Ok(())
     }

@@ -11,7 +11,7 @@ use crate::output::Output;
 use crate::partitions::{Partitions, expand};
 use crate::protocol::ErrorCode;
 use crate::protocol::messages::elect_leaders_request::{ElectLeadersRequest, TopicPartitions};
-use crate::types::{TopicName, TopicPartition};
+use crate::types::{TopicName, TopicPartition, plural};
 
 /// How long the controller may take.
 const TIMEOUT_MS: i32 = 30_000;
@@ -125,7 +125,7 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             }
         }
         if !args.json {
-            output.say(format_args!("{elected} partition(s) have a new leader"));
+            output.say(format_args!("elected a new leader for {}", plural(elected, "partition")));
         }
         Ok(Exit::failed_if(failed))
     })

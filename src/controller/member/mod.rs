@@ -39,6 +39,7 @@ use super::snapshots::SnapshotFacts;
 use super::tally::Uncommitted;
 
 pub use describe::QuorumDescription;
+pub use peers::describe_cluster;
 pub use start::MemberOptions;
 
 use log::ReplicaLog;

@@ -16,6 +16,8 @@ use crate::net::outgoing::{Address, Connection, ConnectionError, ConnectionOptio
 use crate::protocol::ErrorCode;
 use crate::protocol::messages::add_raft_voter_request::AddRaftVoterRequest;
 use crate::protocol::messages::api_versions_request::ApiVersionsRequest;
+use crate::protocol::messages::describe_cluster_request::DescribeClusterRequest;
+use crate::protocol::messages::describe_cluster_response::DescribeClusterResponse;
 use crate::protocol::messages::fetch_request::FetchRequest;
 use crate::types::Clock;
 
@@ -27,6 +29,9 @@ use super::MemberCommand;
 
 /// From this version of Fetch on a replica names itself in another place.
 const REPLICA_STATE_FROM: i16 = 15;
+
+/// The endpoint type of DescribeCluster that a controller's listener serves.
+const CONTROLLER_ENDPOINTS: i8 = 2;
 
 /// What is to be sent.
 #[derive(Debug)]
@@ -88,8 +93,10 @@ async fn run(
         while calls.try_join_next().is_some() {}
         calls.spawn(async move {
             let result = ask(&slot, &endpoint, &options, &cluster_id, &request).await;
-            if let Ok(response) = &result {
-                note_foreign(&is_foreign, response, &endpoint, &cluster_id);
+            let is_refused =
+                result.as_ref().is_ok_and(|answer| answer.error() == ErrorCode::InconsistentClusterId);
+            if is_refused && !is_foreign.swap(true, Ordering::Relaxed) {
+                report_other_cluster(&slot, &endpoint, &cluster_id).await;
             }
             if let Err(error) = &result {
                 tracing::debug!(%error, "another node of the quorum did not answer a request");
@@ -112,17 +119,27 @@ async fn run(
     while calls.join_next().await.is_some() {}
 }
 
-/// Says once that this node is in the wrong place: it would ask in vain for ever.
-fn note_foreign(is_said: &AtomicBool, response: &Response, endpoint: &Endpoint, cluster_id: &str) {
-    let code = response.error();
-    if code == ErrorCode::InconsistentClusterId && !is_said.swap(true, Ordering::Relaxed) {
-        let (host, port) = (&endpoint.host, endpoint.port);
-        tracing::error!(
-            code = code.name(),
-            "the quorum at {host}:{port} belongs to another cluster; this node's directory belongs to cluster \
-            {cluster_id}"
-        );
-    }
+/// Says that this node is in the wrong place: it would ask in vain for ever.
+async fn report_other_cluster(slot: &Slot, endpoint: &Endpoint, cluster_id: &str) {
+    let Some(connection) = slot.lock().await.clone() else { return };
+    let described = describe_cluster(&connection).await.ok().filter(|answer| answer.error_code == 0);
+    let theirs = described.map(|answer| format!(", {}", answer.cluster_id)).unwrap_or_default();
+    let (host, port) = (&endpoint.host, endpoint.port);
+    tracing::error!(
+        code = ErrorCode::InconsistentClusterId.name(),
+        "the quorum at {host}:{port} belongs to another cluster{theirs}; this node's directory belongs to cluster \
+        {cluster_id}. Check --quorum. To join that cluster, start this node on an empty directory"
+    );
+}
+
+/// Asks a controller's listener for its cluster's id and active controller.
+///
+/// # Errors
+/// It does not answer, or is too old to know the request.
+pub async fn describe_cluster(connection: &Connection) -> Result<DescribeClusterResponse, ConnectionError> {
+    connection
+        .call(&DescribeClusterRequest { endpoint_type: CONTROLLER_ENDPOINTS, ..Default::default() })
+        .await
 }
 
 /// One request over the connection to `endpoint`, which is made where there is none.

@@ -37,6 +37,8 @@ pub struct MemberOptions {
     pub settings: QuorumSettings,
     /// How the other controllers are connected to.
     pub calls: ConnectionOptions,
+    /// The node has records of partitions, so its cluster exists already, even if its metadata log is empty.
+    pub has_records: bool,
 }
 
 impl Controller {
@@ -92,8 +94,11 @@ impl Controller {
             settings: member.settings,
             seed: random::seed(),
         };
-        let quorum = Quorum::open(log, quorum, epoch_ms.saturating_add(elapsed_ms))
+        let mut quorum = Quorum::open(log, quorum, epoch_ms.saturating_add(elapsed_ms))
             .map_err(|failure| ControllerError::System(failure.0))?;
+        if member.has_records {
+            quorum.forbid_new_cluster();
+        }
         let commands = Arc::new(Mutex::new(None));
         let cluster_id: Arc<str> = options.cluster_id.as_str().into();
         let timeout_ms = u64::try_from(member.settings.request_timeout_ms).unwrap_or(1);

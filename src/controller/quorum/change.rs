@@ -6,12 +6,12 @@ use crate::protocol::ErrorCode;
 use crate::record::{BatchBuilder, Compression, ControlType};
 use crate::types::Offset;
 
-use super::Quorum;
 use super::leader::encoded;
 use super::log::{LogFailure, QuorumLog};
 use super::message::{Request, Response, UpdateVoter};
 use super::role::Role;
 use super::voters::{ReplicaKey, Voter, VoterSet};
+use super::{CallFailure, Quorum};
 
 /// The versions of `kraft.version` that this node supports.
 pub(super) const KRAFT_VERSIONS: (i16, i16) = (0, 1);
@@ -66,6 +66,20 @@ impl Change {
 
 /// Why a change is refused.
 type Refused = (ErrorCode, String);
+
+/// Why a node whose controller listener does not answer is not added, and what to do.
+fn unreachable_voter(voter: &Voter, failure: CallFailure) -> String {
+    let id = voter.key.id;
+    let address = voter.endpoints.first().map(|it| format!("{}:{}", it.host, it.port)).unwrap_or_default();
+    let what = match failure {
+        CallFailure::Refused => "nothing listens",
+        CallFailure::Lost => "no controller answers",
+    };
+    format!(
+        "Node {id} is not added: {what} at {address}. Check the address, or restart the node with a controller \
+        listener there: add {id}@{address} to its --quorum, or set process.roles=broker,controller and listeners."
+    )
+}
 
 impl<L: QuorumLog> Quorum<L> {
     /// A change of the voters is asked for; the answer comes with `token`.
@@ -207,7 +221,11 @@ impl<L: QuorumLog> Quorum<L> {
         let Some(change) = &office.change else { return Ok(()) };
         if change.deadline_ms <= now_ms {
             let Some(change) = office.change.take() else { return Ok(()) };
-            self.give_up_change(&change, ErrorCode::RequestTimedOut, "The change was not committed in time.");
+            let message = match &change.stage {
+                Stage::Asking { voter, .. } => unreachable_voter(voter, CallFailure::Lost),
+                Stage::Committing { .. } => "The change was not committed in time.".to_owned(),
+            };
+            self.give_up_change(&change, ErrorCode::RequestTimedOut, &message);
             return Ok(());
         }
         if let Stage::Asking { voter, .. } = &change.stage
@@ -217,6 +235,22 @@ impl<L: QuorumLog> Quorum<L> {
             self.send(now_ms, id, endpoint, Request::ApiVersions);
         }
         Ok(())
+    }
+
+    /// A call to `target` has failed. If that is the voter to be added, the change ends at once, as in Kafka.
+    pub(super) fn new_voter_unanswered(&mut self, target: i32, failure: CallFailure) {
+        let Role::Leader(office) = &mut self.role else { return };
+        let message = match &office.change {
+            Some(Change { kind: Kind::Change, stage: Stage::Asking { voter, .. }, .. })
+                if voter.key.id == target =>
+            {
+                unreachable_voter(voter, failure)
+            }
+            _ => return,
+        };
+        if let Some(change) = office.change.take() {
+            self.give_up_change(&change, ErrorCode::RequestTimedOut, &message);
+        }
     }
 
     /// The voter to be added says what it supports.

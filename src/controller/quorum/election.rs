@@ -83,7 +83,8 @@ impl<L: QuorumLog> Quorum<L> {
     /// cluster is new, and it may vote.
     fn meet(&mut self, now_ms: i64, vote: &Vote) -> Result<(), LogFailure> {
         let empty = EpochEnd { epoch: LeaderEpoch(0), end_offset: Offset::ZERO };
-        if vote.last != empty || self.last() != empty || !self.membership.voters().contains(&vote.candidate) {
+        let is_new = self.may_form_cluster && vote.last == empty && self.last() == empty;
+        if !is_new || !self.membership.voters().contains(&vote.candidate) {
             return Ok(());
         }
         self.met.insert(vote.candidate.id, vote.candidate);
@@ -234,6 +235,7 @@ impl<L: QuorumLog> Quorum<L> {
 
     /// Nothing came back from a node.
     pub(super) fn unanswered(&mut self, now_ms: i64, target: i32, failure: CallFailure) {
+        self.new_voter_unanswered(target, failure);
         if let Role::Follower(following) = &mut self.role
             && following.leader_id == target
             && failure == CallFailure::Refused
@@ -258,6 +260,7 @@ impl<L: QuorumLog> Quorum<L> {
             self.role = Role::Unattached { election_deadline_ms: now_ms + self.settings.election_timeout_ms };
         }
         if !self.may_vote
+            && self.may_form_cluster
             && self.membership.voters().contains(&self.local)
             && self.last().end_offset == Offset::ZERO
         {

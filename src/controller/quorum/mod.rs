@@ -154,6 +154,8 @@ pub struct Quorum<L> {
     state: ElectionState,
     settings: QuorumSettings,
     may_vote: bool,
+    /// Whether it takes part in forming a new cluster while its log is empty.
+    may_form_cluster: bool,
     /// Another directory of this node has the vote that its configuration gives it, or had until just now.
     takes_place_back: bool,
     /// Voters that came with an empty log while this node had no vote.
@@ -180,6 +182,7 @@ impl<L: QuorumLog> Quorum<L> {
             state: options.state,
             settings: options.settings,
             may_vote: options.may_vote,
+            may_form_cluster: true,
             takes_place_back: false,
             met: std::collections::BTreeMap::new(),
             role: Role::Unattached { election_deadline_ms: 0 },
@@ -241,6 +244,12 @@ impl<L: QuorumLog> Quorum<L> {
             ),
         }
         self.tick(now_ms)
+    }
+
+    /// Has a node with an empty log wait for the leader of its cluster. If all voters have lost their metadata, they
+    /// must not form an empty cluster, in which no partition would belong to a topic.
+    pub fn forbid_new_cluster(&mut self) {
+        self.may_form_cluster = false;
     }
 
     /// The answer to a request of this node, or that there is none.

@@ -39,7 +39,7 @@ pub fn describe(node: &Node, call: &Call) -> Result<Reply, DecodeError> {
     // Each is looked at once. One that arrives while this is answered would else be in none of the directories.
     let logs: Vec<(TopicPartition, Places)> =
         asked.map(|partition| (partition.id().clone(), partition.places())).collect();
-    let working = node.directories.all().iter().map(|directory| describe_one(directory, &logs));
+    let working = node.directories.log_dirs().map(|directory| describe_one(directory, &logs));
     let failed = node.directories.failed().iter().map(|(path, _)| offline(path));
     let results = working.chain(failed).collect();
     Ok(call.reply(&DescribeLogDirsResponse { results, ..DescribeLogDirsResponse::default() }))
@@ -131,8 +131,8 @@ fn begin_move(node: &Node, path: &str, topic: &str, index: i32) -> Result<(), Fa
         let why = format!("the topic's name in {id} is too long for the name of a second folder");
         return Err(failure(ErrorCode::InvalidTopicException, why));
     }
-    let all = node.directories.all();
-    let Some(directory) = all.iter().find(|directory| *name_of(directory.path()) == *path) else {
+    let Some(directory) = node.directories.log_dirs().find(|directory| *name_of(directory.path()) == *path)
+    else {
         let is_known = node.directories.failed().iter().any(|(failed, _)| *name_of(failed) == *path);
         return Err(match is_known {
             true => failure(ErrorCode::KafkaStorageError, format!("{path} is offline")),
@@ -160,7 +160,7 @@ fn begin_move(node: &Node, path: &str, topic: &str, index: i32) -> Result<(), Fa
         return Ok(());
     }
     let is_offline = |directory: &Arc<LogDirectory>| directory.health().failure().is_some();
-    if !node.directories.failed().is_empty() || all.iter().any(is_offline) {
+    if !node.directories.failed().is_empty() || node.directories.log_dirs().any(is_offline) {
         return Err(failure(ErrorCode::KafkaStorageError, "a log directory is offline".to_owned()));
     }
     let begun = node.partitions.begin_move(&partition, directory, &node.config());

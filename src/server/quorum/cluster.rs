@@ -1,30 +1,13 @@
-//! Which cluster a node belongs to, and what its quorum is started with.
+//! The id of a new cluster, and what a node's quorum is started with.
 
 use crate::config::{BrokerConfig, ControllerAddress, ListenAddress, QuorumConfig};
 use crate::controller::MemberOptions;
 use crate::controller::quorum::{Endpoint, QuorumSettings};
 use crate::net::outgoing::ConnectionOptions;
-use crate::start::StartError;
-use crate::storage::LogDirectories;
-use crate::types::{Uuid, random};
-
-/// The cluster's id: that of the directories; else the one asked for; else, with several voters, one that each of
-/// them makes of the same list; else, alone, a new one. Who is to join others must be told which.
-pub fn id(directories: &LogDirectories, config: &BrokerConfig) -> Result<String, StartError> {
-    let found = directories.all().iter().find_map(|directory| directory.meta()?.cluster_id);
-    match (found, config.cluster_id.clone()) {
-        (Some(found), Some(asked)) if found != asked => Err(StartError::ClusterId { found, asked }),
-        (Some(known), _) | (None, Some(known)) => Ok(known),
-        (None, None) => match &config.quorum {
-            Some(quorum) if quorum.voters.is_empty() => Err(StartError::NoClusterId),
-            Some(quorum) => Ok(of_voters(&quorum.voters).to_string()),
-            None => Ok(random::id().to_string()),
-        },
-    }
-}
+use crate::types::Uuid;
 
 /// An id that depends on the set of voters alone, not on the order in which they are listed.
-fn of_voters(voters: &[(i32, ControllerAddress)]) -> Uuid {
+pub fn of_voters(voters: &[(i32, ControllerAddress)]) -> Uuid {
     let mut names: Vec<String> =
         voters.iter().map(|(id, address)| format!("{id}@{}:{}", address.host, address.port)).collect();
     names.sort_unstable();
@@ -56,7 +39,12 @@ fn hash(text: &str, salt: u64) -> u64 {
 }
 
 /// What the quorum's thread is started with.
-pub fn member(quorum: &QuorumConfig, config: &BrokerConfig, calls: ConnectionOptions) -> MemberOptions {
+pub fn member(
+    quorum: &QuorumConfig,
+    config: &BrokerConfig,
+    calls: ConnectionOptions,
+    has_records: bool,
+) -> MemberOptions {
     let endpoint = |address: &ControllerAddress| Endpoint {
         name: String::new(),
         host: address.host.clone(),
@@ -72,6 +60,7 @@ pub fn member(quorum: &QuorumConfig, config: &BrokerConfig, calls: ConnectionOpt
     let name = config.controller_listener.clone().unwrap_or_default();
     MemberOptions {
         calls,
+        has_records,
         voters: quorum
             .voters
             .iter()

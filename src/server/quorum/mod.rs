@@ -18,7 +18,6 @@ use super::handlers::decided::AsksController;
 use super::handlers::{acls, api_versions, sasl, users};
 use super::lifeline;
 use super::login::Logins;
-use super::said_once::SaidOnce;
 use super::session::Session;
 use crate::config::BrokerConfig;
 use crate::controller::Controller;
@@ -75,8 +74,6 @@ pub struct QuorumService {
     logins: Arc<Logins>,
     /// Who decides what clients may do; nobody where they may do everything.
     authorizer: Option<Arc<Authorizer>>,
-    /// Whose requests were refused: a node in the wrong place asks many times a second.
-    refused: SaidOnce,
 }
 
 /// What a controller's listener serves.
@@ -156,7 +153,6 @@ impl QuorumService {
             config: Arc::clone(config),
             logins: Arc::clone(logins),
             authorizer: config.authorizer.as_ref().map(authorizer_of),
-            refused: SaidOnce::default(),
         })
     }
 }

@@ -1,6 +1,6 @@
 //! Requests between the nodes of a quorum: Vote (52), BeginQuorumEpoch (53), EndQuorumEpoch (54), Fetch (1) of the
 //! metadata log, FetchSnapshot (59), UpdateRaftVoter (82). A request from another cluster, or about another topic,
-//! gets its error code and one line in the log, and changes nothing.
+//! gets its error code and a line in the log, and changes nothing.
 
 use std::sync::Arc;
 
@@ -35,16 +35,7 @@ fn answer<M: Message + 'static>(
     match asked {
         Err(code) => {
             let (peer, api) = (&*call.peer.address, call.key.name());
-            // Each connection has a port of its own.
-            let host = peer.rsplit_once(':').map_or(peer, |(host, _)| host);
-            if service.refused.is_new((host, call.key, code)) {
-                warn!(
-                    peer,
-                    api,
-                    code = code.name(),
-                    "a request to the quorum is refused; this is logged once"
-                );
-            }
+            warn!(peer, api, code = code.name(), "a request to the quorum is refused");
             call.reply(&refused(code))
         }
         Ok(request) => {

@@ -62,16 +62,21 @@ async fn silent(quorum: &QuorumConfig, own: Option<i32>, calls: &ConnectionOptio
     let mut silent = Vec::new();
     for (id, ControllerAddress { host, port }) in controllers {
         let address = Address::Tcp { host: host.clone(), port: *port };
-        let why = match Connection::connect(&address, &options).await {
-            Ok(_) => continue,
-            // Where the system has no number for it, the words say more than the kind: a name that does not exist.
-            Err(ConnectionError::Connect { source, .. }) if source.raw_os_error().is_some() => {
-                source.kind().to_string()
-            }
-            Err(ConnectionError::Connect { source, .. }) => source.to_string(),
-            Err(error) => error.to_string(),
-        };
-        silent.push(format!("{id}{host}:{port} does not answer ({why})"));
+        if let Err(error) = Connection::connect(&address, &options).await {
+            silent.push(format!("{id}{host}:{port} does not answer ({})", reason(error)));
+        }
     }
     silent
+}
+
+/// Why a controller does not answer, for a line that names its address already.
+pub(crate) fn reason(error: ConnectionError) -> String {
+    match error {
+        // Where the system has no number for it, the words say more than the kind: a name that does not exist.
+        ConnectionError::Connect { source, .. } if source.raw_os_error().is_some() => {
+            source.kind().to_string()
+        }
+        ConnectionError::Connect { source, .. } => source.to_string(),
+        error => error.to_string(),
+    }
 }

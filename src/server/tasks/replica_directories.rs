@@ -21,8 +21,6 @@ const RETRY_PAUSE: Duration = Duration::from_millis(500);
 #[derive(Default)]
 pub(crate) struct Untold {
     replicas: BTreeMap<(Uuid, i32), Uuid>,
-    /// That it could not be told has been said.
-    is_said: bool,
 }
 
 impl Untold {
@@ -43,17 +41,14 @@ impl Untold {
                     debug!(partitions = count, "the metadata has the directories of all replicas again");
                 }
                 self.replicas.clear();
-                self.is_said = false;
                 true
             }
             Err(code) => {
-                if !std::mem::replace(&mut self.is_said, true) {
-                    warn!(
-                        partitions = count,
-                        "the controller refuses to record the directories of replicas: {}",
-                        code.message()
-                    );
-                }
+                warn!(
+                    partitions = count,
+                    "the controller refuses to record the directories of replicas: {}",
+                    code.message()
+                );
                 false
             }
         }

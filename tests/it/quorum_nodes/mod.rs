@@ -5,6 +5,7 @@
 mod adopted;
 mod copies;
 mod elections;
+mod joining;
 mod leaderless;
 pub mod nodes;
 mod places;

@@ -73,14 +73,19 @@ impl Nodes {
     pub fn launch(&mut self) {
         for index in 0..self.nodes.len() {
             if self.nodes[index].process.is_none() {
-                self.nodes[index].process = Some(self.spawn(index));
+                self.launch_one(index);
             }
         }
     }
 
+    /// Starts this one without waiting.
+    pub fn launch_one(&mut self, index: usize) {
+        self.nodes[index].process = Some(self.spawn(index));
+    }
+
     /// Starts this one and waits until it serves.
     pub fn start_one(&mut self, index: usize) {
-        self.nodes[index].process = Some(self.spawn(index));
+        self.launch_one(index);
         self.nodes[index].await_ready();
     }
 

@@ -1,0 +1,59 @@
+//! Which topics were deleted. The image has forgotten them, but the metadata log has not, as far as it reaches back.
+//! This tells the folder that a crash has left of a deleted topic from one whose topic the metadata has lost.
+
+use std::collections::{HashMap, HashSet};
+
+use bytes::Bytes;
+
+use crate::metadata::{MetadataRecord, records_of_file};
+use crate::storage::inspect::BatchScan;
+use crate::storage::place::{Suffix, file_name};
+use crate::types::{Offset, Uuid};
+
+use super::error::ControllerError;
+use super::found::{Claimant, FoundMetadata};
+use super::replay::io;
+
+/// The topics whose deletion is in the metadata log.
+#[derive(Debug, Default)]
+pub struct RemovedTopics {
+    pub ids: HashSet<Uuid>,
+    /// Of those whose creation is in the log too.
+    pub names: HashSet<String>,
+    /// The log begins at offset 0: no other topic was ever deleted.
+    pub is_complete: bool,
+}
+
+impl FoundMetadata {
+    /// Reads the whole metadata log, also below its newest snapshot.
+    ///
+    /// # Errors
+    /// A segment cannot be opened.
+    pub fn removed_topics(&self, claimant: &Claimant) -> Result<RemovedTopics, ControllerError> {
+        let segments = &self.replayed.segments;
+        let mut removed = RemovedTopics {
+            is_complete: segments.first() == Some(&Offset::ZERO),
+            ..RemovedTopics::default()
+        };
+        let mut names: HashMap<Uuid, String> = HashMap::new();
+        for base in segments {
+            let path = claimant.folder().join(file_name(*base, Suffix::Log));
+            let mut scan = BatchScan::open(&*claimant.disk, &path, 0, u64::MAX).map_err(io(&path))?;
+            while let Ok(Some(batch)) = scan.next() {
+                for record in records_of_file(Bytes::copy_from_slice(batch.bytes)).unwrap_or_default() {
+                    match record {
+                        MetadataRecord::Topic(topic) => {
+                            drop(names.insert(topic.topic_id, topic.name.to_string()))
+                        }
+                        MetadataRecord::RemoveTopic(topic) => {
+                            removed.ids.insert(topic.topic_id);
+                            removed.names.extend(names.remove(&topic.topic_id));
+                        }
+                        _ => {}
+                    }
+                }
+            }
+        }
+        Ok(removed)
+    }
+}

@@ -1,0 +1,222 @@
+//! The directories of a lone node, compared with its metadata before anything is written.
+//!
+//! A member of a cluster fetches from the others what it lacks. A lone node has the only copy, so it refuses whatever
+//! would hide records or create their partition anew. What a crash can leave is never refused.
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::path::PathBuf;
+
+use super::StartError;
+use super::incomplete::{AbsentDirectory, Incomplete};
+use super::survey::{self, Survey};
+use crate::controller::{Claimant, FoundMetadata, RemovedTopics};
+use crate::storage::Disk;
+use crate::storage::checkpoint::{CLEAN_SHUTDOWN_FILE, PARTITION_METADATA_FILE};
+use crate::storage::reader::{FolderKind, PartitionFolder};
+use crate::types::{Offset, TopicPartition, Uuid};
+
+/// As a replica's directory in the metadata: one that has failed, not known which.
+const LOST: Uuid = Uuid::ONE;
+
+/// What is amiss, and is no reason to refuse the start.
+#[derive(Debug, Default)]
+pub(super) struct Findings {
+    pub(super) absent: Vec<AbsentDirectory>,
+    /// Folders that have lost their `partition.metadata`, with the id that it had.
+    pub(super) lost_topic_ids: Vec<(PathBuf, Uuid)>,
+}
+
+/// What is compared.
+pub(super) struct LoneNode<'a> {
+    pub(super) claimant: &'a Claimant,
+    pub(super) found: &'a FoundMetadata,
+    pub(super) surveys: &'a [Survey],
+    /// Whether a directory that was given cannot be read: it is offline, and no partition is created in its place.
+    pub(super) has_failed_directory: bool,
+}
+
+impl LoneNode<'_> {
+    pub(super) fn check(&self) -> Result<Findings, StartError> {
+        self.check_metadata_exists()?;
+        self.check_metadata_end()?;
+        let (doubtful, emptied) = self.doubtful_folders();
+        let missing = self.missing_partitions(&emptied);
+        if doubtful.is_empty() && missing.is_empty() {
+            return Ok(Findings::default());
+        }
+        let removed = self.found.removed_topics(self.claimant)?;
+        let lost_topic_ids = self.check_owners(doubtful, &removed)?;
+        let absent = self.check_missing(missing, &emptied, &removed)?;
+        Ok(Findings { absent, lost_topic_ids })
+    }
+
+    fn disk(&self) -> &dyn Disk {
+        &*self.claimant.disk
+    }
+
+    fn is_clean(&self) -> bool {
+        self.surveys.iter().any(|survey| survey.clean_epoch.is_some())
+    }
+
+    fn logs(&self) -> impl Iterator<Item = &PartitionFolder> {
+        self.surveys.iter().flat_map(|survey| &survey.logs)
+    }
+
+    fn check_metadata_exists(&self) -> Result<(), Incomplete> {
+        if !self.found.image().features().is_empty() {
+            return Ok(());
+        }
+        match self.surveys.iter().find(|survey| survey.was_served() || survey.has_records(self.disk())) {
+            Some(used) => {
+                Err(Incomplete::NoMetadata { folder: self.claimant.folder(), used: used.path.clone() })
+            }
+            None => Ok(()),
+        }
+    }
+
+    fn check_metadata_end(&self) -> Result<(), Incomplete> {
+        let end = self.found.end_offset();
+        // A broker's epoch is the offset of its registration.
+        let marks = self.surveys.iter().filter_map(|survey| {
+            let reached = Offset(survey.clean_epoch?.saturating_add(1));
+            (reached > end).then(|| (survey.path.join(CLEAN_SHUTDOWN_FILE), reached))
+        });
+        let (witnesses, ends): (Vec<_>, Vec<_>) = self.found.later_files(self.claimant).chain(marks).unzip();
+        match ends.into_iter().max() {
+            Some(reached) => {
+                Err(Incomplete::MetadataCut { folder: self.claimant.folder(), end, reached, witnesses })
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// The folders with records that no partition of the metadata owns, with their topic ids; and the partitions whose
+    /// folders have no file at all. A folder that cannot be read is reported when its log is opened.
+    fn doubtful_folders(&self) -> (Vec<(&PartitionFolder, Option<Uuid>)>, HashSet<&TopicPartition>) {
+        let (mut doubtful, mut emptied) = (Vec::new(), HashSet::new());
+        for log in self.logs().filter(|log| log.kind == FolderKind::Current) {
+            let Ok(id) = survey::topic_id(self.disk(), &log.path) else { continue };
+            let topic = id.and_then(|id| self.found.image().topic_by_id(id));
+            // Under another name it is a copy, or else its partition is missing.
+            let is_known = topic.is_some_and(|topic| {
+                topic.name != log.partition.topic || topic.partitions.contains_key(&log.partition.partition)
+            });
+            if is_known {
+                continue;
+            }
+            if survey::has_records(self.disk(), &log.path).unwrap_or(false) {
+                doubtful.push((log, id));
+            } else if self.disk().list(&log.path).is_ok_and(|entries| entries.is_empty()) {
+                emptied.insert(&log.partition);
+            }
+        }
+        (doubtful, emptied)
+    }
+
+    /// Lets only the folders of deleted topics be set aside. Returns those whose id can be restored.
+    fn check_owners(
+        &self,
+        doubtful: Vec<(&PartitionFolder, Option<Uuid>)>,
+        removed: &RemovedTopics,
+    ) -> Result<Vec<(PathBuf, Uuid)>, Incomplete> {
+        let (mut unknown, mut restorable) = (Vec::new(), Vec::new());
+        for (log, id) in doubtful {
+            let name = log.partition.topic.as_str();
+            let topic = self
+                .found
+                .image()
+                .topic(name)
+                .filter(|it| it.partitions.contains_key(&log.partition.partition));
+            let was_name_removed = removed.names.contains(name);
+            match (id, topic) {
+                (Some(id), _) if removed.ids.contains(&id) => {}
+                // A power cut can bring back the folder of a deleted topic whose id was never synced.
+                (None, _) if was_name_removed && !self.is_clean() => {}
+                (None, Some(topic)) if removed.is_complete && !was_name_removed => {
+                    restorable.push((log.path.clone(), topic.id));
+                }
+                (_, Some(topic)) => {
+                    let file = log.path.join(PARTITION_METADATA_FILE);
+                    return Err(Incomplete::TopicId { file, topic: name.to_owned(), id: topic.id });
+                }
+                (_, None) => unknown.push(log.path.clone()),
+            }
+        }
+        if unknown.is_empty() {
+            return Ok(restorable);
+        }
+        Err(Incomplete::UnknownPartitions { folders: unknown, metadata: self.claimant.folder() })
+    }
+
+    /// This node's partitions without a log, each with the directory that the metadata has it in.
+    fn missing_partitions(&self, emptied: &HashSet<&TopicPartition>) -> Vec<(TopicPartition, Uuid)> {
+        let node_id = self.claimant.node_id;
+        let present: HashSet<_> =
+            self.logs().map(|log| &log.partition).filter(|it| !emptied.contains(it)).collect();
+        let mut missing = Vec::new();
+        for topic in self.found.image().topics().iter() {
+            for (index, registered) in
+                topic.partitions.iter().filter(|(_, it)| it.replicas.contains(&node_id))
+            {
+                let partition = TopicPartition::new(topic.name.clone(), *index);
+                if !present.contains(&partition) {
+                    missing.push((partition, registered.directory_of(node_id)));
+                }
+            }
+        }
+        missing
+    }
+
+    /// Lets only partitions be created that never had a record. Returns the directories that hold the others.
+    fn check_missing(
+        &self,
+        missing: Vec<(TopicPartition, Uuid)>,
+        emptied: &HashSet<&TopicPartition>,
+        removed: &RemovedTopics,
+    ) -> Result<Vec<AbsentDirectory>, Incomplete> {
+        let mut checkpointed: BTreeMap<TopicPartition, Vec<PathBuf>> = BTreeMap::new();
+        for (partition, file) in self.surveys.iter().flat_map(|survey| survey.checkpointed(self.disk())) {
+            checkpointed.entry(partition).or_default().push(file);
+        }
+        let mut absent: BTreeMap<Uuid, Vec<TopicPartition>> = BTreeMap::new();
+        let (mut unlocated, mut folders, mut checkpoints) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
+        for (partition, directory) in missing {
+            let has_folder = emptied.contains(&partition);
+            // After a crash the checkpoints may still speak of a deleted topic of the same name.
+            let may_be_stale = !self.is_clean() && removed.names.contains(partition.topic.as_str());
+            if !has_folder && !directory.is_reserved() && !self.has_directory(directory) {
+                absent.entry(directory).or_default().push(partition);
+            } else if let Some(files) = checkpointed.remove(&partition).filter(|_| !may_be_stale) {
+                folders.extend(files.iter().map(|file| file.with_file_name(partition.to_string())));
+                checkpoints.extend(files);
+            } else if !has_folder && directory.is_reserved() && self.may_be_on_absent_disk(directory) {
+                unlocated.push(partition);
+            }
+        }
+        if !folders.is_empty() {
+            return Err(Incomplete::Vanished {
+                folders: Vec::from_iter(folders),
+                checkpoints: Vec::from_iter(checkpoints),
+            });
+        }
+        if !unlocated.is_empty() {
+            return Err(Incomplete::Unlocated(unlocated));
+        }
+        Ok(absent.into_iter().map(|(id, partitions)| AbsentDirectory { id, partitions }).collect())
+    }
+
+    fn has_directory(&self, id: Uuid) -> bool {
+        self.surveys.iter().any(|survey| survey.id() == Some(id))
+    }
+
+    /// Whether a partition that the metadata has in no particular directory may lie on a disk that was not given.
+    fn may_be_on_absent_disk(&self, directory: Uuid) -> bool {
+        let registered = self.found.image().broker(self.claimant.node_id).map_or(&[][..], |it| &it.log_dirs);
+        let is_disk_absent = match registered {
+            // An old metadata.version has no directories, but a clean stop leaves a folder for every partition.
+            [] => self.is_clean(),
+            ids => ids.iter().any(|id| !self.has_directory(*id)),
+        };
+        !self.has_failed_directory && (is_disk_absent || directory == LOST)
+    }
+}

@@ -1,0 +1,266 @@
+//! How a node with new directories learns the id of its cluster, before it writes one.
+//!
+//! It asks the voters, or the bootstrap servers, and takes the id that they have. Only when every other voter answers
+//! that it has none either is the cluster new, and the id derived from the list of voters. A voter that cannot be
+//! reached may have an id, and is waited for. This delays no new cluster, whose first election needs all voters too.
+//!
+//! Meanwhile the node's controller listener answers ApiVersions with BROKER_NOT_AVAILABLE, which means "no id yet".
+//! That comes before any login, and Apache Kafka takes it for a node that is not up.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::task::JoinSet;
+use tracing::{info, warn};
+
+use super::listeners::ControllerListeners;
+use super::{Prepared, StartError};
+use crate::call::Call;
+use crate::config::{ControllerAddress, QuorumConfig};
+use crate::controller::describe_cluster;
+use crate::net::frames::REQUEST_BYTES_MIN;
+use crate::net::listener::Gate;
+use crate::net::outgoing::{Address, Connection, ConnectionError, ConnectionOptions};
+use crate::net::{Answer, Peer, Reply, Service, Stranger};
+use crate::protocol::messages::api_versions_response::ApiVersionsResponse;
+use crate::protocol::messages::vote_request::VoteRequest;
+use crate::protocol::{ApiKey, ErrorCode};
+use crate::quorum::cluster::of_voters;
+use crate::running_node::DRAIN_PATIENCE;
+use crate::tasks::leaderless;
+use crate::types::{duration_of_ms, random};
+
+/// The answer to ApiVersions of a controller without a cluster id.
+const NO_ID: ErrorCode = ErrorCode::BrokerNotAvailable;
+/// The same of one that was given its id, and is still checking it.
+const NOT_READY: ErrorCode = ErrorCode::NotController;
+/// More than any ApiVersions request takes.
+const REQUEST_BYTES_MAX: usize = 64 << 10;
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// When the wait is first mentioned in the log, and the pause before it is again.
+const FIRST_WARNING: Duration = Duration::from_secs(1);
+const WARNING_PAUSE: Duration = Duration::from_secs(30);
+
+/// A node that finds out which cluster it belongs to.
+pub(super) struct Inquiry {
+    prepared: Prepared,
+    listeners: Option<ControllerListeners>,
+    /// Open while the voters are asked.
+    gate: Option<Gate<Undecided>>,
+    state: State,
+}
+
+enum State {
+    Known(String),
+    /// With the reason.
+    Waiting(String),
+}
+
+/// What one controller says.
+enum Said {
+    Id {
+        id: String,
+        has_leader: bool,
+    },
+    NoId,
+    /// Why it says nothing.
+    Nothing(String),
+}
+
+impl Inquiry {
+    /// Takes the id from the directories, or else asks the voters once.
+    pub(super) async fn begin(
+        prepared: Prepared,
+        mut listeners: Option<ControllerListeners>,
+    ) -> Result<Self, StartError> {
+        let Prepared { config, clock, examined, .. } = &prepared;
+        let (Some(quorum), None) = (&config.quorum, &examined.cluster_id) else {
+            let id = examined.cluster_id.clone().or_else(|| config.cluster_id.clone());
+            let state = State::Known(id.unwrap_or_else(|| random::id().to_string()));
+            return Ok(Self { prepared, listeners, gate: None, state });
+        };
+        let service = Arc::new(Undecided(if config.cluster_id.is_some() { NOT_READY } else { NO_ID }));
+        let gate = listeners.as_mut().map(|listeners| listeners.serve(service, config, clock));
+        let state = ask_all(&prepared, quorum).await?;
+        Ok(Self { prepared, listeners, gate, state })
+    }
+
+    pub(super) fn prepared(&self) -> &Prepared {
+        &self.prepared
+    }
+
+    /// Whether the id depends on voters that may not have been started yet.
+    pub(super) fn waits_for_voters(&self) -> bool {
+        let has_voters = self.prepared.config.quorum.as_ref().is_some_and(|quorum| !quorum.voters.is_empty());
+        has_voters && matches!(self.state, State::Waiting(_))
+    }
+
+    /// Asks until the id is known, and hands back what it was begun with.
+    pub(super) async fn finish(
+        mut self,
+    ) -> Result<(Prepared, Option<ControllerListeners>, String), StartError> {
+        let id = self.wait().await?;
+        if let (Some(gate), Some(listeners)) = (self.gate, &mut self.listeners) {
+            gate.close(DRAIN_PATIENCE).await;
+            listeners.rebind(&self.prepared.config, &self.prepared.certificates)?;
+        }
+        Ok((self.prepared, self.listeners, id))
+    }
+
+    async fn wait(&mut self) -> Result<String, StartError> {
+        let Prepared { config, clock, .. } = &self.prepared;
+        let (began, patience) = (clock.elapsed(), duration_of_ms(config.cluster.registration_timeout_ms));
+        let mut warn_at = began + FIRST_WARNING;
+        loop {
+            let (why, quorum) = match (&self.state, &config.quorum) {
+                (State::Known(id), _) => return Ok(id.clone()),
+                (State::Waiting(why), Some(quorum)) => (why, quorum),
+                (State::Waiting(_), None) => return Err(StartError::NoClusterId),
+            };
+            let now = clock.elapsed();
+            // A voter that is no broker has no registration to time out.
+            if now >= began.saturating_add(patience) && (quorum.is_broker || quorum.voters.is_empty()) {
+                return Err(StartError::UnknownCluster { waited: patience, why: why.clone() });
+            }
+            if now >= warn_at {
+                warn!(
+                    "waiting for the quorum: {why}. This node is new, and needs the voters to learn its cluster id"
+                );
+                warn_at = now + WARNING_PAUSE;
+            }
+            clock.wait(RETRY_PAUSE).await;
+            self.state = ask_all(&self.prepared, quorum).await?;
+        }
+    }
+}
+
+/// Asks every controller once, and decides.
+async fn ask_all(prepared: &Prepared, quorum: &QuorumConfig) -> Result<State, StartError> {
+    let derived = (!quorum.voters.is_empty()).then(|| of_voters(&quorum.voters).to_string());
+    let answers = collect(prepared, quorum, derived.as_deref()).await;
+    let (mut ids, mut silent) = (BTreeSet::new(), Vec::new());
+    for (name, said) in answers {
+        match (said, &prepared.config.cluster_id) {
+            (Said::Id { id, has_leader: true }, Some(asked)) if id != *asked => {
+                return Err(StartError::OtherCluster { found: id, asked: asked.clone() });
+            }
+            (Said::Id { id, has_leader: true }, _) => return Ok(joins(id)),
+            (Said::Id { id, .. }, _) => drop(ids.insert(id)),
+            (Said::NoId, _) => {}
+            (Said::Nothing(why), _) => silent.push(format!("{name} {why}")),
+        }
+    }
+    if let Some(asked) = &prepared.config.cluster_id {
+        return Ok(State::Known(asked.clone()));
+    }
+    if ids.len() > 1 {
+        let ids = Vec::from_iter(ids).join(", ");
+        return Ok(State::Waiting(format!(
+            "the voters have no leader, and belong to different clusters: {ids}"
+        )));
+    }
+    silent.sort_unstable();
+    match (ids.pop_first(), derived) {
+        (Some(id), _) => Ok(joins(id)),
+        (None, _) if !silent.is_empty() => Ok(State::Waiting(silent.join("; "))),
+        (None, Some(id)) if quorum.is_controller => {
+            info!(cluster_id = id, "no voter has a cluster id: the cluster is new");
+            Ok(State::Known(id))
+        }
+        // The voters may have another list than this broker.
+        (None, Some(_)) => Ok(State::Waiting("the voters have no cluster id yet".to_owned())),
+        (None, None) => Err(StartError::NoClusterId),
+    }
+}
+
+fn joins(id: String) -> State {
+    info!(cluster_id = id, "this new node joins the cluster of its voters");
+    State::Known(id)
+}
+
+/// What the controllers say, each with its name. The first that knows a leader speaks for the rest.
+async fn collect(prepared: &Prepared, quorum: &QuorumConfig, derived: Option<&str>) -> Vec<(String, Said)> {
+    let voters = quorum.voters.iter().filter(|(id, _)| *id != prepared.examined.node_id);
+    let servers = quorum.bootstrap.iter().filter(|_| quorum.voters.is_empty());
+    let named = voters.map(|(id, address)| (format!("{id}@"), address));
+    let timeout = duration_of_ms(quorum.request_timeout_ms);
+    let options = ConnectionOptions {
+        client_id: "klamm-joining".into(),
+        connect_timeout: timeout,
+        request_timeout: timeout,
+        ..prepared.calls.controllers.clone()
+    };
+    let mut calls = JoinSet::new();
+    for (id, ControllerAddress { host, port }) in named.chain(servers.map(|address| (String::new(), address)))
+    {
+        let (name, address) =
+            (format!("{id}{host}:{port}"), Address::Tcp { host: host.clone(), port: *port });
+        let (options, derived) = (options.clone(), derived.map(str::to_owned));
+        calls.spawn(async move { (name, ask(&address, &options, derived).await) });
+    }
+    let mut answers = Vec::new();
+    while let Some(answer) = calls.join_next().await {
+        let answer =
+            answer.unwrap_or_else(|error| ("a controller".to_owned(), Said::Nothing(error.to_string())));
+        if matches!(answer.1, Said::Id { has_leader: true, .. }) {
+            return vec![answer];
+        }
+        answers.push(answer);
+    }
+    answers
+}
+
+async fn ask(address: &Address, options: &ConnectionOptions, derived: Option<String>) -> Said {
+    let connection = match Connection::connect(address, options).await {
+        Ok(connection) => connection,
+        Err(ConnectionError::Refused { code: NO_ID, .. }) => return Said::NoId,
+        Err(error) => return Said::Nothing(format!("does not answer ({})", leaderless::reason(error))),
+    };
+    let why = match describe_cluster(&connection).await {
+        Ok(answer) if answer.error_code == 0 && !answer.cluster_id.is_empty() => {
+            return Said::Id { id: answer.cluster_id.to_string(), has_leader: answer.controller_id >= 0 };
+        }
+        Ok(answer) => ErrorCode::from_wire(answer.error_code).name().to_owned(),
+        Err(error) => error.to_string(),
+    };
+    // DescribeCluster needs the right ALTER and, in Kafka, metadata.version 3.7. Without them a guess can still be
+    // tested: a Vote about no partition is refused for a wrong cluster id first, and as invalid otherwise.
+    if let Some(id) = derived
+        && let Ok(connection) = Connection::connect(address, options).await
+    {
+        let probe = VoteRequest { cluster_id: Some(id.as_str().into()), ..VoteRequest::default() };
+        if connection
+            .call(&probe)
+            .await
+            .is_ok_and(|answer| answer.error_code == ErrorCode::InvalidRequest.code())
+        {
+            return Said::Id { id, has_leader: false };
+        }
+    }
+    Said::Nothing(format!("does not tell its cluster id ({why}); give it with --cluster-id"))
+}
+
+/// The controller listener of a node that does not know its cluster: it answers ApiVersions with this error.
+struct Undecided(ErrorCode);
+
+impl Service for Undecided {
+    type Session = Arc<Peer>;
+
+    fn open(&self, peer: &Peer) -> Arc<Peer> {
+        Arc::new(peer.clone())
+    }
+
+    fn stranger(&self, _: &Arc<Peer>) -> Option<Stranger> {
+        Some(Stranger { frame_bytes: REQUEST_BYTES_MIN..=REQUEST_BYTES_MAX })
+    }
+
+    fn call(self: &Arc<Self>, peer: &mut Arc<Peer>, frame: Bytes) -> Reply {
+        match Call::parse(frame, peer) {
+            Ok(call) if call.key == ApiKey::ApiVersions && call.version <= call.key.api().highest => call
+                .reply(&ApiVersionsResponse { error_code: self.0.code(), ..ApiVersionsResponse::default() }),
+            _ => Reply::Now(Answer::Close { reason: "this node does not know its cluster yet".to_owned() }),
+        }
+    }
+}

@@ -1,0 +1,201 @@
+//! Examines and locks a node's directories. A refusal leaves them as they are, without a new directory or lock file.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use tracing::{error, warn};
+
+use super::StartError;
+use super::checks::{Findings, LoneNode};
+use super::incomplete::Incomplete;
+use super::survey::Survey;
+use crate::config::BrokerConfig;
+use crate::controller::{Claimant, Controller, FoundMetadata};
+use crate::storage::checkpoint::{LOCK_FILE, PARTITION_METADATA_FILE, render_partition_metadata};
+use crate::storage::disk::{LockError, replace_file};
+use crate::storage::{DirectoryError, Disk, LogDirectories, StorageError};
+use crate::types::Uuid;
+
+/// The node id of a directory that has none, where nobody gives one.
+const DEFAULT_NODE_ID: i32 = 1;
+
+/// What the directories say, found fit to start on.
+pub(super) struct Examined {
+    pub(super) node_id: i32,
+    /// `None` where all of them are new.
+    pub(super) cluster_id: Option<String>,
+    pub(super) found: FoundMetadata,
+    /// A member of a cluster has records, and no metadata log.
+    pub(super) has_lost_metadata: bool,
+    /// Empty directories that probably stand for a disk that is not mounted: what is written there would be hidden
+    /// once it is.
+    unused: Vec<PathBuf>,
+    lost_topic_ids: Vec<(PathBuf, Uuid)>,
+}
+
+/// Locks the directories that the node runs on. `may_lack_disks` lets it start with the partitions of a missing disk
+/// offline: a server has others to serve, while a command would only wait for them.
+pub(super) fn lock(
+    disk: &Arc<dyn Disk>,
+    config: &BrokerConfig,
+    may_lack_disks: bool,
+) -> Result<(LogDirectories, Examined), StartError> {
+    let mut paths = config.log_dirs.clone();
+    let is_metadata_separate = !paths.contains(&config.metadata_log_dir);
+    if is_metadata_separate {
+        paths.insert(0, config.metadata_log_dir.clone());
+    }
+    let examine = || examine(disk, config, &paths, may_lack_disks);
+    let unused = examine_before_creating(&**disk, &paths, examine)?;
+    let used: Vec<PathBuf> = paths.iter().filter(|path| !unused.contains(path)).cloned().collect();
+    let mut directories = LogDirectories::open(disk, &used)?;
+    let examined = examine()?;
+    directories.release(&examined.unused);
+    if is_metadata_separate {
+        directories.reserve_for_metadata(&config.metadata_log_dir);
+    }
+    for path in &examined.unused {
+        error!(
+            "{} is empty while a log directory of this node is missing. Is its disk mounted? It is not used until \
+            no partition is missing",
+            path.display()
+        );
+    }
+    if examined.has_lost_metadata {
+        warn!(
+            "{} has no metadata log, but this node has records: it waits for the leader of its cluster, and forms no \
+            new one. If all voters say this, check that their disks are mounted",
+            config.metadata_log_dir.display()
+        );
+    }
+    Ok((directories, examined))
+}
+
+/// Locking creates the directory and its lock file, so where one is missing, the examination comes first as well.
+/// Returns the directories that are not to be opened.
+fn examine_before_creating(
+    disk: &dyn Disk,
+    paths: &[PathBuf],
+    examine: impl FnOnce() -> Result<Examined, StartError>,
+) -> Result<Vec<PathBuf>, StartError> {
+    let has_lock_file = |path: &&PathBuf| disk.stat(&path.join(LOCK_FILE)).is_ok_and(|stat| stat.is_some());
+    let (lockable, others): (Vec<_>, Vec<_>) = paths.iter().partition(has_lock_file);
+    if others.is_empty() {
+        return Ok(Vec::new());
+    }
+    let mut locks = Vec::new();
+    for path in lockable {
+        match disk.lock(&path.join(LOCK_FILE)) {
+            Ok(lock) => locks.push(lock),
+            Err(held @ LockError::Held { .. }) => return Err(DirectoryError::from(held).into()),
+            // Opening the directory reports it.
+            Err(LockError::Io { .. }) => {}
+        }
+    }
+    match examine() {
+        Ok(examined) => Ok(examined.unused),
+        // Another process has begun to write there, and what was read may be half done.
+        Err(_) if others.iter().any(has_lock_file) => Ok(Vec::new()),
+        Err(refusal) => Err(refusal),
+    }
+}
+
+fn examine(
+    disk: &Arc<dyn Disk>,
+    config: &BrokerConfig,
+    paths: &[PathBuf],
+    may_lack_disks: bool,
+) -> Result<Examined, StartError> {
+    let surveys = survey_all(&**disk, paths, &config.metadata_log_dir)?;
+    let (node_id, cluster_id) = identity(&surveys, config)?;
+    let home = surveys
+        .iter()
+        .find(|survey| survey.path == config.metadata_log_dir)
+        .ok_or(StartError::NoDirectory)?;
+    if let Some(other) = surveys.iter().find(|survey| survey.has_metadata_log && !home.has_metadata_log) {
+        return Err(
+            Incomplete::MetadataElsewhere { found: other.path.clone(), expected: home.path.clone() }.into()
+        );
+    }
+    let claimant = Claimant {
+        disk: Arc::clone(disk),
+        metadata_dir: home.path.clone(),
+        metadata_dir_id: home.id().unwrap_or_default(),
+        cluster_id: cluster_id.clone().or_else(|| config.cluster_id.clone()).unwrap_or_default(),
+        node_id,
+        has_several_voters: config.quorum.is_some(),
+    };
+    let found = Controller::examine(&claimant)?;
+    let failed = paths.len() - surveys.len();
+    let Findings { absent, lost_topic_ids } = match config.quorum {
+        None => LoneNode {
+            claimant: &claimant,
+            found: &found,
+            surveys: &surveys,
+            has_failed_directory: failed > 0,
+        }
+        .check()?,
+        Some(_) => Findings::default(),
+    };
+    if !absent.is_empty() && !may_lack_disks {
+        return Err(Incomplete::AbsentDirectories(absent).into());
+    }
+    let unused = if absent.len() > failed { empty_log_dirs(&surveys, config) } else { Vec::new() };
+    let has_lost_metadata =
+        found.end_offset().0 == 0 && surveys.iter().any(|survey| survey.has_records(&**disk));
+    Ok(Examined { node_id, cluster_id, found, has_lost_metadata, unused, lost_topic_ids })
+}
+
+/// The directories that can be read. The others go offline when they are opened, but for that of the metadata.
+fn survey_all(
+    disk: &dyn Disk,
+    paths: &[PathBuf],
+    metadata_dir: &Path,
+) -> Result<Vec<Survey>, DirectoryError> {
+    let mut surveys = Vec::with_capacity(paths.len());
+    for path in paths {
+        match Survey::read(disk, path) {
+            Ok(survey) => surveys.push(survey),
+            Err(DirectoryError::Storage(_)) if path != metadata_dir => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(surveys)
+}
+
+/// The node's id, and the cluster's if any directory has it.
+fn identity(surveys: &[Survey], config: &BrokerConfig) -> Result<(i32, Option<String>), StartError> {
+    let properties =
+        || surveys.iter().filter_map(|survey| Some((survey.path.as_path(), survey.meta.clone()?)));
+    let node_id = match (properties().find_map(|(_, meta)| meta.node_id), config.node_id) {
+        (Some(found), Some(asked)) if found != asked => return Err(StartError::NodeId { found, asked }),
+        (found, asked) => found.or(asked).unwrap_or(DEFAULT_NODE_ID),
+    };
+    let cluster_id = match (properties().find_map(|(_, meta)| meta.cluster_id), config.cluster_id.clone()) {
+        (Some(found), Some(asked)) if found != asked => return Err(StartError::ClusterId { found, asked }),
+        (found, _) => found,
+    };
+    LogDirectories::check_identity(properties(), cluster_id.as_deref().unwrap_or_default(), node_id)?;
+    Ok((node_id, cluster_id))
+}
+
+/// The log directories with nothing in them, unless the node has no other.
+fn empty_log_dirs(surveys: &[Survey], config: &BrokerConfig) -> Vec<PathBuf> {
+    let log_dirs = surveys.iter().filter(|survey| config.log_dirs.contains(&survey.path));
+    let (empty, others): (Vec<_>, Vec<_>) = log_dirs.partition(|survey| survey.is_new());
+    if others.is_empty() { Vec::new() } else { empty.into_iter().map(|survey| survey.path.clone()).collect() }
+}
+
+impl Examined {
+    /// Writes `partition.metadata` where a folder has lost it, and only one topic has ever had its name.
+    pub(super) fn restore_topic_ids(&self, directories: &LogDirectories) -> Result<(), StorageError> {
+        for (folder, id) in &self.lost_topic_ids {
+            let Some(directory) = folder.parent().and_then(|path| directories.at(path)) else { continue };
+            let file = folder.join(PARTITION_METADATA_FILE);
+            let written = replace_file(&*directory.home().disk, &file, &render_partition_metadata(*id));
+            written.map_err(|source| StorageError::Io { action: "replace", path: file.clone(), source })?;
+            warn!("{} was missing or damaged, and is restored from the metadata log", file.display());
+        }
+        Ok(())
+    }
+}

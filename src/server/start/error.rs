@@ -1,0 +1,93 @@
+//! Why a node does not start.
+
+use std::time::Duration;
+
+use thiserror::Error;
+
+use super::incomplete::Incomplete;
+use crate::controller::ControllerError;
+use crate::login::LoginError;
+use crate::net::listener::BindError;
+use crate::net::tls::TlsError;
+use crate::protocol::ErrorCode;
+use crate::storage::{DirectoryError, StorageError};
+use crate::types::print_duration;
+
+/// Why a broker does not start.
+#[derive(Debug, Error)]
+pub enum StartError {
+    /// A listener cannot be bound.
+    #[error(transparent)]
+    Bind(#[from] BindError),
+    /// Metrics cannot be served where the configuration says.
+    #[error("klamm.metrics.listener (--metrics): {0}")]
+    Metrics(BindError),
+    /// A listener cannot speak TLS.
+    #[error("listener {listener}: {error}")]
+    Tls { listener: String, error: TlsError },
+    /// Nobody could log in at a listener.
+    #[error(transparent)]
+    Login(#[from] LoginError),
+    /// A log directory cannot be used.
+    #[error(transparent)]
+    Directory(#[from] DirectoryError),
+    /// The directories do not hold what this node had: serving them would lose records.
+    #[error(transparent)]
+    Incomplete(#[from] Incomplete),
+    /// The directory belongs to another node.
+    #[error("the directory belongs to node {found}, but node {asked} was asked for (--node, node.id)")]
+    NodeId {
+        /// In `meta.properties`.
+        found: i32,
+        /// In the configuration.
+        asked: i32,
+    },
+    /// The directory belongs to another cluster.
+    #[error("the directory belongs to cluster {found}, but {asked} was asked for (--cluster-id)")]
+    ClusterId {
+        /// In `meta.properties`.
+        found: String,
+        /// In the configuration.
+        asked: String,
+    },
+    /// A new directory is to join a cluster, and nothing says which.
+    #[error(
+        "the directory is new, and no controller of controller.quorum.bootstrap.servers has a cluster id: give the id \
+        with --cluster-id, or name the voters of a new cluster with --quorum"
+    )]
+    NoClusterId,
+    /// A new directory is to join a cluster whose voters do not say which it is.
+    #[error(
+        "the quorum had no leader within {} (initial.broker.registration.timeout.ms), and this new node could not \
+        learn its cluster id: {why}. Start the voters, or give the id with --cluster-id ('klamm cluster id' prints it)",
+        print_duration(*waited)
+    )]
+    UnknownCluster { waited: Duration, why: String },
+    /// A new directory was to get another id than the running cluster has.
+    #[error(
+        "the quorum belongs to cluster {found}, but {asked} was asked for (INCONSISTENT_CLUSTER_ID): correct \
+        --cluster-id, or leave it out"
+    )]
+    OtherCluster { found: String, asked: String },
+    /// The cluster does not take this broker.
+    #[error("the controller refuses to register this broker: {} ({})", .0.message(), .0.name())]
+    Registration(ErrorCode),
+    /// Nobody was there to register with.
+    #[error("the quorum had no leader within {} (initial.broker.registration.timeout.ms)", print_duration(*.0))]
+    NoLeader(Duration),
+    /// The metadata log cannot be opened, or holds what this version does not understand.
+    #[error(transparent)]
+    Controller(#[from] ControllerError),
+    /// The logs cannot be opened.
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+    /// There is no log directory.
+    #[error("no log directory is given")]
+    NoDirectory,
+    /// An address of `max.connections.per.ip.overrides` is none.
+    #[error("max.connections.per.ip.overrides: {0:?} is not an IP address")]
+    Override(String),
+    /// A thread of the start has panicked, or there is no randomness.
+    #[error("the broker cannot start: {0}")]
+    Broken(String),
+}

@@ -1,0 +1,71 @@
+//! The task that applies each new image of the metadata to a broker.
+
+use std::sync::Arc;
+
+use tokio::task::spawn_blocking;
+use tracing::{error, warn};
+
+use crate::config::{BrokerConfig, consequence_for_topics};
+use crate::connection_limits;
+use crate::net::quotas::ConnectionQuotas;
+use crate::node::Node;
+use crate::replication::Fetchers;
+use crate::security::quotas::AddressRates;
+use crate::tasks::fetcher_sources::NodeSources;
+
+/// Follows the images until the broker begins to stop: dynamic configuration first, then partitions. What it is at
+/// then it ends.
+pub(super) async fn follow(node: Arc<Node>, quotas: ConnectionQuotas) {
+    let mut changes = node.controller.changes();
+    let fetchers = Fetchers::new(Arc::new(NodeSources(Arc::clone(&node))));
+    loop {
+        let image = Arc::clone(&changes.borrow_and_update());
+        let (worker, quotas) = (Arc::clone(&node), quotas.clone());
+        let applied = spawn_blocking(move || {
+            let before = worker.config();
+            let config = Arc::new(image.broker_config(&before, worker.id.0));
+            let config = if *before == *config {
+                // The same settings keep their identity: nothing is applied anew.
+                before
+            } else {
+                warn_of_passed_over(&before, &config);
+                limit_connections(&quotas, &config);
+                worker.certificates.follow(&config);
+                config
+            };
+            worker.config.store(Arc::clone(&config));
+            if worker.quotas.follow(image.client_quotas()) {
+                quotas.set_address_rates(AddressRates::of(image.client_quotas()));
+            }
+            worker.partitions.apply(image, config);
+            worker.shares.follow();
+            worker.groups.follow(&worker);
+            worker.transactions.follow(&worker);
+            worker.share_states.follow(&worker);
+        });
+        if let Err(error) = applied.await {
+            error!("cannot apply the metadata: {error}");
+        }
+        fetchers.follow(&node.partitions.take_changed());
+        tokio::select! {
+            changed = changes.changed() => if changed.is_err() { break },
+            () = node.stopping() => break,
+        }
+    }
+    fetchers.close().await;
+}
+
+pub(super) fn limit_connections(quotas: &ConnectionQuotas, config: &BrokerConfig) {
+    match connection_limits::of(config) {
+        Ok(limits) => quotas.set_limits(limits),
+        Err(error) => warn!("{error}"),
+    }
+}
+
+/// Says of each dynamic setting once that it is passed over: `before` were others.
+pub(super) fn warn_of_passed_over(before: &BrokerConfig, config: &BrokerConfig) {
+    let known: Vec<_> = before.passed_over().collect();
+    for error in config.passed_over().filter(|error| !known.contains(error)) {
+        warn!("a dynamic broker setting is ignored: {error}{}", consequence_for_topics(error));
+    }
+}

@@ -1,0 +1,108 @@
+//! How a node's directories can fall short of what it had, each with its remedy.
+
+use std::fmt;
+use std::path::PathBuf;
+
+use thiserror::Error;
+
+use crate::types::{Offset, TopicPartition, Uuid};
+
+/// How many things of a kind a message names.
+const NAMED_MAX: usize = 8;
+
+/// Why serving the directories would lose or hide records.
+#[derive(Debug, Error)]
+pub enum Incomplete {
+    /// The metadata log is in another of the directories than it should be.
+    #[error(
+        "the metadata log is in {found}, not in {expected}: name {found} first (-d, log.dirs), or as metadata.log.dir",
+        found = found.display(),
+        expected = expected.display()
+    )]
+    MetadataElsewhere { found: PathBuf, expected: PathBuf },
+    /// There is no metadata, although a node has served from `used`.
+    #[error(
+        "{folder} is missing or empty, but {used} has been used by a node, and an empty cluster would hide its \
+        partitions. If the node has several directories, mount all of them and give them to 'klamm serve', the one with \
+        the metadata log first; commands then take -b HOST:PORT. If the metadata log is lost, restore it from a backup, \
+        or copy the records into a new directory ('klamm dump-segment --help' shows how)",
+        folder = folder.display(),
+        used = used.display()
+    )]
+    NoMetadata { folder: PathBuf, used: PathBuf },
+    /// The metadata log has lost records that were synced; `witnesses` are the files that show it.
+    #[error(
+        "{}: the metadata log can be read up to offset {end}, but it had reached offset {reached}: its end is cut off \
+        or damaged. Restore the folder from a backup. To go on without the lost changes to topics, settings and \
+        rights, remove {}",
+        folder.display(),
+        paths(witnesses)
+    )]
+    MetadataCut { folder: PathBuf, end: Offset, reached: Offset, witnesses: Vec<PathBuf> },
+    /// Folders have records of partitions that the metadata neither has nor has deleted.
+    #[error(
+        "there are records in {}, but the metadata log in {} has no such partition: it has lost its end, or is older \
+        than they are, or another node's. Restore it from a backup, or move what does not belong here out of the log \
+        directory; 'klamm dump-segment' reads the records there",
+        paths(folders),
+        metadata.display()
+    )]
+    UnknownPartitions { folders: Vec<PathBuf>, metadata: PathBuf },
+    /// A folder has the name of a partition, and records, but not the id of its topic.
+    #[error(
+        "{} does not have the id of topic {topic}, so the records beside it would be set aside. If they are this \
+        topic's, write the lines 'version: 0' and 'topic_id: {id}' into the file; otherwise move the folder out of the \
+        log directory",
+        file.display()
+    )]
+    TopicId { file: PathBuf, topic: String, id: Uuid },
+    /// Partitions are on a disk that was not given.
+    #[error(
+        "{}. Mount its disk, and give all directories of the node to 'klamm serve' (-d FIRST -d SECOND …); commands \
+        then take -b HOST:PORT",
+        listed(.0.iter())
+    )]
+    AbsentDirectories(Vec<AbsentDirectory>),
+    /// Partitions are in none of the directories, and the metadata does not say where they were.
+    #[error(
+        "none of the given directories has {}, and a log directory of this node seems to be missing. Mount its disk \
+        and name it (-d, log.dirs). If it is lost for good, create an empty folder for each such partition",
+        listed(.0.iter())
+    )]
+    Unlocated(Vec<TopicPartition>),
+    /// Folders are gone or empty, although checkpoints say that they had records.
+    #[error(
+        "records are gone: nothing is left of {}, which had some. Restore from a backup what is missing. To go on with \
+        empty partitions, whose offsets begin at 0 again, remove {}",
+        paths(folders),
+        paths(checkpoints)
+    )]
+    Vanished { folders: Vec<PathBuf>, checkpoints: Vec<PathBuf> },
+}
+
+/// A log directory that the metadata has partitions in, and that the node was not started with.
+#[derive(Debug)]
+pub struct AbsentDirectory {
+    pub(super) id: Uuid,
+    pub(super) partitions: Vec<TopicPartition>,
+}
+
+impl fmt::Display for AbsentDirectory {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (id, partitions) = (self.id, listed(self.partitions.iter()));
+        write!(
+            f,
+            "the log directory with directory.id={id} in its meta.properties is missing; it holds {partitions}"
+        )
+    }
+}
+
+fn paths(paths: &[PathBuf]) -> String {
+    listed(paths.iter().map(|path| path.display()))
+}
+
+fn listed(things: impl ExactSizeIterator<Item = impl fmt::Display>) -> String {
+    let more = things.len().saturating_sub(NAMED_MAX);
+    let named = things.take(NAMED_MAX).map(|thing| thing.to_string()).collect::<Vec<_>>().join(", ");
+    if more == 0 { named } else { format!("{named} and {more} more") }
+}

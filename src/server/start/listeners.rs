@@ -1,0 +1,148 @@
+//! The sockets that a node binds, and the addresses that it tells others.
+
+use std::sync::Arc;
+
+use tracing::info;
+
+use super::StartError;
+use crate::certificates::Certificates;
+use crate::config::{AdvertisedListener, BrokerConfig, ListenAddress};
+use crate::connection_limits;
+use crate::metadata::BrokerEndpoint;
+use crate::net::Service;
+use crate::net::budget::Budget;
+use crate::net::listener::{Gate, Listener};
+use crate::net::quotas::{ConnectionLimits, ConnectionQuotas};
+use crate::quorum::door::DoorRuntime;
+use crate::security::quotas::AddressRates;
+use crate::types::Clock;
+
+/// How many connections may wait to be accepted at least. Thousands of clients come back at once after a start, and one that
+/// finds no room tries again a second later.
+const BACKLOG_MIN: i32 = 4_096;
+
+/// The listeners for clients.
+pub(super) fn bind_clients(
+    config: &BrokerConfig,
+    certificates: &Certificates,
+) -> Result<Vec<Listener>, StartError> {
+    config.client_listeners().map(|it| bind(config, certificates, &it.name, &it.address)).collect()
+}
+
+fn bind(
+    config: &BrokerConfig,
+    certificates: &Certificates,
+    name: &str,
+    address: &ListenAddress,
+) -> Result<Listener, StartError> {
+    let backlog = i32::try_from(config.socket_listen_backlog_size).unwrap_or(i32::MAX).max(BACKLOG_MIN);
+    Ok(Listener::bind(name, address, backlog)?.with_tls(certificates.of_listener(name)))
+}
+
+/// The listeners for the quorum, and the runtime that serves them.
+pub(super) struct ControllerListeners {
+    /// Their names, and their addresses with the real ports.
+    addresses: Vec<(String, ListenAddress)>,
+    /// Empty once a gate has taken them.
+    bound: Vec<Listener>,
+    pub(super) runtime: DoorRuntime,
+}
+
+impl ControllerListeners {
+    /// `None` for a node that is alone, or no controller.
+    pub(super) fn bind(
+        config: &BrokerConfig,
+        certificates: &Certificates,
+    ) -> Result<Option<Self>, StartError> {
+        let Some(quorum) = &config.quorum else {
+            for controller in config.controller_listeners() {
+                info!(address = %controller.address, "a lone node opens no controller listener");
+            }
+            return Ok(None);
+        };
+        if !quorum.is_controller {
+            return Ok(None);
+        }
+        let mut listeners = Self {
+            addresses: config
+                .controller_listeners()
+                .map(|it| (it.name.clone(), it.address.clone()))
+                .collect(),
+            bound: Vec::new(),
+            runtime: DoorRuntime::new().map_err(|error| StartError::Broken(error.to_string()))?,
+        };
+        listeners.rebind(config, certificates)?;
+        Ok(Some(listeners))
+    }
+
+    /// Binds the same addresses again, after the gate that had them was closed.
+    pub(super) fn rebind(
+        &mut self,
+        config: &BrokerConfig,
+        certificates: &Certificates,
+    ) -> Result<(), StartError> {
+        let _inside = self.runtime.enter();
+        for (name, address) in &mut self.addresses {
+            let listener = bind(config, certificates, name, address)?;
+            address.clone_from(listener.address());
+            self.bound.push(listener);
+        }
+        Ok(())
+    }
+
+    pub(super) fn addresses(&self) -> Vec<ListenAddress> {
+        self.addresses.iter().map(|(_, address)| address.clone()).collect()
+    }
+
+    /// Has `service` answer on them until the gate is closed.
+    pub(super) fn serve<S: Service>(
+        &mut self,
+        service: Arc<S>,
+        config: &BrokerConfig,
+        clock: &Arc<dyn Clock>,
+    ) -> Gate<S> {
+        let limits = connection_limits::of_each(config);
+        let quotas =
+            ConnectionQuotas::new(Arc::clone(clock), ConnectionLimits::none(), AddressRates::default());
+        let gate = Gate::new(service, limits, quotas, Budget::new(usize::MAX / 2), Arc::clone(clock));
+        let _inside = self.runtime.enter();
+        self.bound.drain(..).for_each(|listener| gate.open(listener));
+        gate
+    }
+}
+
+/// What the configuration says of a controller's listener: nobody listens there while the node is alone, but
+/// another broker finds it in the directory.
+pub(super) fn controller_endpoint(config: &BrokerConfig) -> Option<BrokerEndpoint> {
+    let advertised = config.advertised_listeners.iter().find(|advertised| advertised.controller)?;
+    Some(endpoint(advertised, None))
+}
+
+/// What clients are told: the advertised addresses, with the real port where 0 was asked for.
+pub(super) fn endpoints(config: &BrokerConfig, listeners: &[Listener]) -> Vec<BrokerEndpoint> {
+    let clients = config.advertised_listeners.iter().filter(|advertised| !advertised.controller);
+    clients
+        .map(|advertised| {
+            let bound = listeners.iter().find(|listener| listener.name() == advertised.name);
+            endpoint(advertised, bound.map(Listener::address))
+        })
+        .collect()
+}
+
+fn endpoint(advertised: &AdvertisedListener, bound: Option<&ListenAddress>) -> BrokerEndpoint {
+    let (host, port) = match (&advertised.address, bound) {
+        (ListenAddress::Tcp { host, port: 0 }, Some(ListenAddress::Tcp { port, .. })) => {
+            (host.clone(), *port)
+        }
+        (ListenAddress::Tcp { host, port }, _) => (host.clone(), *port),
+        (ListenAddress::Unix(path), _) => (path.display().to_string(), 0),
+    };
+    let host = if host.is_empty() { host_name() } else { host };
+    BrokerEndpoint { name: advertised.name.clone(), host, port, security_protocol: advertised.protocol.id() }
+}
+
+/// This machine's name.
+pub(crate) fn host_name() -> String {
+    let name = nix::unistd::gethostname().ok().and_then(|name| name.into_string().ok());
+    name.unwrap_or_else(|| "localhost".to_owned())
+}

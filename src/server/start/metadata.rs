@@ -1,0 +1,142 @@
+//! The first writes of a start: the directories are claimed, and the controller takes up the metadata log.
+
+use std::sync::Arc;
+
+use tracing::warn;
+
+use super::directories::Examined;
+use super::listeners::controller_endpoint;
+use super::{Prepared, StartError};
+use crate::certificates::{Calls, Certificates};
+use crate::config::BrokerConfig;
+use crate::controller::{Controller, ControllerOptions, mark_incarnation};
+use crate::lifecycle::Registration;
+use crate::login::Logins;
+use crate::metadata::{BrokerEndpoint, Image};
+use crate::quorum::cluster;
+use crate::storage::LogDirectories;
+use crate::types::{Clock, random};
+
+/// The metadata, open; the logs are not yet.
+pub(super) struct Opened {
+    pub(super) node_id: i32,
+    pub(super) cluster_id: String,
+    pub(super) config: Arc<BrokerConfig>,
+    pub(super) directories: Arc<LogDirectories>,
+    pub(super) controller: Controller,
+    pub(super) logins: Arc<Logins>,
+    /// What clients are told.
+    endpoints: Vec<BrokerEndpoint>,
+    /// Its topics were made under the settings of a broker that was not klamm.
+    is_adopted: bool,
+    pub(super) clock: Arc<dyn Clock>,
+    pub(super) certificates: Arc<Certificates>,
+    pub(super) calls: Calls,
+}
+
+/// Claims the directories for this cluster, and starts the controller.
+pub(super) fn open(prepared: Prepared, cluster_id: String) -> Result<Opened, StartError> {
+    let Prepared { config, clock, endpoints, rules, certificates, calls, directories, examined } = prepared;
+    directories.claim(&cluster_id, examined.node_id, random::id)?;
+    examined.restore_topic_ids(&directories)?;
+    let Examined { node_id, found, has_lost_metadata, .. } = examined;
+    let is_adopted = found.is_adopted(node_id);
+    let config = if is_adopted { adopted(config) } else { config };
+    let config = Arc::new(enforcing(config, found.image().acls().count()).with_node_id(node_id));
+    warn_of_unusable_tokens(found.image(), &config);
+    let metadata = directories.at(&config.metadata_log_dir).ok_or(StartError::NoDirectory)?;
+    let options = ControllerOptions {
+        home: metadata.home().clone(),
+        metadata_dir: metadata.path().to_owned(),
+        metadata_dir_id: metadata.id().unwrap_or_default(),
+        log_dir_ids: directories.log_dir_ids(),
+        cluster_id: cluster_id.clone(),
+        node_id,
+        has_several_voters: config.quorum.is_some(),
+        clock: Arc::clone(&clock),
+        config: Arc::clone(&config),
+        endpoints: endpoints.clone(),
+        controller_endpoint: controller_endpoint(&config),
+        clean_broker_epoch: directories.clean_broker_epoch(),
+    };
+    let controller = match &config.quorum {
+        None => Controller::start_on(found, options)?,
+        Some(quorum) => {
+            let member = cluster::member(quorum, &config, calls.controllers.clone(), has_lost_metadata);
+            Controller::start_member(&found, options, member)?
+        }
+    };
+    let logins = Logins::new(rules, controller.clone(), Arc::clone(&clock));
+    Ok(Opened {
+        node_id,
+        cluster_id,
+        config,
+        directories,
+        controller,
+        logins,
+        endpoints,
+        is_adopted,
+        clock,
+        certificates,
+        calls,
+    })
+}
+
+fn warn_of_unusable_tokens(image: &Image, config: &BrokerConfig) {
+    let tokens = image.delegation_tokens().len();
+    if tokens > 0 && config.tokens.secret_key.is_none() {
+        warn!(
+            "the cluster has {tokens} delegation tokens, and nobody can log in by them: delegation.token.secret.key is not \
+            set"
+        );
+    }
+}
+
+/// What this node says of itself in this life.
+pub(super) fn registration(opened: &Opened) -> Registration {
+    let Opened { node_id, config, directories, .. } = opened;
+    Registration {
+        node_id: *node_id,
+        cluster_id: opened.cluster_id.clone(),
+        incarnation_id: mark_incarnation(random::id(), opened.is_adopted),
+        endpoints: opened.endpoints.clone(),
+        controller_endpoint: controller_endpoint(config),
+        rack: config.rack.clone(),
+        log_dir_ids: directories.log_dir_ids(),
+        previous_broker_epoch: directories.clean_broker_epoch().unwrap_or(-1),
+    }
+}
+
+/// The configuration for a directory whose topics were made by a server.properties of Kafka.
+fn adopted(config: BrokerConfig) -> BrokerConfig {
+    let (config, kept_in_doubt) = config.with_unknown_file();
+    if !kept_in_doubt.is_empty() {
+        warn!(
+            "Apache Kafka served this directory, and its server.properties is unknown. Until it is given, klamm \
+            deletes no records by age in topics without settings of their own, and no committed offsets. Give the \
+            file with --config, or the settings with {}",
+            kept_in_doubt.iter().map(|key| format!("--set {key}=…")).collect::<Vec<_>>().join(" ")
+        );
+    }
+    config
+}
+
+/// The configuration for a cluster with so many access control entries: they are in force unless somebody says otherwise.
+fn enforcing(config: BrokerConfig, acls: usize) -> BrokerConfig {
+    if acls == 0 || config.authorizer.is_some() {
+        return config;
+    }
+    match config.with_unknown_authorizer() {
+        Some(config) => {
+            warn!(
+                "the cluster has {acls} ACLs, and they are in force. Name who may do everything with \
+                --set super.users=User:NAME, or turn them off with --set authorizer.class.name="
+            );
+            config
+        }
+        None => {
+            warn!("the cluster has {acls} ACLs, and they are not in force: authorizer.class.name is not set");
+            config
+        }
+    }
+}

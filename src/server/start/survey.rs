@@ -1,0 +1,121 @@
+//! What one of a node's directories holds, read without locking, creating or changing anything.
+
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+
+use crate::storage::checkpoint::{
+    CLEAN_SHUTDOWN_FILE, HIGH_WATERMARK_FILE, META_PROPERTIES_FILE, MetaProperties, PARTITION_METADATA_FILE,
+    RECOVERY_POINT_FILE, parse_clean_shutdown, parse_offsets, parse_partition_metadata,
+};
+use crate::storage::disk::read_small;
+use crate::storage::place::{Suffix, parse_file_name};
+use crate::storage::reader::{FolderKind, PartitionFolder};
+use crate::storage::{DirectoryError, Disk, METADATA_TOPIC, StorageError};
+use crate::types::{Offset, TopicPartition, Uuid};
+
+/// The checkpoints that list every log of a directory.
+const CHECKPOINTS: [&str; 2] = [RECOVERY_POINT_FILE, HIGH_WATERMARK_FILE];
+
+/// One directory. One that does not exist is empty.
+#[derive(Debug, Default)]
+pub(super) struct Survey {
+    pub(super) path: PathBuf,
+    pub(super) meta: Option<MetaProperties>,
+    /// The broker epoch in its clean mark.
+    pub(super) clean_epoch: Option<i64>,
+    pub(super) has_metadata_log: bool,
+    has_checkpoints: bool,
+    /// The folders of partitions, without those that are deleted or set aside.
+    pub(super) logs: Vec<PartitionFolder>,
+}
+
+impl Survey {
+    pub(super) fn read(disk: &dyn Disk, path: &Path) -> Result<Self, DirectoryError> {
+        let mut survey = Self { path: path.to_owned(), ..Self::default() };
+        let entries = match disk.list(path) {
+            Ok(entries) => entries,
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(survey),
+            Err(error) if error.kind() == ErrorKind::NotADirectory => {
+                return Err(StorageError::Refused(format!("{} is not a directory", path.display())).into());
+            }
+            Err(error) => return Err(unreadable(path)(error).into()),
+        };
+        survey.has_checkpoints = entries.iter().any(|entry| CHECKPOINTS.contains(&entry.name.as_str()));
+        let folders = entries.iter().filter(|entry| entry.is_folder);
+        for folder in folders.filter_map(|entry| PartitionFolder::parse(&path.join(&entry.name))) {
+            match folder.kind {
+                FolderKind::Current if folder.partition.topic.as_str() == METADATA_TOPIC => {
+                    survey.has_metadata_log |= has_records(disk, &folder.path)?;
+                }
+                FolderKind::Current | FolderKind::Future => survey.logs.push(folder),
+                FolderKind::Deleted | FolderKind::Stray => {}
+            }
+        }
+        survey.logs.sort_by(|one, other| one.partition.cmp(&other.partition));
+        let file = path.join(META_PROPERTIES_FILE);
+        let meta =
+            read_small(disk, &file).map_err(unreadable(&file))?.map(|bytes| MetaProperties::parse(&bytes));
+        survey.meta = meta.transpose().map_err(|source| DirectoryError::Properties { path: file, source })?;
+        // 'rm -r DIR/*' leaves the mark, which says nothing of a directory that is new again.
+        if survey.meta.is_some() {
+            let file = path.join(CLEAN_SHUTDOWN_FILE);
+            let mark = read_small(disk, &file).map_err(unreadable(&file))?;
+            survey.clean_epoch = mark.map(|bytes| parse_clean_shutdown(&bytes));
+        }
+        Ok(survey)
+    }
+
+    pub(super) fn id(&self) -> Option<Uuid> {
+        self.meta.as_ref()?.directory_id
+    }
+
+    /// Whether nothing of a node is in it.
+    pub(super) fn is_new(&self) -> bool {
+        self.meta.is_none() && self.logs.is_empty() && !self.has_metadata_log
+    }
+
+    /// Whether a node has served from it. A start that was cut short, or a formatting, leaves only `meta.properties`.
+    pub(super) fn was_served(&self) -> bool {
+        self.clean_epoch.is_some() || self.meta.is_some() && self.has_checkpoints
+    }
+
+    /// Whether any partition in it has records.
+    pub(super) fn has_records(&self, disk: &dyn Disk) -> bool {
+        self.logs.iter().any(|log| has_records(disk, &log.path).unwrap_or(true))
+    }
+
+    /// The partitions that its checkpoints have records of, each with the file that says so.
+    pub(super) fn checkpointed(&self, disk: &dyn Disk) -> Vec<(TopicPartition, PathBuf)> {
+        let mut found = Vec::new();
+        for file in CHECKPOINTS.map(|name| self.path.join(name)) {
+            // One that cannot be read is reported when the directory is opened.
+            let offsets = read_small(disk, &file).ok().flatten().and_then(|bytes| parse_offsets(&bytes).ok());
+            let written = offsets.into_iter().flatten().filter(|(_, offset)| *offset > Offset::ZERO);
+            found.extend(written.map(|(partition, _)| (partition, file.clone())));
+        }
+        found
+    }
+}
+
+/// Whether a segment in the folder has any bytes.
+pub(super) fn has_records(disk: &dyn Disk, folder: &Path) -> Result<bool, StorageError> {
+    for entry in disk.list(folder).map_err(unreadable(folder))? {
+        if let Some((_, Suffix::Log)) = parse_file_name(&entry.name) {
+            let path = folder.join(&entry.name);
+            if disk.stat(&path).map_err(unreadable(&path))?.is_some_and(|stat| stat.len > 0) {
+                return Ok(true);
+            }
+        }
+    }
+    Ok(false)
+}
+
+/// The id in the folder's `partition.metadata`; `None` where that is missing or damaged.
+pub(super) fn topic_id(disk: &dyn Disk, folder: &Path) -> io::Result<Option<Uuid>> {
+    let bytes = read_small(disk, &folder.join(PARTITION_METADATA_FILE))?;
+    Ok(bytes.and_then(|bytes| parse_partition_metadata(&bytes).ok()))
+}
+
+fn unreadable(path: &Path) -> impl FnOnce(io::Error) -> StorageError {
+    move |source| StorageError::Io { action: "read", path: path.to_owned(), source }
+}

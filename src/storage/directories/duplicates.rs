@@ -1,0 +1,135 @@
+//! Two logs of one partition in two directories: which is served, and what becomes of the other.
+//!
+//! A log is deleted only if the one that is served has every batch of it, byte for byte. Otherwise it is renamed to
+//! `…-stray`, which nobody deletes.
+
+use std::path::PathBuf;
+
+use tracing::{error, warn};
+
+use crate::directory::PlannedLog;
+use crate::disk::Disk;
+use crate::error::StorageError;
+use crate::inspect::BatchScan;
+use crate::place::{Suffix, parse_file_name};
+use crate::types::{Offset, Uuid};
+
+/// Keeps `preferred`, unless `other` is the same log with more records. `topic_id` is the id of the topic that has
+/// the partition now.
+pub(super) fn resolve(
+    (preferred, other): (PlannedLog, PlannedLog),
+    topic_id: Option<Uuid>,
+    unique: Uuid,
+    now_ms: i64,
+) -> Result<PlannedLog, StorageError> {
+    let ids = (preferred.topic_id()?, other.topic_id()?);
+    let (first, second) = (Segments::of(&preferred)?, Segments::of(&other)?);
+    let (keeps_preferred, is_redundant) = match ids {
+        // One of them is left from a deleted topic of the same name.
+        (Some(one), Some(another)) if one != another && Some(another) == topic_id => {
+            (false, first.is_empty())
+        }
+        (Some(one), Some(another)) if one != another => (true, second.is_empty()),
+        _ if first.contains(&second) => (true, true),
+        // A log that begins later was trimmed, and its records must not come back.
+        _ if first.start() <= second.start() && second.contains(&first) => (false, true),
+        _ => (true, false),
+    };
+    let (kept, spare) = if keeps_preferred { (preferred, other) } else { (other, preferred) };
+    let (partition, served) = (kept.partition(), kept.folder().display());
+    if is_redundant {
+        warn!(%partition, "{} is deleted: {served} has all of its records", spare.folder().display());
+        spare.put_away_for_delete(unique, now_ms)?;
+    } else {
+        let stray = spare.put_away_as_stray(unique)?;
+        error!(
+            %partition,
+            "the partition had two logs. {served} is served; the other has records that it lacks, and is set aside as \
+            {}. Read them with 'klamm dump-segment', and remove the folder when they are no longer needed",
+            stray.display()
+        );
+    }
+    Ok(kept)
+}
+
+/// The `.log` files of a folder, in order.
+struct Segments<'a> {
+    disk: &'a dyn Disk,
+    files: Vec<(Offset, PathBuf)>,
+}
+
+impl<'a> Segments<'a> {
+    fn of(log: &'a PlannedLog) -> Result<Self, StorageError> {
+        let (disk, folder) = (&*log.directory().home().disk, log.folder());
+        let entries = disk.list(folder).map_err(StorageError::io("list", folder))?;
+        let segment = |name: &str| match parse_file_name(name)? {
+            (base, Suffix::Log) => Some((base, folder.join(name))),
+            _ => None,
+        };
+        let mut files: Vec<_> = entries.iter().filter_map(|entry| segment(&entry.name)).collect();
+        files.sort_unstable();
+        Ok(Self { disk, files })
+    }
+
+    fn start(&self) -> Offset {
+        self.files.first().map_or(Offset::ZERO, |(base, _)| *base)
+    }
+
+    fn is_empty(&self) -> bool {
+        matches!(self.batches().next(), Ok(None))
+    }
+
+    /// Whether every batch of `other` is in this log. Not where either cannot be read that far.
+    fn contains(&self, other: &Self) -> bool {
+        let (mut own, mut wanted) = (self.batches(), other.batches());
+        loop {
+            let (offset, batch) = match wanted.next() {
+                Ok(Some(next)) => next,
+                Ok(None) => return true,
+                Err(Unreadable) => return false,
+            };
+            loop {
+                match own.next() {
+                    Ok(Some((earlier, _))) if earlier < offset => {}
+                    Ok(Some((_, found))) if found == batch => break,
+                    _ => return false,
+                }
+            }
+        }
+    }
+
+    fn batches(&self) -> Batches<'_> {
+        Batches { disk: self.disk, files: self.files.iter(), scan: None, batch: Vec::new() }
+    }
+}
+
+/// A file cannot be read, or has bytes that are no batch.
+struct Unreadable;
+
+/// The batches of a log, across its segments.
+struct Batches<'a> {
+    disk: &'a dyn Disk,
+    files: std::slice::Iter<'a, (Offset, PathBuf)>,
+    scan: Option<BatchScan>,
+    batch: Vec<u8>,
+}
+
+impl Batches<'_> {
+    /// The next batch with its base offset.
+    fn next(&mut self) -> Result<Option<(Offset, &[u8])>, Unreadable> {
+        loop {
+            if let Some(scan) = &mut self.scan {
+                if let Some(batch) = scan.next().map_err(|_| Unreadable)? {
+                    let offset = batch.frame().map_err(|_| Unreadable)?.base_offset;
+                    batch.bytes.clone_into(&mut self.batch);
+                    return Ok(Some((offset, &self.batch)));
+                }
+                if scan.bytes_left() > 0 {
+                    return Err(Unreadable);
+                }
+            }
+            let Some((_, file)) = self.files.next() else { return Ok(None) };
+            self.scan = Some(BatchScan::open(self.disk, file, 0, u64::MAX).map_err(|_| Unreadable)?);
+        }
+    }
+}

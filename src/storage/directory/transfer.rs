@@ -1,0 +1,117 @@
+//! Moves the folder of a log that is not open into another log directory, also across file systems.
+//!
+//! A crash at any moment leaves the whole log in one of the two directories, or in both. A copy that is under way has
+//! the name of a deleted log, so that the next start removes it.
+
+use std::io::{self, ErrorKind, IoSlice};
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use super::{LogDirectory, PlannedLog};
+use crate::disk::{Access, Disk};
+use crate::error::StorageError;
+use crate::log::folder_name_for_delete;
+use crate::types::Uuid;
+
+/// How much of a file is copied at a time.
+const COPY_BYTES: usize = 1 << 20;
+
+impl PlannedLog {
+    /// Moves the log into `target`, with its entries in the checkpoints. `disk` is not guarded: a rename across file
+    /// systems fails, and must not take a directory offline.
+    pub(crate) fn move_to(
+        self,
+        target: &Arc<LogDirectory>,
+        disk: &dyn Disk,
+        unique: Uuid,
+    ) -> Result<Self, StorageError> {
+        let source = &self.directory;
+        // First, so that trimmed records do not come back after a crash.
+        target.home.checkpoints.copy_entries(
+            &*target.home.disk,
+            &source.home.checkpoints,
+            &self.partition,
+        )?;
+        let folder = target.path.join(self.partition.to_string());
+        let temporary = folder_name_for_delete(&self.partition, unique);
+        move_folder(disk, (&source.path, &self.folder), (&target.path, &folder), &temporary).map_err(|error| {
+            StorageError::Refused(format!(
+                "cannot move {} to {}: {error}. Partitions belong in log.dirs, not in metadata.log.dir; make room \
+                there and start again",
+                self.folder.display(),
+                folder.display()
+            ))
+        })?;
+        for count in [&source.unopened, &source.partitions] {
+            count.fetch_sub(1, Ordering::Relaxed);
+        }
+        for count in [&target.unopened, &target.partitions] {
+            count.fetch_add(1, Ordering::Relaxed);
+        }
+        Ok(Self { directory: Arc::clone(target), folder, was_moved: true, ..self })
+    }
+
+    /// The size of its files.
+    pub(crate) fn size_bytes(&self) -> Result<u64, StorageError> {
+        let disk = &*self.directory.home.disk;
+        let mut bytes = 0;
+        for entry in disk.list(&self.folder).map_err(StorageError::io("list", &self.folder))? {
+            let path = self.folder.join(entry.name);
+            bytes += disk.stat(&path).map_err(StorageError::io("stat", &path))?.map_or(0, |stat| stat.len);
+        }
+        Ok(bytes)
+    }
+}
+
+fn move_folder(
+    disk: &dyn Disk,
+    (source, from): (&Path, &Path),
+    (target, to): (&Path, &Path),
+    temporary: &str,
+) -> io::Result<()> {
+    match disk.rename(from, to) {
+        Ok(()) => return disk.sync_dir(target).and_then(|()| disk.sync_dir(source)),
+        Err(error) if error.kind() == ErrorKind::CrossesDevices => {}
+        Err(error) => return Err(error),
+    }
+    let (copy, original) = (target.join(temporary), source.join(temporary));
+    copy_folder(disk, from, &copy).inspect_err(|_| {
+        // The next start removes what this cannot.
+        let _ = disk.remove_folder(&copy);
+    })?;
+    disk.rename(&copy, to)?;
+    disk.sync_dir(target)?;
+    disk.rename(from, &original)?;
+    disk.sync_dir(source)?;
+    disk.remove_folder(&original)
+}
+
+/// The copy is on disk when this returns.
+fn copy_folder(disk: &dyn Disk, from: &Path, to: &Path) -> io::Result<()> {
+    disk.create_folder(to)?;
+    for entry in disk.list(from)? {
+        let copy = if entry.is_folder { copy_folder } else { copy_file };
+        copy(disk, &from.join(&entry.name), &to.join(&entry.name))?;
+    }
+    disk.sync_dir(to)
+}
+
+fn copy_file(disk: &dyn Disk, from: &Path, to: &Path) -> io::Result<()> {
+    let (original, copy) = (disk.open(from, Access::Read)?, disk.open(to, Access::Replace)?);
+    let mut buffer = vec![0; COPY_BYTES];
+    let mut position = 0;
+    loop {
+        let count = original.read_at(&mut buffer, position)?;
+        if count == 0 {
+            break;
+        }
+        copy.write_at(&mut [IoSlice::new(&buffer[..count])], position)?;
+        position += count as u64;
+    }
+    if let Some(stat) = disk.stat(from)? {
+        // Retention goes by it where batches have no timestamps.
+        copy.set_modified_ms(stat.modified_ms)?;
+    }
+    copy.sync()
+}

@@ -1,0 +1,153 @@
+//! Directories that would be served without their metadata or without a partition's records are refused as they are.
+//! What a crash leaves is not.
+
+use std::fs;
+
+use klamm::protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
+
+use super::{CLEAN_MARK, Disks, METADATA, connect, write};
+
+const METADATA_SEGMENT: &str = "a/__cluster_metadata-0/00000000000000000000.log";
+
+/// Takes away what only a clean stop leaves.
+fn as_if_killed(disks: &Disks) {
+    disks.remove(&format!("a/{CLEAN_MARK}"));
+    let folder = format!("a/{METADATA}");
+    for name in disks.names(&folder, "").iter().filter(|name| name.ends_with(".snapshot")) {
+        disks.remove(&format!("{folder}/{name}"));
+    }
+}
+
+#[tokio::test]
+async fn directories_in_another_order_are_refused_with_the_one_that_comes_first() {
+    let disks = Disks::filled(&["a", "b"]).await;
+    for order in [&["b", "a"][..], &["new", "a", "b"]] {
+        let said = disks.refusal(order).await;
+        assert!(said.contains(&format!("name {} first", disks.shown("a"))), "{said}");
+    }
+    assert_eq!(disks.records(&["a", "b"], 2).await, [["0"], ["1"]]);
+}
+
+#[tokio::test]
+async fn a_second_disk_without_the_first_starts_no_empty_cluster() {
+    let mut disks = Disks::filled(&["a", "b"]).await;
+    fs::create_dir(disks.path("empty")).unwrap();
+    // Apache Kafka removes it when it stops.
+    disks.remove("b/.lock");
+    for listens in [true, false] {
+        disks.listens = listens;
+        for names in [&["b"][..], &["empty", "b"], &["absent", "b"]] {
+            let said = disks.refusal(names).await;
+            assert!(said.contains(&disks.shown(&format!("{}/{METADATA} is missing", names[0]))), "{said}");
+        }
+    }
+    assert_eq!(disks.records(&["a", "b"], 2).await, [["0"], ["1"]]);
+}
+
+#[tokio::test]
+async fn a_second_disk_without_partitions_gets_no_metadata_log_of_its_own() {
+    let disks = Disks::new();
+    disks.start(&["a", "b"]).await.unwrap().shutdown().await.unwrap();
+    assert!(disks.refusal(&["b"]).await.contains("has been used by a node"));
+}
+
+#[tokio::test]
+async fn a_metadata_log_that_is_cut_anywhere_hides_no_partition() {
+    for is_clean in [true, false] {
+        let disks = Disks::filled(&["a"]).await;
+        if !is_clean {
+            as_if_killed(&disks);
+        }
+        let whole = fs::read(disks.path(METADATA_SEGMENT)).unwrap();
+        let id = fs::read(disks.path("a/t-0/partition.metadata")).unwrap();
+        let id = klamm::storage::checkpoint::parse_partition_metadata(&id).unwrap().0;
+        let topic_at = whole.windows(id.len()).position(|bytes| bytes == id).unwrap();
+        // A crash explains a cut behind the topic's creation; a clean stop explains none.
+        let end = if is_clean { whole.len() } else { topic_at };
+        for len in (0..end).step_by(97).chain([end - 1]) {
+            fs::write(disks.path(METADATA_SEGMENT), &whole[..len]).unwrap();
+            assert!(disks.refusal(&["a"]).await.contains(METADATA), "cut at {len}");
+        }
+        let mut flipped = whole.clone();
+        flipped[topic_at] ^= 1;
+        fs::write(disks.path(METADATA_SEGMENT), flipped).unwrap();
+        disks.refusal(&["a"]).await;
+        disks.rename(&format!("a/{METADATA}"), "saved");
+        disks.refusal(&["a"]).await;
+        fs::create_dir(disks.path("a").join(METADATA)).unwrap();
+        disks.refusal(&["a"]).await;
+        disks.rename("saved", &format!("a/{METADATA}"));
+        fs::write(disks.path(METADATA_SEGMENT), &whole).unwrap();
+        assert_eq!(disks.records(&["a"], 1).await, [["0"]]);
+    }
+}
+
+#[tokio::test]
+async fn the_loss_of_the_last_metadata_is_accepted_by_removing_the_files_that_the_refusal_names() {
+    let disks = Disks::filled(&["a"]).await;
+    let whole = fs::read(disks.path(METADATA_SEGMENT)).unwrap();
+    fs::write(disks.path(METADATA_SEGMENT), &whole[..whole.len() - 10]).unwrap();
+    let said = disks.refusal(&["a"]).await;
+    said.split_once(", remove ").unwrap().1.split(", ").for_each(|file| fs::remove_file(file).unwrap());
+    assert_eq!(disks.records(&["a"], 1).await, [["0"]]);
+}
+
+#[tokio::test]
+async fn a_partition_whose_folder_is_gone_is_created_anew_only_on_request() {
+    let disks = Disks::filled(&["a", "b"]).await;
+    let folder = format!("b/{}", disks.names("b", "t-")[0]);
+    disks.rename(&folder, "b/other-7");
+    assert!(disks.refusal(&["a", "b"]).await.contains(&disks.shown(&folder)));
+    disks.remove("b/other-7");
+    fs::create_dir(disks.path(&folder)).unwrap();
+    let said = disks.refusal(&["a", "b"]).await;
+    said.split_once(", remove ").unwrap().1.split(", ").for_each(|file| fs::remove_file(file).unwrap());
+    assert_eq!(disks.records(&["a", "b"], 2).await.concat().len(), 1);
+}
+
+#[tokio::test]
+async fn a_lost_topic_id_is_restored_and_a_foreign_one_is_refused() {
+    let disks = Disks::filled(&["a"]).await;
+    let file = disks.path("a/t-0/partition.metadata");
+    let own = fs::read_to_string(&file).unwrap();
+    fs::write(&file, "version: 0\ntopic_id: zKQVbZl1R1WKNf1Hfbv4VQ").unwrap();
+    assert!(disks.refusal(&["a"]).await.contains(own.lines().last().unwrap()));
+    fs::write(&file, "").unwrap();
+    assert_eq!(disks.records(&["a"], 1).await, [["0"]]);
+    assert_eq!(fs::read_to_string(&file).unwrap(), own);
+}
+
+#[tokio::test]
+async fn the_folder_that_a_crash_has_left_of_a_deleted_topic_is_set_aside() {
+    let disks = Disks::filled(&["a"]).await;
+    disks.copy("a/t-0", "old");
+    let node = disks.start(&["a"]).await.unwrap();
+    let mut client = connect(&node);
+    let topics = vec![DeleteTopicState { name: Some("t".into()), ..DeleteTopicState::default() }];
+    let request = DeleteTopicsRequest { topics, timeout_ms: 60_000, ..Default::default() };
+    assert_eq!(client.ask_latest(&request).await.responses[0].error_code, 0);
+    client.create_topic("t", 1, &[]).await;
+    write(&mut client, 0, "new").await;
+    node.shutdown().await.unwrap();
+    as_if_killed(&disks);
+    disks.remove("a/t-0");
+    disks.rename("old", "a/t-0");
+    assert!(disks.records(&["a"], 1).await[0].is_empty());
+    assert!(disks.names("a", "t-0.").iter().any(|name| name.ends_with("-stray")));
+}
+
+#[tokio::test]
+async fn a_directory_that_was_wiped_or_only_formatted_is_new() {
+    let disks = Disks::filled(&["a"]).await;
+    fs::create_dir(disks.path("formatted")).unwrap();
+    disks.rename("a/meta.properties", "formatted/meta.properties");
+    // As 'rm -r a/*' does.
+    for name in disks.names("a", "").iter().filter(|name| !name.starts_with('.')) {
+        disks.remove(&format!("a/{name}"));
+    }
+    for name in ["a", "formatted"] {
+        let node = disks.start(&[name]).await.unwrap();
+        connect(&node).create_topic("t", 1, &[]).await;
+        node.shutdown().await.unwrap();
+    }
+}
