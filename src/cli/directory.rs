@@ -3,6 +3,14 @@
 //! What brokers agreed on comes from the metadata log, what they keep from the partitions' own files. Where a
 //! directory holds no metadata log (it is not the first of its broker), the folders' names have to do. In a
 //! quorum of several, the last records of the metadata log may not be committed yet.
+//!
+//! What is damaged or elsewhere is said on stderr as it is found, and decides the exit code: see [`findings`].
+
+mod checks;
+mod findings;
+mod metadata;
+mod records;
+mod transactions;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -12,22 +20,22 @@ use anyhow::{Context, bail};
 
 use crate::config::{BrokerConfig, DescribedConfig, TopicConfig};
 use crate::configs::{ConfigView, Entity, Home, SynonymView, views_of_quotas};
-use crate::metadata::snapshot::{SnapshotId, SnapshotName};
-use crate::metadata::{ConfigResource, ConfigResourceType, Image, Replay};
+use crate::metadata::{ConfigResource, ConfigResourceType, Image, PartitionRegistration};
 use crate::output::Output;
 use crate::partitions::no_such_topic;
 use crate::queries::{EARLIEST, FoundOffset, LATEST, LogDir, MAX_TIMESTAMP, ReplicaSize};
 use crate::quotas::{Holder, Quotas};
-use crate::record::{Batch, BatchError, BatchHeader};
+use crate::record::{BatchError, BatchHeader};
 use crate::storage::checkpoint::{HIGH_WATERMARK_FILE, LOG_START_OFFSET_FILE, MetaProperties};
-use crate::storage::disk::read_small;
-use crate::storage::reader::{DirectoryReader, FolderKind, LogReader, PartitionFolder};
-use crate::storage::{Disk, METADATA_TOPIC, RealDisk};
+use crate::storage::reader::{CleanupPolicy, DirectoryReader, FolderKind, LogReader, PartitionFolder};
+use crate::storage::{Damage, Disk, METADATA_TOPIC, RealDisk, StorageError};
 use crate::topics::{PartitionView, TopicView};
 use crate::types::{BrokerId, LeaderEpoch, Offset, TopicName, TopicPartition};
 
-/// How much of the metadata log is read at once.
-const METADATA_READ_BYTES: usize = 1 << 20;
+pub(crate) use checks::{refuse_partition_folder, require_log_directory};
+pub(crate) use findings::{Finding, Severity, with_findings};
+pub(crate) use metadata::read_image;
+pub(crate) use records::{PartitionReader, added_readers, note_whole_topics};
 
 /// An opened log directory.
 #[derive(Debug)]
@@ -36,6 +44,7 @@ pub struct Directory {
     meta: Option<MetaProperties>,
     folders: Vec<PartitionFolder>,
     image: Option<Image>,
+    is_metadata_damaged: bool,
     high_watermarks: BTreeMap<TopicPartition, Offset>,
 }
 
@@ -46,19 +55,36 @@ impl Directory {
     /// Where it is no log directory, or what it holds cannot be read.
     pub fn open(dir: &Path) -> anyhow::Result<Self> {
         let disk: Arc<dyn Disk> = RealDisk::new();
+        require_log_directory(dir)?;
         let reader = DirectoryReader::open(Arc::clone(&disk), dir)?;
-        let meta = reader.meta_properties()?;
-        let folders = reader.folders()?;
-        if meta.is_none() && folders.is_empty() {
-            bail!("{} is not a log directory: it has neither meta.properties nor partitions", dir.display());
-        }
-        let metadata_log = TopicName::new(METADATA_TOPIC).map(|topic| TopicPartition::new(topic, 0))?;
-        let image = match reader.log(&metadata_log)? {
-            Some(log) => Some(read_image(&*disk, &log)?),
-            None => None,
-        };
+        let (meta, folders) = (reader.meta_properties()?, reader.folders()?);
         let high_watermarks = reader.checkpoint(HIGH_WATERMARK_FILE)?;
-        Ok(Self { reader, meta, folders, image, high_watermarks })
+        let mut directory =
+            Self { reader, meta, folders, image: None, is_metadata_damaged: false, high_watermarks };
+        let metadata_log = TopicName::new(METADATA_TOPIC).map(|topic| TopicPartition::new(topic, 0))?;
+        let Some(log) = directory.reader.log(&metadata_log)? else { return Ok(directory) };
+        let damage = match read_image(&*disk, &log) {
+            Ok(image) => {
+                directory.image = Some(image);
+                log.damage_at_end()?
+            }
+            // The partitions can still be read, by their folders.
+            Err(error) => match error.downcast_ref() {
+                Some(StorageError::Damaged(damage)) => Some((**damage).clone()),
+                _ => return Err(error),
+            },
+        };
+        if let Some(damage) = damage {
+            directory.is_metadata_damaged = true;
+            Finding::of(&damage).about("the cluster's metadata is incomplete").report();
+        }
+        Ok(directory)
+    }
+
+    /// Where it is.
+    #[must_use]
+    pub fn path(&self) -> &Path {
+        self.reader.path()
     }
 
     /// The node whose directory it is.
@@ -78,7 +104,26 @@ impl Directory {
     /// # Errors
     /// Where its files cannot be read.
     pub fn log(&self, partition: &TopicPartition) -> anyhow::Result<Option<LogReader>> {
-        Ok(self.reader.log(partition)?)
+        let topic = partition.topic.as_str();
+        let is_tiered = self.image.as_ref().is_some_and(|image| image.is_tiered(topic));
+        Ok(self
+            .reader
+            .log(partition)?
+            .map(|log| log.of_topic(self.cleanup_policy(&partition.topic), is_tiered)))
+    }
+
+    fn cleanup_policy(&self, topic: &TopicName) -> CleanupPolicy {
+        let config = self.image.as_ref().map(|image| {
+            let broker = image.broker_config(&BrokerConfig::default(), self.node().map(|node| node.0));
+            TopicConfig::resolve(&broker, &image.configs(&ConfigResource::topic(topic.as_str())))
+        });
+        match config {
+            _ if topic.is_internal() => CleanupPolicy::Compact,
+            Some(config) if config.cleanup_policy.compact => CleanupPolicy::Compact,
+            // A whole log directory has the cleaner's checkpoint; a copy of some folders has nothing to go by.
+            None if self.meta.is_none() => CleanupPolicy::Unknown,
+            _ => CleanupPolicy::Delete,
+        }
     }
 
     /// Says of which of `partitions` Kafka has moved records to remote storage, where nothing here reads them.
@@ -111,15 +156,31 @@ impl Directory {
     /// Where the log cannot be read.
     pub fn end_offset(&self, partition: &TopicPartition, log: &LogReader) -> anyhow::Result<Offset> {
         let end = log.log_end_offset()?;
-        let registered = self
-            .image
-            .as_ref()
-            .and_then(|image| image.partition(partition.topic.as_str(), partition.partition));
-        if registered.is_none_or(|registered| registered.replicas.len() < 2) {
+        if !self.is_replicated(partition) {
             return Ok(end);
         }
         let high_watermark = self.high_watermarks.get(partition).copied().unwrap_or(Offset::ZERO);
         Ok(high_watermark.min(end).max(log.log_start_offset()?))
+    }
+
+    /// As [`Directory::end_offset`], for a reader that follows: with the high watermark as it is written down now.
+    ///
+    /// # Errors
+    /// Where the log or the checkpoint cannot be read.
+    pub fn current_end_offset(&self, partition: &TopicPartition, log: &LogReader) -> anyhow::Result<Offset> {
+        if !self.is_replicated(partition) {
+            return Ok(log.log_end_offset()?);
+        }
+        let high_watermark = self.reader.checkpoint(HIGH_WATERMARK_FILE)?.get(partition).copied();
+        Ok(high_watermark.unwrap_or_default().min(log.log_end_offset()?).max(log.log_start_offset()?))
+    }
+
+    fn is_replicated(&self, partition: &TopicPartition) -> bool {
+        self.registration(partition).is_some_and(|registered| registered.replicas.len() > 1)
+    }
+
+    fn registration(&self, partition: &TopicPartition) -> Option<&PartitionRegistration> {
+        self.image.as_ref()?.partition(partition.topic.as_str(), partition.partition)
     }
 
     /// The topics there are, in order.
@@ -127,6 +188,7 @@ impl Directory {
     /// # Errors
     /// Where the id of a topic cannot be read.
     pub fn topics(&self) -> anyhow::Result<Vec<TopicView>> {
+        self.report_unlisted_topics()?;
         match &self.image {
             Some(image) => Ok(self.topics_of_image(image)),
             None => self.topics_of_folders(),
@@ -222,15 +284,18 @@ impl Directory {
     /// The partitions of a topic; `None` where there is no such topic.
     #[must_use]
     pub fn partitions_of(&self, topic: &str) -> Option<Vec<i32>> {
-        let partitions: Vec<i32> = match &self.image {
-            Some(image) => image.topic(topic)?.partitions.keys().copied().collect(),
-            None => {
-                let folders =
-                    self.current_folders().filter(|folder| folder.partition.topic.as_str() == topic);
-                folders.map(|folder| folder.partition.partition).collect()
-            }
-        };
-        (!partitions.is_empty()).then_some(partitions)
+        if let Some(known) = self.image.as_ref().and_then(|image| image.topic(topic)) {
+            return Some(known.partitions.keys().copied().collect::<Vec<_>>()).filter(|all| !all.is_empty());
+        }
+        let folders = self.current_folders().filter(|folder| folder.partition.topic.as_str() == topic);
+        let here: Vec<i32> = folders.map(|folder| folder.partition.partition).collect();
+        if self.image.is_none() {
+            self.report_partitions_unknown(topic, &here);
+        } else if !here.is_empty() {
+            // A failure to look is no reason to hide the answer.
+            let _ = self.report_unlisted_topics();
+        }
+        (!here.is_empty() && (self.image.is_none() || self.is_metadata_damaged)).then_some(here)
     }
 
     /// The offset at a time, or at one of `ListOffsets`' names for a point.
@@ -239,8 +304,9 @@ impl Directory {
     /// Where the partition is not here, or its files cannot be read.
     pub fn offset_at(&self, partition: &TopicPartition, timestamp: i64) -> anyhow::Result<FoundOffset> {
         let log = self.log(partition)?;
-        let log = log.with_context(|| format!("{partition} is not in {}", self.reader.path().display()))?;
-        let epochs = log.leader_epochs()?;
+        let log = log.with_context(|| self.absence(partition).text)?;
+        // The batches have the epochs too.
+        let epochs = log.leader_epochs().unwrap_or_default();
         let end = self.end_offset(partition, &log)?;
         let known = |offset: Offset, epoch: Option<LeaderEpoch>, timestamp_ms: Option<i64>| FoundOffset {
             offset: Some(offset),
@@ -261,6 +327,13 @@ impl Directory {
             time => log.offset_for_timestamp(time)?,
         };
         let found = found.filter(|found| found.offset < end);
+        // What is missing just before the record may have been the answer.
+        let answer = found.map_or(end, |found| found.offset);
+        let is_before = |damage: &&Damage| (damage.offsets.start..=damage.offsets.end).contains(&answer);
+        log.damage_from(Offset::ZERO)?
+            .iter()
+            .filter(is_before)
+            .for_each(|damage| Finding::of(damage).report());
         Ok(match found {
             Some(found) => known(found.offset, Some(found.leader_epoch), Some(found.timestamp_ms)),
             None => FoundOffset { offset: None, timestamp_ms: None, leader_epoch: None },
@@ -319,11 +392,12 @@ impl Directory {
         Ok(set.map(|(entity, quotas)| (Holder::new(entity.clone()), quotas.clone())).collect())
     }
 
-    fn metadata(&self) -> anyhow::Result<&Image> {
-        let path = self.reader.path().display();
-        self.image.as_ref().with_context(|| {
-            format!("{path} has no metadata log: configurations are in the first directory of a broker")
-        })
+    /// What the cluster agreed on.
+    ///
+    /// # Errors
+    /// Where the directory holds no metadata log.
+    pub fn metadata(&self) -> anyhow::Result<&Image> {
+        self.image.as_ref().with_context(|| self.lacks_metadata())
     }
 
     /// The configurations of an entity. What a broker's own file says is not in its directory.
@@ -389,58 +463,17 @@ fn view_of(described: DescribedConfig) -> ConfigView {
     }
 }
 
-/// The latest snapshot, and what the log has behind it. A running broker may delete the snapshot that was just
-/// found: then there is a newer one.
-pub(crate) fn read_image(disk: &dyn Disk, log: &LogReader) -> anyhow::Result<Image> {
-    const ATTEMPTS: usize = 3;
-    let mut attempt = 1;
-    loop {
-        let read = read_replay(disk, log);
-        match read {
-            Err(_) if attempt < ATTEMPTS => attempt += 1,
-            read => return Ok(read?.finish()),
-        }
-    }
-}
-
-fn read_replay(disk: &dyn Disk, log: &LogReader) -> anyhow::Result<Replay> {
-    let folder = log.folder().display().to_string();
-    let mut replay = Replay::default();
-    if let Some(id) = latest_snapshot(disk, log.folder())? {
-        let path = log.folder().join(id.file_name());
-        let named = || path.display().to_string();
-        let bytes = read_small(disk, &path).with_context(named)?.with_context(named)?;
-        replay.load_snapshot(id, bytes.into()).with_context(named)?;
-    }
-    let mut cursor = log.cursor(replay.end_offset());
-    while let Some(mut bytes) = cursor.read(METADATA_READ_BYTES, Offset(i64::MAX))? {
-        while !bytes.is_empty() {
-            let batch = Batch::first(&bytes).with_context(|| folder.clone())?;
-            bytes = bytes.slice(batch.bytes.len()..);
-            let offset = batch.header.base_offset;
-            batch.as_ref().check_crc().with_context(|| format!("{folder}: offset {offset}"))?;
-            replay.take(&batch).with_context(|| folder.clone())?;
-        }
-    }
-    Ok(replay)
-}
-
 /// The epoch of the batch that holds `offset`. A running broker lists an epoch with its first flush: until then
 /// the batches alone tell.
 fn epoch_of_batch_at(log: &LogReader, offset: Offset) -> anyhow::Result<Option<LeaderEpoch>> {
-    let bytes = log.cursor(offset).read(1, Offset(i64::MAX))?;
+    let bytes = match log.cursor(offset).read(1, Offset(i64::MAX)) {
+        // Whoever reads there is told.
+        Err(StorageError::Damaged(_)) => None,
+        read => read?,
+    };
     match bytes.as_deref().map(BatchHeader::parse).transpose() {
         // Messages of before Kafka 0.11 have no epoch.
         Err(BatchError::OldMagic { .. }) => Ok(None),
         header => Ok(header?.map(|header| header.leader_epoch)),
     }
-}
-
-fn latest_snapshot(disk: &dyn Disk, folder: &Path) -> anyhow::Result<Option<SnapshotId>> {
-    let entries = disk.list(folder).with_context(|| folder.display().to_string())?;
-    let whole = entries.iter().filter_map(|entry| match SnapshotName::parse(&entry.name)? {
-        SnapshotName::Whole(id) => Some(id),
-        SnapshotName::Part(_) | SnapshotName::Deleted(_) => None,
-    });
-    Ok(whole.max())
 }

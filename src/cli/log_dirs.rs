@@ -74,6 +74,8 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
                     args.topics.iter().any(|topic| topic == replica.partition.topic.as_str())
                 });
             }
+            let is_meant = |topic: &str| args.topics.is_empty() || args.topics.iter().any(|it| it == topic);
+            directory.report_damage(&directory.own_partitions(is_meant));
             let exit = print(args, &[dir], output)?;
             let missing = args.topics.iter().filter(|topic| directory.partitions_of(topic).is_none());
             let missing = missing.map(|topic| output.error(no_such_topic(topic))).count();

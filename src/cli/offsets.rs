@@ -149,6 +149,10 @@ fn get(args: &GetArgs, output: &mut Output) -> anyhow::Result<Exit> {
             let (partitions, complete) =
                 expand(&args.partitions, |topic| directory.partitions_of(topic), output);
             directory.warn_of_remote(&partitions, output)?;
+            directory.report_damage_in_logs(&partitions);
+            for whole in args.partitions.iter().filter(|named| named.is_whole()) {
+                directory.report_partitions_elsewhere(whole.topic.as_str());
+            }
             let mut printer = Printer::new(args);
             for point in &args.at {
                 for partition in &partitions {
@@ -327,6 +331,7 @@ fn plan_in(args: &TrimArgs, directory: &Directory, output: &mut Output) -> anyho
         let of_topic = |topic: &str| directory.partitions_of(topic);
         let (partitions, complete) = expand([&cut.partitions], of_topic, output);
         plan.failed |= !complete;
+        directory.report_damage_in_logs(&partitions);
         for partition in partitions {
             let start = directory.offset_at(&partition, EARLIEST);
             let bounds = start.and_then(|start| Ok((start, directory.offset_at(&partition, LATEST)?)));

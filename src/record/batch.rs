@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use super::compression::{InflateLimits, Scratch};
+use super::control::{ControlKey, ControlType};
 use super::error::BatchError;
 use super::header::{BATCH_HEADER_SIZE, BatchHeader, CRC_FROM};
 use super::reader::{OwnedRecords, RecordReader};
@@ -68,6 +69,16 @@ impl<'a> BatchRef<'a> {
         'a: 's,
     {
         RecordReader::new(&self.header, self.payload(), limits, scratch)
+    }
+
+    /// Whether it is the marker that aborts its producer's transaction. Markers stand alone in their batch.
+    #[must_use]
+    pub fn is_abort_marker(&self) -> bool {
+        let mut scratch = Scratch::new();
+        let records = self.records(&InflateLimits::default(), &mut scratch).ok();
+        let Some(mut records) = records.filter(|_| self.header.is_control()) else { return false };
+        let key = records.next().and_then(Result::ok).and_then(|record| ControlKey::parse(record.key?));
+        key.is_some_and(|key| key.kind == ControlType::Abort)
     }
 }
 

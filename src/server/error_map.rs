@@ -126,5 +126,6 @@ pub fn of_storage(error: &StorageError) -> ErrorCode {
         | StorageError::Corrupt { .. }
         | StorageError::Exists { .. }
         | StorageError::Refused(_) => ErrorCode::KafkaStorageError,
+        StorageError::Damaged(_) => ErrorCode::CorruptMessage,
     }
 }

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use thiserror::Error;
 
+use crate::damage::Damage;
 use crate::record::BatchError;
 use crate::types::{Offset, ProducerEpoch, ProducerId};
 
@@ -42,6 +43,9 @@ pub enum StorageError {
         /// What was found, with the position where there is one.
         why: String,
     },
+    /// Records of a log are missing or cannot be read.
+    #[error("{0}")]
+    Damaged(Box<Damage>),
     /// The log of that partition exists already.
     #[error("{} exists already", path.display())]
     Exists {

@@ -12,6 +12,7 @@
 //! returns, the bytes are in the page cache; [`Log::flushed_offset`] says what survives a power cut. After a
 //! failed write or sync the whole log directory is offline and every call that touches the disk says so.
 
+mod aborted;
 mod append;
 mod clean;
 mod flush;
@@ -45,7 +46,6 @@ use super::options::LogOptions;
 use super::place::Place;
 use super::producer_state::{ActiveProducer, ProducerStates};
 use super::segment::Segment;
-use super::transaction_index::AbortedTransaction;
 use crate::types::{LeaderEpoch, Offset, TopicPartition, Uuid};
 
 /// See the module.
@@ -87,6 +87,7 @@ pub struct Log {
     owes_flush: bool,
     /// The active segment was written to since it was opened.
     is_touched: bool,
+    aborts: aborted::AbortChecks,
     /// Everything below is clean.
     cleaner_point: Option<Offset>,
     /// The round of cleaning that is under way; `true` ends it.
@@ -262,33 +263,6 @@ impl Log {
     /// Forgets producers that were silent for `producer.id.expiration.ms`; returns how many.
     pub fn expire_producers(&mut self, now_ms: i64) -> usize {
         self.producers.expire(now_ms, self.options.producer_id_expiration_ms)
-    }
-
-    /// The aborted transactions that have a record at or behind `from` and begin before `to`.
-    ///
-    /// # Errors
-    /// The disk failed, or a `.txnindex` is none.
-    pub fn aborted_transactions(
-        &self,
-        from: Offset,
-        to: Offset,
-    ) -> Result<Vec<AbortedTransaction>, StorageError> {
-        let mut found = Vec::new();
-        for segment in &self.segments[self.segment_slot(from)..] {
-            let entries = segment.transactions(&self.place)?.entries();
-            // Every reader of committed records asks at every fetch: the entries before `from` may be a million.
-            let begin = entries.partition_point(|aborted| aborted.last_offset < from);
-            for aborted in &entries[begin..] {
-                if aborted.first_offset < to {
-                    found.push(*aborted);
-                }
-                // No transaction that begins before `to` was open any more when this one was aborted.
-                if aborted.last_stable_offset >= to {
-                    return Ok(found);
-                }
-            }
-        }
-        Ok(found)
     }
 
     pub(super) fn generation(&self) -> &Generation {

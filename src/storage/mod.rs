@@ -6,7 +6,8 @@
 //!
 //! What it promises: a batch that `append` has taken survives a killed process, one below
 //! [`Log::flushed_offset`] a power cut; a read never shows half of either. After a failed write nothing more is
-//! taken on that directory. What a crash leaves is mended at the next open, without asking.
+//! taken on that directory. What a crash leaves is mended at the next open, without asking; what no crash
+//! explains is logged, and costs no intact batch.
 
 use klamm_config as config;
 use klamm_record as record;
@@ -14,6 +15,7 @@ use klamm_types as types;
 
 pub mod checkpoint;
 pub mod cleaner;
+mod damage;
 mod deletions;
 mod directories;
 mod directory;
@@ -24,6 +26,7 @@ mod guard;
 pub mod hostile;
 mod index_file;
 pub mod inspect;
+mod kept;
 mod leader_epochs;
 mod log;
 mod offset_checkpoints;
@@ -43,6 +46,7 @@ pub mod transaction_index;
 mod verifications;
 pub mod verify;
 
+pub use damage::{Damage, DamageKind};
 pub use deletions::DeletionQueue;
 pub use directories::LogDirectories;
 pub use directory::{DirectoryError, LogDirectory, METADATA_TOPIC, PlannedLog};

@@ -33,6 +33,9 @@ pub struct LogOptions {
     /// Whether `cleanup.policy` holds `compact`: the cleaner leaves holes between segments, which recovery
     /// otherwise takes for losses.
     pub compact: bool,
+    /// Whether other brokers have replicas. Recovery then truncates at any damage, for the leader has the rest; an only
+    /// copy keeps every intact batch.
+    pub is_replicated: bool,
     /// `file.delete.delay.ms`: how long files stay under their `.deleted` name.
     pub file_delete_delay_ms: i64,
     /// `producer.id.expiration.ms`: how long an idle producer's sequence is remembered.
@@ -56,6 +59,7 @@ impl LogOptions {
             retention_bytes: topic.retention_bytes.and_then(|bytes| i64::try_from(bytes).ok()).unwrap_or(-1),
             delete_old_segments: topic.cleanup_policy.delete,
             compact: topic.cleanup_policy.compact,
+            is_replicated: false,
             file_delete_delay_ms: topic.file_delete_delay_ms,
             producer_id_expiration_ms,
         }
@@ -93,6 +97,7 @@ impl Default for LogOptions {
             retention_bytes: -1,
             delete_old_segments: true,
             compact: false,
+            is_replicated: false,
             file_delete_delay_ms: 60_000,
             producer_id_expiration_ms: 86_400_000,
         }

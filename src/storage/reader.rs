@@ -5,39 +5,45 @@
 //! end of the last segment is not there yet. A file that was deleted after it was opened is still read.
 //!
 //! [`DirectoryReader`] is the directory, [`LogReader`] one partition in it, [`LogCursor`] reads its batches in
-//! order.
+//! order. What is missing or corrupt is a [`crate::Damage`].
 
+mod checks;
 mod cursor;
+mod indexes;
+mod walk;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use super::checkpoint::{
-    self, CLEAN_SHUTDOWN_FILE, CheckpointError, LEADER_EPOCH_FILE, LOG_START_OFFSET_FILE,
-    META_PROPERTIES_FILE, MetaProperties, PARTITION_METADATA_FILE,
+    self, CLEAN_SHUTDOWN_FILE, CheckpointError, LEADER_EPOCH_FILE, LOCK_FILE, LOG_START_OFFSET_FILE,
+    META_PROPERTIES_FILE, MetaProperties, PARTITION_METADATA_FILE, RECOVERY_POINT_FILE,
 };
 use super::disk::{Access, Disk, DiskFile, DiskSpace, read_small};
 use super::error::StorageError;
 use super::place::{SWAP_SUFFIX, Suffix, file_name, parse_file_name};
-use super::scan::{LOOKUP_WINDOW, ScanError, Scanned, Scanner, WALK_WINDOW};
-use super::segment::TimestampOffset;
 use super::transaction_index::{self, AbortedTransaction};
-use crate::record::{BatchRef, InflateLimits, Scratch};
 use crate::types::{LeaderEpoch, Offset, TopicPartition, Uuid};
 
 pub use cursor::LogCursor;
-
-/// Bytes of an entry of `.index` and `.timeindex`.
-const OFFSET_ENTRY_BYTES: u64 = 8;
-const TIME_ENTRY_BYTES: u64 = 12;
 
 /// A log directory, not locked.
 #[derive(Debug, Clone)]
 pub struct DirectoryReader {
     disk: Arc<dyn Disk>,
     path: PathBuf,
+    /// As they were when first asked for.
+    recovery_points: Arc<OnceLock<BTreeMap<TopicPartition, Offset>>>,
+}
+
+/// What is known of a topic's `cleanup.policy`: whether its logs may have gaps.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CleanupPolicy {
+    Compact,
+    Delete,
+    Unknown,
 }
 
 /// What a partition's folder is there for.
@@ -94,7 +100,7 @@ impl DirectoryReader {
             }
             _ => StorageError::io("read", path)(error),
         })?;
-        Ok(Self { disk, path: path.to_owned() })
+        Ok(Self { disk, path: path.to_owned(), recovery_points: Arc::default() })
     }
 
     /// Where it is.
@@ -124,8 +130,33 @@ impl DirectoryReader {
     /// # Errors
     /// What the system says.
     pub fn is_clean(&self) -> Result<bool, StorageError> {
-        let path = self.path.join(CLEAN_SHUTDOWN_FILE);
+        self.has(CLEAN_SHUTDOWN_FILE)
+    }
+
+    /// Whether a broker, or a command that writes, has its lock now.
+    ///
+    /// # Errors
+    /// What the system says.
+    pub fn is_in_use(&self) -> Result<bool, StorageError> {
+        let path = self.path.join(LOCK_FILE);
+        match self.disk.is_locked(&path) {
+            // Whoever may not open the lock's file may still read logs, beside a writer or not.
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(!self.is_clean()?),
+            is_locked => is_locked.map_err(StorageError::io("read", &path)),
+        }
+    }
+
+    fn has(&self, name: &str) -> Result<bool, StorageError> {
+        let path = self.path.join(name);
         Ok(self.disk.stat(&path).map_err(StorageError::io("read", &path))?.is_some())
+    }
+
+    /// Up to where a log was synced when this was first asked; `None` where no checkpoint says.
+    #[must_use]
+    pub fn recovery_point(&self, partition: &TopicPartition) -> Option<Offset> {
+        let points =
+            self.recovery_points.get_or_init(|| self.checkpoint(RECOVERY_POINT_FILE).unwrap_or_default());
+        points.get(partition).copied()
     }
 
     /// One of the offset checkpoints, by its file name; empty where it is missing.
@@ -158,8 +189,11 @@ impl DirectoryReader {
         if self.disk.stat(&folder).map_err(StorageError::io("read", &folder))?.is_none() {
             return Ok(None);
         }
-        let start = self.checkpoint(LOG_START_OFFSET_FILE)?.get(partition).copied();
-        Ok(Some(LogReader { disk: Arc::clone(&self.disk), folder, start: start.unwrap_or(Offset::ZERO) }))
+        Ok(Some(LogReader {
+            start: self.checkpoint(LOG_START_OFFSET_FILE)?.get(partition).copied().unwrap_or_default(),
+            home: Some((self.clone(), partition.clone())),
+            ..LogReader::in_folder(Arc::clone(&self.disk), &folder)
+        }))
     }
 
     fn parsed<T>(
@@ -200,13 +234,25 @@ pub struct LogReader {
     folder: PathBuf,
     /// As the checkpoint says; 0 where it says nothing.
     start: Offset,
+    /// Whose checkpoints say what it should have. Of a folder that stands alone nothing is expected.
+    home: Option<(DirectoryReader, TopicPartition)>,
+    policy: CleanupPolicy,
+    /// Its first records may be in remote storage.
+    is_tiered: bool,
 }
 
 impl LogReader {
     /// The log in `folder`, whatever its name, from its first segment on.
     #[must_use]
     pub fn in_folder(disk: Arc<dyn Disk>, folder: &Path) -> Self {
-        Self { disk, folder: folder.to_owned(), start: Offset::ZERO }
+        let (folder, policy) = (folder.to_owned(), CleanupPolicy::Unknown);
+        Self { disk, folder, start: Offset::ZERO, home: None, policy, is_tiered: false }
+    }
+
+    /// The same, of a topic with these settings: they say which records may be absent.
+    #[must_use]
+    pub fn of_topic(self, policy: CleanupPolicy, is_tiered: bool) -> Self {
+        Self { policy, is_tiered, ..self }
     }
 
     /// Where it is.
@@ -240,8 +286,8 @@ impl LogReader {
     pub fn segments(&self) -> Result<Vec<SegmentFile>, StorageError> {
         let read = |error| StorageError::io("read", &self.folder)(error);
         let mut bases = BTreeSet::new();
-        for entry in self.disk.list(&self.folder).map_err(read)? {
-            let name = entry.name.strip_suffix(SWAP_SUFFIX).unwrap_or(&entry.name);
+        for name in self.names()? {
+            let name = name.strip_suffix(SWAP_SUFFIX).unwrap_or(&name);
             bases.extend(parse_file_name(name).filter(|(_, suffix)| *suffix == Suffix::Log));
         }
         let mut segments = Vec::with_capacity(bases.len());
@@ -255,6 +301,19 @@ impl LogReader {
             }
         }
         Ok(segments)
+    }
+
+    fn names(&self) -> Result<Vec<String>, StorageError> {
+        let entries = self.disk.list(&self.folder).map_err(StorageError::io("read", &self.folder))?;
+        Ok(entries.into_iter().map(|entry| entry.name).collect())
+    }
+
+    fn path(&self, base: Offset, suffix: Suffix) -> PathBuf {
+        self.folder.join(file_name(base, suffix))
+    }
+
+    fn read_error(&self, base: Offset, error: io::Error) -> StorageError {
+        StorageError::io("read", &self.path(base, Suffix::Log))(error)
     }
 
     /// Where a file may be: under its name, or where the cleaner is about to give it that.
@@ -284,59 +343,7 @@ impl LogReader {
     /// # Errors
     /// What the system says.
     pub fn log_end_offset(&self) -> Result<Offset, StorageError> {
-        let Some(last) = self.segments()?.last().copied() else { return Ok(self.start) };
-        let position = self.position_at_or_before(&last, Offset(i64::MAX))?;
-        let mut end = last.base;
-        self.scan(&last, position, LOOKUP_WINDOW, |scanned| {
-            end = scanned.last_offset.next();
-            Ok(true)
-        })?;
-        Ok(end.max(self.start))
-    }
-
-    /// The first record whose timestamp is `timestamp_ms` or later.
-    ///
-    /// # Errors
-    /// What the system says, or a batch that is none.
-    pub fn offset_for_timestamp(&self, timestamp_ms: i64) -> Result<Option<TimestampOffset>, StorageError> {
-        let start = self.log_start_offset()?;
-        for segment in self.segments()? {
-            let before = self.last_time_entry(&segment, |entry| entry < timestamp_ms)?;
-            let from = before.map_or(segment.base, |(_, offset)| offset).max(start);
-            let found = self.find_record(
-                &segment,
-                from,
-                |batch| batch >= timestamp_ms,
-                |record| record.timestamp_ms >= timestamp_ms && record.offset >= start,
-            )?;
-            if found.is_some() {
-                return Ok(found);
-            }
-        }
-        Ok(None)
-    }
-
-    /// The first record that holds the largest timestamp.
-    ///
-    /// # Errors
-    /// What the system says, or a batch that is none.
-    pub fn max_timestamp(&self) -> Result<Option<TimestampOffset>, StorageError> {
-        let start = self.log_start_offset()?;
-        let mut largest: Option<(i64, SegmentFile, Offset)> = None;
-        for segment in self.segments()? {
-            let indexed = self.last_time_entry(&segment, |_| true)?;
-            let from = indexed.map_or(segment.base, |(_, offset)| offset);
-            let position = self.position_at_or_before(&segment, from)?;
-            self.scan(&segment, position, WALK_WINDOW, |scanned| {
-                let is_larger = largest.is_none_or(|(most, ..)| scanned.max_timestamp_ms > most);
-                if is_larger && scanned.max_timestamp_ms >= 0 && scanned.last_offset >= start {
-                    largest = Some((scanned.max_timestamp_ms, segment, scanned.base_offset));
-                }
-                Ok(true)
-            })?;
-        }
-        let Some((most, segment, from)) = largest else { return Ok(None) };
-        self.find_record(&segment, from, |batch| batch >= most, |record| record.timestamp_ms >= most)
+        Ok(self.end()?.map_or(self.start, |end| end.next.max(self.start)))
     }
 
     /// The aborted transactions that have records in `from..to`, by their markers' order.
@@ -350,7 +357,7 @@ impl LogReader {
     ) -> Result<Vec<AbortedTransaction>, StorageError> {
         let mut found = Vec::new();
         for segment in self.segments()? {
-            let path = self.folder.join(file_name(segment.base, Suffix::TransactionIndex));
+            let path = self.path(segment.base, Suffix::TransactionIndex);
             let Some(bytes) = read_small(&*self.disk, &path).map_err(StorageError::io("read", &path))? else {
                 continue;
             };
@@ -379,147 +386,6 @@ impl LogReader {
         }
         Ok(None)
     }
-
-    /// Where in a segment the last index entry at or before `offset` points; 0 where there is none. The index
-    /// only saves reading: one that is missing or wrong in its order costs a longer scan.
-    fn position_at_or_before(&self, segment: &SegmentFile, offset: Offset) -> Result<u64, StorageError> {
-        let entry = |bytes: &[u8]| {
-            let relative = i64::from(u32::from_be_bytes([bytes[0], bytes[1], bytes[2], bytes[3]]));
-            let position = u64::from(u32::from_be_bytes([bytes[4], bytes[5], bytes[6], bytes[7]]));
-            (segment.base + relative, position)
-        };
-        // Nothing is indexed at position 0: an entry of zeros is one that was preallocated.
-        let holds = |bytes: &[u8]| {
-            let (last_offset, position) = entry(bytes);
-            position > 0 && position < segment.bytes && last_offset <= offset
-        };
-        let found = self.last_slot(segment.base, Suffix::OffsetIndex, OFFSET_ENTRY_BYTES, holds)?;
-        Ok(found.map_or(0, |bytes| entry(&bytes).1))
-    }
-
-    /// The last time index entry whose timestamp is as `holds` says (true up to some timestamp).
-    fn last_time_entry(
-        &self,
-        segment: &SegmentFile,
-        holds: impl Fn(i64) -> bool,
-    ) -> Result<Option<(i64, Offset)>, StorageError> {
-        let entry = |bytes: &[u8]| {
-            let mut timestamp = [0; 8];
-            timestamp.copy_from_slice(&bytes[..8]);
-            let relative = u32::from_be_bytes([bytes[8], bytes[9], bytes[10], bytes[11]]);
-            (i64::from_be_bytes(timestamp), segment.base + i64::from(relative))
-        };
-        // No record is from 1970: an entry of zeros is one that was preallocated.
-        let holds = |bytes: &[u8]| entry(bytes).0 > 0 && holds(entry(bytes).0);
-        let found = self.last_slot(segment.base, Suffix::TimeIndex, TIME_ENTRY_BYTES, holds)?;
-        Ok(found.map(|bytes| entry(&bytes)))
-    }
-
-    /// The last entry of an index for which `holds`, which is true up to some entry and false from there on.
-    fn last_slot(
-        &self,
-        base: Offset,
-        suffix: Suffix,
-        entry_bytes: u64,
-        holds: impl Fn(&[u8]) -> bool,
-    ) -> Result<Option<Vec<u8>>, StorageError> {
-        let path = self.folder.join(file_name(base, suffix));
-        let Some(file) = self.open(base, suffix)? else { return Ok(None) };
-        let read = |error| StorageError::io("read", &path)(error);
-        let mut entry = vec![0; entry_bytes as usize];
-        let mut found = None;
-        let (mut low, mut high) = (0, file.len().map_err(read)? / entry_bytes);
-        while low < high {
-            let middle = low + (high - low) / 2;
-            let count = file.read_at(&mut entry, middle * entry_bytes).map_err(read)?;
-            if count == entry.len() && holds(&entry) {
-                found = Some(entry.clone());
-                low = middle + 1;
-            } else {
-                high = middle;
-            }
-        }
-        Ok(found)
-    }
-
-    /// Visits the batches of a segment from `position` on, until `visit` says no more. What stands behind the
-    /// last whole batch ends the scan: it is being written, or a crash left it.
-    fn scan(
-        &self,
-        segment: &SegmentFile,
-        position: u64,
-        window: usize,
-        mut visit: impl FnMut(&Scanned) -> Result<bool, StorageError>,
-    ) -> Result<(), StorageError> {
-        let Some(file) = self.open(segment.base, Suffix::Log)? else { return Ok(()) };
-        let mut window = vec![0; window];
-        let mut scanner = Scanner::new(&*file, position.min(segment.bytes), segment.bytes, &mut window);
-        loop {
-            match scanner.next() {
-                Ok(None) | Err(ScanError::Broken { .. }) => return Ok(()),
-                Ok(Some(scanned)) => {
-                    if !visit(&scanned)? {
-                        return Ok(());
-                    }
-                }
-                Err(error) => return Err(error.at(&self.folder.join(file_name(segment.base, Suffix::Log)))),
-            }
-        }
-    }
-
-    /// The first record that `is_it`, looked for in the batches whose largest timestamp `may_hold` it, from
-    /// the one that holds `from` on.
-    fn find_record(
-        &self,
-        segment: &SegmentFile,
-        from: Offset,
-        may_hold: impl Fn(i64) -> bool,
-        is_it: impl Fn(&TimestampOffset) -> bool,
-    ) -> Result<Option<TimestampOffset>, StorageError> {
-        let position = self.position_at_or_before(segment, from)?;
-        let mut found = None;
-        self.scan(segment, position, WALK_WINDOW, |scanned| {
-            if scanned.last_offset >= from && may_hold(scanned.max_timestamp_ms) {
-                found = self.record_in(segment, scanned, &is_it)?;
-            }
-            Ok(found.is_none())
-        })?;
-        Ok(found)
-    }
-
-    fn record_in(
-        &self,
-        segment: &SegmentFile,
-        scanned: &Scanned,
-        is_it: impl Fn(&TimestampOffset) -> bool,
-    ) -> Result<Option<TimestampOffset>, StorageError> {
-        let path = self.folder.join(file_name(segment.base, Suffix::Log));
-        let Some(file) = self.open(segment.base, Suffix::Log)? else { return Ok(None) };
-        // The scanner has held the size against the file's.
-        let mut bytes = vec![0; scanned.size as usize];
-        if file.read_at(&mut bytes, scanned.position).map_err(StorageError::io("read", &path))? < bytes.len()
-        {
-            return Ok(None);
-        }
-        let broken = |error: crate::record::BatchError| {
-            StorageError::corrupt(&path, format!("position {}: {error}", scanned.position))
-        };
-        let batch = BatchRef::first(&bytes).map_err(broken)?;
-        let mut scratch = Scratch::default();
-        let mut records = batch.records(&InflateLimits::default(), &mut scratch).map_err(broken)?;
-        while let Some(record) = records.next() {
-            let record = record.map_err(broken)?;
-            let candidate = TimestampOffset {
-                timestamp_ms: record.timestamp_ms,
-                offset: record.offset,
-                leader_epoch: batch.header.leader_epoch,
-            };
-            if is_it(&candidate) {
-                return Ok(Some(candidate));
-            }
-        }
-        Ok(None)
-    }
 }
 
 #[cfg(test)]
@@ -527,6 +393,7 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
+    use crate::DamageKind;
     use crate::disk::RealDisk;
     use crate::record::{BatchBuilder, Compression};
     use std::fs;
@@ -602,7 +469,42 @@ mod tests {
         let (_folder, log) = log(&[(0, &[good.clone(), good.slice(..30)]), (5, &[batch(5, 1, 1)])]);
         let mut cursor = log.cursor(Offset::ZERO);
         cursor.read(1 << 20, Offset(i64::MAX)).unwrap().unwrap();
-        assert!(matches!(cursor.read(1 << 20, Offset(i64::MAX)), Err(StorageError::Corrupt { .. })));
+        let Err(StorageError::Damaged(damage)) = cursor.read(1 << 20, Offset(i64::MAX)) else { panic!() };
+        assert_eq!((damage.kind, damage.offsets), (DamageKind::Truncated, Offset(1)..Offset(5)));
+        assert_eq!(offsets(&cursor.read(1 << 20, Offset(i64::MAX)).unwrap().unwrap()), [5]);
+    }
+
+    #[test]
+    fn whichever_bit_turns_over_each_offset_is_read_or_named() {
+        let first = [batch(0, 2, 1), batch(2, 2, 1), batch(4, 2, 1)];
+        let (folder, _) = log(&[]);
+        let partition = TopicPartition::from_dir_name("t-0").unwrap();
+        let path = |base| folder.path().join("t-0").join(file_name(Offset(base), Suffix::Log));
+        fs::create_dir(folder.path().join("t-0")).unwrap();
+        fs::write(path(6), batch(6, 2, 1)).unwrap();
+        let directory = DirectoryReader::open(RealDisk::new(), folder.path()).unwrap();
+        let log = directory.log(&partition).unwrap().unwrap().of_topic(CleanupPolicy::Delete, false);
+        let sound = first.concat();
+        for bit in 0..sound.len() * 8 {
+            let mut bytes = sound.clone();
+            bytes[bit / 8] ^= 1 << (bit % 8);
+            fs::write(path(0), bytes).unwrap();
+            let (mut cursor, mut read, mut named) = (log.cursor(Offset::ZERO), Vec::new(), Vec::new());
+            while let Some(bytes) =
+                cursor.read_intact(1 << 20, Offset(8), |it| named.push(it.offsets)).unwrap()
+            {
+                read.extend(offsets(&bytes));
+            }
+            // The leader epoch stands outside the checksum.
+            let hit = (!(12..16).contains(&(bit / 8 % first[0].len())))
+                .then_some((bit / 8 / first[0].len() * 2) as i64);
+            assert_eq!(
+                read,
+                Vec::from_iter([0, 2, 4, 6].into_iter().filter(|base| Some(*base) != hit)),
+                "bit {bit}"
+            );
+            assert_eq!(named, Vec::from_iter(hit.map(|base| Offset(base)..Offset(base + 2))), "bit {bit}");
+        }
     }
 
     #[test]

@@ -3,31 +3,37 @@
 //!
 //! 1. Leftovers go: `.deleted`, `.cleaned`, `.tmp`; complete `.swap` segments take the place of those they cover.
 //! 2. Segments are the `.log` files that are left; an index without one goes.
-//! 3. After a clean stop the log's end is the recovery point, if the producer snapshot of that offset is there
-//!    to confirm it: nothing of a `.log` file is read. Else the last segment is read from its last index entry.
+//! 3. After a clean stop the last segment is read from its last index entry on. It must end with a whole batch, at the
+//!    recovery point; else it is checked as after a crash.
 //! 4. After any other stop every batch from the recovery point's segment on is checked; the log ends before the
 //!    first that is not whole, or is of an older leader than one before it, and segments behind that one go. So
 //!    do segments that do not begin where the one before them ends, but for holes below the recovery point, which
 //!    the cleaner has left.
 //! 5. Leader epochs and producer state are brought in line with what is left.
+//!
+//! An only copy loses no intact batch by this. Damage below the recovery point, which no crash explains, is logged and
+//! left in place where batches follow it; what is cut off stays in `.kept` files.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod files;
+mod losses;
+
 use std::io;
 use std::ops::Range;
-use std::path::Path;
 
-use super::checkpoint::{LEADER_EPOCH_FILE, PARTITION_METADATA_FILE, parse_partition_metadata};
+use super::checkpoint::{PARTITION_METADATA_FILE, parse_partition_metadata};
 use super::deletions::DeletionQueue;
 use super::disk::read_small;
 use super::error::StorageError;
+use super::kept::put_aside;
 use super::leader_epochs::LeaderEpochs;
 use super::options::LogOptions;
-use super::place::{CLEANED_SUFFIX, DELETED_SUFFIX, Place, SWAP_SUFFIX, Suffix, parse_file_name};
+use super::place::{Place, Suffix};
 use super::producer_state::{Marker, ProducerStates};
-use super::scan::{Scanned, Scanner, WALK_WINDOW};
-use super::segment::Segment;
+use super::scan::{LOOKUP_WINDOW, Scanned, Scanner, WALK_WINDOW};
+use super::segment::{Rules, Segment};
 use crate::record::BatchRef;
 use crate::types::{LeaderEpoch, Offset, Uuid};
+use files::{Files, list_files, list_segments};
 
 /// What the log directory's checkpoints say of a log that is opened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -76,18 +82,6 @@ pub(super) struct Loaded {
     pub(super) recovered: Recovered,
 }
 
-/// The files of a folder that count.
-#[derive(Default)]
-struct Files {
-    logs: BTreeSet<Offset>,
-    offset_indexes: BTreeSet<Offset>,
-    time_indexes: BTreeSet<Offset>,
-    transaction_indexes: BTreeSet<Offset>,
-    snapshots: BTreeSet<Offset>,
-    has_metadata: bool,
-    has_epochs: bool,
-}
-
 pub(super) fn load(
     place: &Place,
     deletions: &DeletionQueue,
@@ -108,7 +102,8 @@ pub(super) fn load(
     }
     let (epochs, epochs_are_whole) = match files.has_epochs {
         true => LeaderEpochs::load(place)?,
-        false => (LeaderEpochs::default(), true),
+        // A clean stop leaves the file with every log that has a batch.
+        false => (LeaderEpochs::default(), !hints.clean || hints.recovery_point <= log_start_offset),
     };
     let mut loaded = Loaded {
         topic_id,
@@ -123,11 +118,16 @@ pub(super) fn load(
         recovered: Recovered::default(),
     };
     let opening = Opening { place, deletions, options, hints, now_ms };
-    let is_whole = epochs_are_whole && transaction_indexes_are_whole(place, &loaded.segments);
-    match opening.end_after_clean_stop(&loaded.segments, &files)?.filter(|_| is_whole) {
+    losses::log_missing_segments(&opening, &loaded, &files);
+    let unreadable = loaded.segments.iter().find(|segment| segment.transactions(place).is_err());
+    // Leader epochs and aborted transactions stand in the batches too.
+    let rebuild_from =
+        if epochs_are_whole { unreadable.map(|segment| segment.base) } else { Some(Offset::ZERO) };
+    match opening.end_after_clean_stop(&loaded.segments, &files)?.filter(|_| rebuild_from.is_none()) {
         Some(end) => opening.take_over(&mut loaded, end)?,
-        None => opening.check(&mut loaded, epochs_are_whole)?,
+        None => opening.check(&mut loaded, rebuild_from)?,
     }
+    losses::log_missing_end(&opening, &loaded, &files);
     loaded.epochs.truncate_from_start(loaded.log_start_offset);
     if loaded.epochs != epochs || !epochs_are_whole {
         loaded.epochs.store(place)?;
@@ -148,29 +148,35 @@ struct Opening<'a> {
 }
 
 impl Opening<'_> {
-    /// The log's end after a clean stop; `None` after any other, and where the last segment ends with something
-    /// that is no batch.
+    /// The log's end after a clean stop; `None` after any other, and where the last segment does not end as that
+    /// stop left it.
     fn end_after_clean_stop(
         &self,
         segments: &[Segment],
         files: &Files,
     ) -> Result<Option<Offset>, StorageError> {
         let Some(active) = segments.last().filter(|_| self.hints.clean) else { return Ok(None) };
-        if active.size == 0 {
-            return Ok(Some(active.base));
-        }
         let point = self.hints.recovery_point;
-        let has_indexes =
-            files.offset_indexes.contains(&active.base) && files.time_indexes.contains(&active.base);
-        if point > active.base && files.snapshots.contains(&point) && has_indexes {
-            return Ok(Some(point));
+        if active.size == 0 {
+            return Ok(Some(active.base).filter(|end| *end >= point));
         }
-        match active.read_next_offset(self.place) {
-            Ok(Ok(next)) => Ok(Some(next)),
-            // Marked clean or not: a segment that does not end with a whole batch is checked.
-            Ok(Err(_)) | Err(StorageError::Corrupt { .. }) => Ok(None),
-            Err(error) => Err(error),
+        let Some(last) = active.last_batch(self.place)? else { return Ok(None) };
+        let end = last.last_offset.next();
+        if end < point || (end > point && files.snapshots.contains(&point)) {
+            return Ok(None);
         }
+        // Every start opens every log: a large batch is read only where its file has changed since the stop.
+        let snapshot = self.place.file(end, Suffix::Snapshot);
+        let is_checked = last.size <= LOOKUP_WINDOW as u64 || {
+            let stopped = self.place.disk.stat(&snapshot).map_err(StorageError::io("stat", &snapshot))?;
+            stopped.is_none_or(|stopped| stopped.modified_ms < active.modified_ms())
+        };
+        Ok((!is_checked || active.is_intact(self.place, &last)?).then_some(end))
+    }
+
+    /// Below it everything was on the disk: no crash explains damage there.
+    fn synced_to(&self) -> Offset {
+        if self.hints.clean { Offset(i64::MAX) } else { self.hints.recovery_point }
     }
 
     /// After a clean stop everything is as it should be; producer state comes from the snapshot.
@@ -183,10 +189,11 @@ impl Opening<'_> {
         self.begin_anew_if_lost(loaded)
     }
 
-    /// After any other stop: checks the segments from the recovery point's on, and ends the log at the first
-    /// bad batch.
-    fn check(&self, loaded: &mut Loaded, epochs_are_whole: bool) -> Result<(), StorageError> {
-        let from = if epochs_are_whole { self.hints.recovery_point } else { Offset::ZERO };
+    /// After any other stop: checks the segments from the recovery point's on, or from that of
+    /// `rebuild_from`, and ends the log at the first bad batch.
+    fn check(&self, loaded: &mut Loaded, rebuild_from: Option<Offset>) -> Result<(), StorageError> {
+        losses::set_aside_misnamed(self, loaded)?;
+        let from = rebuild_from.map_or(self.hints.recovery_point, |from| from.min(self.hints.recovery_point));
         let first = loaded.segments.partition_point(|segment| segment.base <= from).saturating_sub(1);
         let base = loaded.segments[first].base;
         self.load_producers(loaded, (loaded.log_start_offset.min(base), base))?;
@@ -204,6 +211,7 @@ impl Opening<'_> {
                 tracing::warn!(%folder, %end, fault, "the log was truncated after its last valid batch");
                 loaded.recovered.fault = Some(fault);
                 loaded.recovered.segments_dropped = last + 1 - kept;
+                self.keep_segments(&loaded.segments[kept..])?;
                 self.drop_segments(loaded, kept)?;
                 self.reopen_last(loaded);
                 break;
@@ -224,12 +232,14 @@ impl Opening<'_> {
     /// the one before may be lost, and one that was removed may be back.
     fn misplaced(&self, loaded: &Loaded, slot: usize) -> Option<String> {
         let (base, end) = (loaded.segments[slot].base, loaded.log_end_offset);
-        if base < end {
+        // Behind a segment that has the offsets of another, the log goes on.
+        let is_spared = base < self.synced_to() && !self.options.is_replicated;
+        if base < end && !is_spared {
             return Some(format!(
                 "the segment at {base} begins before {end}, the end of the previous segment"
             ));
         }
-        let known_to = self.hints.recovery_point.max(self.hints.cleaner_point.unwrap_or_default());
+        let known_to = self.synced_to().max(self.hints.cleaner_point.unwrap_or_default());
         // A segment begins where the log ended, but where no index reaches so far.
         // What DeleteRecords has removed is missing rightly, even where a segment before it is back.
         let due_from = end.max(known_to).max(loaded.log_start_offset);
@@ -253,15 +263,25 @@ impl Opening<'_> {
     ) -> Result<Option<String>, StorageError> {
         let Loaded { segments, producers, epochs, unsynced_snapshots, unsynced_indexes, recovered, .. } =
             loaded;
+        let rules = Rules {
+            synced_to: self.synced_to(),
+            end: segments.get(slot + 1).map(|next| next.base),
+            clean_end: self.hints.clean.then_some(self.hints.recovery_point),
+            is_only_copy: !self.options.is_replicated,
+        };
         let segment = &mut segments[slot];
         recovered.bytes_checked += segment.size;
         producers.set_end_offset(segment.base.max(producers.end_offset()));
         unsynced_snapshots.extend(producers.take_snapshot(self.place)?);
         unsynced_indexes.push(segment.base);
-        let found = segment.recover(self.place, |batch| {
+        let found = segment.recover(self.place, &rules, |batch| {
             let epoch = batch.header.leader_epoch;
             if epoch < *youngest && epoch >= LeaderEpoch(0) {
-                return Err(format!("a batch of leader epoch {epoch} follows one of {youngest}"));
+                if !rules.spares(batch.header.next_offset()) {
+                    return Err(format!("a batch of leader epoch {epoch} follows one of {youngest}"));
+                }
+                // It was synced, so that the epoch before it is damaged: that field stands outside the checksum.
+                *youngest = epoch;
             }
             *youngest = epoch.max(*youngest);
             epochs.assign_if_younger(epoch, batch.header.base_offset);
@@ -318,6 +338,25 @@ impl Opening<'_> {
         loaded.producers.reset(self.place, start)
     }
 
+    /// Keeps the batches of an only copy's segments that are about to be dropped.
+    fn keep_segments(&self, segments: &[Segment]) -> Result<(), StorageError> {
+        for segment in segments.iter().filter(|segment| segment.size > 0 && !self.options.is_replicated) {
+            self.set_aside(segment, "it comes after the end of the recovered log")?;
+        }
+        Ok(())
+    }
+
+    fn set_aside(&self, segment: &Segment, why: &str) -> Result<(), StorageError> {
+        let path = self.place.file(segment.base, Suffix::Log);
+        let kept = put_aside(&*self.place.disk, &path).map_err(StorageError::io("rename", &path))?;
+        let kept = kept.as_ref().unwrap_or(&path).display();
+        tracing::error!(
+            "{}: {why}. It is renamed to {kept}, which 'klamm dump-segment' reads",
+            path.display()
+        );
+        Ok(())
+    }
+
     /// Takes the segments from `slot` on out of the log.
     fn drop_segments(&self, loaded: &mut Loaded, slot: usize) -> Result<(), StorageError> {
         let due_ms = self.now_ms.saturating_add(self.options.file_delete_delay_ms);
@@ -326,123 +365,6 @@ impl Opening<'_> {
         }
         Ok(())
     }
-}
-
-/// Lists the folder once, removes what is left over, and swaps in what the cleaner had finished.
-fn list_files(place: &Place) -> Result<Files, StorageError> {
-    let folder = &place.folder;
-    let entries = place.disk.list(folder).map_err(StorageError::io("list", folder))?;
-    let remove = |name: &str| {
-        let path = place.named(name);
-        place.disk.remove_file(&path).map_err(StorageError::io("remove", &path))
-    };
-    let mut swaps: BTreeMap<Offset, Vec<String>> = BTreeMap::new();
-    let mut cleaned_from: Option<Offset> = None;
-    let mut names = Vec::with_capacity(entries.len());
-    for entry in entries.into_iter().filter(|entry| !entry.is_folder) {
-        let name = entry.name;
-        if name.ends_with(DELETED_SUFFIX) || name.ends_with(".tmp") {
-            remove(&name)?;
-        } else if let Some(rest) = name.strip_suffix(CLEANED_SUFFIX) {
-            if let Some((base, _)) = parse_file_name(rest) {
-                cleaned_from = Some(cleaned_from.map_or(base, |least| least.min(base)));
-            }
-            remove(&name)?;
-        } else if let Some((base, _)) = name.strip_suffix(SWAP_SUFFIX).and_then(parse_file_name) {
-            swaps.entry(base).or_default().push(name);
-        } else {
-            names.push(name);
-        }
-    }
-    // While a `.cleaned` file is left, the swap of that round had not begun to delete the originals.
-    let unfinished: Vec<Offset> =
-        swaps.keys().copied().filter(|base| cleaned_from.is_some_and(|least| *base >= least)).collect();
-    for name in unfinished.iter().filter_map(|base| swaps.remove(base)).flatten() {
-        remove(&name)?;
-    }
-    let mut files = Files::default();
-    names.iter().for_each(|name| files.add(name));
-    if !swaps.is_empty() {
-        swap_in(place, &swaps, &mut files)?;
-    }
-    let orphans = [
-        (Suffix::OffsetIndex, &mut files.offset_indexes),
-        (Suffix::TimeIndex, &mut files.time_indexes),
-        (Suffix::TransactionIndex, &mut files.transaction_indexes),
-    ];
-    for (suffix, bases) in orphans {
-        for base in bases.difference(&files.logs) {
-            remove(&super::place::file_name(*base, suffix))?;
-        }
-        bases.retain(|base| files.logs.contains(base));
-    }
-    Ok(files)
-}
-
-impl Files {
-    fn of(&mut self, suffix: Suffix) -> &mut BTreeSet<Offset> {
-        match suffix {
-            Suffix::Log => &mut self.logs,
-            Suffix::OffsetIndex => &mut self.offset_indexes,
-            Suffix::TimeIndex => &mut self.time_indexes,
-            Suffix::TransactionIndex => &mut self.transaction_indexes,
-            Suffix::Snapshot => &mut self.snapshots,
-        }
-    }
-
-    fn add(&mut self, name: &str) {
-        if let Some((base, suffix)) = parse_file_name(name) {
-            self.of(suffix).insert(base);
-        } else {
-            self.has_metadata |= name == PARTITION_METADATA_FILE;
-            self.has_epochs |= name == LEADER_EPOCH_FILE;
-        }
-    }
-}
-
-/// A `.log.swap` is complete: the segments it covers go, then it gets its name.
-fn swap_in(
-    place: &Place,
-    swaps: &BTreeMap<Offset, Vec<String>>,
-    files: &mut Files,
-) -> Result<(), StorageError> {
-    for (base, names) in swaps {
-        let log = names.iter().find(|name| parse_swap(name).is_some_and(|(_, suffix)| suffix == Suffix::Log));
-        if let Some(log) = log {
-            let end = end_of_swap(place, &place.named(log), *base)?;
-            let covered: Vec<Offset> = files.logs.range(*base..end.max(base.next())).copied().collect();
-            for covered in covered {
-                files.logs.remove(&covered);
-                for suffix in Suffix::ALL.into_iter().filter(|suffix| *suffix != Suffix::Snapshot) {
-                    let path = place.file(covered, suffix);
-                    place.disk.remove_file(&path).map_err(StorageError::io("remove", &path))?;
-                }
-            }
-        }
-        for name in names {
-            let Some((base, suffix)) = parse_swap(name) else { continue };
-            let (from, to) = (place.named(name), place.file(base, suffix));
-            place.disk.rename(&from, &to).map_err(StorageError::io("rename", &from))?;
-            files.of(suffix).insert(base);
-        }
-    }
-    Ok(())
-}
-
-fn parse_swap(name: &str) -> Option<(Offset, Suffix)> {
-    name.strip_suffix(SWAP_SUFFIX).and_then(parse_file_name)
-}
-
-fn end_of_swap(place: &Place, path: &Path, base: Offset) -> Result<Offset, StorageError> {
-    let file = place.disk.open(path, super::disk::Access::Read).map_err(StorageError::io("open", path))?;
-    let len = file.len().map_err(StorageError::io("stat", path))?;
-    let mut window = vec![0; WALK_WINDOW];
-    let mut scanner = Scanner::new(&*file, 0, len, &mut window);
-    let mut end = base;
-    while let Some(scanned) = scanner.next().map_err(|error| error.at(path))? {
-        end = scanned.last_offset.next();
-    }
-    Ok(end)
 }
 
 fn read_topic_id(place: &Place) -> Result<Option<Uuid>, StorageError> {
@@ -457,24 +379,6 @@ fn read_topic_id(place: &Place) -> Result<Option<Uuid>, StorageError> {
             Ok(None)
         }
     }
-}
-
-fn list_segments(place: &Place, files: &Files) -> Result<Vec<Segment>, StorageError> {
-    let mut segments = Vec::with_capacity(files.logs.len());
-    for &base in &files.logs {
-        let path = place.file(base, Suffix::Log);
-        let stat = place.disk.stat(&path).map_err(StorageError::io("stat", &path))?;
-        let Some(stat) = stat else { continue };
-        let is_last = files.logs.last() == Some(&base);
-        let segment = Segment::existing(base, stat.len, !is_last, stat.modified_ms);
-        let has_transactions = files.transaction_indexes.contains(&base);
-        segments.push(if has_transactions { segment } else { segment.without_transactions() });
-    }
-    Ok(segments)
-}
-
-fn transaction_indexes_are_whole(place: &Place, segments: &[Segment]) -> bool {
-    segments.iter().all(|segment| segment.transactions(place).is_ok())
 }
 
 /// Closes the transactions that are open only in the snapshot the producers were read from: where no batch of one is left
@@ -525,7 +429,7 @@ fn find_first_epochs(
 
 /// Shows `visit` the headers of all batches that have an offset in `range`. It leaves the rest of a segment out with
 /// `false`.
-fn visit_batches(
+pub(super) fn visit_batches(
     place: &Place,
     segments: &[Segment],
     range: Range<Offset>,
@@ -535,12 +439,16 @@ fn visit_batches(
         return Ok(());
     }
     let mut window = Vec::new();
-    for segment in segments.iter().filter(|segment| segment.size > 0 && segment.base < range.end) {
-        let Some(first) = segment.find(place, range.start)? else { continue };
+    let first = segments.partition_point(|segment| segment.base <= range.start).saturating_sub(1);
+    for segment in segments[first..].iter().filter(|segment| segment.size > 0 && segment.base < range.end) {
         let path = place.file(segment.base, Suffix::Log);
         window.resize(WALK_WINDOW, 0);
-        let mut scanner = segment.scan(place, first.position, &mut window)?;
-        while let Some(scanned) = scanner.next().map_err(|error| error.at(&path))? {
+        let mut scanner =
+            segment.scan(place, segment.confirmed_position(place, range.start)?, &mut window)?;
+        while let Some(scanned) = segment.next_whole(place, &mut scanner, segment.base)? {
+            if scanned.last_offset < range.start {
+                continue;
+            }
             if scanned.base_offset >= range.end
                 || !visit(&mut scanner, &scanned).map_err(StorageError::io("read", &path))?
             {

@@ -1,11 +1,16 @@
 //! Walks the batches of a log file by their headers, reading no more than it needs.
 
 use std::io;
+use std::ops::Range;
 use std::path::Path;
+use std::sync::Arc;
 
 use super::disk::DiskFile;
 use super::error::StorageError;
-use crate::record::{BATCH_HEADER_SIZE, BatchFrame, BatchHeader, FRAME_SIZE, MAGIC, NO_TIMESTAMP};
+use super::verify::next_intact;
+use crate::record::{
+    BATCH_HEADER_SIZE, BatchFrame, BatchHeader, BatchRef, FRAME_SIZE, LegacyMessage, MAGIC, NO_TIMESTAMP,
+};
 use crate::types::Offset;
 
 /// A look-up scans about one index interval: a window of this size rarely has to be filled twice.
@@ -26,6 +31,54 @@ pub(super) struct Scanned {
 }
 
 impl Scanned {
+    /// The entry that `bytes` begin with, `left` bytes before the end of its file; else why there is no whole one.
+    pub(super) fn parse(bytes: &[u8], position: u64, left: u64) -> Result<Self, String> {
+        if bytes.len() < FRAME_SIZE {
+            return Err(format!("{} bytes are left, too few for a batch header", bytes.len()));
+        }
+        let frame = BatchFrame::parse(bytes).map_err(|error| error.to_string())?;
+        let size = frame.size() as u64;
+        if size > left {
+            return Err(format!("the batch has {size} bytes, only {left} are left"));
+        }
+        let base_offset = frame.base_offset;
+        if frame.magic != MAGIC {
+            let max_timestamp_ms = old_timestamp(frame.magic, bytes);
+            return Ok(Self {
+                position,
+                size,
+                base_offset,
+                last_offset: base_offset,
+                max_timestamp_ms,
+                header: None,
+            });
+        }
+        let header = BatchHeader::parse(bytes).map_err(|error| error.to_string())?;
+        if header.last_offset_delta < 0 || base_offset.0 < 0 {
+            return Err(format!("offset {base_offset} + {}", header.last_offset_delta));
+        }
+        let (last_offset, max_timestamp_ms) = (header.last_offset(), header.max_timestamp_ms);
+        Ok(Self { position, size, base_offset, last_offset, max_timestamp_ms, header: Some(header) })
+    }
+
+    /// The whole entries at the front of `bytes`, each with its own.
+    pub(super) fn all_in(mut bytes: &[u8]) -> impl Iterator<Item = (Self, &[u8])> {
+        std::iter::from_fn(move || {
+            let scanned = Self::parse(bytes, 0, bytes.len() as u64).ok()?;
+            Some((scanned, bytes.split_off(..scanned.size as usize)?))
+        })
+    }
+
+    /// Holds the entry's `bytes` against its checksum.
+    pub(super) fn check_crc(&self, bytes: &[u8]) -> Result<(), String> {
+        match self.header {
+            Some(header) => BatchRef { header, bytes }.check_crc().map_err(|error| error.to_string()),
+            None if LegacyMessage::first(bytes).is_ok_and(|message| message.is_valid()) => Ok(()),
+            // What a torn write has left may look like a message of an old magic: zeros are magic 0.
+            None => Err("neither a batch nor a whole message of an old magic".to_owned()),
+        }
+    }
+
     pub(super) fn end(&self) -> u64 {
         self.position + self.size
     }
@@ -88,6 +141,11 @@ impl<'a> Scanner<'a> {
         Self { waits_for_disk: false, ..self }
     }
 
+    /// Goes on at `position`.
+    pub(super) fn jump(&mut self, position: u64) {
+        self.position = position;
+    }
+
     /// The first entry from here on that ends at or behind `offset`.
     pub(super) fn seek(&mut self, offset: Offset) -> Result<Option<Scanned>, ScanError> {
         loop {
@@ -129,39 +187,8 @@ impl<'a> Scanner<'a> {
         }
         let position = self.position;
         let left = self.end - position;
-        let broken = |why: String| ScanError::Broken { position, why };
-        let bytes = self.peek(BATCH_HEADER_SIZE)?;
-        if bytes.len() < FRAME_SIZE {
-            return Err(broken(format!("{} bytes are left, too few for a batch header", bytes.len())));
-        }
-        let frame = BatchFrame::parse(bytes).map_err(|error| broken(error.to_string()))?;
-        let size = frame.size() as u64;
-        if size > left {
-            return Err(broken(format!("the batch has {size} bytes, only {left} are left")));
-        }
-        let scanned = if frame.magic == MAGIC {
-            let header = BatchHeader::parse(bytes).map_err(|error| broken(error.to_string()))?;
-            if header.last_offset_delta < 0 || header.base_offset.0 < 0 {
-                return Err(broken(format!("offset {} + {}", header.base_offset, header.last_offset_delta)));
-            }
-            Scanned {
-                position,
-                size,
-                base_offset: header.base_offset,
-                last_offset: header.last_offset(),
-                max_timestamp_ms: header.max_timestamp_ms,
-                header: Some(header),
-            }
-        } else {
-            Scanned {
-                position,
-                size,
-                base_offset: frame.base_offset,
-                last_offset: frame.base_offset,
-                max_timestamp_ms: old_timestamp(frame.magic, bytes),
-                header: None,
-            }
-        };
+        let scanned = Scanned::parse(self.peek(BATCH_HEADER_SIZE)?, position, left);
+        let scanned = scanned.map_err(|why| ScanError::Broken { position, why })?;
         self.position = scanned.end();
         Ok(Some(scanned))
     }
@@ -198,6 +225,23 @@ impl<'a> Scanner<'a> {
         let at = (scanned.position - self.window_start) as usize;
         Ok(&self.window[at..at + size])
     }
+}
+
+/// The position and base offset of the first intact batch behind the bad bytes that `range` begins with, among those
+/// that have offsets from `expected` on and below `limit`.
+pub(super) fn intact_behind(
+    file: &Arc<dyn DiskFile>,
+    range: Range<u64>,
+    expected: Offset,
+    limit: Option<Offset>,
+) -> io::Result<Option<(u64, Offset)>> {
+    if range.is_empty() {
+        return Ok(None);
+    }
+    let Some(position) = next_intact(file, range, Some(expected), limit)? else { return Ok(None) };
+    let mut base_offset = [0; 8];
+    file.read_at(&mut base_offset, position)?;
+    Ok(Some((position, Offset(i64::from_be_bytes(base_offset)))))
 }
 
 /// A magic 1 message keeps its timestamp behind CRC, magic and attributes; magic 0 has none.

@@ -8,6 +8,7 @@
 
 mod lookup;
 mod rebuild;
+mod recover;
 mod seek;
 
 use std::cell::{Cell, OnceCell};
@@ -19,12 +20,14 @@ use super::disk::{Access, DiskFile, Region};
 use super::error::StorageError;
 use super::offset_index::OffsetIndex;
 use super::place::{Place, Suffix};
-use super::scan::{LOOKUP_WINDOW, ScanError, Scanner};
+use super::scan::{LOOKUP_WINDOW, ScanError, Scanned, Scanner, intact_behind};
 use super::time_index::{TimeEntry, TimeIndex};
 use super::transaction_index::{AbortedTransaction, TransactionIndex};
 use crate::record::NO_TIMESTAMP;
 use crate::types::{LeaderEpoch, Offset};
 
+pub(crate) use lookup::record_in;
+pub(crate) use recover::Rules;
 pub use seek::ColdSeek;
 
 /// What an index needs to know of a batch that is appended.
@@ -78,6 +81,8 @@ pub(super) struct Segment {
     bytes_since_index_entry: u64,
     /// A reader has brought the offset index into the page cache.
     is_index_warm: Cell<bool>,
+    /// A gap in it or before it has been logged.
+    pub(super) has_logged_gap: Cell<bool>,
 }
 
 impl Segment {
@@ -126,6 +131,7 @@ impl Segment {
             first_timestamp_ms: Cell::new(None),
             bytes_since_index_entry: 0,
             is_index_warm: Cell::new(false),
+            has_logged_gap: Cell::new(false),
         }
     }
 
@@ -355,22 +361,67 @@ impl Segment {
         region.map_err(|error| StorageError::io("read", &path())(error))
     }
 
-    /// The offset after the last batch, read from the last index entry on. Where the file does not end with a
-    /// whole batch: `Err(Broken)`.
-    pub(super) fn read_next_offset(&self, place: &Place) -> Result<Result<Offset, ScanError>, StorageError> {
-        let path = place.file(self.base, Suffix::OffsetIndex);
-        let last = self.offset_index(place)?.last().map_err(StorageError::io("read", &path))?;
+    /// The last batch, read from the last index entry on. `None` where the file does not end with a whole one that
+    /// follows the batch before it.
+    pub(super) fn last_batch(&self, place: &Place) -> Result<Option<Scanned>, StorageError> {
+        let position = self.confirmed_position(place, Offset(i64::MAX))?;
         let mut window = [0; LOOKUP_WINDOW];
-        let mut scanner = self.scan(place, last.map_or(0, |last| last.position), &mut window)?;
-        let mut next = self.base;
+        let mut scanner = self.scan(place, position, &mut window)?;
+        let mut last: Option<Scanned> = None;
         loop {
+            let floor = last.map_or(self.base, |last| last.last_offset.next());
             match scanner.next() {
-                Ok(Some(scanned)) => next = scanned.last_offset.next(),
-                Ok(None) => return Ok(Ok(next)),
-                Err(ScanError::Io(error)) => return Err(StorageError::io("read", &path)(error)),
-                Err(broken) => return Ok(Err(broken)),
+                Ok(None) => return Ok(last),
+                Ok(Some(scanned)) if scanned.base_offset >= floor => last = Some(scanned),
+                Err(ScanError::Io(error)) => return Err(self.read_error(place, error)),
+                Ok(Some(_)) | Err(ScanError::Broken { .. }) => return Ok(None),
             }
         }
+    }
+
+    /// Whether a batch of this segment has the bytes that its checksum was taken of.
+    pub(super) fn is_intact(&self, place: &Place, batch: &Scanned) -> Result<bool, StorageError> {
+        let mut bytes = vec![0; batch.size as usize];
+        self.log_file(place)?
+            .read_at(&mut bytes, batch.position)
+            .map_err(|error| self.read_error(place, error))?;
+        Ok(batch.check_crc(&bytes).is_ok())
+    }
+
+    /// The scanner's next entry; behind bytes that are none, the next intact batch with an offset from `floor` on.
+    pub(super) fn next_whole(
+        &self,
+        place: &Place,
+        scanner: &mut Scanner<'_>,
+        floor: Offset,
+    ) -> Result<Option<Scanned>, StorageError> {
+        loop {
+            match scanner.next() {
+                Ok(scanned) => return Ok(scanned),
+                Err(ScanError::Io(error)) => return Err(self.read_error(place, error)),
+                Err(ScanError::Broken { position, .. }) => {
+                    match self.intact_behind(place, position, floor)? {
+                        Some((position, _)) => scanner.jump(position),
+                        None => return Ok(None),
+                    }
+                }
+            }
+        }
+    }
+
+    /// The position and base offset of the first intact batch behind bad bytes.
+    fn intact_behind(
+        &self,
+        place: &Place,
+        bad: u64,
+        floor: Offset,
+    ) -> Result<Option<(u64, Offset)>, StorageError> {
+        intact_behind(self.log_file(place)?, bad..self.size, floor, None)
+            .map_err(|error| self.read_error(place, error))
+    }
+
+    fn read_error(&self, place: &Place, error: std::io::Error) -> StorageError {
+        StorageError::io("read", &place.file(self.base, Suffix::Log))(error)
     }
 
     /// Removes the batch that holds `offset` and all behind it. The segment takes batches again.

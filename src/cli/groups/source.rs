@@ -236,6 +236,7 @@ impl Source {
             Self::Cluster(cluster) => offsets_at(cluster, partitions, point, 0).await,
             Self::Directory(stored) => {
                 let of = |partition: &TopicPartition| {
+                    stored.directory.report_damage_at(partition, point);
                     let found = stored.directory.offset_at(partition, point);
                     let offset = found.map(|found| found.offset.map_or(-1, |offset| offset.0));
                     (partition.clone(), offset.map_err(|error| format!("{error:#}")))

@@ -4,17 +4,19 @@
 //! Records count in the order of their partition; those of a transaction count from its commit on, or never.
 
 use std::collections::{BTreeMap, HashMap};
+use std::path::Path;
+use std::sync::Arc;
 
 use anyhow::Context as _;
 use bytes::Bytes;
 
-use crate::client::{Committed, ShareOffsets, read_assignment, read_subscribed_topics};
+use crate::client::{Committed, ShareOffsets, Subscription, read_assignment, read_subscribed_topics};
 use crate::coordinator::{ForeignKind, GroupRecord};
-use crate::directory::Directory;
+use crate::directory::{Directory, Finding};
 use crate::protocol::in_flight::InFlight;
 use crate::protocol::messages::group_metadata_value::{GroupMetadataValue, MemberMetadata};
 use crate::record::{ControlKey, ControlType, InflateLimits, Scratch, batches};
-use crate::types::{TopicName, TopicPartition, Uuid};
+use crate::types::{Offset, TopicName, TopicPartition, Uuid};
 
 use super::view::{GroupView, Listed, MemberView};
 
@@ -43,17 +45,48 @@ pub(super) struct StoredGroup {
 /// All groups of a directory.
 #[derive(Debug)]
 pub(super) struct Stored {
-    pub(super) directory: Directory,
+    pub(super) directory: Arc<Directory>,
     pub(super) groups: BTreeMap<String, StoredGroup>,
+}
+
+/// Reports the gaps and torn tails in what a group has yet to read of the topics that it subscribes to. It is to be called
+/// before a broker opens the directory: that repairs what it can, and tells no consumer.
+pub(crate) fn report_unread_damage(dir: &Path, group: &str, subscription: &Subscription) {
+    let matches = |topic: &str| subscription.pattern.as_ref().is_some_and(|pattern| pattern.is_match(topic));
+    // What is no log directory, the broker refuses or formats.
+    let _ = report_unread(dir, group, |topic| subscription.topics.contains(topic) || matches(topic));
+}
+
+/// The same for topics by name.
+///
+/// # Errors
+/// Where `dir` is no log directory, or cannot be read.
+pub(crate) fn report_unread_damage_of(dir: &Path, group: &str, topics: &[TopicName]) -> anyhow::Result<()> {
+    report_unread(dir, group, |topic| topics.iter().any(|name| name.as_str() == topic))
+}
+
+fn report_unread(dir: &Path, group: &str, is_read: impl Fn(&str) -> bool) -> anyhow::Result<()> {
+    let directory = Directory::open(dir)?;
+    let mut damaged = directory.own_partitions(is_read);
+    damaged.retain(|partition| !directory.findings_from(partition, Offset::ZERO).is_empty());
+    if damaged.is_empty() {
+        return Ok(());
+    }
+    let Stored { directory, mut groups } = Stored::read(directory)?;
+    let group = groups.remove(group).unwrap_or_default();
+    for partition in &damaged {
+        let shared = group.share_offsets.get(partition).and_then(|it| it.as_ref().ok()?.start);
+        let from = group.offsets.get(partition).map(|committed| committed.offset).or(shared);
+        directory.findings_from(partition, Offset(from.unwrap_or(0))).iter().for_each(Finding::report);
+    }
+    Ok(())
 }
 
 impl Stored {
     /// Reads every partition of the topic that is here.
     pub(super) fn read(directory: Directory) -> anyhow::Result<Self> {
-        let mut stored = Self { directory, groups: BTreeMap::new() };
-        let topic = TopicName::new(OFFSETS_TOPIC)?;
-        for number in stored.directory.partitions_of(OFFSETS_TOPIC).unwrap_or_default() {
-            let partition = TopicPartition::new(topic.clone(), number);
+        let mut stored = Self { directory: Arc::new(directory), groups: BTreeMap::new() };
+        for partition in stored.directory.coordinator_partitions(OFFSETS_TOPIC)? {
             stored.read_partition(&partition).with_context(|| partition.to_string())?;
         }
         stored.groups.retain(|_, group| !group.is_nothing());
@@ -68,11 +101,10 @@ impl Stored {
         let mut scratch = Scratch::new();
         // What transactions hold back, by producer.
         let mut pending: HashMap<i64, Vec<GroupRecord>> = HashMap::new();
-        while let Some(bytes) = cursor.read(READ_BYTES, end)? {
+        while let Some(bytes) = cursor.read_intact(READ_BYTES, end, |damage| Finding::of(&damage).report())? {
             for batch in batches(&bytes) {
                 let batch = batch?;
                 let at = batch.header.base_offset;
-                batch.check_crc().with_context(|| format!("offset {at}"))?;
                 let producer = batch.header.producer_id.0;
                 let mut records = batch.records(&InflateLimits::default(), &mut scratch)?;
                 while let Some(record) = records.next() {

@@ -5,10 +5,10 @@ use anyhow::Context as _;
 use crate::client::ShareOffset;
 use crate::coordinator::share::state::{Shard, replay};
 use crate::coordinator::share::{Progress, ShareKey};
-use crate::directory::Directory;
+use crate::directory::{Directory, Finding};
 use crate::protocol::in_flight::{InFlight, Unfinished};
 use crate::queries::LATEST;
-use crate::types::{TopicName, TopicPartition};
+use crate::types::TopicPartition;
 
 use super::stored::{READ_BYTES, Stored};
 
@@ -18,8 +18,8 @@ const STATE_TOPIC: &str = "__share_group_state";
 pub(super) fn add(stored: &mut Stored) -> anyhow::Result<()> {
     let Stored { directory, groups } = stored;
     let mut shard = Shard::default();
-    for number in directory.partitions_of(STATE_TOPIC).unwrap_or_default() {
-        let partition = TopicPartition::new(TopicName::new(STATE_TOPIC)?, number);
+    let has_state = groups.values().any(|group| !group.shared.is_empty());
+    for partition in if has_state { directory.coordinator_partitions(STATE_TOPIC)? } else { Vec::new() } {
         read(directory, &partition, &mut shard).with_context(|| partition.to_string())?;
     }
     for (name, group) in groups {
@@ -43,7 +43,7 @@ fn read(directory: &Directory, partition: &TopicPartition, shard: &mut Shard) ->
     let Some(log) = directory.log(partition)? else { return Ok(()) };
     let (start, end) = (log.log_start_offset()?, directory.end_offset(partition, &log)?);
     let mut cursor = log.cursor(start);
-    while let Some(bytes) = cursor.read(READ_BYTES, end)? {
+    while let Some(bytes) = cursor.read_intact(READ_BYTES, end, |damage| Finding::of(&damage).report())? {
         replay(shard, &bytes, start)?;
     }
     Ok(())

@@ -183,7 +183,7 @@ impl Log {
         let source = CleaningSource {
             place: self.place.clone(),
             segments: segments.collect(),
-            aborted: self.aborted_transactions(self.first_segment_base_offset(), upper)?,
+            aborted: self.indexed_aborts(self.first_segment_base_offset(), upper)?,
             last_records: last_records.collect(),
             abort: Arc::clone(&abort),
         };

@@ -6,12 +6,14 @@ use std::slice;
 use std::sync::{Arc, Weak};
 
 use super::Log;
+use super::aborted::AbortChecks;
 use crate::checkpoint::{PARTITION_METADATA_FILE, render_partition_metadata};
+use crate::damage::{Damage, DamageKind};
 use crate::deletions::DeletionQueue;
 use crate::disk::{Access, Disk};
 use crate::error::StorageError;
 use crate::leader_epochs::LeaderEpochs;
-use crate::offset_checkpoints::{Generation, OffsetCheckpoints};
+use crate::offset_checkpoints::{Checkpoint, Generation, OffsetCheckpoints};
 use crate::options::LogOptions;
 use crate::place::Place;
 use crate::producer_state::ProducerStates;
@@ -61,6 +63,7 @@ impl Log {
                 return Err(StorageError::Exists { path: folder.to_owned() });
             }
         }
+        log_missing_folder(home, folder, &partition);
         home.checkpoints.forget(&**disk, slice::from_ref(&partition))?;
         disk.create_folder(folder).map_err(StorageError::io("create", folder))?;
         let place = Place::new(Arc::clone(disk), folder, &options);
@@ -94,6 +97,7 @@ impl Log {
             unflushed_since_ms: None,
             owes_flush: false,
             is_touched: true,
+            aborts: AbortChecks::default(),
             cleaner_point: None,
             cleaning: Weak::new(),
         };
@@ -105,7 +109,7 @@ impl Log {
 
     /// Opens the log in `folder`, mending what the last stop left behind.
     ///
-    /// After a clean stop nothing of a `.log` file is read. After any other, every batch from the recovery point
+    /// After a clean stop only the end of the last segment is read. After any other, every batch from the recovery point
     /// on is checked and the log ends before the first that is not whole.
     ///
     /// # Errors
@@ -152,6 +156,7 @@ impl Log {
             unflushed_since_ms: None,
             owes_flush,
             is_touched: false,
+            aborts: AbortChecks::below(loaded.log_end_offset),
             cleaner_point: None,
             cleaning: Weak::new(),
         };
@@ -209,7 +214,7 @@ impl Log {
         Ok(())
     }
 
-    /// Leaves the folder so that the next start needs to read no batch: closing index entries, files cut to
+    /// Leaves the folder so that the next start needs to check no batch but the last: closing index entries, files cut to
     /// their length, a producer snapshot, everything synced. The log must not be written to afterwards.
     ///
     /// # Errors
@@ -254,6 +259,17 @@ impl Log {
         self.place.disk.rename(&from, &target).map_err(StorageError::io("rename", &from))?;
         self.place.folder.clone_from(&target);
         Ok(target)
+    }
+}
+
+/// Says so where a log is created in the place of one that had records. What the checkpoints say of a deleted topic is
+/// taken back before its name is used again.
+fn log_missing_folder(home: &LogHome, folder: &Path, partition: &TopicPartition) {
+    let said = |kind| home.checkpoints.offset(kind, partition).unwrap_or_default();
+    let lost = said(Checkpoint::LogStartOffset)..said(Checkpoint::RecoveryPoint);
+    if !lost.is_empty() && folder.ends_with(partition.to_string()) {
+        let why = "the partition's folder is gone, and an empty log takes its place";
+        tracing::error!("{}", Damage::new(DamageKind::Missing, folder, lost, why));
     }
 }
 

@@ -3,7 +3,10 @@
 //! A read decides once, under the owner's lock, where it begins and where it must stop (KAFKA-9807, KAFKA-9835). The
 //! bytes come later, without the lock, from a region whose length is fixed here.
 
+use std::ops::Range;
+
 use super::Log;
+use crate::damage::{Damage, DamageKind};
 use crate::disk::Region;
 use crate::error::{ReadError, StorageError};
 use crate::scan::Scanned;
@@ -98,6 +101,9 @@ impl Log {
             let found = if known.is_some() { known.take() } else { segment.find(&self.place, from)? };
             // Behind the last batch of a segment, the first of the next one is meant.
             let Some(first) = found else { continue };
+            if first.base_offset > from && first.header.is_some() {
+                self.log_gap(slot, from..first.base_offset);
+            }
             if first.last_offset >= upper {
                 return Ok(None);
             }
@@ -125,6 +131,16 @@ impl Log {
             }));
         }
         Ok(None)
+    }
+
+    /// Says once for a segment that a reader passes over offsets before one of its batches, where no cleaning has
+    /// removed them. The reader is served: it cannot be told, and would else stop there for good.
+    fn log_gap(&self, slot: usize, gap: Range<Offset>) {
+        let is_compacted = self.options.compact || self.cleaner_point.is_some();
+        if !is_compacted && !self.segments[slot].has_logged_gap.replace(true) {
+            let why = "a reader skips a gap in a log that was never compacted";
+            tracing::error!("{}", Damage::new(DamageKind::Missing, &self.place.folder, gap, why));
+        }
     }
 
     /// The first record whose timestamp is `timestamp_ms` or later. The caller compares its offset with what the

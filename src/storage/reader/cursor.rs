@@ -1,16 +1,19 @@
-//! [`LogCursor`]: a log's batches in order, read whole, by pread.
+//! [`LogCursor`]: a log's batches in order, read whole and checked, by pread.
+//!
+//! Every offset from where it begins is either in a batch that it gives, or was removed by compaction or retention, or is
+//! named by an error. Bad bytes that cost no offset are passed over.
 
-use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::{LogReader, SegmentFile};
-use crate::disk::DiskFile;
+use super::walk::{Found, Place, Wanted};
+use super::{CleanupPolicy, LogReader, SegmentFile};
+use crate::damage::{Damage, DamageKind};
 use crate::error::StorageError;
-use crate::place::{Suffix, file_name};
-use crate::record::{BATCH_HEADER_SIZE, BatchFrame, BatchHeader, FRAME_SIZE, MAGIC};
-use crate::scan::LOOKUP_WINDOW;
+use crate::place::Suffix;
+use crate::scan::{Scanned, intact_behind};
 use crate::types::Offset;
 
 /// Reads a log's batches in order; at the end it can be asked again, for what has been appended since.
@@ -18,192 +21,206 @@ use crate::types::Offset;
 pub struct LogCursor {
     log: LogReader,
     next: Offset,
-    at: Option<CursorPlace>,
+    at: Option<Place>,
+    /// As they were listed last: a listing for each segment would cost the square of their number.
+    segments: Vec<SegmentFile>,
+    /// Whether the log is known to be compacted.
+    is_compacted: bool,
 }
 
-#[derive(Debug)]
-struct CursorPlace {
-    base: Offset,
-    file: Arc<dyn DiskFile>,
-    position: u64,
+/// At which offset the files were opened anew, because a segment ended early, and because it had bad bytes. A writer may
+/// have replaced or completed them meanwhile; what is found twice is there.
+#[derive(Default)]
+struct SecondLooks {
+    at_end: Option<Offset>,
+    at_bad_bytes: Option<Offset>,
 }
 
 impl LogCursor {
     pub(super) fn new(log: LogReader, from: Offset) -> Self {
-        Self { log, next: from, at: None }
+        let is_compacted = log.policy == CleanupPolicy::Compact;
+        Self { log, next: from, at: None, segments: Vec::new(), is_compacted }
     }
 
-    /// The offset behind the last batch that was read.
+    /// The offset behind the last batch that was read, or behind the damage that was met.
     #[must_use]
     pub fn next_offset(&self) -> Offset {
         self.next
     }
 
-    /// Whole batches that begin below `before`, at most `max_bytes` of them but at least one; `None` at the
+    /// Goes on at `offset`.
+    pub fn seek(&mut self, offset: Offset) {
+        (self.next, self.at) = (offset, None);
+    }
+
+    /// Intact batches that begin below `before`, at most `max_bytes` of them but at least one; `None` at the
     /// end, for now.
     ///
     /// # Errors
-    /// What the system says, or bytes that are no batch in a segment that is not the last.
+    /// What the system says, or [`StorageError::Damaged`]: the next read goes on behind the damage.
     pub fn read(&mut self, max_bytes: usize, before: Offset) -> Result<Option<Bytes>, StorageError> {
-        let mut has_looked_again = false;
-        loop {
+        let mut looks = SecondLooks::default();
+        while self.next < before {
             if self.at.is_none() {
-                self.at = self.find(true)?;
+                self.find()?;
             }
             let Some(place) = &mut self.at else { return Ok(None) };
-            let path = self.log.folder.join(file_name(place.base, Suffix::Log));
-            let read = read_batches(&*place.file, place.position, max_bytes, self.next, before)
-                .map_err(StorageError::io("read", &path))?;
-            place.position += read.skipped;
-            if let Some((bytes, next)) = read.batches {
-                place.position += bytes.len() as u64;
-                self.next = next;
-                return Ok(Some(bytes));
-            }
-            // Nothing whole is left in this segment. Is there one behind it?
-            let base = place.base;
-            let following = self.log.segments()?.into_iter().find(|segment| segment.base > base);
-            let Some(following) = following.filter(|following| following.base < before) else {
-                return Ok(None);
-            };
-            let is_complete = read.broken.is_none() && following.base <= self.next;
-            if !is_complete && !has_looked_again {
-                // The cleaner leaves offsets out. Or it has put other files in the place of these meanwhile.
-                has_looked_again = true;
-                self.at = self.find(read.broken.is_none())?;
-                continue;
-            }
-            if let Some(why) = read.broken {
-                return Err(StorageError::corrupt(&path, why));
-            }
-            self.at = self.enter(&following, 0)?;
-            self.next = self.next.max(following.base);
-        }
-    }
-
-    /// Where reading begins, by the index or at the segment's begin.
-    fn find(&self, by_index: bool) -> Result<Option<CursorPlace>, StorageError> {
-        let segments = self.log.segments()?;
-        let holding = segments.iter().rev().find(|segment| segment.base <= self.next).or(segments.first());
-        let Some(segment) = holding else { return Ok(None) };
-        let position = if by_index { self.log.position_at_or_before(segment, self.next)? } else { 0 };
-        self.enter(segment, position)
-    }
-
-    fn enter(&self, segment: &SegmentFile, position: u64) -> Result<Option<CursorPlace>, StorageError> {
-        let file = self.log.open(segment.base, Suffix::Log)?;
-        Ok(file.map(|file| CursorPlace { base: segment.base, file, position }))
-    }
-}
-
-/// What one look into a file brought.
-struct ReadBatches {
-    /// Bytes of batches before the offset that was asked for.
-    skipped: u64,
-    /// Whole batches, and the offset behind them.
-    batches: Option<(Bytes, Offset)>,
-    /// What stands behind the last whole batch, if anything.
-    broken: Option<String>,
-}
-
-fn read_batches(
-    file: &dyn DiskFile,
-    position: u64,
-    max_bytes: usize,
-    from: Offset,
-    before: Offset,
-) -> io::Result<ReadBatches> {
-    let mut skipped = 0;
-    let mut size = max_bytes.max(LOOKUP_WINDOW);
-    loop {
-        let left = file.len()?.saturating_sub(position + skipped);
-        let mut bytes = vec![0; size.min(usize::try_from(left).unwrap_or(usize::MAX))];
-        let filled = file.read_at(&mut bytes, position + skipped)?;
-        bytes.truncate(filled);
-        let walked = walk_batches(&bytes, from, before);
-        skipped += walked.skipped as u64;
-        if let Some(next) = walked.next {
-            let whole = Bytes::from(bytes).slice(walked.skipped..walked.end);
-            return Ok(ReadBatches { skipped, batches: Some((whole, next)), broken: None });
-        }
-        match walked.stop {
-            // The first batch is longer than what was read, and the file may hold it.
-            Stop::Short { needed } if needed as u64 <= left.saturating_sub(walked.skipped as u64) => {
-                size = size.max(needed);
-            }
-            Stop::Short { needed } => {
-                let why = format!("position {}: a batch of {needed} bytes is truncated", position + skipped);
-                return Ok(ReadBatches { skipped, batches: None, broken: Some(why) });
-            }
-            Stop::Broken(why) => {
-                let why = format!("position {}: {why}", position + skipped);
-                return Ok(ReadBatches { skipped, batches: None, broken: Some(why) });
-            }
-            Stop::End => return Ok(ReadBatches { skipped, batches: None, broken: None }),
-        }
-    }
-}
-
-/// How the batches in a piece of memory lie.
-struct WalkedBatches {
-    /// Bytes of batches that end before what was asked for.
-    skipped: usize,
-    /// Where the last whole batch ends.
-    end: usize,
-    /// The offset behind it; `None` where there is none.
-    next: Option<Offset>,
-    /// Why the walk ended.
-    stop: Stop,
-}
-
-enum Stop {
-    /// No bytes are left, or the next batch is beyond what was asked for.
-    End,
-    /// The next batch needs so many bytes.
-    Short { needed: usize },
-    /// What follows is no batch.
-    Broken(String),
-}
-
-fn walk_batches(bytes: &[u8], from: Offset, before: Offset) -> WalkedBatches {
-    let mut walked = WalkedBatches { skipped: 0, end: 0, next: None, stop: Stop::End };
-    while walked.end < bytes.len() {
-        let rest = &bytes[walked.end..];
-        let frame = match rest.get(..FRAME_SIZE).map(BatchFrame::parse) {
-            None => {
-                walked.stop = Stop::Short { needed: BATCH_HEADER_SIZE };
-                break;
-            }
-            Some(Err(error)) => {
-                walked.stop = Stop::Broken(error.to_string());
-                break;
-            }
-            Some(Ok(frame)) => frame,
-        };
-        if frame.base_offset >= before {
-            break;
-        }
-        if rest.len() < frame.size() {
-            walked.stop = Stop::Short { needed: frame.size() };
-            break;
-        }
-        let last_offset = match frame.magic {
-            MAGIC => match BatchHeader::parse(rest) {
-                Ok(header) => header.last_offset(),
-                Err(error) => {
-                    walked.stop = Stop::Broken(error.to_string());
-                    break;
+            let wanted = Wanted { offsets: self.next..before, max_bytes, skips_gaps: self.is_compacted };
+            let found = place.read(&wanted);
+            let goes_on = match found.map_err(|error| self.log.read_error(place.base, error))? {
+                Found::Batches { bytes, next } => {
+                    self.next = next;
+                    return Ok(Some(bytes));
                 }
-            },
-            // A message of before Kafka 0.11 stands for itself, or wraps others and has the last one's offset.
-            _ => frame.base_offset,
-        };
-        walked.end += frame.size();
-        if last_offset < from {
-            walked.skipped = walked.end;
-        } else {
-            walked.next = Some(last_offset.next());
+                Found::End => self.leave_segment(&mut looks)?,
+                Found::Gap(batch) => self.cross_gap(&batch, &mut looks)?,
+                Found::BadBytes { kind, why } => self.pass_bad_bytes(kind, why, &mut looks)?,
+            };
+            if !goes_on {
+                break;
+            }
+        }
+        Ok(None)
+    }
+
+    /// As [`LogCursor::read`], going on behind damage, which is shown to `on_damage`.
+    ///
+    /// # Errors
+    /// What the system says.
+    pub fn read_intact(
+        &mut self,
+        max_bytes: usize,
+        before: Offset,
+        mut on_damage: impl FnMut(Damage),
+    ) -> Result<Option<Bytes>, StorageError> {
+        loop {
+            match self.read(max_bytes, before) {
+                Err(StorageError::Damaged(damage)) => on_damage(*damage),
+                read => return read,
+            }
         }
     }
-    walked
+
+    /// Opens the segment that holds the next offset, where its index points.
+    fn find(&mut self) -> Result<(), StorageError> {
+        // Only the last listed segment may have grown, or have got a successor.
+        let mut is_stale = self.segments.last().is_none_or(|last| last.base <= self.next);
+        loop {
+            if is_stale {
+                self.segments = self.log.segments()?;
+            }
+            let slot = self.segments.partition_point(|segment| segment.base <= self.next).saturating_sub(1);
+            let Some(segment) = self.segments.get(slot).copied() else { return Ok(()) };
+            if let Some(file) = self.log.open(segment.base, Suffix::Log)? {
+                let position = self.log.position_at_or_before(&segment, &*file, self.next)?;
+                self.at = Some(Place::new(segment.base, file, position, self.next));
+                return Ok(());
+            }
+            is_stale = true;
+        }
+    }
+
+    fn look_again(&mut self) {
+        self.segments.clear();
+        self.at = None;
+    }
+
+    /// The segment behind the one at `base`.
+    fn following(&mut self, base: Offset) -> Result<Option<SegmentFile>, StorageError> {
+        if self.segments.last().is_none_or(|last| last.base <= base) {
+            self.segments = self.log.segments()?;
+        }
+        Ok(self.segments.get(self.segments.partition_point(|segment| segment.base <= base)).copied())
+    }
+
+    fn enter(&mut self, base: Offset) -> Result<(), StorageError> {
+        match self.log.open(base, Suffix::Log)? {
+            Some(file) => self.at = Some(Place::new(base, file, 0, self.next)),
+            None => self.look_again(),
+        }
+        Ok(())
+    }
+
+    /// Goes from the end of a segment to the next; `false` where there is none.
+    fn leave_segment(&mut self, looks: &mut SecondLooks) -> Result<bool, StorageError> {
+        let Some(Place { base, position, .. }) = self.at else { return Ok(true) };
+        match self.following(base)? {
+            Some(following) if following.base > self.next && looks.at_end != Some(self.next) => {
+                looks.at_end = Some(self.next);
+                self.look_again();
+            }
+            Some(following) => self.enter(following.base)?,
+            None if position == 0 && base > self.next => self.skip_to(base)?,
+            None => return Ok(false),
+        }
+        Ok(true)
+    }
+
+    /// Goes on with a batch that begins behind the next offset, unless it is its base offset that is wrong.
+    fn cross_gap(&mut self, batch: &Scanned, looks: &mut SecondLooks) -> Result<bool, StorageError> {
+        let Some(place) = &self.at else { return Ok(true) };
+        let base = place.base;
+        let successor =
+            place.base_offset_at(batch.end()).map_err(|error| self.log.read_error(base, error))?;
+        let mut is_misplaced = successor.is_some_and(|next| self.next < next && next <= batch.last_offset);
+        if successor.is_none() || batch.position == 0 {
+            let overlaps = self.following(base)?.is_some_and(|next| next.base <= batch.last_offset);
+            is_misplaced |= overlaps && !self.log.is_being_cleaned()?;
+        }
+        if is_misplaced {
+            let why = format!("the batch's base offset {} is out of order", batch.base_offset);
+            return self.pass_bad_bytes(DamageKind::Corrupt, why, looks);
+        }
+        self.skip_to(batch.base_offset).map(|()| true)
+    }
+
+    /// Leaves out the offsets before `offset`, which no file has.
+    fn skip_to(&mut self, offset: Offset) -> Result<(), StorageError> {
+        let gap = std::mem::replace(&mut self.next, offset)..offset;
+        let Some(Place { base, position, .. }) = self.at else { return Ok(()) };
+        self.is_compacted = self.is_compacted || self.log.was_compacted()?;
+        let damage = match position {
+            0 => self.log.gap_between_segments(gap, self.is_compacted)?,
+            _ if self.is_compacted => None,
+            _ => Some(self.damage(self.log.kind_of_gaps(), (base, position), gap, "the offsets jump".into())),
+        };
+        damage.map_or(Ok(()), |damage| Err(damage.into()))
+    }
+
+    /// Goes on at the next intact batch; `false` where the bytes are the end of the log: a batch that is being
+    /// written, or one that [`LogReader::damage_at_end`] tells of.
+    fn pass_bad_bytes(
+        &mut self,
+        kind: DamageKind,
+        why: String,
+        looks: &mut SecondLooks,
+    ) -> Result<bool, StorageError> {
+        let Some(place) = &self.at else { return Ok(true) };
+        let (base, position, floor, file) =
+            (place.base, place.position, place.floor, Arc::clone(&place.file));
+        let following = self.following(base)?.map(|following| following.base);
+        let end = following.map_or_else(|| self.log.log_end_offset(), Ok)?;
+        if following.is_none() && end <= self.next {
+            return Ok(false);
+        }
+        if looks.at_bad_bytes.replace(self.next) != Some(self.next) {
+            self.look_again();
+            return Ok(true);
+        }
+        let intact = file.len().and_then(|len| intact_behind(&file, position..len, floor, following));
+        let intact = intact.map_err(|error| self.log.read_error(base, error))?;
+        let lost = self.next..intact.map_or(end, |(_, offset)| offset);
+        self.next = self.next.max(lost.end);
+        match (intact, following) {
+            (Some((position, _)), _) => self.at = Some(Place { base, file, position, floor }),
+            (None, Some(following)) => self.enter(following)?,
+            (None, None) => self.at = None,
+        }
+        let kind = if intact.is_some() { DamageKind::Corrupt } else { kind };
+        if lost.is_empty() { Ok(true) } else { Err(self.damage(kind, (base, position), lost, why).into()) }
+    }
+
+    fn damage(&self, kind: DamageKind, at: (Offset, u64), offsets: Range<Offset>, why: String) -> Damage {
+        Damage::new(kind, &self.log.folder, offsets, why).in_file(self.log.path(at.0, Suffix::Log)).at(at.1)
+    }
 }

@@ -46,7 +46,7 @@ impl Segment {
             return Ok(None);
         }
         let path = place.file(self.base, Suffix::Log);
-        let position = self.offset_index(place)?.lookup(from).map_err(StorageError::io("read", &path))?;
+        let position = self.confirmed_position(place, from)?;
         let mut window = vec![0; LOOKUP_WINDOW];
         let mut spill = Vec::new();
         let mut scanner = self.scan(place, position, &mut window)?;
@@ -64,7 +64,7 @@ impl Segment {
 }
 
 /// The first record of a batch that `is_it`; for a batch of an old magic, the batch itself.
-fn record_in(
+pub(crate) fn record_in(
     bytes: &[u8],
     scanned: &Scanned,
     is_it: &impl Fn(&TimestampOffset) -> bool,

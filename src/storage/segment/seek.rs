@@ -3,10 +3,12 @@
 use std::io;
 
 use super::Segment;
+use crate::damage::{Damage, DamageKind};
 use crate::disk::Access;
 use crate::error::StorageError;
 use crate::offset_index::{OffsetEntry, OffsetIndex};
 use crate::place::{Place, Suffix};
+use crate::record::BATCH_HEADER_SIZE;
 use crate::scan::{LOOKUP_WINDOW, ScanError, Scanned, Scanner};
 use crate::types::Offset;
 
@@ -45,6 +47,21 @@ impl ColdSeek {
     }
 }
 
+/// Seeks from `position`, where the index points for `offset`. An entry that points too far would hide records.
+fn seek_from_entry(
+    scanner: &mut Scanner<'_>,
+    position: u64,
+    offset: Offset,
+) -> Result<Option<Scanned>, ScanError> {
+    match scanner.next()? {
+        first if position > 0 && first.is_none_or(|first| first.base_offset > offset) => {
+            Err(ScanError::Broken { position, why: "the index points behind the offset".to_owned() })
+        }
+        Some(first) if first.last_offset < offset => scanner.seek(offset),
+        first => Ok(first),
+    }
+}
+
 impl Segment {
     /// The first batch that ends at or behind `offset`.
     pub(crate) fn find(&self, place: &Place, offset: Offset) -> Result<Option<Scanned>, StorageError> {
@@ -52,8 +69,47 @@ impl Segment {
             return Ok(None);
         }
         let position = self.ask_index(place, |index| index.lookup(offset))?;
-        let found = self.scan(place, position, &mut [0; LOOKUP_WINDOW])?.seek(offset);
-        found.map_err(|error| error.at(&place.file(self.base, Suffix::Log)))
+        match seek_from_entry(&mut self.scan(place, position, &mut [0; LOOKUP_WINDOW])?, position, offset) {
+            Ok(found) => Ok(found),
+            Err(ScanError::Io(error)) => Err(self.read_error(place, error)),
+            Err(ScanError::Broken { .. }) => self.find_among_damage(place, offset),
+        }
+    }
+
+    /// [`Segment::find`] where the index is wrong, or bad bytes lie on the way. It fails only where they hold `offset`.
+    fn find_among_damage(&self, place: &Place, offset: Offset) -> Result<Option<Scanned>, StorageError> {
+        let mut window = [0; LOOKUP_WINDOW];
+        let mut scanner = self.scan(place, self.confirmed_position(place, offset)?, &mut window)?;
+        loop {
+            let (position, why) = match scanner.seek(offset) {
+                Ok(found) => return Ok(found),
+                Err(ScanError::Io(error)) => return Err(self.read_error(place, error)),
+                Err(ScanError::Broken { position, why }) => (position, why),
+            };
+            match self.intact_behind(place, position, self.base)? {
+                Some((intact, base_offset)) if base_offset <= offset => scanner.jump(intact),
+                intact => {
+                    let lost = offset..intact.map_or(offset, |(_, base_offset)| base_offset);
+                    let damage = Damage::new(DamageKind::Corrupt, &place.folder, lost, why);
+                    return Err(damage.in_file(place.file(self.base, Suffix::Log)).at(position).into());
+                }
+            }
+        }
+    }
+
+    /// Where the latest index entry points that has a whole batch which begins at or before `offset`; else 0.
+    pub(crate) fn confirmed_position(&self, place: &Place, offset: Offset) -> Result<u64, StorageError> {
+        let mut position = self.ask_index(place, |index| index.lookup(offset))?;
+        while position > 0 {
+            match self.scan(place, position, &mut [0; BATCH_HEADER_SIZE])?.next() {
+                Ok(Some(batch)) if batch.base_offset <= offset && self.can_hold(batch.base_offset) => break,
+                Err(ScanError::Io(error)) => return Err(self.read_error(place, error)),
+                _ => {}
+            }
+            let [before, _] = self.ask_index(place, |index| index.around(position))?;
+            position = before.map(|entry| entry.position).filter(|before| *before < position).unwrap_or(0);
+        }
+        Ok(position)
     }
 
     /// [`Segment::find`], as far as the page cache goes.
@@ -72,12 +128,14 @@ impl Segment {
             return Ok(Err(cold(None)));
         }
         let position = self.ask_index(place, |index| index.lookup(offset))?;
-        match self.scan(place, position, &mut [0; LOOKUP_WINDOW])?.cached_only().seek(offset) {
+        let mut window = [0; LOOKUP_WINDOW];
+        match seek_from_entry(&mut self.scan(place, position, &mut window)?.cached_only(), position, offset) {
             Ok(found) => Ok(Ok(found)),
             Err(ScanError::Io(error)) if error.kind() == io::ErrorKind::WouldBlock => {
                 Ok(Err(cold(Some(position))))
             }
-            Err(error) => Err(error.at(&place.file(self.base, Suffix::Log))),
+            Err(ScanError::Io(error)) => Err(self.read_error(place, error)),
+            Err(ScanError::Broken { .. }) => self.find_among_damage(place, offset).map(Ok),
         }
     }
 

@@ -1,0 +1,82 @@
+//! What became of the transactions in a log, found by looking ahead for their markers: no index is trusted with that.
+
+use std::collections::{HashMap, VecDeque};
+
+use super::{Finding, Severity};
+use crate::client::in_batches;
+use crate::record::{BatchHeader, batches};
+use crate::storage::reader::LogReader;
+use crate::storage::{DamageKind, StorageError};
+use crate::types::{Offset, ProducerId};
+
+/// So much is read at once.
+const READ_BYTES: usize = 1 << 20;
+
+/// What became of a transaction.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Fate {
+    Open,
+    Committed,
+    /// Or its marker may be among missing records: what is not known to be committed is not shown.
+    Aborted,
+}
+
+/// For each producer, what became of its batches below an offset.
+#[derive(Debug, Default)]
+pub(super) struct Fates(HashMap<ProducerId, (Offset, Fate)>);
+
+impl Fates {
+    /// What became of the transaction of a batch, as far as the log before `end` tells.
+    pub(super) fn of(
+        &mut self,
+        header: &BatchHeader,
+        log: &LogReader,
+        end: Offset,
+        notices: &mut VecDeque<Finding>,
+    ) -> Result<Fate, StorageError> {
+        let (producer, offset) = (header.producer_id, header.base_offset);
+        if let Some((_, fate)) = self.0.get(&producer).filter(|(until, _)| offset < *until) {
+            return Ok(*fate);
+        }
+        let (until, fate) = match marker_behind(header, log, end) {
+            Ok(None) => return Ok(Fate::Open),
+            Ok(Some(marker)) => marker,
+            Err(StorageError::Damaged(damage)) => {
+                let text = format!(
+                    "the transaction of producer {producer} from offset {offset} on is left out, because its end may \
+                    be among offsets {} to {}; --uncommitted prints it",
+                    damage.offsets.start,
+                    damage.offsets.end + -1
+                );
+                notices.push_back(Finding::new(Severity::Damage, text));
+                (damage.offsets.end, Fate::Aborted)
+            }
+            Err(error) => return Err(error),
+        };
+        self.0.insert(producer, (until, fate));
+        Ok(fate)
+    }
+}
+
+/// The offset of the next marker of a batch's producer, and what it says.
+fn marker_behind(
+    header: &BatchHeader,
+    log: &LogReader,
+    end: Offset,
+) -> Result<Option<(Offset, Fate)>, StorageError> {
+    let mut ahead = log.cursor(header.base_offset);
+    loop {
+        let bytes = match ahead.read(READ_BYTES, end) {
+            Ok(Some(bytes)) => in_batches(&bytes).unwrap_or_default(),
+            Ok(None) => return Ok(None),
+            Err(StorageError::Damaged(damage)) if damage.kind == DamageKind::Possible => continue,
+            Err(error) => return Err(error),
+        };
+        let mut own =
+            batches(&bytes).map_while(Result::ok).filter(|it| it.header.producer_id == header.producer_id);
+        if let Some(marker) = own.find(|batch| batch.header.is_control()) {
+            let fate = if marker.is_abort_marker() { Fate::Aborted } else { Fate::Committed };
+            return Ok(Some((marker.header.base_offset, fate)));
+        }
+    }
+}

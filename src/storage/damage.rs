@@ -1,0 +1,112 @@
+//! Records that a log should have and that cannot be read: which, where, and what to do.
+
+use std::fmt;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+
+use super::error::StorageError;
+use crate::types::Offset;
+
+/// What is wrong with the files.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DamageKind {
+    /// Records are in no file.
+    Missing,
+    /// A segment that is not the last ends within a batch.
+    Truncated,
+    /// Bytes are there, and are not those that were written.
+    Corrupt,
+    /// A crash or compaction may explain it.
+    Possible,
+}
+
+/// See the module.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Damage {
+    pub kind: DamageKind,
+    /// A file of a partition, or its folder.
+    pub file: PathBuf,
+    pub position: Option<u64>,
+    /// The offsets that it costs; empty where none are known.
+    pub offsets: Range<Offset>,
+    /// What was found.
+    pub why: String,
+    /// The log directory, for the remedy.
+    directory: PathBuf,
+}
+
+impl Damage {
+    /// Damage of the log in `folder`, in no file in particular.
+    pub fn new(kind: DamageKind, folder: &Path, offsets: Range<Offset>, why: impl Into<String>) -> Self {
+        let directory = folder.parent().filter(|parent| !parent.as_os_str().is_empty());
+        let directory = directory.unwrap_or(Path::new(".")).to_owned();
+        Self { kind, file: folder.to_owned(), position: None, offsets, why: why.into(), directory }
+    }
+
+    /// The same, in a file.
+    #[must_use]
+    pub fn in_file(self, file: PathBuf) -> Self {
+        Self { file, ..self }
+    }
+
+    /// The same, at a position.
+    #[must_use]
+    pub fn at(self, position: u64) -> Self {
+        Self { position: Some(position), ..self }
+    }
+}
+
+impl fmt::Display for Damage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: ", self.file.display())?;
+        if let Some(position) = self.position {
+            write!(f, "position {position}: ")?;
+        }
+        f.write_str(&self.why)?;
+        if !self.offsets.is_empty() {
+            let state = if self.kind == DamageKind::Corrupt { "unreadable" } else { "missing" };
+            write!(f, "; {} {state}", offsets_are(&self.offsets))?;
+        }
+        let directory = self.directory.display();
+        match self.kind {
+            DamageKind::Possible => write!(f, ". 'klamm verify {directory}' checks every file"),
+            DamageKind::Missing if self.position.is_none() => {
+                write!(f, ". Restore the files from a backup; 'klamm verify {directory}' lists all damage")
+            }
+            _ => write!(
+                f,
+                ". Restore the file from a backup, or run 'klamm verify --repair {directory}', which keeps every \
+                intact batch"
+            ),
+        }
+    }
+}
+
+impl From<Damage> for StorageError {
+    fn from(damage: Damage) -> Self {
+        Self::Damaged(Box::new(damage))
+    }
+}
+
+/// `offset 7 is`, `offsets 7 to 9 are`.
+pub(crate) fn offsets_are(offsets: &Range<Offset>) -> String {
+    match offsets.end - offsets.start {
+        1 => format!("offset {} is", offsets.start),
+        _ => format!("offsets {} to {} are", offsets.start, offsets.end + -1),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_message_names_the_place_the_offsets_and_the_remedy() {
+        let damage = Damage::new(DamageKind::Corrupt, Path::new("d/t-0"), Offset(5)..Offset(9), "bad bytes");
+        assert_eq!(
+            damage.in_file("d/t-0/0.log".into()).at(70).to_string(),
+            "d/t-0/0.log: position 70: bad bytes; offsets 5 to 8 are unreadable. Restore the file from a backup, or \
+            run 'klamm verify --repair d', which keeps every intact batch"
+        );
+    }
+}

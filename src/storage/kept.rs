@@ -1,0 +1,78 @@
+//! `.kept` files: bytes that are taken out of a log stay beside it, under a name that no broker reads or removes.
+
+use std::io;
+use std::io::IoSlice;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+
+use super::disk::{Access, Disk, DiskFile};
+
+/// Ends the name of such a file.
+pub(crate) const KEPT_SUFFIX: &str = ".kept";
+/// How much is copied at once.
+const PIECE_BYTES: u64 = 1 << 20;
+
+/// `path` with more behind its name.
+pub(crate) fn suffixed(path: &Path, suffix: &str) -> PathBuf {
+    let mut name = path.as_os_str().to_owned();
+    name.push(suffix);
+    name.into()
+}
+
+/// Copies a range of the file at `path` into a `.kept` file, which is on disk when this returns.
+pub(crate) fn keep(
+    disk: &dyn Disk,
+    file: &dyn DiskFile,
+    path: &Path,
+    range: Range<u64>,
+) -> io::Result<PathBuf> {
+    let kept = unused_name(disk, &suffixed(path, &format!(".{}", range.start)))?;
+    let target = disk.open(&kept, Access::Replace)?;
+    copy(file, range, &*target, 0)?;
+    target.sync()?;
+    path.parent().map_or(Ok(()), |folder| disk.sync_dir(folder))?;
+    Ok(kept)
+}
+
+/// Renames a file to a `.kept` name; `None` where there is no file.
+pub(crate) fn put_aside(disk: &dyn Disk, path: &Path) -> io::Result<Option<PathBuf>> {
+    if disk.stat(path)?.is_none() {
+        return Ok(None);
+    }
+    let kept = unused_name(disk, path)?;
+    disk.rename(path, &kept)?;
+    path.parent().map_or(Ok(()), |folder| disk.sync_dir(folder))?;
+    Ok(Some(kept))
+}
+
+fn unused_name(disk: &dyn Disk, path: &Path) -> io::Result<PathBuf> {
+    let mut kept = suffixed(path, KEPT_SUFFIX);
+    let mut number = 1;
+    while disk.stat(&kept)?.is_some() {
+        number += 1;
+        kept = suffixed(path, &format!(".{number}{KEPT_SUFFIX}"));
+    }
+    Ok(kept)
+}
+
+/// Copies a range of one file to position `at` of another; returns the position behind the copy.
+pub(crate) fn copy(
+    from: &dyn DiskFile,
+    range: Range<u64>,
+    to: &dyn DiskFile,
+    mut at: u64,
+) -> io::Result<u64> {
+    let mut position = range.start;
+    let mut piece = Vec::new();
+    while position < range.end {
+        piece.resize((range.end - position).min(PIECE_BYTES) as usize, 0);
+        let filled = from.read_at(&mut piece, position)?;
+        if filled == 0 {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        to.write_at(&mut [IoSlice::new(&piece[..filled])], at)?;
+        position += filled as u64;
+        at += filled as u64;
+    }
+    Ok(at)
+}

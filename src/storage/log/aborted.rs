@@ -1,0 +1,162 @@
+//! Which transactions were aborted: what the `.txnindex` files say, held against the markers in the log.
+//!
+//! A segment without aborts has no such file, so that a missing one shows nowhere else, and its aborted records would be
+//! served as committed. The headers of records that an earlier process wrote are therefore read once, when those records
+//! are first fetched, and only in logs that have transactions.
+
+use std::cell::Cell;
+use std::collections::HashMap;
+
+use super::Log;
+use crate::damage::{Damage, DamageKind};
+use crate::error::StorageError;
+use crate::place::Suffix;
+use crate::record::BatchRef;
+use crate::recovery::visit_batches;
+use crate::transaction_index::AbortedTransaction;
+use crate::types::{Offset, ProducerId};
+
+/// How far behind a fetch the markers of its transactions are looked for: the log's lock is held meanwhile.
+const LOOK_AHEAD_BYTES: u64 = 16 << 20;
+
+/// For which offsets the indexes have been confirmed.
+#[derive(Debug, Default)]
+pub(super) struct AbortChecks {
+    /// What is from here on was indexed by this process.
+    opened_at: Offset,
+    /// The first offset, and the one behind the last.
+    confirmed: Cell<(Offset, Offset)>,
+}
+
+impl AbortChecks {
+    pub(super) fn below(opened_at: Offset) -> Self {
+        Self { opened_at, ..Self::default() }
+    }
+}
+
+/// A transaction as the log has it.
+struct Ended {
+    producer: ProducerId,
+    /// The first of its batches that was seen.
+    offset: Offset,
+    marker: Offset,
+    is_aborted: bool,
+}
+
+impl Log {
+    /// The aborted transactions that have a record at or behind `from` and begin before `to`.
+    ///
+    /// # Errors
+    /// The disk failed, or a `.txnindex` is none or contradicts the log.
+    pub fn aborted_transactions(
+        &self,
+        from: Offset,
+        to: Offset,
+    ) -> Result<Vec<AbortedTransaction>, StorageError> {
+        self.confirm_aborts(from, to.min(self.aborts.opened_at))?;
+        self.indexed_aborts(from, to)
+    }
+
+    /// The same, as the indexes have them.
+    pub(super) fn indexed_aborts(
+        &self,
+        from: Offset,
+        to: Offset,
+    ) -> Result<Vec<AbortedTransaction>, StorageError> {
+        let mut found = Vec::new();
+        for segment in &self.segments[self.segment_slot(from)..] {
+            let entries = segment.transactions(&self.place)?.entries();
+            // Every reader of committed records asks at every fetch: the entries before `from` may be a million.
+            let begin = entries.partition_point(|aborted| aborted.last_offset < from);
+            for aborted in &entries[begin..] {
+                if aborted.first_offset < to {
+                    found.push(*aborted);
+                }
+                // No transaction that begins before `to` was open any more when this one was aborted.
+                if aborted.last_stable_offset >= to {
+                    return Ok(found);
+                }
+            }
+        }
+        Ok(found)
+    }
+
+    fn confirm_aborts(&self, from: Offset, to: Offset) -> Result<(), StorageError> {
+        let (begin, end) = self.aborts.confirmed.get();
+        let (begin, from) = if (begin..=end).contains(&from) { (begin, end) } else { (from, from) };
+        if from >= to || !self.has_transactions_at(from)? {
+            return Ok(());
+        }
+        let (ended, settled_to) = self.transactions_from(from, to)?;
+        let mut indexed: HashMap<ProducerId, Vec<AbortedTransaction>> = HashMap::new();
+        let last = ended.iter().map(|one| one.offset.next()).max().unwrap_or(from);
+        for aborted in self.indexed_aborts(from, last)? {
+            indexed.entry(aborted.producer_id).or_default().push(aborted);
+        }
+        for transaction in &ended {
+            let own = indexed.get(&transaction.producer).map_or(&[][..], Vec::as_slice);
+            let entry = own.get(own.partition_point(|entry| entry.last_offset < transaction.offset));
+            if entry.is_some_and(|entry| entry.first_offset <= transaction.offset) != transaction.is_aborted {
+                return Err(self.contradiction(transaction).into());
+            }
+        }
+        self.aborts.confirmed.set((begin, settled_to));
+        Ok(())
+    }
+
+    /// Whether a known producer has written a marker, or the batch at `offset` is of a transaction.
+    fn has_transactions_at(&self, offset: Offset) -> Result<bool, StorageError> {
+        let first = self.segments[self.segment_slot(offset)].find(&self.place, offset)?;
+        let is_transactional = first.and_then(|first| first.header).is_some_and(|it| it.is_transactional());
+        Ok(is_transactional || self.active_producers().any(|producer| producer.coordinator_epoch >= 0))
+    }
+
+    /// The transactions that end from `from` on, up to the last that has a batch before `to`; and the offset below
+    /// which nothing is left to look for.
+    fn transactions_from(&self, from: Offset, to: Offset) -> Result<(Vec<Ended>, Offset), StorageError> {
+        let (mut open, mut ended, mut spill) = (HashMap::new(), Vec::new(), Vec::new());
+        let (mut awaited, mut bytes_ahead, mut next) = (0_usize, 0, from);
+        for segment in self.segments[self.segment_slot(from)..].chunks(1) {
+            visit_batches(&self.place, segment, from..self.log_end_offset, |scanner, batch| {
+                bytes_ahead += if batch.base_offset >= to { batch.size } else { 0 };
+                next = batch.last_offset.next();
+                // Cleaning may leave a bare header of a transaction, without its marker.
+                if let Some(header) = batch.header.filter(|it| it.is_transactional() && it.record_count > 0) {
+                    let (producer, offset) = (header.producer_id, header.base_offset);
+                    if !header.is_control() {
+                        awaited += usize::from(!open.contains_key(&producer) && offset < to);
+                        open.entry(producer).or_insert(offset);
+                    } else if let Some(first) = open.remove(&producer) {
+                        awaited -= usize::from(first < to);
+                        let marker = BatchRef { header, bytes: scanner.bytes(batch, &mut spill)? };
+                        if marker.check_crc().is_ok() {
+                            ended.push(Ended {
+                                producer,
+                                offset: first,
+                                marker: offset,
+                                is_aborted: marker.is_abort_marker(),
+                            });
+                        }
+                    }
+                }
+                Ok(next < to || (awaited > 0 && bytes_ahead < LOOK_AHEAD_BYTES))
+            })?;
+            if next >= to && (awaited == 0 || bytes_ahead >= LOOK_AHEAD_BYTES) {
+                break;
+            }
+        }
+        let unsettled = open.into_values().min().filter(|_| awaited == 0);
+        Ok((ended, unsettled.unwrap_or(next).max(to)))
+    }
+
+    fn contradiction(&self, transaction: &Ended) -> Damage {
+        let Ended { producer, offset, marker, is_aborted } = *transaction;
+        let (fate, entry) =
+            if is_aborted { ("aborted", "lacks it") } else { ("committed", "has it as aborted") };
+        let why = format!(
+            "the transaction of producer {producer} at offset {offset} was {fate} at offset {marker}, but the index {entry}"
+        );
+        let file = self.place.file(self.segments[self.segment_slot(marker)].base, Suffix::TransactionIndex);
+        Damage::new(DamageKind::Corrupt, &self.place.folder, offset..offset, why).in_file(file)
+    }
+}

@@ -1,0 +1,276 @@
+//! Whether a log has all that it should have, by its ends and the ends of its segments: a few small reads a segment.
+//!
+//! | what is gone | what tells |
+//! |---|---|
+//! | the last records | the recovery point, and the producer snapshot of a clean stop |
+//! | the first segments | the first leader epoch, which retention moves along with the log start offset |
+//! | records in between | the offsets around them; in a compacted log, indexes without their batches |
+//!
+//! A writer may change the files at any time, so each check reads them in an order in which its steps look harmless.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use super::{CleanupPolicy, LogReader, SegmentFile};
+use crate::checkpoint::{CLEANER_OFFSET_FILE, LOG_START_OFFSET_FILE, RECOVERY_POINT_FILE};
+use crate::damage::{Damage, DamageKind};
+use crate::error::StorageError;
+use crate::place::{CLEANED_SUFFIX, SWAP_SUFFIX, Suffix, file_name, parse_file_name};
+use crate::scan::{LOOKUP_WINDOW, ScanError, Scanner, WALK_WINDOW, intact_behind};
+use crate::types::{Offset, plural};
+
+/// How far behind bad bytes at a segment's end an intact batch is looked for. What lies further away has an index
+/// entry, and a preallocated segment ends with a gigabyte of zeros.
+const TAIL_SEARCH_BYTES: u64 = 16 << 20;
+
+/// How a segment, or the log, ends.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct End {
+    pub(super) segment: SegmentFile,
+    /// The offset behind the last whole batch.
+    pub(super) next: Offset,
+    /// Where bytes begin that are no batch and have none behind them, and what is wrong with them.
+    torn: Option<(u64, String)>,
+    /// The file has offsets below its name.
+    is_misnamed: bool,
+}
+
+impl LogReader {
+    /// All damage that the ends of the segments show, from `from` on.
+    ///
+    /// # Errors
+    /// What the system says.
+    pub fn damage_from(&self, from: Offset) -> Result<Vec<Damage>, StorageError> {
+        let start = self.log_start_offset()?;
+        let mut found = Vec::from_iter(if from <= start { self.damage_at_start()? } else { None });
+        let from = from.max(start);
+        let mut cursor = self.cursor(from);
+        for pair in self.segments()?.windows(2).filter(|pair| pair[1].base > from) {
+            cursor.seek(self.segment_end(pair[0])?.next.max(from));
+            while cursor.read_intact(WALK_WINDOW, pair[1].base, |damage| found.push(damage))?.is_some() {}
+        }
+        found.extend(self.damage_at_end()?);
+        // A gap that spans an empty segment is met from both sides of it.
+        let mut ends = BTreeSet::new();
+        found.retain(|damage| ends.insert(damage.offsets.end) || damage.offsets.is_empty());
+        Ok(found)
+    }
+
+    /// Whether the log begins elsewhere than retention and DeleteRecords have left it.
+    ///
+    /// # Errors
+    /// What the system says.
+    pub fn damage_at_start(&self) -> Result<Option<Damage>, StorageError> {
+        let Some((directory, partition)) = self.home.as_ref().filter(|_| !self.is_tiered) else {
+            return Ok(None);
+        };
+        let Some(first) = self.segments()?.first().map(|first| first.base) else { return Ok(None) };
+        let first_epoch = || Some(self.leader_epochs().ok()?.first()?.1);
+        if first_epoch().is_none_or(|offset| offset == first.max(self.start)) {
+            return Ok(None);
+        }
+        // A start leaves the checkpoint only after the epochs have it.
+        let listed = directory.checkpoint(LOG_START_OFFSET_FILE)?.get(partition).copied();
+        let Some(epoch_start) = first_epoch() else { return Ok(None) };
+        let due = epoch_start.max(listed.unwrap_or_default());
+        if due < first {
+            let why = "the first segment is gone, and retention did not delete it";
+            let damage = Damage::new(DamageKind::Missing, &self.folder, due..first, why);
+            return Ok(Some(damage.in_file(self.path(due, Suffix::Log))));
+        }
+        let start = first.max(listed.unwrap_or_default());
+        let is_unlisted = listed.is_none() && directory.has(LOG_START_OFFSET_FILE)?;
+        if start == epoch_start || is_unlisted || self.was_compacted()? || !directory.is_clean()? {
+            return Ok(None);
+        }
+        let why = format!(
+            "the log begins at offset {start} by this file, and at {epoch_start} by its leader epochs"
+        );
+        let damage = Damage::new(DamageKind::Missing, &self.folder, epoch_start..start, why);
+        let is_unchanged = first_epoch() == Some(epoch_start) && start == first.max(self.start);
+        Ok(is_unchanged.then(|| damage.in_file(directory.path().join(LOG_START_OFFSET_FILE))))
+    }
+
+    /// Whether the log ends earlier than it did, or with bytes that no writer is about to complete.
+    ///
+    /// # Errors
+    /// What the system says.
+    pub fn damage_at_end(&self) -> Result<Option<Damage>, StorageError> {
+        let Some((directory, partition)) = &self.home else { return Ok(None) };
+        let end = self.end()?;
+        let next = end.as_ref().map_or(self.start, |end| end.next.max(self.start));
+        let torn = end.as_ref().and_then(|end| end.torn.as_ref());
+        let snapshot = self.files(Suffix::Snapshot)?.into_iter().max().unwrap_or_default();
+        let known = directory.recovery_point(partition);
+        if torn.is_none() && next >= snapshot && known.is_none_or(|known| known == next) {
+            return Ok(None);
+        }
+        let (is_in_use, is_clean) = (directory.is_in_use()?, directory.is_clean()?);
+        if torn.is_none() && !is_clean && next >= snapshot.max(known.unwrap_or_default()) {
+            return Ok(None);
+        }
+        let point =
+            directory.checkpoint(RECOVERY_POINT_FILE).ok().and_then(|all| all.get(partition).copied());
+        let point = point.unwrap_or_default();
+        if self.end()? != end {
+            return Ok(None);
+        }
+        let synced_to = if is_clean { point.max(snapshot) } else { point };
+        let (kind, lost) = match torn {
+            _ if next < synced_to => (DamageKind::Missing, next..synced_to),
+            Some(_) if is_clean => (DamageKind::Missing, next..next),
+            None if is_clean && point > Offset::ZERO => return self.damage_behind(point),
+            _ if is_in_use => return Ok(None),
+            None if next >= snapshot => return Ok(None),
+            _ => (DamageKind::Possible, next..snapshot),
+        };
+        Ok(Some(self.describe_end(end.as_ref(), kind, lost)))
+    }
+
+    fn describe_end(&self, end: Option<&End>, kind: DamageKind, lost: Range<Offset>) -> Damage {
+        let cause = if kind == DamageKind::Possible { " after an unclean stop" } else { "" };
+        let ends = format!("the log ends at offset {}{cause}", lost.start);
+        let damage = |why: String| Damage::new(kind, &self.folder, lost, why);
+        let Some(End { segment, torn, .. }) = end else { return damage("it has no segment".to_owned()) };
+        let file = self.path(segment.base, Suffix::Log);
+        match torn {
+            Some((position, why)) => {
+                let bytes = plural(segment.bytes - position, "byte");
+                damage(format!("{ends}, with {bytes} of an incomplete batch ({why})"))
+                    .in_file(file)
+                    .at(*position)
+            }
+            None => {
+                damage(format!("{ends}: this file was cut, or the segment behind it is gone")).in_file(file)
+            }
+        }
+    }
+
+    /// A log that is longer than a clean stop left it may have a damaged offset in its last batch.
+    fn damage_behind(&self, point: Offset) -> Result<Option<Damage>, StorageError> {
+        let mut found = None;
+        self.cursor(point + -1).read_intact(1, point.next(), |damage| found = Some(damage))?;
+        Ok(found)
+    }
+
+    /// `None` without a segment. A file whose name is too large does not hide the segment that should be the last.
+    pub(super) fn end(&self) -> Result<Option<End>, StorageError> {
+        let mut found: Option<End> = None;
+        for segment in self.segments()?.into_iter().rev() {
+            let end = self.segment_end(segment)?;
+            let is_misnamed = end.is_misnamed;
+            found = found.filter(|found| found.next > end.next).or(Some(end));
+            if !is_misnamed {
+                break;
+            }
+        }
+        Ok(found)
+    }
+
+    /// Reads the headers from the last index entry on.
+    fn segment_end(&self, segment: SegmentFile) -> Result<End, StorageError> {
+        let mut end = End { segment, next: segment.base, torn: None, is_misnamed: false };
+        let Some(file) = self.open(segment.base, Suffix::Log)? else { return Ok(end) };
+        let read = |error| self.read_error(segment.base, error);
+        let position = self.position_at_or_before(&segment, &*file, Offset(i64::MAX))?;
+        let mut window = [0; LOOKUP_WINDOW];
+        let mut scanner = Scanner::new(&*file, position, segment.bytes, &mut window);
+        loop {
+            match scanner.next() {
+                Ok(None) => return Ok(end),
+                Ok(Some(batch)) => {
+                    end.is_misnamed |= batch.position == 0 && batch.base_offset < segment.base;
+                    end.next = batch.last_offset.next();
+                }
+                Err(ScanError::Io(error)) => return Err(read(error)),
+                Err(ScanError::Broken { position, why }) => {
+                    // A record that is being written may have a batch in its value.
+                    let reach = if self.is_in_use()? { 0 } else { TAIL_SEARCH_BYTES };
+                    let behind = position..segment.bytes.min(position + reach);
+                    match intact_behind(&file, behind, end.next, None).map_err(read)? {
+                        Some((position, _)) => scanner.jump(position),
+                        None => return Ok(End { torn: Some((position, why)), ..end }),
+                    }
+                }
+            }
+        }
+    }
+
+    /// What explains that no segment has `gap`; `None` where that is retention or compaction.
+    pub(super) fn gap_between_segments(
+        &self,
+        gap: Range<Offset>,
+        is_compacted: bool,
+    ) -> Result<Option<Damage>, StorageError> {
+        let names = self.names()?;
+        let bases = |suffix| bases_in(&names, suffix);
+        let logs = bases(Suffix::Log);
+        let Some(before) = logs.iter().copied().filter(|base| *base <= gap.start).max() else {
+            return Ok(None);
+        };
+        if self.home.is_none() || is_cleaning_among(&names) {
+            return Ok(None);
+        }
+        let damage = |kind, base, why: &str| {
+            Ok(Some(Damage::new(kind, &self.folder, gap.clone(), why).in_file(self.path(base, Suffix::Log))))
+        };
+        for base in bases(Suffix::TimeIndex).into_iter().filter(|base| *base == before || gap.contains(base))
+        {
+            let path = self.path(base, Suffix::Log);
+            let stat = self.disk.stat(&path).map_err(StorageError::io("read", &path))?;
+            let segment = SegmentFile { base, bytes: stat.map_or(0, |stat| stat.len) };
+            if segment.bytes == 0 && self.last_time_entry(&segment, |_| true)?.is_some() {
+                let why = if stat.is_some() { "the segment is empty" } else { "the segment is gone" };
+                // The cleaner removes a segment's files one by one.
+                if !self.is_being_cleaned()? && self.files(Suffix::TimeIndex)?.contains(&base) {
+                    return damage(DamageKind::Missing, base, why);
+                }
+            }
+        }
+        if is_compacted {
+            return Ok(None);
+        }
+        let why = format!("this file was cut, or {} behind it is gone", file_name(gap.start, Suffix::Log));
+        damage(
+            self.kind_of_gaps(),
+            before,
+            if before == gap.start { "the segment lacks its first records" } else { &why },
+        )
+    }
+
+    /// What a gap is in a log that shows no sign of compaction.
+    pub(super) fn kind_of_gaps(&self) -> DamageKind {
+        if self.policy == CleanupPolicy::Unknown { DamageKind::Possible } else { DamageKind::Missing }
+    }
+
+    /// Whether the cleaner has been here, whatever the topic's settings say: a broker's default is in no directory.
+    pub(super) fn was_compacted(&self) -> Result<bool, StorageError> {
+        let Some((directory, partition)) = &self.home else { return Ok(true) };
+        if self.policy == CleanupPolicy::Compact || self.is_being_cleaned()? {
+            return Ok(true);
+        }
+        Ok(directory.checkpoint(CLEANER_OFFSET_FILE).is_ok_and(|cleaned| cleaned.contains_key(partition)))
+    }
+
+    pub(super) fn is_being_cleaned(&self) -> Result<bool, StorageError> {
+        Ok(is_cleaning_among(&self.names()?))
+    }
+
+    fn is_in_use(&self) -> Result<bool, StorageError> {
+        self.home.as_ref().map_or(Ok(false), |(directory, _)| directory.is_in_use())
+    }
+
+    /// The offsets in the names of the files with a suffix.
+    fn files(&self, suffix: Suffix) -> Result<Vec<Offset>, StorageError> {
+        Ok(bases_in(&self.names()?, suffix))
+    }
+}
+
+fn bases_in(names: &[String], suffix: Suffix) -> Vec<Offset> {
+    let files = names.iter().filter_map(|name| parse_file_name(name));
+    files.filter_map(|(base, found)| (found == suffix).then_some(base)).collect()
+}
+
+fn is_cleaning_among(names: &[String]) -> bool {
+    names.iter().any(|name| name.ends_with(CLEANED_SUFFIX) || name.ends_with(SWAP_SUFFIX))
+}

@@ -1,0 +1,169 @@
+//! Look-ups by offset and by time. An index only saves reading: an entry counts once the log has confirmed it, so that an
+//! index that is missing or wrong costs a longer scan and no record.
+
+use super::{LogCursor, LogReader, SegmentFile};
+use crate::damage::DamageKind;
+use crate::disk::DiskFile;
+use crate::error::StorageError;
+use crate::place::Suffix;
+use crate::record::BATCH_HEADER_SIZE;
+use crate::scan::{ScanError, Scanned, Scanner, WALK_WINDOW};
+use crate::segment::{TimestampOffset, record_in};
+use crate::time_index::TimeEntry;
+use crate::types::Offset;
+
+/// Bytes of an entry of `.index` and `.timeindex`.
+const OFFSET_ENTRY_BYTES: u64 = 8;
+const TIME_ENTRY_BYTES: u64 = 12;
+
+impl LogReader {
+    /// The first record whose timestamp is `timestamp_ms` or later.
+    ///
+    /// # Errors
+    /// What the system says, or a corrupt batch that may hold it.
+    pub fn offset_for_timestamp(&self, timestamp_ms: i64) -> Result<Option<TimestampOffset>, StorageError> {
+        let start = self.log_start_offset()?;
+        let is_it = |record: &TimestampOffset| record.timestamp_ms >= timestamp_ms && record.offset >= start;
+        let mut found = None;
+        self.visit_by_time(
+            |entry_ms| entry_ms < timestamp_ms,
+            |batch, bytes| {
+                if batch.max_timestamp_ms >= timestamp_ms {
+                    found = record_in(bytes, batch, &is_it);
+                }
+                found.is_none()
+            },
+        )?;
+        Ok(found)
+    }
+
+    /// The first record that holds the largest timestamp.
+    ///
+    /// # Errors
+    /// What the system says, or a corrupt batch that may hold it.
+    pub fn max_timestamp(&self) -> Result<Option<TimestampOffset>, StorageError> {
+        let mut largest: Option<(Scanned, Vec<u8>)> = None;
+        self.visit_by_time(
+            |_| true,
+            |batch, bytes| {
+                if batch.max_timestamp_ms > largest.as_ref().map_or(-1, |(most, _)| most.max_timestamp_ms) {
+                    largest = Some((*batch, bytes.to_vec()));
+                }
+                true
+            },
+        )?;
+        Ok(largest.and_then(|(batch, bytes)| {
+            record_in(&bytes, &batch, &|record| record.timestamp_ms >= batch.max_timestamp_ms)
+        }))
+    }
+
+    /// Visits the batches of each segment from its last time index entry on whose timestamp `is_early`, until `visit`
+    /// says no more.
+    fn visit_by_time(
+        &self,
+        is_early: impl Fn(i64) -> bool,
+        mut visit: impl FnMut(&Scanned, &[u8]) -> bool,
+    ) -> Result<(), StorageError> {
+        let (start, segments) = (self.log_start_offset()?, self.segments()?);
+        let mut cursor = self.cursor(start);
+        for (slot, segment) in segments.iter().enumerate() {
+            let end = segments.get(slot + 1).map_or(Offset(i64::MAX), |next| next.base);
+            let entry = self.last_time_entry(segment, &is_early)?;
+            let entry = entry.filter(|entry| entry.offset < end && is_confirmed(entry, &mut cursor));
+            cursor.seek(entry.map_or(segment.base, |entry| entry.offset).max(start));
+            loop {
+                let bytes = match cursor.read(WALK_WINDOW, end) {
+                    Ok(Some(bytes)) => bytes,
+                    Ok(None) => break,
+                    Err(StorageError::Damaged(damage)) if damage.kind != DamageKind::Corrupt => continue,
+                    Err(error) => return Err(error),
+                };
+                if !Scanned::all_in(&bytes).all(|(batch, bytes)| visit(&batch, bytes)) {
+                    return Ok(());
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Where in a segment's `file` a whole batch begins that ends at or before `offset`, as late as the index knows
+    /// one; else 0.
+    pub(super) fn position_at_or_before(
+        &self,
+        segment: &SegmentFile,
+        file: &dyn DiskFile,
+        offset: Offset,
+    ) -> Result<u64, StorageError> {
+        let entry = |bytes: &[u8]| (segment.base + i64::from(u32_at(bytes, 0)), u64::from(u32_at(bytes, 4)));
+        let mut limit = segment.bytes;
+        loop {
+            // Nothing is indexed at position 0: an entry of zeros is one that was preallocated.
+            let holds = |bytes: &[u8]| {
+                let (last_offset, position) = entry(bytes);
+                position > 0 && position < limit && last_offset <= offset
+            };
+            let found = self.last_slot(segment.base, Suffix::OffsetIndex, OFFSET_ENTRY_BYTES, holds)?;
+            let Some((last_offset, position)) = found.map(|bytes| entry(&bytes)) else { return Ok(0) };
+            match Scanner::new(file, position, segment.bytes, &mut [0; BATCH_HEADER_SIZE]).next() {
+                Ok(Some(batch)) if batch.base_offset >= segment.base && batch.last_offset <= last_offset => {
+                    return Ok(position);
+                }
+                Err(ScanError::Io(error)) => return Err(self.read_error(segment.base, error)),
+                _ => limit = position,
+            }
+        }
+    }
+
+    /// The last time index entry whose timestamp is as `holds` says (true up to some timestamp).
+    pub(super) fn last_time_entry(
+        &self,
+        segment: &SegmentFile,
+        holds: impl Fn(i64) -> bool,
+    ) -> Result<Option<TimeEntry>, StorageError> {
+        let entry = |bytes: &[u8]| TimeEntry {
+            timestamp_ms: (i64::from(u32_at(bytes, 0)) << 32) | i64::from(u32_at(bytes, 4)),
+            offset: segment.base + i64::from(u32_at(bytes, 8)),
+        };
+        // No record is from 1970: an entry of zeros is one that was preallocated.
+        let holds = |bytes: &[u8]| entry(bytes).timestamp_ms > 0 && holds(entry(bytes).timestamp_ms);
+        let found = self.last_slot(segment.base, Suffix::TimeIndex, TIME_ENTRY_BYTES, holds)?;
+        Ok(found.map(|bytes| entry(&bytes)))
+    }
+
+    /// The last entry of an index for which `holds`, which is true up to some entry and false from there on.
+    fn last_slot(
+        &self,
+        base: Offset,
+        suffix: Suffix,
+        entry_bytes: u64,
+        holds: impl Fn(&[u8]) -> bool,
+    ) -> Result<Option<Vec<u8>>, StorageError> {
+        let Some(file) = self.open(base, suffix)? else { return Ok(None) };
+        let read = |error| StorageError::io("read", &self.path(base, suffix))(error);
+        let mut entry = vec![0; entry_bytes as usize];
+        let mut found = None;
+        let (mut low, mut high) = (0, file.len().map_err(read)? / entry_bytes);
+        while low < high {
+            let middle = low + (high - low) / 2;
+            let count = file.read_at(&mut entry, middle * entry_bytes).map_err(read)?;
+            if count == entry.len() && holds(&entry) {
+                found = Some(entry.clone());
+                low = middle + 1;
+            } else {
+                high = middle;
+            }
+        }
+        Ok(found)
+    }
+}
+
+/// Whether the batch that an entry names has its timestamp.
+fn is_confirmed(entry: &TimeEntry, cursor: &mut LogCursor) -> bool {
+    cursor.seek(entry.offset);
+    let bytes = cursor.read(1, entry.offset.next()).ok().flatten().unwrap_or_default();
+    Scanned::all_in(&bytes).next().is_some_and(|(batch, _)| batch.max_timestamp_ms == entry.timestamp_ms)
+}
+
+fn u32_at(bytes: &[u8], at: usize) -> u32 {
+    u32::from_be_bytes([bytes[at], bytes[at + 1], bytes[at + 2], bytes[at + 3]])
+}

@@ -1,0 +1,158 @@
+//! Which files of a partition's folder count at its opening: leftovers go, and what the cleaner had finished is swapped in.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use crate::checkpoint::{LEADER_EPOCH_FILE, PARTITION_METADATA_FILE};
+use crate::disk::Access;
+use crate::error::StorageError;
+use crate::place::{CLEANED_SUFFIX, DELETED_SUFFIX, Place, SWAP_SUFFIX, Suffix, file_name, parse_file_name};
+use crate::scan::{Scanner, WALK_WINDOW};
+use crate::segment::Segment;
+use crate::types::Offset;
+
+/// The files of a folder that count.
+#[derive(Default)]
+pub(super) struct Files {
+    pub(super) logs: BTreeSet<Offset>,
+    pub(super) offset_indexes: BTreeSet<Offset>,
+    pub(super) time_indexes: BTreeSet<Offset>,
+    pub(super) transaction_indexes: BTreeSet<Offset>,
+    pub(super) snapshots: BTreeSet<Offset>,
+    /// The bases of indexes whose `.log` was gone.
+    pub(super) orphans: BTreeSet<Offset>,
+    pub(super) has_metadata: bool,
+    pub(super) has_epochs: bool,
+}
+
+/// Lists the folder once, removes what is left over, and swaps in what the cleaner had finished.
+pub(super) fn list_files(place: &Place) -> Result<Files, StorageError> {
+    let folder = &place.folder;
+    let entries = place.disk.list(folder).map_err(StorageError::io("list", folder))?;
+    let remove = |name: &str| {
+        let path = place.named(name);
+        place.disk.remove_file(&path).map_err(StorageError::io("remove", &path))
+    };
+    let mut swaps: BTreeMap<Offset, Vec<String>> = BTreeMap::new();
+    let mut cleaned_from: Option<Offset> = None;
+    let mut names = Vec::with_capacity(entries.len());
+    for entry in entries.into_iter().filter(|entry| !entry.is_folder) {
+        let name = entry.name;
+        if name.ends_with(DELETED_SUFFIX) || name.ends_with(".tmp") {
+            remove(&name)?;
+        } else if let Some(rest) = name.strip_suffix(CLEANED_SUFFIX) {
+            if let Some((base, _)) = parse_file_name(rest) {
+                cleaned_from = Some(cleaned_from.map_or(base, |least| least.min(base)));
+            }
+            remove(&name)?;
+        } else if let Some((base, _)) = name.strip_suffix(SWAP_SUFFIX).and_then(parse_file_name) {
+            swaps.entry(base).or_default().push(name);
+        } else {
+            names.push(name);
+        }
+    }
+    // While a `.cleaned` file is left, the swap of that round had not begun to delete the originals.
+    let unfinished: Vec<Offset> =
+        swaps.keys().copied().filter(|base| cleaned_from.is_some_and(|least| *base >= least)).collect();
+    for name in unfinished.iter().filter_map(|base| swaps.remove(base)).flatten() {
+        remove(&name)?;
+    }
+    let mut files = Files::default();
+    names.iter().for_each(|name| files.add(name));
+    if !swaps.is_empty() {
+        swap_in(place, &swaps, &mut files)?;
+    }
+    let orphans = [
+        (Suffix::OffsetIndex, &mut files.offset_indexes),
+        (Suffix::TimeIndex, &mut files.time_indexes),
+        (Suffix::TransactionIndex, &mut files.transaction_indexes),
+    ];
+    for (suffix, bases) in orphans {
+        for base in bases.difference(&files.logs) {
+            remove(&file_name(*base, suffix))?;
+            files.orphans.insert(*base);
+        }
+        bases.retain(|base| files.logs.contains(base));
+    }
+    Ok(files)
+}
+
+impl Files {
+    fn of(&mut self, suffix: Suffix) -> &mut BTreeSet<Offset> {
+        match suffix {
+            Suffix::Log => &mut self.logs,
+            Suffix::OffsetIndex => &mut self.offset_indexes,
+            Suffix::TimeIndex => &mut self.time_indexes,
+            Suffix::TransactionIndex => &mut self.transaction_indexes,
+            Suffix::Snapshot => &mut self.snapshots,
+        }
+    }
+
+    fn add(&mut self, name: &str) {
+        if let Some((base, suffix)) = parse_file_name(name) {
+            self.of(suffix).insert(base);
+        } else {
+            self.has_metadata |= name == PARTITION_METADATA_FILE;
+            self.has_epochs |= name == LEADER_EPOCH_FILE;
+        }
+    }
+}
+
+/// A `.log.swap` is complete: the segments it covers go, then it gets its name.
+fn swap_in(
+    place: &Place,
+    swaps: &BTreeMap<Offset, Vec<String>>,
+    files: &mut Files,
+) -> Result<(), StorageError> {
+    for (base, names) in swaps {
+        let log = names.iter().find(|name| parse_swap(name).is_some_and(|(_, suffix)| suffix == Suffix::Log));
+        if let Some(log) = log {
+            let end = end_of_swap(place, &place.named(log), *base)?;
+            let covered: Vec<Offset> = files.logs.range(*base..end.max(base.next())).copied().collect();
+            for covered in covered {
+                files.logs.remove(&covered);
+                for suffix in Suffix::ALL.into_iter().filter(|suffix| *suffix != Suffix::Snapshot) {
+                    let path = place.file(covered, suffix);
+                    place.disk.remove_file(&path).map_err(StorageError::io("remove", &path))?;
+                }
+            }
+        }
+        for name in names {
+            let Some((base, suffix)) = parse_swap(name) else { continue };
+            let (from, to) = (place.named(name), place.file(base, suffix));
+            place.disk.rename(&from, &to).map_err(StorageError::io("rename", &from))?;
+            files.of(suffix).insert(base);
+        }
+    }
+    Ok(())
+}
+
+fn parse_swap(name: &str) -> Option<(Offset, Suffix)> {
+    name.strip_suffix(SWAP_SUFFIX).and_then(parse_file_name)
+}
+
+fn end_of_swap(place: &Place, path: &Path, base: Offset) -> Result<Offset, StorageError> {
+    let file = place.disk.open(path, Access::Read).map_err(StorageError::io("open", path))?;
+    let len = file.len().map_err(StorageError::io("stat", path))?;
+    let mut window = vec![0; WALK_WINDOW];
+    let mut scanner = Scanner::new(&*file, 0, len, &mut window);
+    let mut end = base;
+    while let Some(scanned) = scanner.next().map_err(|error| error.at(path))? {
+        end = scanned.last_offset.next();
+    }
+    Ok(end)
+}
+
+pub(super) fn list_segments(place: &Place, files: &Files) -> Result<Vec<Segment>, StorageError> {
+    let mut segments = Vec::with_capacity(files.logs.len());
+    for &base in &files.logs {
+        let path = place.file(base, Suffix::Log);
+        let stat = place.disk.stat(&path).map_err(StorageError::io("stat", &path))?;
+        let Some(stat) = stat else { continue };
+        let is_last = files.logs.last() == Some(&base);
+        let segment = Segment::existing(base, stat.len, !is_last, stat.modified_ms);
+        let has_transactions = files.transaction_indexes.contains(&base);
+        segments.push(if has_transactions { segment } else { segment.without_transactions() });
+    }
+    Ok(segments)
+}

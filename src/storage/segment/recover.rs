@@ -1,0 +1,238 @@
+//! Checking a segment batch by batch after an unclean stop: its indexes are made again, and what is torn is cut off.
+
+use std::cell::{Cell, OnceCell};
+use std::io::IoSlice;
+
+use super::Segment;
+use super::rebuild::IndexMarks;
+use crate::damage::{Damage, DamageKind};
+use crate::error::StorageError;
+use crate::kept::keep;
+use crate::offset_index::OffsetIndex;
+use crate::place::{Place, Suffix};
+use crate::record::BatchRef;
+use crate::scan::{LOOKUP_WINDOW, ScanError, Scanned, Scanner, WALK_WINDOW};
+use crate::time_index::TimeIndex;
+use crate::transaction_index::{AbortedTransaction, TransactionIndex};
+use crate::types::Offset;
+
+/// What a check goes by.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Rules {
+    /// Below it everything was on the disk.
+    pub(crate) synced_to: Offset,
+    /// The base of the next segment.
+    pub(crate) end: Option<Offset>,
+    /// Where the log ended at a clean stop.
+    pub(crate) clean_end: Option<Offset>,
+    /// No other broker has what is cut off here.
+    pub(crate) is_only_copy: bool,
+}
+
+impl Rules {
+    /// Whether the log goes on at `offset` whatever is wrong before it.
+    pub(crate) fn spares(&self, offset: Offset) -> bool {
+        self.is_only_copy && offset <= self.synced_to
+    }
+}
+
+/// What [`Segment::recover`] found.
+#[derive(Debug)]
+pub(crate) struct RecoveredSegment {
+    pub(crate) next_offset: Offset,
+    pub(crate) bytes_cut: u64,
+    pub(crate) fault: Option<String>,
+}
+
+/// What a check makes on its way through a segment.
+struct Rebuilt {
+    offsets: OffsetIndex,
+    times: TimeIndex,
+    aborted: TransactionIndex,
+    marks: IndexMarks,
+    /// The next batch's position, and the least offset that it may have.
+    position: u64,
+    next_offset: Offset,
+}
+
+/// Sees each good batch, and refuses it or names the aborted transaction that it ends.
+type Accept<'a> = dyn FnMut(&BatchRef<'_>) -> Result<Option<AbortedTransaction>, String> + 'a;
+
+/// The entry with the base offset that it must have had. That stands outside the checksum; but where what comes `after`
+/// begins just where an entry at `expected` would end, no other fits, and no cleaning leaves such a one. Of the last
+/// entry only a clean stop says that: cleaning may have left what looks like a hole before it.
+fn in_its_place(found: Scanned, expected: Offset, after: Option<Offset>) -> Scanned {
+    let placed = found.at(expected);
+    if found.header.is_some() && after == Some(placed.last_offset.next()) { placed } else { found }
+}
+
+impl Segment {
+    /// Checks every batch from the first on, makes the indexes again, and cuts the file at the first bad bytes that
+    /// `rules` do not spare. `accept` sees each good batch, and refuses it or names the aborted transaction that it ends.
+    pub(crate) fn recover(
+        &mut self,
+        place: &Place,
+        rules: &Rules,
+        mut accept: impl FnMut(&BatchRef<'_>) -> Result<Option<AbortedTransaction>, String>,
+    ) -> Result<RecoveredSegment, StorageError> {
+        let transactions = place.file(self.base, Suffix::TransactionIndex);
+        self.unseal();
+        self.first_timestamp_ms = Cell::new(None);
+        let marks = IndexMarks::new(self.base);
+        if self.size == 0 && self.has_bare_indexes(place)? {
+            // Thousands of partitions may wait for their first batch.
+            self.largest = Cell::new(Some(marks.largest));
+            return Ok(RecoveredSegment { next_offset: self.base, bytes_cut: 0, fault: None });
+        }
+        place.disk.remove_file(&transactions).map_err(StorageError::io("remove", &transactions))?;
+        let (offsets, times) = self.empty_indexes(place)?;
+        let aborted = TransactionIndex::default();
+        let mut rebuilt = Rebuilt { offsets, times, aborted, marks, position: 0, next_offset: self.base };
+        let fault = self.check_all(place, rules, &mut rebuilt, &mut accept)?;
+        let Rebuilt { mut offsets, mut times, aborted, marks, position, next_offset } = rebuilt;
+        marks.close(place, &mut offsets, &mut times)?;
+        let bytes_cut = self.size - position;
+        if bytes_cut > 0 {
+            self.size = position;
+            let path = place.file(self.base, Suffix::Log);
+            self.log_file(place)?.set_len(position).map_err(StorageError::io("truncate", &path))?;
+        }
+        self.largest = Cell::new(Some(marks.largest));
+        (self.offset_index, self.time_index) = (OnceCell::from(offsets), OnceCell::from(times));
+        self.transactions = OnceCell::from(aborted);
+        Ok(RecoveredSegment { next_offset, bytes_cut, fault })
+    }
+
+    /// Whether no index has a byte. A broker that was killed leaves room behind their entries, and a log that was cut entries.
+    fn has_bare_indexes(&self, place: &Place) -> Result<bool, StorageError> {
+        for suffix in [Suffix::OffsetIndex, Suffix::TimeIndex] {
+            let path = place.file(self.base, suffix);
+            let stat = place.disk.stat(&path).map_err(StorageError::io("look at", &path))?;
+            if stat.is_some_and(|stat| stat.len > 0) {
+                return Ok(false);
+            }
+        }
+        Ok(self.transactions.get().is_some_and(|index| index.entries().is_empty()))
+    }
+
+    /// Takes over batches up to where the file is to be cut; returns why it is.
+    fn check_all(
+        &self,
+        place: &Place,
+        rules: &Rules,
+        rebuilt: &mut Rebuilt,
+        accept: &mut Accept<'_>,
+    ) -> Result<Option<String>, StorageError> {
+        while let Some(why) = self.check_batches(place, rules, rebuilt, accept)? {
+            if !rules.is_only_copy {
+                return Ok(Some(why));
+            }
+            let (bad, expected) = (rebuilt.position, rebuilt.next_offset);
+            let intact = self.intact_behind(place, bad, expected)?;
+            let resume = intact.or(rules.end.map(|end| (self.size, end)));
+            let Some((position, offset)) = resume.filter(|(_, offset)| rules.spares(*offset)) else {
+                if intact.is_some() || expected < rules.synced_to {
+                    self.keep_from(place, bad)?;
+                }
+                return Ok(Some(why));
+            };
+            let damage = Damage::new(DamageKind::Corrupt, &place.folder, expected..offset, why);
+            tracing::error!("{}", damage.in_file(place.file(self.base, Suffix::Log)).at(bad));
+            (rebuilt.position, rebuilt.next_offset) = (position, offset.max(expected));
+        }
+        Ok(None)
+    }
+
+    /// Copies the bytes that are about to be cut off, where the disk has room for that.
+    fn keep_from(&self, place: &Place, position: u64) -> Result<(), StorageError> {
+        let path = place.file(self.base, Suffix::Log);
+        let cut = format!(
+            "{}: the {} bytes from position {position} on are cut off",
+            path.display(),
+            self.size - position
+        );
+        if !place.disk.has_room(self.size - position) {
+            tracing::error!("{cut}, and the disk has no room for a copy of them");
+            return Ok(());
+        }
+        let kept = keep(&*place.disk, &**self.log_file(place)?, &path, position..self.size);
+        let kept = kept.map_err(StorageError::io("copy the end of", &path))?;
+        tracing::error!("{cut}. They are kept in {}, which 'klamm dump-segment' reads", kept.display());
+        Ok(())
+    }
+
+    /// Takes over batch after batch; returns why the first bad one is bad.
+    fn check_batches(
+        &self,
+        place: &Place,
+        rules: &Rules,
+        rebuilt: &mut Rebuilt,
+        accept: &mut Accept<'_>,
+    ) -> Result<Option<String>, StorageError> {
+        let read = |error| self.read_error(place, error);
+        // Most logs are small, and zeros cost more than their batches.
+        let window = usize::try_from(self.size).unwrap_or(WALK_WINDOW).clamp(LOOKUP_WINDOW, WALK_WINDOW);
+        let (mut window, mut spill) = (vec![0; window], Vec::new());
+        let mut scanner = self.scan(place, rebuilt.position, &mut window)?;
+        loop {
+            let found = match scanner.next() {
+                Ok(Some(found)) => found,
+                Ok(None) => return Ok(None),
+                Err(ScanError::Io(error)) => return Err(read(error)),
+                Err(ScanError::Broken { why, .. }) => return Ok(Some(why)),
+            };
+            let expected = rebuilt.next_offset;
+            let scanned = placed(&mut scanner, found, expected, rules).map_err(read)?;
+            if scanned.base_offset < expected || !self.can_hold(scanned.last_offset) {
+                return Ok(Some(format!("offset {} is below {expected}", scanned.base_offset)));
+            }
+            let bytes = scanner.bytes(&scanned, &mut spill).map_err(read)?;
+            let accepted = scanned.check_crc(bytes).and_then(|()| match scanned.header {
+                Some(header) => accept(&BatchRef { header, bytes }),
+                None => Ok(None),
+            });
+            match accepted {
+                Ok(aborted) => self.take_over(place, rebuilt, (&scanned, found.base_offset), aborted)?,
+                Err(why) => return Ok(Some(why)),
+            }
+        }
+    }
+
+    /// Indexes a good batch, and corrects its base offset where the file has another.
+    fn take_over(
+        &self,
+        place: &Place,
+        rebuilt: &mut Rebuilt,
+        (batch, written): (&Scanned, Offset),
+        aborted: Option<AbortedTransaction>,
+    ) -> Result<(), StorageError> {
+        let path = || place.file(self.base, Suffix::Log);
+        if let Some(aborted) = aborted {
+            let pushed = rebuilt.aborted.push(place, self.base, aborted);
+            pushed.map_err(StorageError::io("write transaction index of", &path()))?;
+        }
+        if batch.base_offset != written {
+            let (is, due) = (written, batch.base_offset);
+            tracing::warn!(file = %path().display(), position = batch.position, %is, %due, "the base offset is corrected");
+            let mended =
+                self.log_file(place)?.write_at(&mut [IoSlice::new(&due.0.to_be_bytes())], batch.position);
+            mended.map_err(StorageError::io("write", &path()))?;
+        }
+        rebuilt.marks.add(place, batch, &mut rebuilt.offsets, &mut rebuilt.times)?;
+        (rebuilt.position, rebuilt.next_offset) = (batch.end(), batch.last_offset.next());
+        Ok(())
+    }
+}
+
+/// What the scanner has just found, with the base offset that it must have had.
+fn placed(
+    scanner: &mut Scanner<'_>,
+    found: Scanned,
+    expected: Offset,
+    rules: &Rules,
+) -> std::io::Result<Scanned> {
+    if found.base_offset == expected {
+        return Ok(found);
+    }
+    Ok(in_its_place(found, expected, scanner.next_base_offset()?.or(rules.clean_end)))
+}
