@@ -17,6 +17,7 @@ pub mod messages;
 pub mod schema;
 pub mod single_batch;
 mod text;
+pub mod uncounted;
 
 pub use apis::{Api, ApiKey};
 pub use codec::{

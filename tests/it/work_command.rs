@@ -150,6 +150,82 @@ fn one_mistyped_job_does_not_end_the_worker() {
 }
 
 #[test]
+fn headers_that_come_to_the_same_variable_are_counted_as_omitted() {
+    let names = ["trace-id", "trace_id", "名前", "住所", "a", "a"];
+    let headers: Vec<_> =
+        names.iter().zip(1..).map(|(key, value)| json!({"key": key, "value": format!("{value}")})).collect();
+    let broker = queue(&format!("{}\n", json!({"value": "", "headers": headers})), &["--json"]);
+    let script = "echo $KLAMM_HEADER_TRACE_ID $KLAMM_HEADER_______ $KLAMM_HEADER_A $KLAMM_OMITTED";
+    assert_eq!(work(&broker, &["-e"], script).well(), "2 4 6 3\n");
+}
+
+#[test]
+fn a_command_that_never_succeeds_loses_no_job_however_often_it_is_run() {
+    for (script, flags) in [
+        ("exit 2", &["-e"][..]),
+        ("exit 2", &["-j", "4"]),
+        ("exit 2", &["-c", "1"]),
+        ("exit 1", &["-e", "-j", "4"]),
+        ("kill -9 $$", &["--batch=4"]),
+        ("exit 127", &["-e", "-j", "4"]),
+    ] {
+        let broker = queue("a\nb\nc\nd\ne\nf\n", &[]);
+        broker.ask(&["configs", "set", "group:g", "share.delivery.count.limit=2"]).well();
+        for _ in 0..3 {
+            let said = work(&broker, &[flags, &["--retry-after=0s"]].concat(), script).failed(1);
+            assert!(said.contains("'--allow-all-failures'") || script == "exit 127", "{script}: {said}");
+        }
+        let said = work(&broker, &["-e"], "cat");
+        assert_eq!(
+            (&*said.out, &*said.err),
+            ("a\nb\nc\nd\ne\nf\n", "6 jobs done, 0 rejected, 0 given up\n"),
+            "{script}"
+        );
+    }
+}
+
+#[test]
+fn a_late_success_lets_the_earlier_verdicts_count() {
+    let broker = queue(&format!("{}1\n0\n", "2\n".repeat(30)), &[]);
+    let said = work(&broker, &["-e", "--retry-after=0s"], "exit $(cat)");
+    assert!(
+        said.err.contains("t-0, offset 0, delivery 1: sh ended with exit code 2; rejected\n"),
+        "{said:?}"
+    );
+    assert!(said.err.ends_with("1 job done, 30 rejected, 1 given up\n"), "{said:?}");
+    assert_eq!((said.code, lag(&broker)), (Some(0), json!(0)));
+}
+
+#[test]
+fn jobs_that_succeed_only_on_their_last_delivery_are_done() {
+    let broker = queue("a\nb\nc\n", &[]);
+    let said = work(&broker, &["-e", "--retry-after=10ms"], "[ $KLAMM_DELIVERY_COUNT = 5 ] && cat");
+    assert_eq!(said.well().lines().count(), 3);
+}
+
+#[test]
+fn small_queues_dead_letters_and_the_flag_let_all_jobs_fail() {
+    for (jobs, flag) in [
+        ("2\n", "-j1"),
+        ("1\n2\n", "-j2"),
+        ("1\n2\n2\n", "--dead-letters=dlq.t"),
+        ("1\n2\n2\n", "--allow-all-failures"),
+    ] {
+        let broker = queue(jobs, &[]);
+        work(&broker, &["-e", "--retry-after=0s", flag], "exit $(cat)").well();
+        assert_eq!(lag(&broker), 0, "{flag}");
+    }
+}
+
+#[test]
+fn the_guard_ends_a_worker_whose_queue_is_longer_than_it_may_lock() {
+    let broker = queue(&"job\n".repeat(150), &[]);
+    broker.ask(&["configs", "set", "group:g", "share.partition.max.record.locks=100"]).well();
+    assert!(work(&broker, &["-e", "--batch=50"], "exit 2").failed(1).contains("100 jobs put back"));
+    assert_eq!(lag(&broker), 150);
+}
+
+#[test]
 fn a_bad_job_in_a_batch_takes_none_of_other_partitions_with_it() {
     let broker = queue("bad\n", &[]);
     broker.ask(&["topics", "alter", "t", "-p", "4"]).well();
@@ -236,7 +312,7 @@ fn delayed_records_come_when_they_are_due_and_only_to_a_topic_that_delays() {
     produce(&broker, "soon\n", &["--delay", "200ms"]).well();
     assert_eq!(work(&broker, &["-c", "1"], TELL).well(), "soon 1\n");
     let said = work(&broker, &["-e"], TELL);
-    assert_eq!((said.code, &*said.out, &*said.err), (Some(0), "", ""));
+    assert_eq!((said.code, &*said.out, &*said.err), (Some(0), "", "0 jobs done, 0 rejected, 0 given up\n"));
     broker.ask(&["configs", "unset", "topic:t", "klamm.delivery.delay.enable"]).well();
     assert!(produce(&broker, "x\n", &["--delay", "1h"]).failed(1).contains("'klamm configs set topic:t"));
 }

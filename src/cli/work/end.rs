@@ -1,4 +1,4 @@
-//! `-e`: whether the group has finished the records that were there at the start.
+//! For `-e`, whether the group has finished the records that were there at the start; for the guard, how many are left.
 //!
 //! An empty fetch does not show that: the partition may be another member's, or its leader still loading. The group's
 //! offsets do.
@@ -13,7 +13,7 @@ use crate::types::TopicPartition;
 /// Between two looks at the offsets.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// Partitions that are not known to be finished, each with its lag, if the cluster tells it.
+/// Partitions that are not known to be finished, each with its lag without delayed records, if the cluster tells it.
 pub(super) type Open = Vec<(TopicPartition, Option<i64>)>;
 
 /// Looks after a pause; brokers that are away get the time of one call.
@@ -24,7 +24,7 @@ pub(super) async fn look(group: Group, ends: BTreeMap<TopicPartition, i64>) -> R
         clock.wait(PAUSE).await;
         let in_flight = group.in_flight().await.unwrap_or_default();
         match group.share_offsets().await {
-            Err(error) if error.is_retriable() && clock.elapsed() < deadline => {}
+            Err(error) if is_passing(&error) && clock.elapsed() < deadline => {}
             offsets => break (in_flight, offsets?),
         }
     };
@@ -38,10 +38,23 @@ pub(super) async fn look(group: Group, ends: BTreeMap<TopicPartition, i64>) -> R
         let is_own =
             |one: &&InFlight| *one.topic == *partition.topic.as_str() && one.partition == partition.partition;
         // Delayed records hold the start offset back.
-        let start = offset.start.max(in_flight.iter().find(is_own).map(|one| one.first_due_offset));
+        let own = in_flight.iter().find(is_own);
+        let start = offset.start.max(own.map(|one| one.first_due_offset));
         if start.is_none_or(|start| start < end) && offset.lag.is_none_or(|lag| lag > 0) {
-            open.push((partition, offset.lag));
+            open.push((partition, offset.lag.map(|lag| lag - own.map_or(0, |one| one.delayed))));
         }
     }
     Ok(open)
+}
+
+/// How many records of the topic are due and not finished, where the cluster tells.
+pub(super) async fn backlog(group: Group, topic: String) -> Option<u64> {
+    let ends = super::setup::ends(group.cluster(), &topic).await.ok()?;
+    let open = look(group, ends).await.ok()?;
+    open.into_iter().map(|(_, lag)| lag.map(|lag| u64::try_from(lag).unwrap_or(0))).sum()
+}
+
+/// Whether another try may get past the error. A broker that has just been replaced may not be known yet.
+fn is_passing(error: &ClientError) -> bool {
+    error.is_retriable() || matches!(error, ClientError::NoSuchBroker(_))
 }

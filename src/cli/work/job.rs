@@ -1,5 +1,6 @@
 //! One run of the command: whether it can be started at all, and what it is told of its records.
 
+use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::io::{self, Read as _};
@@ -32,7 +33,7 @@ pub(super) struct Delivery {
     pub(super) timestamp_ms: i64,
     /// What the command reads.
     pub(super) input: Vec<u8>,
-    pub(super) key_and_headers: Vec<(String, String)>,
+    pub(super) key_and_headers: BTreeMap<String, String>,
 }
 
 /// Starts the command, and gives it the input of `records`.
@@ -55,19 +56,20 @@ pub(super) fn start(args: &Args, records: &mut [Delivery]) -> io::Result<Running
             ("KLAMM_DELIVERY_COUNT", first.count.to_string()),
             ("KLAMM_RECORDS", records.len().to_string()),
         ]);
-        command.envs(first.key_and_headers.iter().cloned());
+        command.envs(&first.key_and_headers);
     }
     let inputs: Vec<Vec<u8>> = records.iter_mut().map(|record| std::mem::take(&mut record.input)).collect();
     Running::spawn(&mut command, inputs.concat())
 }
 
-/// A record's key and headers as variables, such that no record can keep the command from starting.
-pub(super) fn key_and_headers(record: &RecordRef<'_>) -> Vec<(String, String)> {
+/// A record's key and headers as variables, such that no record can keep the command from starting. Of headers that come to
+/// the same variable the last one counts, as with Kafka's `lastHeader`; the others are counted as omitted.
+pub(super) fn key_and_headers(record: &RecordRef<'_>) -> BTreeMap<String, String> {
     let letter =
         |byte: &u8| if byte.is_ascii_alphanumeric() { char::from(byte.to_ascii_uppercase()) } else { '_' };
     let name = |key: &[u8]| HEADER.chars().chain(key.iter().map(letter)).collect::<String>();
     let headers = record.headers.iter().map(|header| (name(header.key), header.value));
-    let (mut variables, mut room, mut omitted) = (Vec::new(), ENVIRONMENT_BYTES_MAX, 0);
+    let (mut variables, mut room, mut omitted) = (BTreeMap::new(), ENVIRONMENT_BYTES_MAX, 0);
     for (name, value) in std::iter::once((KEY.to_owned(), record.key)).chain(headers) {
         let Some(value) = value else { continue };
         let (name, value) = match str::from_utf8(value) {
@@ -77,13 +79,13 @@ pub(super) fn key_and_headers(record: &RecordRef<'_>) -> Vec<(String, String)> {
         match room.checked_sub(name.len() + value.len()) {
             Some(left) => {
                 room = left;
-                variables.push((name, value));
+                omitted += usize::from(variables.insert(name, value).is_some());
             }
             None => omitted += 1,
         }
     }
     if omitted > 0 {
-        variables.push((OMITTED.to_owned(), omitted.to_string()));
+        variables.insert(OMITTED.to_owned(), omitted.to_string());
     }
     variables
 }

@@ -1,10 +1,13 @@
 //! `klamm work`: a topic as a queue of jobs, and any program as the worker.
 //!
-//! `setup` prepares the share group, `worker` is the loop, `job` one run of the command, `end` what `-e` waits for.
+//! `setup` prepares the share group, `worker` is the loop, `job` one run of the command, `end` what `-e` waits for and `tally`
+//! what it prints; `guard` keeps a mistyped command from emptying the queue.
 
 mod end;
+mod guard;
 mod job;
 mod setup;
+mod tally;
 mod worker;
 
 use std::ffi::OsString;
@@ -30,6 +33,10 @@ use worker::Worker;
 /// gives a record up. Rejected and given-up records go to the group's dead letters, if it has any. The command's output is
 /// klamm's; when nobody reads that any more, klamm ends.
 ///
+/// A command that has never succeeded cannot empty the queue. Until one job succeeds, those that would be rejected or given up
+/// stay locked. If none of the jobs within reach succeeds, they go back, and klamm ends with 1. A queue of one or two jobs, a group
+/// with dead letters and --allow-all-failures are exempt.
+///
 /// Start the same line on several machines, and they share the records, in no fixed order. A record stays locked for as long
 /// as its command runs. If a worker or a broker dies, the record is delivered again: each is worked on at least once. The
 /// broker divides a topic's partitions among the workers: with one partition, every worker can take every record.
@@ -39,9 +46,9 @@ use worker::Worker;
 ///
 /// The command finds in its environment KLAMM_GROUP, KLAMM_TOPIC, KLAMM_PARTITION, KLAMM_OFFSET, KLAMM_TIMESTAMP,
 /// KLAMM_DELIVERY_COUNT (from 1), KLAMM_RECORDS, KLAMM_KEY, and each header: trace-id as KLAMM_HEADER_TRACE_ID. What is null is
-/// not set. What is no text stands in base64, with _BASE64 behind its name. Key and headers beyond 64 KiB are left out, and
-/// KLAMM_OMITTED counts them; --json gives them all. With --batch the variables are the first record's, without key and
-/// headers.
+/// not set. What is no text stands in base64, with _BASE64 behind its name. Key and headers beyond 64 KiB are left out, and of
+/// headers that come to the same variable all but the last; KLAMM_OMITTED counts them, and --json gives them all. With --batch the
+/// variables are the first record's, without key and headers.
 ///
 /// GROUP is a share group (Apache Kafka has them from 4.2 on). One that is new begins with the first record there is and reads
 /// committed records only, unless its share.auto.offset.reset and share.isolation.level are set.
@@ -49,8 +56,8 @@ use worker::Worker;
 /// Ctrl-C or SIGTERM lets the commands that run come to their end; a second one ends them, and gives their records back.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Exit codes: 0 done (-e, -c) or told to end, whatever the commands answered; 1 the cluster failed, or the command cannot be \
-started (also: its first two runs end with a shell's 126 or 127); 130 interrupted.
+Exit codes: 0 done (-e, -c) or told to end, also where some jobs failed; 1 the cluster failed, the command cannot be \
+started (also: its first two runs end with a shell's 126 or 127), or it has not succeeded for any job; 130 interrupted.
 
 Examples:
   klamm work mails -g send -- ./send-mail
@@ -90,6 +97,10 @@ pub struct Args {
     #[arg(long, value_name = "TOPIC")]
     dead_letters: Option<String>,
 
+    /// Reject jobs and give them up although the command has not succeeded yet
+    #[arg(long)]
+    allow_all_failures: bool,
+
     /// What stands behind each record; empty: nothing
     #[arg(short = 'D', long, value_name = "DELIMITER", default_value = "\\n", conflicts_with_all = ["format", "json"])]
     delimiter: String,
@@ -106,8 +117,8 @@ pub struct Args {
     #[arg(long, short_alias = 'J')]
     json: bool,
 
-    /// Stop when the records that are there now are finished, but for those that are not due. What other workers have is
-    /// waited for, up to 75 seconds
+    /// Stop when the records that are there now are finished, but for those that are not due, and count them on stderr.
+    /// What other workers have is waited for, up to 75 seconds
     #[arg(short, long)]
     exit: bool,
 

@@ -28,6 +28,8 @@ pub(super) struct Queue {
     pub(super) group: Group,
     /// How often a record is delivered at most, where the cluster tells.
     pub(super) deliveries_max: Option<i16>,
+    /// Jobs that are rejected or given up are copied to a topic.
+    pub(super) has_dead_letters: bool,
     /// With `-e`: where the partitions end that have records.
     pub(super) ends: BTreeMap<TopicPartition, i64>,
 }
@@ -60,9 +62,13 @@ pub(super) async fn prepare(args: &Args, group: &Group, output: &mut Output) -> 
              'klamm groups reset {name} {topic} --to earliest --execute' goes back"
         ));
     }
+    let copies = |own: &Settings| {
+        own.is(COPY_RECORD, "true") && own.value(DEAD_LETTER_TOPIC).is_some_and(|name| !name.is_empty())
+    };
+    let has_dead_letters = args.dead_letters.is_some() || settings.as_ref().is_some_and(copies);
     let deliveries_max = settings.and_then(|own| own.value("share.delivery.count.limit")?.parse().ok());
     let ends = if args.exit { ends(cluster, topic).await? } else { BTreeMap::new() };
-    Ok(Queue { group: group.clone(), deliveries_max, ends })
+    Ok(Queue { group: group.clone(), deliveries_max, has_dead_letters, ends })
 }
 
 /// Lets a new group begin with the first record. True where the group may begin at the end although nobody chose that.
@@ -102,7 +108,8 @@ async fn set_dead_letters(group: &Group, topic: &str, settings: Option<&Settings
     set_for_group(cluster, group.id(), &wanted).await
 }
 
-async fn ends(cluster: &Cluster, topic: &str) -> anyhow::Result<BTreeMap<TopicPartition, i64>> {
+/// Where the partitions end that have records.
+pub(super) async fn ends(cluster: &Cluster, topic: &str) -> anyhow::Result<BTreeMap<TopicPartition, i64>> {
     let (name, known) = (TopicName::new(topic)?, cluster.topic(topic, false).await?);
     let all: Vec<_> =
         known.partitions.iter().map(|one| TopicPartition::new(name.clone(), one.partition)).collect();

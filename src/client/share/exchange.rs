@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::protocol::Str;
 use crate::protocol::messages::share_acknowledge_request::{self as acknowledge, ShareAcknowledgeRequest};
 use crate::protocol::messages::share_fetch_request::{self as fetch, ShareFetchRequest};
 use crate::protocol::messages::share_fetch_response::PartitionData;
+use crate::protocol::{Str, uncounted};
 use crate::types::BrokerId;
 use crate::{BrokerError, ClientError, Cluster, Lane};
 
@@ -28,6 +28,8 @@ pub(super) struct Exchange {
     /// In the order of partitions and offsets. With a fetch: no renewals, and only of its partitions.
     pub(super) acknowledgements: Vec<(Span, Acknowledge)>,
     pub(super) fetch: Option<Fetch>,
+    /// With [`CLOSE`]: the records that are still locked are to use up no delivery.
+    pub(super) is_uncounted: bool,
 }
 
 /// The records that are asked for.
@@ -45,6 +47,8 @@ pub(super) struct Answer {
     /// How long locks last; `None` where the leader renews none.
     pub(super) lock: Option<Duration>,
     pub(super) partitions: BTreeMap<PartitionId, PartitionData>,
+    /// The leader has done as [`Exchange::is_uncounted`] asks.
+    pub(super) is_uncounted: bool,
 }
 
 impl Exchange {
@@ -53,7 +57,7 @@ impl Exchange {
         let connection = cluster.connection(self.leader, Lane::Fetch).await?;
         let (to, timeout) = ((self.leader, &connection), cluster.options().request_timeout);
         let version = connection.version_of::<ShareFetchRequest>(i16::MAX)?;
-        let mut partitions = BTreeMap::new();
+        let (mut partitions, mut is_uncounted) = (BTreeMap::new(), false);
         let (code, message, lock_ms) = if let Some(fetch) = &self.fetch {
             let pending = connection.start(&self.share_fetch(fetch), version, timeout + fetch.wait)?;
             let answer = cluster.answer(to, pending.answer()).await?;
@@ -66,6 +70,7 @@ impl Exchange {
         } else {
             let pending = connection.start(&self.share_acknowledge(), version, timeout)?;
             let answer = cluster.answer(to, pending.answer()).await?;
+            is_uncounted = uncounted::is_in(&answer.unknown_tags);
             for topic in answer.responses {
                 for one in topic.partitions {
                     let data = PartitionData {
@@ -84,7 +89,7 @@ impl Exchange {
             message.as_deref(),
         )?;
         let lock = Duration::from_millis(lock_ms.try_into().unwrap_or(0));
-        Ok(Answer { lock: (version >= RENEWS_FROM).then_some(lock), partitions })
+        Ok(Answer { lock: (version >= RENEWS_FROM).then_some(lock), partitions, is_uncounted })
     }
 
     fn share_fetch(&self, wanted: &Fetch) -> ShareFetchRequest {
@@ -151,7 +156,7 @@ impl Exchange {
             share_session_epoch: self.epoch,
             is_renew_ack: self.acknowledgements.iter().any(|(_, said)| *said == Acknowledge::Renew),
             topics: topics.collect(),
-            ..Default::default()
+            unknown_tags: uncounted::tags(self.is_uncounted),
         }
     }
 }

@@ -46,6 +46,26 @@ struct Lock {
 #[derive(Debug, Default)]
 pub(super) struct Locks(BTreeMap<(PartitionId, i64), Lock>);
 
+/// Accepts and rejects that no leader has confirmed, by partition and first offset, with the last one. Where such a record comes
+/// again, its verdict is repeated instead of its work.
+#[derive(Debug, Default)]
+pub(super) struct Unconfirmed(BTreeMap<(PartitionId, i64), (i64, Acknowledge)>);
+
+impl Unconfirmed {
+    pub(super) fn add(&mut self, span: Span, verdict: Acknowledge) {
+        if matches!(verdict, Acknowledge::Accept | Acknowledge::Reject) {
+            self.0.insert((span.partition, span.first), (span.last, verdict));
+        }
+    }
+
+    /// The verdict on a single record.
+    pub(super) fn of(&self, record: Span) -> Option<Acknowledge> {
+        let before = (record.partition, i64::MIN)..=(record.partition, record.first);
+        let (_, &(last, verdict)) = self.0.range(before).next_back()?;
+        (last >= record.last).then_some(verdict)
+    }
+}
+
 impl Span {
     /// How many offsets these are.
     #[must_use]
@@ -101,6 +121,11 @@ impl Locks {
         self.0.values().any(|lock| lock.leader == leader && lock.owed == Acknowledge::Renew)
     }
 
+    /// Whether a leader has yet to hear a verdict.
+    pub(super) fn has_verdicts(&self) -> bool {
+        self.0.values().any(|lock| lock.owed != Acknowledge::Renew)
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -122,11 +147,13 @@ impl Locks {
     }
 
     /// Forgets all locks of `leader`; returns how many records were accepted or rejected in vain.
-    pub(super) fn lose(&mut self, leader: BrokerId) -> u64 {
+    pub(super) fn lose(&mut self, leader: BrokerId, unconfirmed: &mut Unconfirmed) -> u64 {
         let mut in_vain = 0;
         self.0.retain(|&(partition, first), lock| {
             if lock.leader == leader && matches!(lock.owed, Acknowledge::Accept | Acknowledge::Reject) {
-                in_vain += Span { partition, first, last: lock.last }.count();
+                let span = Span { partition, first, last: lock.last };
+                in_vain += span.count();
+                unconfirmed.add(span, lock.owed);
             }
             lock.leader != leader
         });
@@ -210,7 +237,9 @@ mod tests {
         let mut locks = ten();
         locks.acquire(span(8, 11), BrokerId(2), LATER);
         locks.decide(span(0, 11), Accept);
-        assert_eq!(locks.lose(LEADER), 8);
+        let mut unconfirmed = Unconfirmed::default();
+        assert_eq!(locks.lose(LEADER, &mut unconfirmed), 8);
+        assert_eq!([7, 8].map(|offset| unconfirmed.of(span(offset, offset))), [Some(Accept), None]);
         assert_eq!(locks.due(BrokerId(2), NOW), [(span(8, 11), Accept)]);
     }
 }

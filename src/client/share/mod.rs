@@ -2,7 +2,8 @@
 //!
 //! Every delivery counts against a record's limit, so that nothing is fetched ahead: the caller says how many records it
 //! has room for. Each leader has one session, with one request at a time (`sessions`). A session that ends takes its
-//! locks along, and their records are delivered again. Brokers that are away are waited for without end.
+//! locks along, and their records are delivered again; those that this member has finished only get their verdict again. Brokers
+//! that are away are waited for without end.
 
 mod acquired;
 mod exchange;
@@ -28,7 +29,7 @@ pub use offsets::{ShareOffset, ShareOffsets};
 
 use acquired::Each;
 use exchange::{Answer, CLOSE, Exchange, OPEN};
-use locks::Locks;
+use locks::{Locks, Unconfirmed};
 use member::{JOIN, LEAVE, Member};
 use sessions::Session;
 
@@ -70,6 +71,7 @@ pub struct ShareConsumer {
     names: BTreeMap<Uuid, Arc<str>>,
     sessions: BTreeMap<BrokerId, Session>,
     locks: Locks,
+    unconfirmed: Unconfirmed,
     running: JoinSet<Done>,
     /// When the next request of its kind may leave; `Duration::MAX` while one is under way.
     heartbeat_at: Duration,
@@ -78,6 +80,10 @@ pub struct ShareConsumer {
     is_stale: bool,
     /// Since when the member has had the same partitions, no record and no trouble.
     idle_since: Duration,
+    /// The same without regard to the records that it has locked.
+    drained_since: Duration,
+    /// See [`ShareConsumer::close_uncounted`].
+    leaves_uncounted: bool,
     /// The troubles since records came last: each is told once.
     told: BTreeSet<String>,
     events: VecDeque<ShareEvent>,
@@ -105,11 +111,14 @@ impl ShareConsumer {
             names: BTreeMap::new(),
             sessions: BTreeMap::new(),
             locks: Locks::default(),
+            unconfirmed: Unconfirmed::default(),
             running: JoinSet::new(),
             heartbeat_at: Duration::ZERO,
             metadata_at: Duration::ZERO,
             is_stale: false,
             idle_since: Duration::MAX,
+            drained_since: Duration::MAX,
+            leaves_uncounted: false,
             told: BTreeSet::new(),
             events: VecDeque::new(),
             reading: Reading::default(),
@@ -144,7 +153,15 @@ impl ShareConsumer {
     /// # Errors
     /// The batch that cannot be read, with the offset it begins at.
     pub fn read(&mut self, acquired: &Acquired, each: Each<'_>) -> Result<(), (i64, BatchError)> {
-        for (span, verdict) in acquired.read(&mut self.reading, each)? {
+        let mut repeated = Vec::new();
+        let missing = acquired.read(&mut self.reading, &mut |batch, record, span, count| match self
+            .unconfirmed
+            .of(span)
+        {
+            Some(verdict) => repeated.push((span, verdict)),
+            None => each(batch, record, span, count),
+        })?;
+        for (span, verdict) in missing.into_iter().chain(repeated) {
             self.locks.decide(span, verdict);
         }
         Ok(())
@@ -163,6 +180,13 @@ impl ShareConsumer {
         self.clock.elapsed().saturating_sub(self.idle_since)
     }
 
+    /// For how long all leaders have answered this member's fetches without a record, whatever it has locked.
+    #[must_use]
+    pub fn drained_for(&self) -> Duration {
+        let leading = self.sessions.values().filter(|session| !session.led.is_empty());
+        leading.map(|session| session.fetched_at.saturating_sub(self.drained_since)).min().unwrap_or_default()
+    }
+
     /// Whether the member fetches from this partition.
     #[must_use]
     pub fn is_assigned(&self, topic: &str, partition: i32) -> bool {
@@ -174,28 +198,60 @@ impl ShareConsumer {
     /// Delivers the verdicts, releases all other records, and leaves the group. Returns what is left to tell of
     /// [`ShareEvent::Unconfirmed`].
     pub async fn close(mut self) -> Vec<String> {
+        self.leave().await;
+        self.left_to_tell()
+    }
+
+    /// The same, but the records without a verdict use up no delivery. The flag says whether all leaders have confirmed that:
+    /// Apache Kafka counts the delivery, and gives a record up that was on its last one.
+    pub async fn close_uncounted(mut self) -> (Vec<String>, bool) {
+        self.leaves_uncounted = true;
+        let is_confirmed = self.leave().await;
+        (self.left_to_tell(), is_confirmed)
+    }
+
+    /// True where every session was closed without counting a delivery.
+    async fn leave(&mut self) -> bool {
         let cluster = self.member.group.cluster().clone();
         let deadline = self.clock.elapsed() + cluster.options().request_timeout;
-        while !self.locks.is_empty() || self.sessions.values().any(|session| session.asked.is_some()) {
-            self.locks.release_rest();
-            if self.clock.elapsed() >= deadline || self.step(0).await.is_err() {
+        loop {
+            if !self.leaves_uncounted {
+                self.locks.release_rest();
+            }
+            let is_asking = self.sessions.values().any(|session| session.asked.is_some());
+            if !(is_asking || self.locks.has_verdicts()) || self.clock.elapsed() >= deadline {
+                break;
+            }
+            if self.step(0).await.is_err() {
                 break;
             }
         }
         self.running.shutdown().await;
+        let mut counting = 0;
         for (leader, session) in std::mem::take(&mut self.sessions) {
             self.lose_locks(leader);
             if session.epoch != OPEN {
                 self.start(leader, CLOSE, Vec::new(), None);
+                counting += 1;
             }
         }
         self.member.epoch = LEAVE;
         self.start_heartbeat();
+        let answers = async {
+            while let Some(done) = self.running.join_next().await {
+                let is_confirmed = matches!(done, Ok(Done::Exchange(_, Ok(answer))) if answer.is_uncounted);
+                counting -= usize::from(is_confirmed);
+            }
+        };
         // Whoever does not hear the farewell finds out by a timeout.
         tokio::select! {
-            () = async { while self.running.join_next().await.is_some() {} } => {}
+            () = answers => {}
             () = self.clock.wait(cluster.options().patience) => {}
         }
+        counting == 0
+    }
+
+    fn left_to_tell(self) -> Vec<String> {
         let unconfirmed = |event| match event {
             ShareEvent::Unconfirmed(why) => Some(why),
             _ => None,
@@ -206,8 +262,12 @@ impl ShareConsumer {
     /// Sends what is due, and takes one answer if one comes soon.
     async fn step(&mut self, wanted: usize) -> Result<(), ClientError> {
         let now = self.clock.elapsed();
-        if self.is_stale || self.member.assigned.is_empty() || !self.locks.is_empty() {
+        let is_unsettled = self.is_stale || self.member.assigned.is_empty();
+        if is_unsettled || !self.locks.is_empty() {
             self.idle_since = now;
+        }
+        if is_unsettled || wanted == 0 {
+            self.drained_since = now;
         }
         if now >= self.heartbeat_at {
             self.start_heartbeat();
@@ -279,6 +339,8 @@ impl ShareConsumer {
         self.is_stale = true;
         match error.code() {
             Some(code) if has_moved(code) => {}
+            // Kafka calls it retriable, but a damaged segment does not heal.
+            Some(ErrorCode::CorruptMessage) => return Err(error),
             Some(ErrorCode::UnknownServerError | ErrorCode::UnknownMemberId) => self.tell(error.to_string()),
             _ if error.is_retriable() || matches!(error, ClientError::NoSuchBroker(_)) => {
                 self.tell(format!("{error}; trying again"));

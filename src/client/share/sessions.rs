@@ -11,7 +11,7 @@ use crate::protocol::ErrorCode;
 use crate::types::BrokerId;
 use crate::{BrokerError, ClientError};
 
-use super::exchange::{Answer, Exchange, Fetch, OPEN};
+use super::exchange::{Answer, CLOSE, Exchange, Fetch, OPEN};
 use super::locks::{Acknowledge, PartitionId, Span};
 use super::{AcquireMode, Acquired, Done, ShareConsumer, ShareEvent, TICK, has_moved};
 
@@ -29,7 +29,7 @@ pub(super) struct Session {
     /// How many records the request asks for that is under way.
     pub(super) asked: Option<usize>,
     /// When the last fetch ended, and whether it brought records.
-    fetched_at: Duration,
+    pub(super) fetched_at: Duration,
     has_records: bool,
     /// Fetches that have failed in a row.
     failures: u32,
@@ -105,7 +105,8 @@ impl ShareConsumer {
         fetch: Option<Fetch>,
     ) {
         let (group, member) = (self.member.group.id().into(), self.member.id.clone());
-        let exchange = Exchange { leader, group, member, epoch, acknowledgements, fetch };
+        let is_uncounted = epoch == CLOSE && self.leaves_uncounted;
+        let exchange = Exchange { leader, group, member, epoch, acknowledgements, fetch, is_uncounted };
         let cluster = self.member.group.cluster().clone();
         self.running.spawn(async move {
             let answer = exchange.send(&cluster).await;
@@ -134,6 +135,7 @@ impl ShareConsumer {
                 if session.has_records || errors.is_empty() { 0 } else { session.failures + 1 };
         }
         if !acquired.is_empty() {
+            self.drained_since = now;
             for (span, _) in acquired.iter().flat_map(|one| &one.spans) {
                 self.locks.acquire(*span, exchange.leader, renew_at);
             }
@@ -195,17 +197,21 @@ impl ShareConsumer {
     }
 
     pub(super) fn lose_locks(&mut self, leader: BrokerId) {
-        let in_vain = self.locks.lose(leader);
+        let in_vain = self.locks.lose(leader, &mut self.unconfirmed);
         if in_vain > 0 {
-            let why = format!(
-                "broker {leader} has not answered for {in_vain} finished record(s): they may come again"
-            );
+            let why = match in_vain {
+                1 => format!("broker {leader} has not answered for a finished record: it may come again"),
+                _ => format!(
+                    "broker {leader} has not answered for {in_vain} finished records: they may come again"
+                ),
+            };
             self.events.push_back(ShareEvent::Unconfirmed(why));
         }
     }
 
     /// Tells of an acknowledgement that does not count. Records that were to be released come again anyway.
     pub(super) fn say_in_vain(&mut self, (span, said): (Span, Acknowledge), why: &str) {
+        self.unconfirmed.add(span, said);
         let to = if span.last > span.first { format!(" to {}", span.last) } else { String::new() };
         let place = format!("{}, offset {}{to}", self.name_of(span.partition), span.first);
         self.events.push_back(match said {

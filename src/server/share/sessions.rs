@@ -76,6 +76,8 @@ pub struct Turn {
     pub settings: DeliverySettings,
     /// How many fetches the session had before.
     pub fetches: usize,
+    /// Where the request closes the session, the member's records use up no delivery.
+    pub is_uncounted: bool,
     turns: watch::Receiver<()>,
 }
 
@@ -158,6 +160,7 @@ impl Shares {
             member: member.into(),
             settings,
             fetches: session.fetches,
+            is_uncounted: false,
             turns: session.turns.subscribe(),
         })
     }
@@ -196,7 +199,7 @@ impl Shares {
         let mut groups = self.groups.lock();
         let mut slots = Vec::new();
         if let Some(group) = groups.get_mut(&turn.group) {
-            group.end_session(node, &turn.member, &turn.settings);
+            group.end_session(node, &turn.member, &turn.settings, turn.is_uncounted);
             slots.extend(group.slots.values().cloned());
         }
         self.sweep(&mut groups);
@@ -294,9 +297,9 @@ impl Shares {
 }
 
 impl Group {
-    fn end_session(&mut self, node: &Node, member: &str, settings: &DeliverySettings) {
+    fn end_session(&mut self, node: &Node, member: &str, settings: &DeliverySettings, is_uncounted: bool) {
         self.sessions.remove(member);
-        self.slots.values().for_each(|slot| slot.release(node, member, settings));
+        self.slots.values().for_each(|slot| slot.release(node, member, settings, is_uncounted));
     }
 }
 
@@ -308,7 +311,7 @@ impl Drop for ShareConnection {
         for (id, group) in groups.iter_mut() {
             let orphans = group.sessions.iter().filter(|(_, session)| session.connection.strong_count() == 0);
             for member in orphans.map(|(member, _)| Arc::clone(member)).collect::<Vec<_>>() {
-                group.end_session(&node, &member, &node.delivery_settings(id));
+                group.end_session(&node, &member, &node.delivery_settings(id), false);
             }
         }
         node.shares.sweep(&mut groups);

@@ -165,10 +165,12 @@ impl ShareSlot {
     }
 
     /// Takes back what a member holds.
-    pub(super) fn release(&self, node: &Node, member: &str, settings: &DeliverySettings) {
+    pub(super) fn release(&self, node: &Node, member: &str, settings: &DeliverySettings, is_uncounted: bool) {
         let mut held = self.lock();
-        if let Some(share) = &mut held.share {
-            share.release_member(member, self.terms(node, settings));
+        match &mut held.share {
+            Some(share) if is_uncounted => share.release_member_uncounted(member),
+            Some(share) => share.release_member(member, self.terms(node, settings)),
+            None => {}
         }
         held.may_be_unused = true;
         self.work.notify_one();

@@ -140,6 +140,13 @@ impl SharePartition {
         }
     }
 
+    /// Takes back all that a member holds, as if it had not been delivered. The stored counts do not have that delivery yet.
+    pub fn release_member_uncounted(&mut self, member: &str) {
+        for run in self.window.take_where(|run| run.is_held_by(member)) {
+            self.change(Run { delivery_count: run.delivery_count - 1, ..run }, State::Available);
+        }
+    }
+
     /// The records that the share coordinator knows to be on their way to the dead letters. Ask between two writes.
     #[must_use]
     pub fn dead_letters(&self) -> Vec<DeadLetters> {

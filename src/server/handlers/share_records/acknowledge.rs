@@ -13,8 +13,8 @@ use crate::protocol::messages::share_acknowledge_request::ShareAcknowledgeReques
 use crate::protocol::messages::share_acknowledge_response::{
     LeaderIdAndEpoch, NodeEndpoint, PartitionData, ShareAcknowledgeResponse, ShareAcknowledgeTopicResponse,
 };
-use crate::protocol::{DecodeError, ErrorCode};
-use crate::share::{OPENING_EPOCH, Turn};
+use crate::protocol::{DecodeError, ErrorCode, uncounted};
+use crate::share::{CLOSING_EPOCH, OPENING_EPOCH, Turn};
 
 /// Takes acknowledgements, and answers when they are safe.
 ///
@@ -47,7 +47,10 @@ fn begin(node: &Node, call: &Call, request: &ShareAcknowledgeRequest) -> Result<
     if request.share_session_epoch == OPENING_EPOCH {
         return Err(Failure::new(ErrorCode::InvalidShareSessionEpoch, "only a ShareFetch opens a session"));
     }
-    node.shares.turn(node, who, request.share_session_epoch)
+    let mut turn = node.shares.turn(node, who, request.share_session_epoch)?;
+    turn.is_uncounted =
+        request.share_session_epoch == CLOSING_EPOCH && uncounted::is_in(&request.unknown_tags);
+    Ok(turn)
 }
 
 fn said_in(request: &ShareAcknowledgeRequest) -> Vec<Said> {
@@ -94,5 +97,12 @@ fn response(node: &Node, call: &Call, turn: &Turn, outcomes: Outcomes) -> ShareA
         NodeEndpoint { node_id, host, port, rack, ..Default::default() }
     });
     let acquisition_lock_timeout_ms = turn.settings.lock_duration_ms;
-    ShareAcknowledgeResponse { acquisition_lock_timeout_ms, responses, node_endpoints, ..Default::default() }
+    let unknown_tags = uncounted::tags(turn.is_uncounted);
+    ShareAcknowledgeResponse {
+        unknown_tags,
+        acquisition_lock_timeout_ms,
+        responses,
+        node_endpoints,
+        ..Default::default()
+    }
 }

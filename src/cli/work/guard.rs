@@ -1,0 +1,194 @@
+//! Keeps a command that has never succeeded from emptying the queue.
+//!
+//! Until a job succeeds, one that would be rejected or given up stays locked instead. The first success shows that the command
+//! works, and the verdicts are sent. Where none comes, the jobs go back without using up a delivery, so that the same line may be
+//! run any number of times. One or two failed jobs say too little about the command, and are given up.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use anyhow::Context as _;
+
+use crate::client::{Acknowledge, BrokerError, Group, Span};
+use crate::types::{TopicName, TopicPartition, plural};
+
+/// A queue of so many jobs may fail as a whole.
+const SMALL_QUEUE_JOBS: u64 = 2;
+/// Kafka's default of `share.delivery.count.limit`, for a worker that may not look at its group's settings.
+const DELIVERIES_MAX_DEFAULT: i16 = 5;
+/// After so long without a record, the rest of the queue is out of this worker's reach: other members have it, or it lies beyond
+/// `share.partition.max.record.locks`.
+const DRAINED_AFTER: Duration = Duration::from_secs(3);
+
+/// What becomes of the jobs of one run of the command.
+pub(super) struct Verdict {
+    /// With the delivery count of each.
+    pub(super) jobs: Vec<(Span, i16)>,
+    pub(super) acknowledge: Acknowledge,
+    /// Where the command has failed: the place and how it ended.
+    pub(super) failure: Option<String>,
+}
+
+/// What to do about the jobs that are held.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Decision {
+    /// Another job may still succeed.
+    Wait,
+    /// The queue is small: send the verdicts.
+    GiveUp,
+    /// End the worker, and put the jobs back.
+    Stop,
+}
+
+/// The state of a worker whose command has not succeeded yet.
+pub(super) struct Guard {
+    deliveries_max: i16,
+    held: Vec<Verdict>,
+    held_jobs: u64,
+    /// Jobs that were given up because the queue was small.
+    given_up: u64,
+}
+
+impl Guard {
+    pub(super) fn new(deliveries_max: Option<i16>) -> Self {
+        let deliveries_max = deliveries_max.unwrap_or(DELIVERIES_MAX_DEFAULT);
+        Self { deliveries_max, held: Vec::new(), held_jobs: 0, given_up: 0 }
+    }
+
+    /// Whether a job with this delivery count is lost when it is released.
+    pub(super) fn is_last(&self, count: i16) -> bool {
+        count >= self.deliveries_max
+    }
+
+    pub(super) fn hold(&mut self, verdict: Verdict) {
+        self.held_jobs += verdict.jobs.len() as u64;
+        self.held.push(verdict);
+    }
+
+    pub(super) fn is_holding(&self) -> bool {
+        self.held_jobs > 0
+    }
+
+    /// Whether more jobs have failed than a small queue has.
+    pub(super) fn has_many(&self) -> bool {
+        self.given_up + self.held_jobs > SMALL_QUEUE_JOBS
+    }
+
+    /// Hands out the verdicts, which are to be sent.
+    pub(super) fn take(&mut self) -> Vec<Verdict> {
+        self.given_up += std::mem::take(&mut self.held_jobs);
+        std::mem::take(&mut self.held)
+    }
+
+    /// Whether the queue is small, with `backlog` unfinished jobs, the held ones among them.
+    pub(super) fn is_small(&self, backlog: u64) -> bool {
+        self.given_up + self.held_jobs.max(backlog) <= SMALL_QUEUE_JOBS
+    }
+
+    /// For a worker that has nothing else to do, and has got no record for `drained_for`. With few failures it waits up to
+    /// `others_wait` for other members to finish the rest.
+    pub(super) fn decide(
+        &self,
+        backlog: Option<u64>,
+        drained_for: Duration,
+        others_wait: Duration,
+    ) -> Decision {
+        let is_all_held = backlog.is_some_and(|backlog| backlog <= self.held_jobs);
+        if !is_all_held && drained_for < DRAINED_AFTER {
+            Decision::Wait
+        } else if self.is_small(backlog.unwrap_or(0)) {
+            Decision::GiveUp
+        } else if self.has_many() || drained_for >= others_wait {
+            Decision::Stop
+        } else {
+            Decision::Wait
+        }
+    }
+
+    /// Why the worker ends.
+    pub(super) fn complaint(&self, program: &str) -> String {
+        let first = self.held.iter().find_map(|verdict| verdict.failure.as_deref());
+        let first = first.map(|failure| format!(" ({failure})")).unwrap_or_default();
+        let jobs = plural(self.held_jobs, "job");
+        format!(
+            "{program} has not succeeded for any job{first}; {jobs} put back instead of given up. Check the command; if the jobs are at fault, \
+             '--allow-all-failures' gives them up"
+        )
+    }
+
+    /// For brokers that count every delivery: resets the group to the first held job of each partition in which a job was on its
+    /// last one. True where there was such a partition. Jobs behind it that were finished earlier come again, too.
+    pub(super) async fn restore(&self, group: &Group, topic: &str) -> anyhow::Result<bool> {
+        let mut partitions: BTreeMap<i32, (i64, bool)> = BTreeMap::new();
+        for (span, count) in self.held.iter().flat_map(|verdict| &verdict.jobs) {
+            let (first, is_lost) = partitions.entry(span.partition.1).or_insert((span.first, false));
+            (*first, *is_lost) = (span.first.min(*first), *is_lost || self.is_last(*count));
+        }
+        partitions.retain(|_, (_, is_lost)| *is_lost);
+        if partitions.is_empty() {
+            return Ok(false);
+        }
+        let name = TopicName::new(topic)?;
+        let mut starts: Vec<_> = partitions
+            .into_iter()
+            .map(|(number, (first, _))| (TopicPartition::new(name.clone(), number), first))
+            .collect();
+        let places: Vec<_> =
+            starts.iter().map(|(partition, first)| format!("{partition} from offset {first}")).collect();
+        let reset = async {
+            // An unfinished job may stand before the held ones.
+            let offsets = group.share_offsets().await?;
+            for (partition, first) in &mut starts {
+                let start = offsets.get(partition).and_then(|offset| offset.as_ref().ok()?.start);
+                *first = start.map_or(*first, |start| start.min(*first));
+            }
+            for (partition, code) in group.alter_share_offsets(&starts).await? {
+                BrokerError::check(code.code(), || partition.to_string(), None)?;
+            }
+            anyhow::Ok(true)
+        };
+        reset.await.with_context(|| {
+            format!(
+                "the brokers have given up jobs on their last delivery ({}); when the group has no members, 'klamm groups \
+                 reset {}' brings them back",
+                places.join(", "),
+                group.id()
+            )
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn holding(jobs: i64) -> Guard {
+        let mut guard = Guard::new(None);
+        let job = |offset| (Span { partition: Default::default(), first: offset, last: offset }, 1);
+        guard.hold(Verdict {
+            jobs: (0..jobs).map(job).collect(),
+            acknowledge: Acknowledge::Reject,
+            failure: None,
+        });
+        guard
+    }
+
+    #[test]
+    fn the_worker_stops_only_when_no_other_job_can_succeed() {
+        for (held, backlog, drained_seconds, decision) in [
+            (3, Some(20), 0, Decision::Wait),
+            (20, Some(20), 0, Decision::Stop),
+            (2_000, Some(5_000), 3, Decision::Stop),
+            (3, None, 0, Decision::Wait),
+            (3, None, 3, Decision::Stop),
+            (2, Some(2), 0, Decision::GiveUp),
+            (1, Some(2), 0, Decision::Wait),
+            (1, Some(20), 3, Decision::Wait),
+            (1, Some(20), 75, Decision::Stop),
+        ] {
+            let found =
+                holding(held).decide(backlog, Duration::from_secs(drained_seconds), Duration::from_secs(75));
+            assert_eq!(found, decision, "{held} of {backlog:?} after {drained_seconds} s");
+        }
+    }
+}

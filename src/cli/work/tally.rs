@@ -1,0 +1,46 @@
+//! The count that `-e` prints at the end.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use crate::client::{Acknowledge, Span};
+use crate::types::plural;
+
+/// What has become of the jobs that this worker was given.
+#[derive(Default)]
+pub(super) struct Tally {
+    done: u64,
+    rejected: u64,
+    given_up: u64,
+    /// A job counts once, however often it is delivered.
+    unfinished: BTreeSet<Span>,
+}
+
+impl Tally {
+    pub(super) fn start(&mut self, job: Span) {
+        self.unfinished.insert(job);
+    }
+
+    /// Counts a verdict; a release ends a job where it `is_last` delivery.
+    pub(super) fn add(&mut self, job: Span, verdict: Acknowledge, is_last: bool) {
+        let count = match verdict {
+            Acknowledge::Accept => &mut self.done,
+            Acknowledge::Reject => &mut self.rejected,
+            _ if is_last => &mut self.given_up,
+            _ => return,
+        };
+        *count += 1;
+        self.unfinished.remove(&job);
+    }
+}
+
+impl fmt::Display for Tally {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { done, rejected, given_up, unfinished } = self;
+        write!(f, "{} done, {rejected} rejected, {given_up} given up", plural(*done, "job"))?;
+        match unfinished.len() {
+            0 => Ok(()),
+            count => write!(f, ", {count} given back"),
+        }
+    }
+}
