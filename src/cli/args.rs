@@ -11,7 +11,7 @@ use clap::{Arg, Command};
 
 use crate::client::{Backoff, Bootstrap, ClientConfig, ClientOptions, Cluster};
 use crate::config::properties;
-use crate::directory::Directory;
+use crate::directory::require_log_directory;
 use crate::embedded::Embedded;
 use crate::exit::{Exit, bad_file, block_on, usage};
 use crate::observe::printable;
@@ -241,7 +241,7 @@ impl Connection {
         F: AsyncFnOnce(Cluster, &mut Output) -> anyhow::Result<Exit>,
     {
         if let Target::Dir(dir) = self.target()? {
-            Directory::open(&dir)?;
+            require_log_directory(&dir)?;
         }
         self.for_writing(output, work)
     }

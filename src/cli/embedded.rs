@@ -19,6 +19,7 @@ use anyhow::bail;
 use tokio::sync::Mutex;
 
 use crate::client::{Bootstrap, Dial, Dialed};
+use crate::directory::{refuse_partition_folder, require_log_directory};
 use crate::observe;
 use crate::storage::checkpoint::{LOCK_FILE, META_PROPERTIES_FILE};
 use crate::types::Boxed;
@@ -47,8 +48,9 @@ impl Embedded {
     /// # Errors
     /// Where the directory cannot be used, or its holder is silent for `timeout`.
     pub async fn start(dir: &Path, timeout: Duration) -> anyhow::Result<Self> {
+        prepare(dir)?;
         let embedded = Self::new(dir, timeout, None);
-        embedded.access.connect().await?;
+        embedded.access.connect(Broker::start).await?;
         Ok(embedded)
     }
 
@@ -57,15 +59,13 @@ impl Embedded {
     /// # Errors
     /// As [`Embedded::start`], and where another broker serves the directory.
     pub async fn listening(dir: &Path, timeout: Duration) -> anyhow::Result<(Self, String)> {
+        prepare(dir)?;
         let mut broker = Broker::listening(dir, timeout)?;
         let address = broker.address().await?;
         Ok((Self::new(dir, timeout, Some(broker)), address))
     }
 
     fn new(dir: &Path, timeout: Duration, own: Option<Broker>) -> Self {
-        // A command says by itself that the disk is full.
-        observe::log_to_stderr("warn,klamm_storage::room=off");
-        warn_of_other_files(dir);
         let (other, is_stopped) = (HolderClient::new(dir, timeout), AtomicBool::new(false));
         Self { access: Arc::new(Access { dir: dir.to_owned(), own: Mutex::new(own), other, is_stopped }) }
     }
@@ -94,7 +94,7 @@ impl Embedded {
                 return Ok(());
             }
             // A holder that was killed has left acknowledged records in the page cache.
-            *own = Some(Broker::start(dir)?);
+            *own = Some(take_over(dir)?);
         }
     }
 }
@@ -110,7 +110,8 @@ impl Drop for Embedded {
 }
 
 impl Access {
-    async fn connect(&self) -> anyhow::Result<Dialed> {
+    /// A connection to the broker, wherever it is; `start` starts it where there is none.
+    async fn connect(&self, start: fn(&Path) -> anyhow::Result<Broker>) -> anyhow::Result<Dialed> {
         let mut own = self.own.lock().await;
         loop {
             if self.is_stopped.load(Ordering::Relaxed) {
@@ -125,14 +126,16 @@ impl Access {
             if let Some(stream) = self.other.ask(Request::Connect).await? {
                 return Ok(Dialed { stream, unresponsive: self.other.unresponsive() });
             }
-            *own = Some(Broker::start(&self.dir)?);
+            *own = Some(start(&self.dir)?);
         }
     }
 }
 
 impl Dial for Access {
     fn dial(&self) -> Boxed<'_, io::Result<Dialed>> {
-        Box::pin(async { self.connect().await.map_err(|error| io::Error::other(crate::in_one_line(&error))) })
+        Box::pin(async {
+            self.connect(take_over).await.map_err(|error| io::Error::other(crate::in_one_line(&error)))
+        })
     }
 
     fn has_successors(&self) -> bool {
@@ -140,8 +143,31 @@ impl Dial for Access {
     }
 }
 
+fn prepare(dir: &Path) -> anyhow::Result<()> {
+    // A command says by itself that the disk is full.
+    observe::log_to_stderr("warn,klamm_storage::room=off");
+    check_place(dir)
+}
+
+/// Starts the broker in the place of one that has gone. A directory that was removed meanwhile is not made anew: what has been
+/// acknowledged is not in it.
+fn take_over(dir: &Path) -> anyhow::Result<Broker> {
+    require_log_directory(dir)?;
+    Broker::start(dir)
+}
+
+/// Looks at what `-d` names before anything is written there.
+///
+/// # Errors
+/// It is the folder of a partition.
+pub(crate) fn check_place(dir: &Path) -> anyhow::Result<()> {
+    refuse_partition_folder(dir)?;
+    warn_of_other_files(dir);
+    Ok(())
+}
+
 /// Warns where a log directory is about to be made among files that are not its own: `-d .` is easily typed.
-pub(crate) fn warn_of_other_files(dir: &Path) {
+fn warn_of_other_files(dir: &Path) {
     let Ok(entries) = dir.read_dir() else { return };
     let mut others = entries.flatten().map(|entry| entry.file_name().to_string_lossy().into_owned());
     // Another command may be formatting it just now.

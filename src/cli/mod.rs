@@ -217,8 +217,9 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     if let Err(error) = output.flush_all() {
         outcome = outcome.and(Err(error.into()));
     }
+    observe::report_suppressed_lines();
     match outcome {
-        Ok(exit) => exit.into(),
+        Ok(exit) => directory::with_findings(exit).into(),
         Err(error) => judge(&error, &matches, &mut output),
     }
 }
@@ -245,7 +246,7 @@ fn judge(error: &anyhow::Error, matches: &ArgMatches, output: &mut Output) -> Ex
         return print_clap(as_clap_error(matches, message));
     }
     if let Some(exit) = error.downcast_ref::<Exit>() {
-        return (*exit).into();
+        return directory::with_findings(*exit).into();
     }
     output.error(in_one_line(error));
     if error.is::<BadFile>() { Exit::Usage.into() } else { Exit::Failed.into() }

@@ -10,7 +10,7 @@
 //!   node.pem                this node's key and certificate
 //! ```
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
@@ -25,6 +25,7 @@ use super::start::host_name;
 use crate::config::{BrokerConfig, ClientAuth, ListenAddress, ListenerTls, NODES, OwnCertificates, Source};
 use crate::net::tls::{Authority, TlsError};
 use crate::security::Secret;
+use crate::storage::disk::open_keeping_owner;
 use crate::types::{Clock as _, SystemClock};
 
 /// Whom the certificate of clients names. Nobody gives it rights.
@@ -202,7 +203,9 @@ fn addresses_of_machine() -> Vec<IpAddr> {
 
 /// A new file, readable as `mode` says from its first byte on.
 fn write(path: &Path, text: &str, mode: u32) -> io::Result<()> {
-    let mut file: File = OpenOptions::new().write(true).create(true).truncate(true).mode(mode).open(path)?;
+    let mut options = OpenOptions::new();
+    options.write(true).truncate(true).mode(mode);
+    let mut file = open_keeping_owner(options, path)?;
     file.set_permissions(fs::Permissions::from_mode(mode))?;
     file.write_all(text.as_bytes())?;
     file.sync_all()

@@ -34,6 +34,7 @@ use lock::Locks;
 pub use super::disk_stats::{DiskStats, FileKind, KindStats};
 pub use super::region::Region;
 pub use lock::{DiskLock, LockError, LockFile, LockState, OnLock, Reservation};
+pub use owner::open_keeping_owner;
 
 /// How a file is opened. All may read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

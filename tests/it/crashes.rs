@@ -177,7 +177,7 @@ async fn what_was_acknowledged_is_there_after_kill_9_in_order_and_once() {
 }
 
 #[tokio::test]
-async fn a_clean_restart_reads_nothing_of_the_logs() {
+async fn a_clean_restart_reads_only_the_ends_of_the_logs() {
     let mut broker = TestBroker::start().await;
     let mut client = broker.connect();
     client.create_topic("t", 4, &[]).await;
@@ -188,7 +188,7 @@ async fn a_clean_restart_reads_nothing_of_the_logs() {
     }
     broker.restart().await;
     let read = broker.disk.stats().of(FileKind::Log).bytes_read.load(std::sync::atomic::Ordering::Relaxed);
-    assert_eq!(read, 0, "bytes of .log files");
+    assert!(read <= 4 * 16_384, "{read} of 400,000 bytes of .log files");
     assert_eq!(broker.connect().read_all("t", 3).await.len(), 50);
 }
 

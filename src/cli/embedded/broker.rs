@@ -183,7 +183,7 @@ fn refused(dir: &Path, error: StartError) -> Started {
     }
     match error {
         // They name the directory themselves.
-        StartError::Directory(error) => Err(error.into()),
+        StartError::Directory(_) | StartError::Incomplete(_) => Err(error.into()),
         error => Err(anyhow::Error::from(error).context(dir.display().to_string())),
     }
 }

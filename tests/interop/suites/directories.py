@@ -5,6 +5,7 @@ import subprocess
 from pathlib import Path
 
 from harness import CODECS, KAFKA, ROOT, KafkaBroker, KlammBroker, Mismatch, expect, expect_in, free_ports, klamm_out, run_klamm
+from harness import klamm as program
 from suites.clients import fingerprint, record, records_for
 
 CLEAN = ROOT / "testdata/kafka/clean"
@@ -19,6 +20,7 @@ def refused_while_kafka_runs(world):
         said = (out + err).decode()
         expect(f"klamm {args[0]}: exit code", code, 1)
         expect_in(f"klamm {args[0]} says why", "in use by another broker", said)
+    expect_in("klamm produce says where Kafka listens", f"use -b {kafka.bootstrap}", said)
     world.client("confluent", kafka.bootstrap).admin(topic="still-alive")
 
 
@@ -228,6 +230,24 @@ def klamm_to_kafka(world):
     klamm.stop()
 
 
+def left_by_a_killed_command(world):
+    """What commands wrote through each other, and the socket that the killed one has left, do not disturb Kafka."""
+    folder = world.folder / "shared-by-commands"
+    line = [program(), "produce", "shared", "--report", "-d", folder / "1"]
+    with subprocess.Popen(line, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0) as holder:
+        try:
+            holder.stdin.write(b"first\n")
+            holder.stdout.readline()
+            klamm_out("produce", "shared", "-d", folder / "1", given="second\n")
+        finally:
+            holder.kill()
+    expect("the socket is still there", (folder / "1/.klamm.sock").is_socket(), True)
+    kafka = KafkaBroker(folder, "--standalone", "--adopt")
+    world.running.append(kafka)
+    expect("read from Kafka", klamm_out("consume", "shared", "-e", "-b", kafka.bootstrap), b"first\nsecond\n")
+    kafka.stop()
+
+
 def other_voters(world):
     folder = world.folder / "cluster-node"
     shutil.copytree(ROOT / "testdata/kafka/cluster-node", folder)
@@ -241,6 +261,7 @@ def cases(world, book):
     book.case("Kafka refuses the directory of a running klamm", kafka_refused_while_klamm_runs, world)
     book.case("Kafka's directory in klamm and back", kafka_to_klamm, world)
     book.case("klamm's directory in Kafka and back", klamm_to_kafka, world)
+    book.case("Kafka starts on a directory that a killed command has left", left_by_a_killed_command, world)
     world.kafkas = set()
     book.case("topics, settings, groups and snapshots over two disks, from Kafka to klamm and back, twice", there_and_back, world)
     book.case("a directory whose quorum has other voters is refused", other_voters, world)
