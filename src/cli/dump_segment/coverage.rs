@@ -13,12 +13,10 @@ use crate::dump_segment::targets::first_intact;
 use crate::output::Output;
 use crate::record::BatchHeader;
 use crate::storage::disk::{Access, Disk};
-use crate::storage::inspect::Content;
-use crate::storage::place::{CLEANED_SUFFIX, DELETED_SUFFIX, Suffix, file_name};
+use crate::storage::inspect::{Content, OffsetIndexFile};
+use crate::storage::place::{Suffix, file_name};
 use crate::storage::reader::{FolderKind, LogReader, PartitionFolder};
-use crate::storage::verify::{
-    Compaction, Facts, KEPT_SUFFIX, Known, Severity, State, is_log_directory, state_of,
-};
+use crate::storage::verify::{Compaction, Facts, Known, Severity, State, is_log_directory, state_of};
 use crate::types::{Offset, TopicPartition};
 use crate::verify::known;
 
@@ -71,14 +69,14 @@ impl Folder {
         let mut folder = Self::default();
         let entries = disk.list(if path.as_os_str().is_empty() { Path::new(".") } else { path });
         for entry in entries.unwrap_or_default().into_iter().filter(|entry| !entry.is_folder) {
-            let is_discarded =
-                [DELETED_SUFFIX, CLEANED_SUFFIX, KEPT_SUFFIX].iter().any(|end| entry.name.ends_with(end));
             match Content::of(&entry.name) {
                 Some(Content::Log(base)) => _ = folder.logs.insert(base),
                 Some(Content::OffsetIndex(base) | Content::TimeIndex(base)) => {
                     _ = folder.indexes.insert(base)
                 }
-                None if !is_discarded => _ = folder.others.insert(path.join(entry.name)),
+                None if !Content::is_set_aside(&entry.name) => {
+                    _ = folder.others.insert(path.join(entry.name))
+                }
                 _ => {}
             }
         }
@@ -239,6 +237,7 @@ impl Check<'_> {
         }
         if is_settled {
             findings.extend(self.leftovers(start.unwrap_or(Offset::ZERO), &told));
+            findings.extend(self.indexed_end().filter(|_| findings.is_empty()));
         }
         findings
     }
@@ -344,6 +343,20 @@ impl Check<'_> {
             add(Severity::Damage, format!("{path} was flushed up to offset {flushed}"), end..flushed);
         }
         missing
+    }
+
+    /// An index that leads beyond the end of the last log: a power cut may have kept the one and not the other.
+    fn indexed_end(&self) -> Option<Finding> {
+        let (&base, _) = self.folder.dumped.last_key_value().filter(|(_, seen)| !seen.is_damaged)?;
+        let index = OffsetIndexFile::read(&**self.disk, &self.file(base, Suffix::OffsetIndex), base).ok()?;
+        let last = index.entries.last().filter(|last| last.position > 0)?.offset;
+        let end = self.folder.offsets.end().unwrap_or(base).max(base);
+        let log = self.file(base, Suffix::Log);
+        let what = format!(
+            "{} ends before offset {end}, but its index has offset {last}: a crash or an incomplete copy has taken its end",
+            log.display()
+        );
+        (last >= end && self.wanted.end > end).then_some((Severity::Note, what))
     }
 
     /// Indexes without their log, and logs under other names, whose offsets no dumped log had.

@@ -21,6 +21,7 @@ use clap::Subcommand;
 pub(crate) use ask::describe;
 pub(crate) use delete::delete_group;
 pub use offsets_file::parse_file as read_offsets;
+pub(crate) use stored::{report_unread_damage, report_unread_damage_of};
 pub(crate) use view::MemberView;
 
 use crate::exit::Exit;

@@ -1,5 +1,7 @@
 //! What a file in a log directory is, by its name.
 
+use crate::kept::KEPT_SUFFIX;
+use crate::place::{CLEANED_SUFFIX, DELETED_SUFFIX};
 use crate::types::Offset;
 
 use super::super::checkpoint::{
@@ -69,6 +71,12 @@ impl Content {
         let name = &name[digits.position(|run| run.iter().all(u8::is_ascii_digit)).unwrap_or(0)..];
         let ends = name.rmatch_indices(['.', '~']).map(|(at, _)| at);
         std::iter::once(name.len()).chain(ends).find_map(|end| Self::of(&name[..end]))
+    }
+
+    /// Whether a broker or a repair has given a file this name, to keep it out of the log.
+    #[must_use]
+    pub fn is_set_aside(name: &str) -> bool {
+        [DELETED_SUFFIX, CLEANED_SUFFIX, KEPT_SUFFIX].iter().any(|suffix| name.ends_with(suffix))
     }
 
     /// Whether it is the name of the socket that a running klamm keeps in its log directory, and a killed one leaves.

@@ -30,6 +30,24 @@ pub(super) struct BesideReport {
     pub(super) first_grouped: Option<Finding>,
 }
 
+/// The wrong entries of one index: the first, and their number. An index is rebuilt as a whole.
+#[derive(Default)]
+struct WrongEntries(Option<(Finding, u64)>);
+
+impl WrongEntries {
+    fn add(&mut self, finding: Finding) {
+        self.0.get_or_insert((finding, 0)).1 += 1;
+    }
+
+    fn take(&mut self) -> Option<Finding> {
+        let (mut first, count) = self.0.take()?;
+        if count > 1 {
+            first.what = format!("{}, and it is the first of {count} wrong entries", first.what);
+        }
+        Some(first)
+    }
+}
+
 /// See the module.
 pub(super) struct Beside {
     severity: Severity,
@@ -46,6 +64,8 @@ pub(super) struct Beside {
     largest_ms: i64,
     /// The first batch is of one record from 1970: its time entry is all zeros.
     begins_in_1970: bool,
+    wrong_offsets: WrongEntries,
+    wrong_times: WrongEntries,
     report: BesideReport,
 }
 
@@ -86,6 +106,8 @@ impl Beside {
             time_path,
             largest_ms: i64::MIN,
             begins_in_1970: false,
+            wrong_offsets: WrongEntries::default(),
+            wrong_times: WrongEntries::default(),
             report,
         })
     }
@@ -134,7 +156,7 @@ impl Beside {
                 self.report.grouped += 1;
                 self.report.first_grouped.get_or_insert(finding);
             } else {
-                self.report.findings.push(finding);
+                self.wrong_offsets.add(finding);
             }
         }
         Ok(())
@@ -179,7 +201,7 @@ impl Beside {
                 continue;
             };
             let finding = Finding::damage(&*self.time_path, what, Remedy::MakeIndex);
-            self.report.findings.push(finding.as_bad_as(self.severity).at(at).of(offset));
+            self.wrong_times.add(finding.as_bad_as(self.severity).at(at).of(offset));
         }
         Ok(())
     }
@@ -209,6 +231,9 @@ impl Beside {
     pub(super) fn finish(mut self, is_at_end: bool, is_growing: bool) -> io::Result<BesideReport> {
         if let (Some(times), Some((from, _))) = (&self.times, self.report.time_slots) {
             self.report.time_slots = Some((from, times.slot()));
+        }
+        for finding in [self.wrong_offsets.take(), self.wrong_times.take()].into_iter().flatten() {
+            self.report.findings.push(finding);
         }
         if !is_at_end {
             return Ok(self.report);

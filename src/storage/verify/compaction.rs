@@ -39,6 +39,11 @@ impl Compaction {
         Self { is_compacted, cleaned_to: cleaned.unwrap_or(Offset::ZERO), beyond }
     }
 
+    /// The same for a log in which a cleaning has left its files: it may have stopped anywhere.
+    pub(super) fn interrupted(self) -> Self {
+        Self { is_compacted: Some(true), beyond: None, ..self }
+    }
+
     /// How bad a gap is that ends before `end`; `None` where compaction explains it. `traces_to` is where the last
     /// segment ends that shows traces of a cleaning.
     #[must_use]

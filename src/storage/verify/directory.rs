@@ -8,7 +8,7 @@ use std::sync::Arc;
 use super::context::State;
 use super::facts::{Facts, Known, Offsets};
 use super::finding::{Finding, Findings, Remedy, Severity};
-use super::log::{KEPT_SUFFIX, LogCheck, LogOutcome};
+use super::log::{LogCheck, LogOutcome};
 use super::quorum;
 use crate::METADATA_TOPIC;
 use crate::checkpoint::{
@@ -17,6 +17,7 @@ use crate::checkpoint::{
 };
 use crate::disk::Disk;
 use crate::inspect::Content;
+use crate::kept::KEPT_SUFFIX;
 use crate::place::{Suffix, file_name};
 use crate::reader::{FolderKind, PartitionFolder};
 use crate::types::{LeaderEpoch, Offset, TopicPartition};
@@ -171,7 +172,8 @@ impl Plan {
                     known.is_some_and(|known| !known.is_unreadable && known.topic(&partition).is_none());
                 if is_unknown && partition.topic.as_str() != METADATA_TOPIC && facts.state() != State::Running
                 {
-                    let what = "the metadata log has no such topic: the next start renames the folder to a stray one";
+                    let what = "the metadata log has no such topic: the next start renames the folder to a stray one, \
+                    or refuses to begin where a single node would lose records by that";
                     self.findings.push(note(what, Remedy::Nothing));
                 }
             }

@@ -135,9 +135,12 @@ impl Joined {
         self.stopped_at = report.stopped_at;
         self.next = Some(report.next);
         self.is_cleaned |= report.is_compacted;
-        let may_be_cleaned = context.is_compacted && (!report.gaps.is_empty() || unit.file_end == 0);
-        if let Some(next) = context.next_base(unit.slot).filter(|_| report.has_traces || may_be_cleaned) {
-            self.traces_to = next;
+        // Compaction leaves gaps and empty segments too, but so does loss: they count where it is known to have run.
+        let is_compacted = context.is_compacted || self.traces_to > Offset::ZERO;
+        let next_base = context.next_base(unit.slot);
+        let has_holes = !report.gaps.is_empty() || (unit.file_end == 0 && next_base.is_some());
+        if report.has_traces || (is_compacted && has_holes) {
+            self.traces_to = next_base.unwrap_or(Offset(i64::MAX));
         }
         self.is_damaged |= report.is_damaged;
         self.segment.is_damaged |= report.is_damaged;

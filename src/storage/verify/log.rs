@@ -20,6 +20,7 @@ use crate::METADATA_TOPIC;
 use crate::checkpoint::{LEADER_EPOCH_FILE, PARTITION_METADATA_FILE};
 use crate::disk::Disk;
 use crate::inspect::Content;
+use crate::kept::KEPT_SUFFIX;
 use crate::place::{CLEANED_SUFFIX, DELETED_SUFFIX, SWAP_SUFFIX, Suffix, parse_file_name};
 use crate::producer_snapshot;
 use crate::reader::FolderKind;
@@ -29,8 +30,6 @@ use crate::types::{LeaderEpoch, Offset, TopicPartition, Uuid};
 const UNIT_BYTES: u64 = 8 << 20;
 /// The id of the topic of the metadata log.
 const METADATA_TOPIC_ID: Uuid = Uuid::ONE;
-/// What `--repair` puts its side files' names together with.
-pub const KEPT_SUFFIX: &str = ".kept";
 
 /// A partition's log, to be read unit by unit, on as many threads as there are.
 #[derive(Debug)]
@@ -139,7 +138,8 @@ impl LogCheck {
         let log_start = first_base.max(listed_start.unwrap_or(first_base));
         let topic = partition.as_ref().and_then(|partition| known?.topic(partition));
         let compaction = Compaction::of(partition.as_ref(), current, known);
-        let is_compacted = names.has_cleaned || compaction.is_compacted == Some(true);
+        let compaction = if names.has_cleaned { compaction.interrupted() } else { compaction };
+        let is_compacted = compaction.is_compacted == Some(true);
         let mut context = Context {
             disk,
             folder: folder.to_owned(),

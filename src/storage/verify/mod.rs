@@ -41,7 +41,7 @@ pub use context::State;
 pub use directory::{Plan, folder_of, is_log_directory};
 pub use facts::{Facts, Known, KnownBroker, KnownPartition, KnownQuorum, KnownTopic, state_of};
 pub use finding::{FINDINGS_MAX, Finding, Findings, Remedy, Severity};
-pub use log::{KEPT_SUFFIX, LogCheck, LogOutcome};
+pub use log::{LogCheck, LogOutcome};
 pub use producers::read_marker;
 pub use regular::RegularFiles;
 pub use repair::{Done, mend_checkpoints, mend_folder, mend_own};

@@ -373,8 +373,7 @@ impl<'a> Together<'a> {
     /// Partitions that the metadata log has here, and that are in none of the directories, or on their way out.
     fn assigned(&mut self) {
         const RENAME: &str = "rename the folder to its partition before the next start, which deletes it";
-        const LOST: &str =
-            "restore the folder from a backup before the next start, which creates an empty one";
+        const LOST: &str = "restore the folder from a backup before the next start, which refuses to begin or creates an empty one";
         const COPY: &str = "the next start creates it, and fetches the records from the leader";
         let Some(known) = self.known else { return };
         let places = self.node.places();

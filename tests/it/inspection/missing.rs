@@ -158,6 +158,9 @@ async fn a_cut_comes_first_and_each_index_has_one_line() {
         let desk = Desk::new();
         copy(broker.dir(), &desk.path("d"));
         cut(&desk, &segment("d/t-0", 0), len);
+        copy(&desk.path("d/t-0"), &desk.path("t-0"));
+        let copied = desk.restore(&["t-0"]);
+        assert!(copied.err.contains("but its index has offset") || copied.code == Some(3), "{}", copied.err);
         let said = desk.klamm(&["verify", "d"]);
         assert!(
             said.out.starts_with(&format!("damage: {}: position {}", segment("d/t-0", 0), 2 * size)),

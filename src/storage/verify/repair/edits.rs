@@ -1,18 +1,16 @@
 //! Changes to the bytes of a `.log`: what is bad goes, into a file beside it; what is sound stays as it is.
 
 use std::io::{self, IoSlice};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use super::Done;
 use crate::disk::{Access, Disk, DiskFile};
+use crate::kept::{copy, keep, suffixed};
 use crate::record::{BATCH_HEADER_SIZE, BatchHeader, LOG_OVERHEAD, NO_SEQUENCE, NO_TIMESTAMP, empty_batch};
 use crate::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 use crate::verify::finding::{Finding, Remedy};
-use crate::verify::log::KEPT_SUFFIX;
 
-/// What is copied at once.
-const PIECE_BYTES: u64 = 1 << 20;
 /// Where a batch keeps its leader epoch.
 const LEADER_EPOCH_AT: u64 = 12;
 
@@ -59,7 +57,7 @@ pub(super) fn mend_log(
     }
     holes.sort_by_key(|hole| hole.start);
     for hole in &holes {
-        let kept = keep(disk, &*file, path, hole)?;
+        let kept = keep(disk, &*file, path, hole.start..hole.end)?;
         let count = hole.end - hole.start;
         let place = if hole.last < hole.first {
             String::new()
@@ -78,16 +76,6 @@ pub(super) fn mend_log(
         _ => rewrite(disk, &file, path, &holes, epochs)?,
     }
     Ok(done)
-}
-
-/// Copies the bytes of a hole into a file beside the log, on disk before anything is changed.
-fn keep(disk: &dyn Disk, file: &dyn DiskFile, path: &Path, hole: &Hole) -> io::Result<PathBuf> {
-    let kept = suffixed(path, &format!(".{}{KEPT_SUFFIX}", hole.start));
-    let target = disk.open(&kept, Access::Replace)?;
-    copy(file, hole.start..hole.end, &*target, 0)?;
-    target.sync()?;
-    sync_folder(disk, path)?;
-    Ok(kept)
 }
 
 /// Writes the log anew without its holes, and puts it in the old one's place. Its indexes go first: a start makes
@@ -120,23 +108,6 @@ fn rewrite(
     sync_folder(disk, path)
 }
 
-/// Copies a range; where the copy ends.
-fn copy(from: &dyn DiskFile, range: std::ops::Range<u64>, to: &dyn DiskFile, mut at: u64) -> io::Result<u64> {
-    let mut position = range.start;
-    let mut piece = Vec::new();
-    while position < range.end {
-        piece.resize((range.end - position).min(PIECE_BYTES) as usize, 0);
-        let filled = from.read_at(&mut piece, position)?;
-        if filled == 0 {
-            return Err(io::ErrorKind::UnexpectedEof.into());
-        }
-        to.write_at(&mut [IoSlice::new(&piece[..filled])], at)?;
-        position += filled as u64;
-        at += filled as u64;
-    }
-    Ok(at)
-}
-
 /// Batches without records, as the cleaner leaves them, for `first` to `last`: one for each epoch.
 fn fillers(first: Offset, last: Offset, epochs: &[(LeaderEpoch, Offset)]) -> Vec<[u8; BATCH_HEADER_SIZE]> {
     let mut batches = Vec::new();
@@ -163,12 +134,6 @@ fn fillers(first: Offset, last: Offset, epochs: &[(LeaderEpoch, Offset)]) -> Vec
         from = until.next();
     }
     batches
-}
-
-pub(super) fn suffixed(path: &Path, suffix: &str) -> PathBuf {
-    let mut name = path.as_os_str().to_owned();
-    name.push(suffix);
-    name.into()
 }
 
 fn sync_folder(disk: &dyn Disk, path: &Path) -> io::Result<()> {

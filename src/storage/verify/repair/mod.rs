@@ -19,7 +19,7 @@ use std::sync::Arc;
 
 use super::facts::{Facts, Known};
 use super::finding::{Finding, Remedy};
-use super::log::{KEPT_SUFFIX, LogOutcome};
+use super::log::LogOutcome;
 use super::text;
 use crate::METADATA_TOPIC;
 use crate::checkpoint::{
@@ -28,6 +28,7 @@ use crate::checkpoint::{
 };
 use crate::disk::{Disk, read_small, replace_file};
 use crate::error::StorageError;
+use crate::kept::{KEPT_SUFFIX, put_aside, suffixed};
 use crate::log::{Log, LogHome};
 use crate::options::LogOptions;
 use crate::reader::{FolderKind, PartitionFolder};
@@ -160,22 +161,6 @@ fn put_away(disk: &dyn Disk, findings: &[&Finding]) -> io::Result<Vec<Done>> {
     Ok(done)
 }
 
-/// Renames a file to a `.kept` name that nothing has yet; `None` where there is no file.
-fn put_aside(disk: &dyn Disk, path: &Path) -> io::Result<Option<PathBuf>> {
-    if disk.stat(path)?.is_none() {
-        return Ok(None);
-    }
-    let mut kept = edits::suffixed(path, KEPT_SUFFIX);
-    let mut number = 1;
-    while disk.stat(&kept)?.is_some() {
-        number += 1;
-        kept = edits::suffixed(path, &format!(".{number}{KEPT_SUFFIX}"));
-    }
-    disk.rename(path, &kept)?;
-    path.parent().map_or(Ok(()), |folder| disk.sync_dir(folder))?;
-    Ok(Some(kept))
-}
-
 /// Writes those of the directory's checkpoints anew that `findings` name, or that say something else of the logs in
 /// `mended`. Logs of a directory that was clean, and those just mended, are flushed up to their ends.
 ///
@@ -246,7 +231,7 @@ pub fn mend_checkpoints(
         if is_named || (!is_same && !mended.is_empty()) {
             let mut what = "rewritten".to_owned();
             if let Some(bytes) = read_small(disk, &path).map_err(StorageError::io("read", &path))? {
-                let kept = edits::suffixed(&path, KEPT_SUFFIX);
+                let kept = suffixed(&path, KEPT_SUFFIX);
                 replace_file(disk, &kept, &bytes).map_err(StorageError::io("replace", &kept))?;
                 what = format!("rewritten; the old one is {}", kept.display());
             }
