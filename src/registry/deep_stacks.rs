@@ -3,10 +3,9 @@
 use std::io;
 use std::sync::LazyLock;
 
+use klamm_schemas::STACK_BYTES;
 use tokio::runtime::{Builder, Runtime};
 
-/// Schemas may stand deep in each other, by their references.
-const STACK_BYTES: usize = 64 << 20;
 const THREADS_MAX: usize = 64;
 
 /// Only its threads for blocking work are used.

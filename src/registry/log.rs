@@ -220,7 +220,7 @@ async fn read(
                 drop(tell.send_replace(Err(error.to_string())));
                 return;
             }
-            Pulled::Ended(_) | Pulled::Jumped { .. } => {}
+            _ => {}
         }
     }
 }

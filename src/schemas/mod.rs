@@ -1,9 +1,14 @@
 //! Schemas of records, in Avro, JSON Schema and Protobuf: what they say, which changes are compatible, and how records are read
 //! and written by them; and the registry that keeps them ([`registry`]). All of it decides and touches nothing.
+//!
+//! No schema and no record may overflow a stack, or cost time or memory out of proportion to its size. Each walk has a limit on its
+//! depth, and one that types can lead to the same place many times has a budget. Reading and comparing schemas needs
+//! [`STACK_BYTES`].
 
 use klamm_types as types;
 
 pub mod avro;
+mod budget;
 pub mod difference;
 pub mod json;
 pub mod parsed;
@@ -17,6 +22,11 @@ use serde_json::{Map, Value};
 use thiserror::Error;
 
 pub use parsed::{Parsed, Referenced};
+
+/// The stack that the deepest schemas within the limits need, in a build without optimisation too.
+pub const STACK_BYTES: usize = 128 << 20;
+/// A schema may need so many others.
+pub const REFERENCES_MAX: usize = 1_000;
 
 /// The language of a schema.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -47,6 +57,9 @@ impl Kind {
     }
 }
 
+/// Messages quote the input, which may be megabytes.
+const MESSAGE_CHARACTERS_MAX: usize = 2_000;
+
 /// A text that is no schema.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{what}{}", if .path.is_empty() { String::new() } else { format!(" (at {})", .path) })]
@@ -58,7 +71,10 @@ pub struct Invalid {
 
 impl Invalid {
     pub(crate) fn new(path: &str, what: impl Into<String>) -> Self {
-        Self { path: path.to_owned(), what: what.into() }
+        Self {
+            path: beginning(path, MESSAGE_CHARACTERS_MAX),
+            what: beginning(&what.into(), MESSAGE_CHARACTERS_MAX),
+        }
     }
 }
 
@@ -101,12 +117,30 @@ pub(crate) fn sorted(value: &Value) -> Value {
     }
 }
 
-/// The value as a message shows it.
+/// How many values `value` consists of; a long string counts as several.
+pub(crate) fn size(value: &Value) -> usize {
+    1 + match value {
+        Value::String(text) => text.len() / 16,
+        Value::Array(all) => all.iter().map(size).sum(),
+        Value::Object(all) => all.values().map(size).sum(),
+        _ => 0,
+    }
+}
+
+/// The value as a message shows it. Only its beginning is printed, since a failed branch of a union may be tried often.
 pub(crate) fn shortened(value: &Value) -> String {
     const SHOWN: usize = 60;
-    let text = value.to_string();
-    match text.char_indices().nth(SHOWN) {
+    let mut buffer = [0; (SHOWN + 2) * size_of::<char>()];
+    let mut rest = &mut buffer[..];
+    let _ = serde_json::to_writer(&mut rest, value);
+    let left = rest.len();
+    beginning(&String::from_utf8_lossy(&buffer[..buffer.len() - left]), SHOWN)
+}
+
+/// At most so many characters of `text`.
+pub(crate) fn beginning(text: &str, characters_max: usize) -> String {
+    match text.char_indices().nth(characters_max) {
         Some((end, _)) => format!("{}…", &text[..end]),
-        None => text,
+        None => text.to_owned(),
     }
 }

@@ -1,7 +1,5 @@
 //! A schema of any kind, read.
 
-use jsonschema::Validator;
-
 use crate::difference::{Difference, Sides};
 use crate::{Invalid, Kind, avro, json, protobuf};
 
@@ -64,13 +62,15 @@ impl Parsed {
     }
 
     /// The text in a format that the API names; `None` where the schema's kind has no such format.
-    #[must_use]
-    pub fn formatted(&self, format: &str) -> Option<String> {
-        match self {
-            Self::Avro(document) if format == "resolved" => Some(document.resolved()),
+    ///
+    /// # Errors
+    /// Where the text would be nested too deeply.
+    pub fn formatted(&self, format: &str) -> Result<Option<String>, Invalid> {
+        Ok(match self {
+            Self::Avro(document) if format == "resolved" => Some(document.resolved()?),
             Self::Protobuf(document) if format == "serialized" => Some(document.serialized()),
             _ => None,
-        }
+        })
     }
 
     /// What keeps this schema from reading what `writer` wrote.
@@ -114,10 +114,10 @@ impl Parsed {
     /// What checks records of a JSON Schema.
     ///
     /// # Errors
-    /// Where the schema mentions one that is not there.
-    pub fn validator(&self) -> Result<Option<Validator>, Invalid> {
+    /// Where the schema mentions one that is not there, or is beyond a limit.
+    pub fn validator(&self) -> Result<Option<json::Validator>, Invalid> {
         match self {
-            Self::Json(document) => document.validator().map(Some),
+            Self::Json(document) => json::Validator::of(document).map(Some),
             _ => Ok(None),
         }
     }

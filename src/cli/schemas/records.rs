@@ -3,15 +3,14 @@
 use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 
-use anyhow::Context as _;
-use jsonschema::Validator;
+use anyhow::{Context as _, ensure};
 use serde_json::Value;
 use tokio::runtime::Handle;
 
 use crate::record::RecordRef;
 use crate::schema::prefix::{self, KEY_HEADER, SchemaId, VALUE_HEADER};
 use crate::schema::registry::Subject;
-use crate::schema::{Kind, Parsed, Referenced, avro, json, protobuf};
+use crate::schema::{Kind, Parsed, REFERENCES_MAX, Referenced, STACK_BYTES, avro, json, protobuf};
 
 use super::ask::{Refused, Registry, coded};
 
@@ -155,6 +154,10 @@ impl Registry {
         while let Some((_, needed, schema)) = open.last_mut() {
             match needed.pop() {
                 Some((name, subject, version)) if seen.insert(name.clone()) => {
+                    ensure!(
+                        seen.len() <= REFERENCES_MAX,
+                        "the schema needs more than {REFERENCES_MAX} others"
+                    );
                     let reference = self.referred(schema, &subject, version).await?;
                     open.push((Some(name), references(&reference), reference));
                 }
@@ -164,7 +167,7 @@ impl Registry {
         }
         let own = text(&answer);
         let references: Vec<_> = found.iter().map(|(name, text)| Referenced { name, text }).collect();
-        let parsed = Parsed::read(kind, &own, &references, false)?;
+        let parsed = on_deep_stack(|| Parsed::read(kind, &own, &references, false))??;
         Ok((answer, parsed))
     }
 
@@ -182,6 +185,14 @@ impl Registry {
     }
 }
 
+/// Does `work` on a thread that has the stack for deeply nested schemas.
+fn on_deep_stack<T: Send>(work: impl FnOnce() -> T + Send) -> anyhow::Result<T> {
+    std::thread::scope(|scope| {
+        let builder = std::thread::Builder::new().name("schemas".to_owned()).stack_size(STACK_BYTES);
+        builder.spawn_scoped(scope, work)?.join().ok().context("the schema cannot be processed")
+    })
+}
+
 fn references(schema: &Value) -> Vec<(String, String, i64)> {
     let all = schema.get("references").and_then(Value::as_array).into_iter().flatten();
     let read = |reference: &Value| {
@@ -197,7 +208,7 @@ pub(crate) struct Encoder {
     /// What stands before the data: the schema's id and, for Protobuf, which message it is.
     prefix: Vec<u8>,
     message: Vec<usize>,
-    validator: Option<Validator>,
+    validator: Option<json::Validator>,
 }
 
 impl Encoder {
@@ -226,7 +237,7 @@ impl Encoder {
             };
             prefix.extend(prefix::of_indexes(&indexes));
         }
-        Ok(Self { validator: schema.validator()?, schema, prefix, message: indexes })
+        Ok(Self { validator: on_deep_stack(|| schema.validator())??, schema, prefix, message: indexes })
     }
 
     /// The bytes of a record whose JSON is `text`.
@@ -241,7 +252,13 @@ impl Encoder {
             }
             Parsed::Json(_) => {
                 if let Some(validator) = &self.validator {
-                    json::check(validator, &value).map_err(|error| error.to_string())?;
+                    let checked = match validator.needs_deep_stack(&value) {
+                        true => {
+                            on_deep_stack(|| validator.check(&value)).map_err(|error| error.to_string())?
+                        }
+                        false => validator.check(&value),
+                    };
+                    checked.map_err(|error| error.to_string())?;
                 }
                 value.to_string().into_bytes()
             }

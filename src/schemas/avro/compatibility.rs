@@ -2,8 +2,14 @@
 
 use std::collections::{HashMap, HashSet};
 
-use super::{Body, Document, Field, Named, Schema, Shape};
+use super::{Body, Document, Field, Named, Schema, Shape, TYPE_DEPTH_MAX};
+use crate::budget::Budget;
 use crate::difference::{Difference, Sides};
+
+/// So many pairs of types are compared: enough for two unions of 3,000 records each.
+const STEPS_MAX: usize = 5_000_000;
+/// So many differences are told.
+const DIFFERENCES_MAX: usize = 1_000;
 
 /// What keeps `reader` from reading what `writer` wrote.
 #[must_use]
@@ -17,9 +23,19 @@ pub fn differences(reader: &Document, writer: &Document, sides: Sides) -> Vec<Di
         judged: None,
         verdicts: HashMap::new(),
         found: Vec::new(),
+        count: 0,
+        depth: 0,
+        is_too_deep: false,
+        budget: Budget::new(STEPS_MAX),
     };
     check.schemas(&reader.root, &writer.root);
-    check.found
+    let limit = match check.is_too_deep {
+        true => format!("{TYPE_DEPTH_MAX} levels of nested types"),
+        false if check.budget.is_exceeded() => format!("{STEPS_MAX} pairs of types"),
+        false => return check.found,
+    };
+    let what = format!("The schemas cannot be compared within the limit of {limit}");
+    vec![Difference::avro("TYPE_MISMATCH", what, limit)]
 }
 
 struct Check<'a> {
@@ -34,10 +50,20 @@ struct Check<'a> {
     /// What remains of them between two such times.
     verdicts: HashMap<(usize, usize), bool>,
     found: Vec<Difference>,
+    /// How many differences there are, told or not.
+    count: usize,
+    depth: usize,
+    is_too_deep: bool,
+    budget: Budget,
 }
 
 impl Check<'_> {
     fn add(&mut self, kind: &'static str, description: &str, info: String) {
+        self.count += 1;
+        self.budget.spend(info.len() / 64);
+        if self.judged.is_some() || self.found.len() >= DIFFERENCES_MAX {
+            return;
+        }
         let path = format!("/{}", self.path.join("/"));
         let Sides { reader, writer } = self.sides;
         let description =
@@ -53,7 +79,7 @@ impl Check<'_> {
 
     /// Whether the two fit, without a word of what does not.
     fn fits(&mut self, reader: &Schema, writer: &Schema) -> bool {
-        let before = self.found.len();
+        let before = self.count;
         let is_first = self.judged.is_none();
         if is_first {
             self.judged = Some(std::mem::take(&mut self.verdicts));
@@ -62,12 +88,22 @@ impl Check<'_> {
         if is_first {
             self.verdicts = self.judged.take().unwrap_or_default();
         }
-        let fits = self.found.len() == before;
-        self.found.truncate(before);
+        let fits = self.count == before;
+        self.count = before;
         fits
     }
 
+    /// Beyond a limit everything fits, so that the comparison ends soon; its verdict does not count then.
     fn schemas(&mut self, reader: &Schema, writer: &Schema) {
+        self.is_too_deep |= self.depth >= TYPE_DEPTH_MAX;
+        if !self.is_too_deep && self.budget.spend(1) {
+            self.depth += 1;
+            self.shapes(reader, writer);
+            self.depth -= 1;
+        }
+    }
+
+    fn shapes(&mut self, reader: &Schema, writer: &Schema) {
         use Shape::{Array, Boolean, Bytes, Double, Float, Int, Long, Map, Named, Null, String, Union};
         match (&reader.shape, &writer.shape) {
             (Union(_), Union(branches)) => {
@@ -126,6 +162,11 @@ impl Check<'_> {
 
     fn named(&mut self, reader: usize, writer: usize) {
         let pair = (reader, writer);
+        // Most pairs of two unions end here, and are not remembered.
+        if self.judged.is_some() && !self.has_same_name(reader, writer) {
+            self.count += 1;
+            return;
+        }
         let Some(judged) = &mut self.judged else {
             if self.met.insert(pair) {
                 self.definitions(reader, writer);
@@ -139,12 +180,18 @@ impl Check<'_> {
                 self.add("TYPE_MISMATCH", "", String::new());
             }
             None => {
-                let before = self.found.len();
+                let before = self.count;
                 self.definitions(reader, writer);
-                let fits = self.found.len() == before;
+                let fits = self.count == before;
                 self.judged.as_mut().and_then(|judged| judged.insert(pair, fits));
             }
         }
+    }
+
+    fn has_same_name(&mut self, reader: usize, writer: usize) -> bool {
+        let (one, other) = (&self.reader.types[reader], &self.writer.types[writer]);
+        self.budget.spend(one.aliases.len() / 16 + (one.name.len() + other.name.len()) / 256);
+        one.short_name() == other.short_name() || one.aliases.contains(&other.name)
     }
 
     fn definitions(&mut self, reader: usize, writer: usize) {
@@ -153,7 +200,7 @@ impl Check<'_> {
             let of = |at| Schema::plain(Shape::Named(at));
             return self.mismatch(&of(reader), &of(writer));
         }
-        if one.short_name() != other.short_name() && !one.aliases.contains(&other.name) {
+        if !self.has_same_name(reader, writer) {
             let info = format!("expected: {}", other.name);
             self.within("name", |check| {
                 check.add("NAME_MISMATCH", "The name of the type has changed (path '{path}')", info);
@@ -169,6 +216,8 @@ impl Check<'_> {
                 });
             }
             (Body::Enum { symbols, default }, Body::Enum { symbols: written, .. }) => {
+                self.budget.spend(symbols.len() + written.len());
+                let symbols: HashSet<_> = symbols.iter().collect();
                 let missing: Vec<_> =
                     written.iter().filter(|symbol| !symbols.contains(symbol)).cloned().collect();
                 if !missing.is_empty() && default.is_none() {
@@ -189,9 +238,11 @@ impl Check<'_> {
 
     fn fields(&mut self, fields: &[Field], writer: &Named) {
         let Body::Record { fields: written, .. } = &writer.body else { return };
+        self.budget.spend(written.len() + fields.iter().map(|field| 1 + field.aliases.len()).sum::<usize>());
+        let places: HashMap<_, _> = written.iter().enumerate().map(|(at, field)| (&field.name, at)).collect();
         for (index, field) in fields.iter().enumerate() {
-            let is_meant = |other: &&Field| other.name == field.name || field.aliases.contains(&other.name);
-            match written.iter().find(is_meant) {
+            let names = std::iter::once(&field.name).chain(&field.aliases);
+            match names.filter_map(|name| places.get(name)).min().map(|at| &written[*at]) {
                 Some(other) => self.within(index.to_string(), |check| {
                     check.within("type", |check| check.schemas(&field.schema, &other.schema));
                 }),

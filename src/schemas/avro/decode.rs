@@ -3,20 +3,22 @@
 
 use serde_json::{Map, Value, json};
 
-use super::{Body, Document, Schema, Shape};
+use super::{Body, Document, Schema, Shape, VALUE_DEPTH_MAX, is_decimal};
 use crate::Unreadable;
-
-/// A value may have so many others around it.
-const DEPTH_MAX: usize = 200;
-/// So many values without a byte of their own may stand in one array.
-const EMPTY_VALUES_MAX: usize = 1 << 20;
+use crate::budget::{Budget, VALUE_BYTES};
 
 /// The value that `bytes` hold, all of them.
 ///
 /// # Errors
 /// Where the bytes are no value of the schema.
 pub fn decode(document: &Document, bytes: &[u8]) -> Result<Value, Unreadable> {
-    let mut reader = Reader { document, rest: bytes, length: bytes.len(), depth: 0 };
+    let mut reader = Reader {
+        document,
+        rest: bytes,
+        length: bytes.len(),
+        depth: 0,
+        budget: Budget::of_record(bytes.len()),
+    };
     let value = reader.value(&document.root)?;
     match reader.rest.len() {
         0 => Ok(value),
@@ -29,11 +31,17 @@ struct Reader<'a> {
     rest: &'a [u8],
     length: usize,
     depth: usize,
+    /// A null, or a record of nulls, takes no byte, and names come from the schema.
+    budget: Budget,
 }
 
 impl<'a> Reader<'a> {
     fn fault(&self, what: &str) -> Unreadable {
         Unreadable(format!("{what} (at byte {} of the Avro data)", self.length - self.rest.len()))
+    }
+
+    fn spend(&mut self, bytes: usize) -> Result<(), Unreadable> {
+        if self.budget.spend(bytes) { Ok(()) } else { Err(self.fault(&Budget::record_refusal())) }
     }
 
     fn take(&mut self, count: usize) -> Result<&'a [u8], Unreadable> {
@@ -71,8 +79,10 @@ impl<'a> Reader<'a> {
 
     fn value(&mut self, schema: &Schema) -> Result<Value, Unreadable> {
         self.depth += 1;
-        if self.depth > DEPTH_MAX {
-            return Err(self.fault(&format!("more than {DEPTH_MAX} values stand in each other")));
+        if self.depth > VALUE_DEPTH_MAX {
+            return Err(
+                self.fault(&format!("values are nested deeper than the limit of {VALUE_DEPTH_MAX} levels"))
+            );
         }
         let value = match &schema.shape {
             Shape::Null => Value::Null,
@@ -86,7 +96,7 @@ impl<'a> Reader<'a> {
             Shape::Double => number(f64::from_le_bytes(self.array()?)),
             Shape::Bytes => {
                 let bytes = self.bytes()?;
-                decimal(schema, bytes).unwrap_or_else(|| latin(bytes))
+                decimal(&schema.properties, bytes).unwrap_or_else(|| latin(bytes))
             }
             Shape::String => match std::str::from_utf8(self.bytes()?) {
                 Ok(text) => json!(text),
@@ -96,7 +106,7 @@ impl<'a> Reader<'a> {
                 let mut all = Vec::new();
                 self.blocks(|reader| {
                     all.push(reader.value(items)?);
-                    Ok(all.len())
+                    Ok(())
                 })?;
                 all.into()
             }
@@ -106,7 +116,7 @@ impl<'a> Reader<'a> {
                     let key = String::from_utf8_lossy(reader.bytes()?).into_owned();
                     let value = reader.value(values)?;
                     all.insert(key, value);
-                    Ok(all.len())
+                    Ok(())
                 })?;
                 all.into()
             }
@@ -128,6 +138,7 @@ impl<'a> Reader<'a> {
             Body::Record { fields, .. } => {
                 let mut object = Map::new();
                 for field in fields {
+                    self.spend(2 * VALUE_BYTES + field.name.len())?;
                     object.insert(field.name.clone(), self.value(&field.schema)?);
                 }
                 Ok(object.into())
@@ -135,22 +146,22 @@ impl<'a> Reader<'a> {
             Body::Enum { symbols, .. } => {
                 let index = self.long()?;
                 let symbol = usize::try_from(index).ok().and_then(|index| symbols.get(index));
-                symbol
-                    .map(|symbol| json!(symbol))
-                    .ok_or_else(|| self.fault(&format!("enum {} has no symbol {index}", named.name)))
+                let symbol = symbol
+                    .ok_or_else(|| self.fault(&format!("enum {} has no symbol {index}", named.name)))?;
+                self.spend(symbol.len())?;
+                Ok(json!(symbol))
             }
             Body::Fixed { size } => {
                 let bytes = self.take(*size)?;
-                let schema = Schema { shape: Shape::Bytes, properties: named.properties.clone() };
-                Ok(decimal(&schema, bytes).unwrap_or_else(|| latin(bytes)))
+                Ok(decimal(&named.properties, bytes).unwrap_or_else(|| latin(bytes)))
             }
         }
     }
 
-    /// The blocks of an array or map; `item` reads one and says how many there are.
+    /// The blocks of an array or map; `item` reads one of its values.
     fn blocks(
         &mut self,
-        mut item: impl FnMut(&mut Self) -> Result<usize, Unreadable>,
+        mut item: impl FnMut(&mut Self) -> Result<(), Unreadable>,
     ) -> Result<(), Unreadable> {
         loop {
             let mut count = self.long()?;
@@ -163,11 +174,8 @@ impl<'a> Reader<'a> {
                 return Ok(());
             }
             for _ in 0..count {
-                let before = self.rest.len();
-                let total = item(self)?;
-                if self.rest.len() == before && total > EMPTY_VALUES_MAX {
-                    return Err(self.fault(&format!("more than {EMPTY_VALUES_MAX} values without a byte")));
-                }
+                self.spend(VALUE_BYTES)?;
+                item(self)?;
             }
         }
     }
@@ -191,11 +199,11 @@ fn latin(bytes: &[u8]) -> Value {
 }
 
 /// The digits of a decimal, where the type is one that fits 128 bits.
-fn decimal(schema: &Schema, bytes: &[u8]) -> Option<Value> {
-    if schema.logical_type() != Some("decimal") || bytes.len() > 16 {
+fn decimal(properties: &Map<String, Value>, bytes: &[u8]) -> Option<Value> {
+    if !is_decimal(properties) || bytes.len() > 16 {
         return None;
     }
-    let scale = schema.properties.get("scale").map_or(Some(0), Value::as_u64)?;
+    let scale = properties.get("scale").map_or(Some(0), Value::as_u64)?;
     let sign = if bytes.first().is_some_and(|byte| byte & 0x80 != 0) { -1 } else { 0 };
     let unscaled = bytes.iter().fold(sign, |all: i128, byte| (all << 8) | i128::from(*byte));
     let scale = usize::try_from(scale).ok().filter(|scale| *scale <= 64)?;

@@ -1,17 +1,41 @@
 //! JSON to Avro's binary form. A value of a union may come with the name of its branch, as in Avro's own JSON, or without: then
 //! it goes to the first branch that takes it. Fields that are missing get their defaults.
 
+use std::collections::{HashMap, HashSet};
+
 use serde_json::{Map, Value};
 
-use super::{Body, Document, Field, Schema, Shape};
+use super::{Body, Document, Field, Schema, Shape, VALUE_DEPTH_MAX, is_decimal};
 use crate::Unwritable;
+use crate::budget::Budget;
+
+/// Any record may take so many steps, and each of its values so many more: for defaults, and for branches of unions that do not fit.
+const STEPS_MIN: usize = 1 << 20;
+const STEPS_PER_VALUE: usize = 1_000;
+/// A step is one value, or so many bytes, symbols or branches.
+const ITEMS_PER_STEP: usize = 16;
+/// Defaults may fill a record up to this size.
+const FILLED_BYTES_MAX: usize = 256 << 20;
+/// A decimal is padded to a `fixed` of at most this size.
+const DECIMAL_BYTES_MAX: usize = 1_024;
+/// So many symbols or branches a message lists.
+const LISTED_MAX: usize = 50;
 
 /// The bytes of `value`.
 ///
 /// # Errors
 /// Which field does not fit the schema, and why.
 pub fn encode(document: &Document, value: &Value) -> Result<Vec<u8>, Unwritable> {
-    let mut writer = Writer { document, bytes: Vec::new(), is_default: false };
+    let mut writer = Writer {
+        document,
+        bytes: Vec::new(),
+        is_default: false,
+        depth: 0,
+        budget: Budget::new(STEPS_MIN),
+        uncounted: Some(value),
+        beyond_limit: None,
+        choices: HashMap::new(),
+    };
     writer.value(&document.root, value, &Place::Root)?;
     Ok(writer.bytes)
 }
@@ -38,6 +62,15 @@ struct Writer<'a> {
     bytes: Vec<u8>,
     /// It writes a field's default, in which a decimal stands as its bytes.
     is_default: bool,
+    depth: usize,
+    budget: Budget,
+    /// The whole value, until it has been needed to raise the budget.
+    uncounted: Option<&'a Value>,
+    /// Once a limit is passed, no other branch of a union is tried.
+    beyond_limit: Option<Unwritable>,
+    /// By the addresses of a union and a value: the attempt that has succeeded, or why none has. Without it, a value in unions
+    /// of similar records is written once for each combination of their branches.
+    choices: HashMap<(*const Schema, *const Value), Result<usize, Unwritable>>,
 }
 
 impl Writer<'_> {
@@ -57,6 +90,39 @@ impl Writer<'_> {
     }
 
     fn value(&mut self, schema: &Schema, value: &Value, place: &Place<'_>) -> Result<(), Unwritable> {
+        if let Some(why) = self.passed_limit(1 + value.as_str().map_or(0, str::len) / ITEMS_PER_STEP) {
+            let place = crate::beginning(&place.to_string(), 100);
+            return Err(self.beyond_limit.insert(Unwritable::new(place, why)).clone());
+        }
+        self.depth += 1;
+        let written = self.shape(schema, value, place);
+        self.depth -= 1;
+        written
+    }
+
+    /// Spends `steps`, and says which limit is passed, if any.
+    fn passed_limit(&mut self, steps: usize) -> Option<String> {
+        if !self.budget.spend(steps)
+            && let Some(whole) = self.uncounted.take()
+        {
+            self.budget.raise(crate::size(whole).saturating_mul(STEPS_PER_VALUE));
+        }
+        if self.depth >= VALUE_DEPTH_MAX {
+            Some(format!(
+                "values and their defaults are nested deeper than the limit of {VALUE_DEPTH_MAX} levels"
+            ))
+        } else if self.budget.is_exceeded() {
+            Some(format!(
+                "defaults and unions take more than the limit of {STEPS_MIN} steps and {STEPS_PER_VALUE} for each value"
+            ))
+        } else if self.is_default && self.bytes.len() > FILLED_BYTES_MAX {
+            Some(format!("defaults fill the record beyond the limit of {} MiB", FILLED_BYTES_MAX >> 20))
+        } else {
+            None
+        }
+    }
+
+    fn shape(&mut self, schema: &Schema, value: &Value, place: &Place<'_>) -> Result<(), Unwritable> {
         let wrong = || {
             let expected = self.document.type_name(schema);
             Unwritable::new(
@@ -83,8 +149,8 @@ impl Writer<'_> {
                 let value = float(value).ok_or_else(wrong)?;
                 self.bytes.extend(value.to_le_bytes());
             }
-            (Shape::Bytes, value) if schema.logical_type() == Some("decimal") && !self.is_default => {
-                let unscaled = unscaled(schema, value).ok_or_else(wrong)?;
+            (Shape::Bytes, value) if is_decimal(&schema.properties) && !self.is_default => {
+                let unscaled = unscaled(&schema.properties, value).ok_or_else(wrong)?;
                 self.counted(&shortest(unscaled));
             }
             (Shape::Bytes, Value::String(text)) => {
@@ -119,53 +185,72 @@ impl Writer<'_> {
     }
 
     fn union(&mut self, branches: &[Schema], value: &Value, place: &Place<'_>) -> Result<(), Unwritable> {
-        let start = self.bytes.len();
+        let attempts = self.attempts(branches, value);
+        let key = (branches.as_ptr(), std::ptr::from_ref(value));
+        let is_kept = attempts.len() > 1 && value.is_object();
+        let first = if is_kept { self.choices.get(&key).cloned().unwrap_or(Ok(0))? } else { 0 };
+        let (start, mut why) = (self.bytes.len(), None);
+        for (attempt, (index, value)) in attempts.into_iter().enumerate().skip(first) {
+            self.long(i64::try_from(index).unwrap_or(i64::MAX));
+            let Err(error) = self.value(&branches[index], value, place) else {
+                if attempt > 0 && is_kept {
+                    self.choices.insert(key, Ok(attempt));
+                }
+                return Ok(());
+            };
+            self.beyond_limit.clone().map_or(Ok(()), Err)?;
+            self.budget.spend((error.place.len() + error.why.len()) / ITEMS_PER_STEP / ITEMS_PER_STEP);
+            why = why.or(Some(error));
+            self.bytes.truncate(start);
+        }
+        let why = why.unwrap_or_else(|| {
+            let expected = listed(branches.iter().map(|branch| self.document.type_name(branch)), " or ");
+            Unwritable::new(
+                place.to_string(),
+                format!("{expected} is expected, not {}", crate::shortened(value)),
+            )
+        });
+        if is_kept {
+            self.choices.insert(key, Err(why.clone()));
+        }
+        Err(why)
+    }
+
+    /// The branches that may take `value`, each with what it would take: first one that the value names.
+    fn attempts<'v>(&mut self, branches: &[Schema], value: &'v Value) -> Vec<(usize, &'v Value)> {
+        self.budget.spend(branches.len() / ITEMS_PER_STEP);
         let named =
             value.as_object().filter(|object| object.len() == 1).and_then(|object| object.iter().next());
         let wrapped = named.and_then(|(name, inner)| {
             let is_meant = |branch: &Schema| self.document.type_name(branch) == name;
             branches.iter().position(is_meant).map(|index| (index, inner))
         });
-        let mut why = None;
         let plain = branches.iter().enumerate().filter(|(_, branch)| self.may_be(branch, value));
-        let plain: Vec<_> = plain.map(|(index, _)| (index, value)).collect();
-        for (index, value) in wrapped.into_iter().chain(plain) {
-            self.long(i64::try_from(index).unwrap_or(i64::MAX));
-            match self.value(&branches[index], value, place) {
-                Ok(()) => return Ok(()),
-                Err(error) => why = why.or(Some(error)),
-            }
-            self.bytes.truncate(start);
-        }
-        let names: Vec<_> = branches.iter().map(|branch| self.document.type_name(branch)).collect();
-        Err(why.unwrap_or_else(|| {
-            let expected = names.join(" or ");
-            Unwritable::new(
-                place.to_string(),
-                format!("{expected} is expected, not {}", crate::shortened(value)),
-            )
-        }))
+        wrapped.into_iter().chain(plain.map(|(index, _)| (index, value))).collect()
+    }
+
+    fn symbol(&mut self, symbols: &[String], value: &Value) -> Option<usize> {
+        let value = value.as_str()?;
+        let index = symbols.iter().position(|symbol| symbol == value);
+        self.budget.spend(index.unwrap_or(symbols.len()) / ITEMS_PER_STEP / 4);
+        index
     }
 
     /// Whether the kind of `value` is that of a branch, so that the message names what is wrong within.
-    fn may_be(&self, branch: &Schema, value: &Value) -> bool {
+    fn may_be(&mut self, branch: &Schema, value: &Value) -> bool {
         match (&branch.shape, value) {
             (Shape::Null, value) => value.is_null(),
             (Shape::Boolean, value) => value.is_boolean(),
             (Shape::Int | Shape::Long, value) => whole(value).is_some() && value.is_number(),
             (Shape::Float | Shape::Double, value) => float(value).is_some(),
-            (Shape::Bytes, value) if branch.logical_type() == Some("decimal") => {
-                value.is_string() || value.is_number()
-            }
+            (Shape::Bytes, value) if is_decimal(&branch.properties) => value.is_string() || value.is_number(),
             (Shape::Bytes | Shape::String, value) => value.is_string(),
             (Shape::Array(_), value) => value.is_array(),
             (Shape::Map(_), value) => value.is_object(),
             (Shape::Union(_), _) => false,
             (Shape::Named(at), value) => match &self.document.types[*at].body {
                 Body::Record { .. } => value.is_object(),
-                Body::Enum { symbols, .. } => {
-                    value.as_str().is_some_and(|value| symbols.iter().any(|symbol| symbol == value))
-                }
+                Body::Enum { symbols, .. } => self.symbol(symbols, value).is_some(),
                 Body::Fixed { .. } => value.is_string() || value.is_number(),
             },
         }
@@ -184,16 +269,14 @@ impl Writer<'_> {
             (Body::Record { fields, .. }, Value::Object(values)) => self.record(fields, values, place),
             (Body::Record { .. }, _) => Err(wrong(format!("an object ({})", named.name))),
             (Body::Enum { symbols, .. }, value) => {
-                let index =
-                    value.as_str().and_then(|value| symbols.iter().position(|symbol| symbol == value));
-                let index = index.ok_or_else(|| wrong(format!("one of {}", symbols.join(", "))))?;
+                let expected = || format!("one of {}", listed(symbols.iter().map(String::as_str), ", "));
+                let index = self.symbol(symbols, value).ok_or_else(|| wrong(expected()))?;
                 self.long(i64::try_from(index).unwrap_or(i64::MAX));
                 Ok(())
             }
             (Body::Fixed { size }, value) => {
-                let schema = Schema { shape: Shape::Bytes, properties: named.properties.clone() };
-                let bytes = if schema.logical_type() == Some("decimal") && !self.is_default {
-                    unscaled(&schema, value).and_then(|unscaled| widened(unscaled, *size))
+                let bytes = if is_decimal(&named.properties) && !self.is_default {
+                    unscaled(&named.properties, value).and_then(|unscaled| widened(unscaled, *size))
                 } else {
                     value.as_str().and_then(latin).filter(|bytes| bytes.len() == *size)
                 };
@@ -210,14 +293,20 @@ impl Writer<'_> {
         values: &Map<String, Value>,
         place: &Place<'_>,
     ) -> Result<(), Unwritable> {
+        let mut given = 0;
         for field in fields {
             let here = Place::Field(place, &field.name);
+            self.budget.spend(field.name.len() / ITEMS_PER_STEP / ITEMS_PER_STEP);
             match (values.get(&field.name), &field.default) {
-                (Some(value), _) => self.value(&field.schema, value, &here)?,
+                (Some(value), _) => {
+                    given += 1;
+                    self.value(&field.schema, value, &here)?;
+                }
                 (None, Some(default)) => {
-                    let mut writer = Writer { document: self.document, bytes: Vec::new(), is_default: true };
-                    writer.value(&field.schema, default, &here)?;
-                    self.bytes.extend(writer.bytes);
+                    let was_default = std::mem::replace(&mut self.is_default, true);
+                    let written = self.value(&field.schema, default, &here);
+                    self.is_default = was_default;
+                    written?;
                 }
                 (None, None) => {
                     return Err(Unwritable::new(
@@ -227,8 +316,11 @@ impl Writer<'_> {
                 }
             }
         }
-        let is_known = |name: &String| fields.iter().any(|field| field.name == *name);
-        match values.keys().find(|name| !is_known(name)) {
+        if given == values.len() {
+            return Ok(());
+        }
+        let known: HashSet<_> = fields.iter().map(|field| &field.name).collect();
+        match values.keys().find(|name| !known.contains(name)) {
             Some(name) => {
                 let here = Place::Field(place, name).to_string();
                 Err(Unwritable::new(here, "the schema has no such field".to_owned()))
@@ -236,6 +328,11 @@ impl Writer<'_> {
             None => Ok(()),
         }
     }
+}
+
+fn listed<'a>(names: impl ExactSizeIterator<Item = &'a str>, separator: &str) -> String {
+    let more = (names.len() > LISTED_MAX).then_some("…");
+    names.take(LISTED_MAX).chain(more).collect::<Vec<_>>().join(separator)
 }
 
 /// A number without a fraction, also written as text.
@@ -260,8 +357,8 @@ fn latin(text: &str) -> Option<Vec<u8>> {
 }
 
 /// A decimal's digits as one number: from text or a number, with at most as many behind the point as the scale says.
-fn unscaled(schema: &Schema, value: &Value) -> Option<i128> {
-    let scale = schema.properties.get("scale").map_or(Some(0), Value::as_u64)?;
+fn unscaled(properties: &Map<String, Value>, value: &Value) -> Option<i128> {
+    let scale = properties.get("scale").map_or(Some(0), Value::as_u64)?;
     let scale = usize::try_from(scale).ok().filter(|scale| *scale <= 38)?;
     let text = match value {
         Value::String(text) => text.clone(),
@@ -291,7 +388,7 @@ fn shortest(value: i128) -> Vec<u8> {
 fn widened(value: i128, size: usize) -> Option<Vec<u8>> {
     let short = shortest(value);
     let sign = if value < 0 { 0xff } else { 0 };
-    let missing = size.checked_sub(short.len())?;
+    let missing = size.checked_sub(short.len()).filter(|_| size <= DECIMAL_BYTES_MAX)?;
     Some(std::iter::repeat_n(sign, missing).chain(short).collect())
 }
 

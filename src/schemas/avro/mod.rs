@@ -3,11 +3,18 @@
 
 pub mod compatibility;
 pub mod decode;
+mod defaults;
 pub mod encode;
 pub mod parse;
 pub mod print;
 
 use serde_json::{Map, Value};
+
+/// Values may be nested so deeply, in a record or a default; a union counts as a level. JSON input, which has at most 128 levels,
+/// stays below it.
+const VALUE_DEPTH_MAX: usize = 300;
+/// Types may be nested so deeply where names are followed.
+const TYPE_DEPTH_MAX: usize = 5_000;
 
 /// A schema with all named types that it mentions.
 #[derive(Debug, Clone)]
@@ -83,12 +90,11 @@ impl Schema {
     pub fn plain(shape: Shape) -> Self {
         Self { shape, properties: Map::new() }
     }
+}
 
-    /// What `logicalType` says.
-    #[must_use]
-    pub fn logical_type(&self) -> Option<&str> {
-        self.properties.get("logicalType").and_then(Value::as_str)
-    }
+/// Whether a type with these properties holds a decimal.
+fn is_decimal(properties: &Map<String, Value>) -> bool {
+    properties.get("logicalType").is_some_and(|kind| kind == "decimal")
 }
 
 impl Named {
@@ -116,18 +122,6 @@ impl Document {
             Shape::Map(_) => "map",
             Shape::Union(_) => "union",
             Shape::Named(at) => &self.types[*at].name,
-        }
-    }
-
-    /// The fields of a record, where the schema is one.
-    #[must_use]
-    pub fn record_fields(&self) -> Option<&[Field]> {
-        match &self.root.shape {
-            Shape::Named(at) => match &self.types[*at].body {
-                Body::Record { fields, .. } => Some(fields),
-                _ => None,
-            },
-            _ => None,
         }
     }
 }

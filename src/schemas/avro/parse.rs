@@ -1,17 +1,21 @@
 //! Reads the JSON of an Avro schema, by the rules of Avro's own parser: names stand in the namespace around them, a name is
 //! defined once, a union has no union in it and no type twice.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
+use std::mem::{Discriminant, discriminant};
 
 use serde_json::{Map, Value};
 
 use super::{Body, Document, Field, Named, Schema, Shape};
 use crate::Invalid;
+use crate::budget::Budget;
 
 /// What Avro defines for a type; everything else is a property.
 const OF_TYPES: &[&str] =
     &["type", "name", "namespace", "doc", "aliases", "fields", "symbols", "size", "items", "values"];
 const OF_FIELDS: &[&str] = &["type", "name", "doc", "aliases", "default", "order"];
+/// All names of types together, each with its namespace, wherever it stands.
+const NAME_BYTES_MAX: usize = 64 << 20;
 
 /// Reads `text`; `references` are the schemas that it may name types of, each after those that it needs itself. What is
 /// new has its defaults checked: older releases of Avro let wrong ones pass.
@@ -19,7 +23,12 @@ const OF_FIELDS: &[&str] = &["type", "name", "doc", "aliases", "default", "order
 /// # Errors
 /// What is wrong, and where.
 pub fn parse(text: &str, references: &[&str], is_new: bool) -> Result<Document, Invalid> {
-    let mut reader = Reader { types: Vec::new(), by_name: HashMap::new(), is_new: false };
+    let mut reader = Reader {
+        types: Vec::new(),
+        by_name: HashMap::new(),
+        name_bytes: Budget::new(NAME_BYTES_MAX),
+        is_new: false,
+    };
     for reference in references {
         reader.read(&crate::parse_json(reference)?, "", "")?;
     }
@@ -37,7 +46,7 @@ pub fn parse(text: &str, references: &[&str], is_new: bool) -> Result<Document, 
         reader.types.into_iter().map(|named| named.ok_or_else(|| Invalid::new("", "a type is not complete")));
     let document = Document { types: types.collect::<Result<_, _>>()?, own_from, root };
     if is_new {
-        document.check_defaults()?;
+        super::defaults::check(&document)?;
     }
     Ok(document)
 }
@@ -46,6 +55,7 @@ struct Reader {
     /// `None` while a type is being read: it may mention itself.
     types: Vec<Option<Named>>,
     by_name: HashMap<String, usize>,
+    name_bytes: Budget,
     is_new: bool,
 }
 
@@ -76,11 +86,28 @@ impl Reader {
         }
     }
 
-    fn named(&self, word: &str, space: &str, path: &str) -> Result<Schema, Invalid> {
+    fn full_name(&mut self, name: &str, space: &str) -> Result<String, Invalid> {
+        let name = if space.is_empty() || name.contains('.') {
+            name.trim_start_matches('.').to_owned()
+        } else {
+            format!("{space}.{name}")
+        };
+        if !self.name_bytes.spend(name.len()) {
+            let what = format!(
+                "the names of types, with their namespaces, pass the limit of {} MiB",
+                NAME_BYTES_MAX >> 20
+            );
+            return Err(Invalid::new("", what));
+        }
+        Ok(name)
+    }
+
+    fn named(&mut self, word: &str, space: &str, path: &str) -> Result<Schema, Invalid> {
         if let Some(schema) = Schema::of_word(word) {
             return Ok(schema);
         }
-        let at = self.by_name.get(&full_name(word, space)).or_else(|| self.by_name.get(word));
+        let name = self.full_name(word, space)?;
+        let at = self.by_name.get(&name).or_else(|| self.by_name.get(word));
         let at = at.ok_or_else(|| {
             Invalid::new(path, format!("type {word:?} is not defined; it may be missing in the references"))
         })?;
@@ -89,13 +116,14 @@ impl Reader {
 
     fn union(&mut self, branches: &[Value], space: &str, path: &str) -> Result<Schema, Invalid> {
         let mut read: Vec<Schema> = Vec::with_capacity(branches.len());
+        let mut keys = HashSet::new();
         for (index, branch) in branches.iter().enumerate() {
             let path = format!("{path}/{index}");
             let branch = self.read(branch, space, &path)?;
             if matches!(branch.shape, Shape::Union(_)) {
                 return Err(Invalid::new(&path, "a union cannot have a union in it"));
             }
-            if read.iter().any(|other| is_same_branch(&other.shape, &branch.shape)) {
+            if !keys.insert(branch_key(&branch.shape)) {
                 return Err(Invalid::new(&path, "a union cannot have the same type twice"));
             }
             read.push(branch);
@@ -150,7 +178,7 @@ impl Reader {
             Some(own) if !name.contains('.') => own,
             _ => space,
         };
-        let name = full_name(name, space);
+        let name = self.full_name(name, space)?;
         for part in name.split('.') {
             check_name(part, path)?;
         }
@@ -173,7 +201,8 @@ impl Reader {
             }
             _ => Body::Record { fields: self.fields(object, space, path)?, is_error: kind == "error" },
         };
-        let aliases = texts(object, "aliases", path)?.iter().map(|alias| full_name(alias, space)).collect();
+        let aliases = texts(object, "aliases", path)?;
+        let aliases = aliases.iter().map(|alias| self.full_name(alias, space)).collect::<Result<_, _>>()?;
         let reserved: Vec<&str> =
             OF_TYPES.iter().copied().chain((kind == "enum").then_some("default")).collect();
         self.types[at] = Some(Named {
@@ -195,7 +224,7 @@ impl Reader {
         let listed = object.get("fields").and_then(Value::as_array);
         let listed = listed.ok_or_else(|| Invalid::new(path, "\"fields\" must be an array"))?;
         let mut fields: Vec<Field> = Vec::with_capacity(listed.len());
-        let mut names = std::collections::HashSet::new();
+        let mut names = HashSet::new();
         for (index, field) in listed.iter().enumerate() {
             let path = format!("{path}/fields/{index}");
             let field = field.as_object().ok_or_else(|| Invalid::new(&path, "a field must be an object"))?;
@@ -227,9 +256,10 @@ fn enumeration(object: &Map<String, Value>, path: &str) -> Result<Body, Invalid>
         return Err(Invalid::new(path, "\"symbols\" is missing"));
     }
     let symbols = texts(object, "symbols", path)?;
-    for (index, symbol) in symbols.iter().enumerate() {
+    let mut seen = HashSet::with_capacity(symbols.len());
+    for symbol in &symbols {
         check_name(symbol, path)?;
-        if symbols[..index].contains(symbol) {
+        if !seen.insert(symbol) {
             return Err(Invalid::new(path, format!("symbol {symbol:?} stands twice")));
         }
     }
@@ -240,19 +270,9 @@ fn enumeration(object: &Map<String, Value>, path: &str) -> Result<Body, Invalid>
     Ok(Body::Enum { symbols, default })
 }
 
-fn is_same_branch(one: &Shape, other: &Shape) -> bool {
-    match (one, other) {
-        (Shape::Named(one), Shape::Named(other)) => one == other,
-        _ => std::mem::discriminant(one) == std::mem::discriminant(other),
-    }
-}
-
-fn full_name(name: &str, space: &str) -> String {
-    if space.is_empty() || name.contains('.') {
-        name.trim_start_matches('.').to_owned()
-    } else {
-        format!("{space}.{name}")
-    }
+/// What no two branches of a union may share.
+fn branch_key(shape: &Shape) -> (Discriminant<Shape>, usize) {
+    (discriminant(shape), if let Shape::Named(at) = shape { *at } else { 0 })
 }
 
 fn check_name(name: &str, path: &str) -> Result<(), Invalid> {
@@ -281,52 +301,6 @@ fn texts(object: &Map<String, Value>, key: &str, path: &str) -> Result<Vec<Strin
 fn properties(object: &Map<String, Value>, reserved: &[&str]) -> Map<String, Value> {
     let own = object.iter().filter(|(key, _)| !reserved.contains(&key.as_str()));
     own.map(|(key, value)| (key.clone(), value.clone())).collect()
-}
-
-impl Document {
-    /// Whether each default is a value of its field. That of a union may be of any branch.
-    fn check_defaults(&self) -> Result<(), Invalid> {
-        for named in &self.types[self.own_from..] {
-            let Body::Record { fields, .. } = &named.body else { continue };
-            for field in fields {
-                let Some(default) = &field.default else { continue };
-                if !self.allows_default(&field.schema, default) {
-                    let kind = self.type_name(&field.schema);
-                    let what = format!("the default {default} of field {:?} is no {kind}", field.name);
-                    return Err(Invalid::new(&format!("/{}", named.name), what));
-                }
-            }
-        }
-        Ok(())
-    }
-
-    fn allows_default(&self, schema: &Schema, value: &Value) -> bool {
-        match (&schema.shape, value) {
-            (Shape::Null, Value::Null)
-            | (Shape::Boolean, Value::Bool(_))
-            | (Shape::Float | Shape::Double, Value::Number(_))
-            | (Shape::Bytes | Shape::String, Value::String(_)) => true,
-            (Shape::Int, value) => value.as_i64().is_some_and(|value| i32::try_from(value).is_ok()),
-            (Shape::Long, value) => value.is_i64(),
-            (Shape::Array(items), Value::Array(values)) => {
-                values.iter().all(|value| self.allows_default(items, value))
-            }
-            (Shape::Map(items), Value::Object(values)) => {
-                values.values().all(|value| self.allows_default(items, value))
-            }
-            (Shape::Union(branches), value) => branches.iter().any(|one| self.allows_default(one, value)),
-            (Shape::Named(at), value) => match (&self.types[*at].body, value) {
-                (Body::Enum { symbols, .. }, Value::String(symbol)) => symbols.contains(symbol),
-                (Body::Fixed { .. }, Value::String(_)) => true,
-                (Body::Record { fields, .. }, Value::Object(values)) => fields.iter().all(|field| {
-                    let value = values.get(&field.name).or(field.default.as_ref());
-                    value.is_some_and(|value| self.allows_default(&field.schema, value))
-                }),
-                _ => false,
-            },
-            _ => false,
-        }
-    }
 }
 
 #[cfg(test)]

@@ -5,30 +5,41 @@ use std::collections::HashSet;
 
 use serde_json::{Map, Value, json};
 
-use super::{Body, Document, Field, Named, Schema, Shape};
+use super::{Body, Document, Field, Named, Schema, Shape, TYPE_DEPTH_MAX};
+use crate::Invalid;
 
 impl Document {
     /// The text that is kept; types of references are mentioned by their names.
     #[must_use]
     pub fn canonical(&self) -> String {
-        self.text(self.own_from, false)
+        self.text(self.own_from, false).0
     }
 
     /// The text with all types of references in it.
-    #[must_use]
-    pub fn resolved(&self) -> String {
-        self.text(0, false)
+    ///
+    /// # Errors
+    /// Where a chain of types that name each other is too long.
+    pub fn resolved(&self) -> Result<String, Invalid> {
+        match self.text(0, false) {
+            (text, true) => Ok(text),
+            _ => Err(Invalid::new(
+                "",
+                format!("the types are nested deeper than the limit of {TYPE_DEPTH_MAX} levels"),
+            )),
+        }
     }
 
     /// The text in which the order of properties does not count: they stand sorted.
     #[must_use]
     pub fn normalized(&self) -> String {
-        self.text(self.own_from, true)
+        self.text(self.own_from, true).0
     }
 
-    fn text(&self, own_from: usize, is_sorted: bool) -> String {
-        let mut printer = Printer { document: self, defined: (0..own_from).collect(), is_sorted };
-        printer.schema(&self.root, "").to_string()
+    /// The text, and whether it is whole. The schema's own types always are: they stand as deep as in its JSON.
+    fn text(&self, own_from: usize, is_sorted: bool) -> (String, bool) {
+        let mut printer =
+            Printer { document: self, defined: (0..own_from).collect(), is_sorted, depth: 0, is_whole: true };
+        (printer.schema(&self.root, "").to_string(), printer.is_whole)
     }
 }
 
@@ -37,10 +48,23 @@ struct Printer<'a> {
     /// Types that have been written, or stand in a reference.
     defined: HashSet<usize>,
     is_sorted: bool,
+    depth: usize,
+    is_whole: bool,
 }
 
 impl Printer<'_> {
     fn schema(&mut self, schema: &Schema, space: &str) -> Value {
+        self.is_whole &= self.depth < TYPE_DEPTH_MAX;
+        if !self.is_whole {
+            return Value::Null;
+        }
+        self.depth += 1;
+        let value = self.shape(schema, space);
+        self.depth -= 1;
+        value
+    }
+
+    fn shape(&mut self, schema: &Schema, space: &str) -> Value {
         let mut object = match &schema.shape {
             Shape::Union(branches) => {
                 return branches.iter().map(|branch| self.schema(branch, space)).collect();
@@ -171,7 +195,7 @@ mod tests {
         let document = parse(text, &[one], true).unwrap();
         assert_eq!(document.canonical(), text);
         assert_eq!(
-            document.resolved(),
+            document.resolved().unwrap(),
             r#"{"type":"array","items":{"type":"fixed","name":"One","namespace":"a","size":1}}"#
         );
     }

@@ -1,12 +1,14 @@
 //! One JSON Schema beside another, part by part. Only what is incompatible is kept; each pair of parts is compared once.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::rc::Rc;
 
+use fancy_regex::{Regex, RegexBuilder};
 use serde_json::Value;
 
 use super::compatibility::Change;
 use super::load::{Array, Beyond, Criterion, Model, Node, Number, Object, Text};
+use crate::budget::Budget;
 
 /// So many changes are told of one part.
 const CHANGES_MAX: usize = 100;
@@ -17,6 +19,12 @@ type Changes = Vec<Change>;
 
 /// So many pairs of parts are compared: enough for two schemas with 500 alternatives each.
 const STEPS_MAX: usize = 250_000;
+/// The work within all pairs, in names and values that are looked at; patterns count as so many of them.
+const WORK_MAX: usize = 20_000_000;
+const WORK_OF_COMPILING: usize = 20_000;
+const WORK_OF_MATCHING: usize = 20;
+/// A name that takes more does not match.
+const BACKTRACKS_MAX: usize = 10_000;
 
 /// Two schemas, and what is known of their parts.
 pub(super) struct Comparison<'a> {
@@ -24,7 +32,16 @@ pub(super) struct Comparison<'a> {
     update: &'a Model,
     known: HashMap<(usize, usize), Rc<Changes>>,
     depth: usize,
+    effort: Effort,
+}
+
+/// What a comparison has cost so far, with those that `not` starts the other way round.
+struct Effort {
     steps: usize,
+    work: Budget,
+    is_too_deep: bool,
+    /// `None` for one that is invalid.
+    patterns: HashMap<String, Option<Regex>>,
 }
 
 /// A list of changes with the path that all of them stand below.
@@ -50,7 +67,9 @@ impl Add for Changes {
 
 impl<'a> Comparison<'a> {
     pub(super) fn new(original: &'a Model, update: &'a Model) -> Self {
-        Self { original, update, known: HashMap::new(), depth: 0, steps: 0 }
+        let effort =
+            Effort { steps: 0, work: Budget::new(WORK_MAX), is_too_deep: false, patterns: HashMap::new() };
+        Self { original, update, known: HashMap::new(), depth: 0, effort }
     }
 
     /// What keeps `update` from taking what `original` took; a part that is missing takes anything.
@@ -66,12 +85,17 @@ impl<'a> Comparison<'a> {
         // Parts that have themselves in them differ by what else differs in them.
         self.known.insert((original, update), Rc::default());
         self.depth += 1;
-        self.steps += 1;
-        let changes = if self.depth > DEPTH_MAX || self.is_endless() {
-            vec![Change { kind: "TYPE_CHANGED", path: String::new() }]
-        } else {
-            self.nodes(original, update)
-        };
+        self.effort.steps += 1;
+        self.effort.is_too_deep |= self.depth > DEPTH_MAX;
+        let mut changes = Vec::new();
+        let (one, other) = (&self.original.nodes[original], &self.update.nodes[update]);
+        if self.depth <= DEPTH_MAX && !self.is_endless() && self.effort.work.spend(work(one, other)) {
+            changes = self.nodes(original, update);
+            self.effort.work.spend(changes.iter().map(|change| 2 + change.path.len() / 16).sum());
+        }
+        if self.depth > DEPTH_MAX || self.is_endless() {
+            changes = vec![Change { kind: "TYPE_CHANGED", path: String::new() }];
+        }
         self.depth -= 1;
         let changes = Rc::new(changes);
         self.known.insert((original, update), Rc::clone(&changes));
@@ -80,7 +104,36 @@ impl<'a> Comparison<'a> {
 
     /// Whether the schemas have so many parts that their comparison was given up.
     pub(super) fn is_endless(&self) -> bool {
-        self.steps > STEPS_MAX
+        self.effort.steps > STEPS_MAX || self.effort.work.is_exceeded()
+    }
+
+    /// The limit because of which parts count as different.
+    pub(super) fn passed_limit(&self) -> Option<String> {
+        if self.is_endless() {
+            return Some(format!("{STEPS_MAX} pairs of parts and {WORK_MAX} names and values"));
+        }
+        self.effort.is_too_deep.then(|| format!("{DEPTH_MAX} levels of nested schemas"))
+    }
+
+    /// What a partially open content model says of a property.
+    fn partial(&mut self, object: &Object, name: &str) -> Option<usize> {
+        let Effort { work, patterns, .. } = &mut self.effort;
+        for (pattern, at) in &object.patterns {
+            if !work.spend(WORK_OF_MATCHING + (pattern.len() + name.len()) / 16) {
+                break;
+            }
+            let compiled = patterns.entry(pattern.clone()).or_insert_with(|| {
+                work.spend(WORK_OF_COMPILING);
+                RegexBuilder::new(pattern).backtrack_limit(BACKTRACKS_MAX).build().ok()
+            });
+            if compiled.as_ref().is_some_and(|pattern| pattern.is_match(name).unwrap_or(false)) {
+                return Some(*at);
+            }
+        }
+        match object.beyond {
+            Beyond::Fitting(at) => Some(at),
+            _ => None,
+        }
     }
 
     fn fits(&mut self, original: usize, update: usize) -> bool {
@@ -129,11 +182,12 @@ impl<'a> Comparison<'a> {
     /// What is forbidden may become less, not more.
     fn not(&mut self, original: usize, update: usize, changes: &mut Changes) {
         let mut turned = Comparison::new(self.update, self.original);
-        (turned.depth, turned.steps) = (self.depth, self.steps);
+        turned.depth = self.depth;
+        std::mem::swap(&mut turned.effort, &mut self.effort);
         if !turned.fits(update, original) {
             changes.add("not", "NOT_TYPE_EXTENDED");
         }
-        self.steps = turned.steps;
+        self.effort = turned.effort;
     }
 
     fn combined(
@@ -151,7 +205,7 @@ impl<'a> Comparison<'a> {
         if !is_wider {
             return changes.add("", "COMBINED_TYPE_CHANGED");
         }
-        self.steps += parts.len() * others.len();
+        self.effort.steps += parts.len() * others.len();
         if self.is_endless() {
             return changes.add("", "COMBINED_TYPE_CHANGED");
         }
@@ -209,7 +263,7 @@ impl<'a> Comparison<'a> {
         if is_open(update) {
             return;
         }
-        match partial(update, name) {
+        match self.partial(update, name) {
             Some(covering) => {
                 let found = self.of(Some(original), Some(covering));
                 if !found.is_empty() {
@@ -236,7 +290,7 @@ impl<'a> Comparison<'a> {
             }
             return;
         }
-        if let Some(covering) = partial(one, name) {
+        if let Some(covering) = self.partial(one, name) {
             let found = self.of(Some(covering), Some(update));
             if !found.is_empty() {
                 changes.add_below(path, &found);
@@ -406,9 +460,9 @@ fn is_multiple(one: f64, other: f64) -> bool {
 }
 
 fn values(one: &[Value], other: &[Value], changes: &mut Changes) {
-    if one.iter().any(|value| !other.contains(value)) {
-        let is_within = other.iter().all(|value| one.contains(value));
-        changes.add("enum", if is_within { "ENUM_ARRAY_NARROWED" } else { "ENUM_ARRAY_CHANGED" });
+    let [one, other]: [HashSet<&Value>; 2] = [one, other].map(|all| all.iter().collect());
+    if !one.is_subset(&other) {
+        changes.add("enum", if other.is_subset(&one) { "ENUM_ARRAY_NARROWED" } else { "ENUM_ARRAY_CHANGED" });
     }
 }
 
@@ -416,16 +470,23 @@ fn is_open(object: &Object) -> bool {
     object.patterns.is_empty() && object.beyond == Beyond::Allowed
 }
 
-/// What a partially open content model says of a property.
-fn partial(object: &Object, name: &str) -> Option<usize> {
-    let fits = |pattern: &str| {
-        fancy_regex::Regex::new(pattern).is_ok_and(|pattern| pattern.is_match(name).unwrap_or(false))
+/// About how many names and values the comparison of two parts looks at, without the parts within them.
+fn work(one: &Node, other: &Node) -> usize {
+    let needs = |object: &Object| {
+        object.needed_schemas.len()
+            + object.needed_names.iter().map(|(_, names)| 1 + names.len()).sum::<usize>()
     };
-    let by_pattern = object.patterns.iter().find(|(pattern, _)| fits(pattern)).map(|(_, at)| *at);
-    by_pattern.or(match object.beyond {
-        Beyond::Fitting(at) => Some(at),
-        _ => None,
-    })
+    let names = |object: &Object| object.properties.keys().map(|name| 1 + name.len() / 64).sum::<usize>();
+    match (one, other) {
+        (Node::Values(one), Node::Values(other)) => one.iter().chain(other).map(crate::size).sum(),
+        (Node::Object(one), Node::Object(other)) => {
+            names(one) + names(other) + (1 + needs(one) / 16) * needs(other)
+        }
+        (Node::Array(one), Node::Array(other)) => one.first.len() + other.first.len(),
+        (Node::Combined(_, one), Node::Combined(_, other)) => (one.len().pow(2) + other.len().pow(2)) / 4,
+        (Node::Combined(_, parts), _) | (_, Node::Combined(_, parts)) => parts.len(),
+        _ => 0,
+    }
 }
 
 /// The parts without those that say the same as an earlier one.

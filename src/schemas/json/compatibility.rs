@@ -22,17 +22,21 @@ pub(super) struct Change {
 /// What keeps `reader` from taking what `writer` took.
 #[must_use]
 pub fn differences(reader: &Document, writer: &Document, sides: Sides) -> Vec<Difference> {
-    let (Ok(update), Ok(original)) = (Model::of(reader), Model::of(writer)) else {
-        let what = "A schema mentions another one that is not there".to_owned();
-        return vec![Difference::new("SCHEMA_REMOVED", what)];
+    let (update, original) = match (Model::of(reader), Model::of(writer)) {
+        (Ok(update), Ok(original)) => (update, original),
+        (Err(error), _) | (_, Err(error)) => {
+            return vec![Difference::new("SCHEMA_REMOVED", format!("A schema cannot be read: {error}"))];
+        }
     };
     let mut comparison = Comparison::new(&original, &update);
     let changes = comparison.of(Some(original.root), Some(update.root));
-    if comparison.is_endless() {
-        let what = "The schemas have too many alternatives to be compared".to_owned();
-        return vec![Difference::new("COMBINED_TYPE_CHANGED", what)];
+    match comparison.passed_limit().filter(|_| comparison.is_endless() || !changes.is_empty()) {
+        Some(limit) => {
+            let what = format!("The schemas cannot be compared within the limit of {limit}");
+            vec![Difference::new("COMBINED_TYPE_CHANGED", what)]
+        }
+        None => changes.iter().map(|change| Difference::new(change.kind, describe(change, sides))).collect(),
     }
-    changes.iter().map(|change| Difference::new(change.kind, describe(change, sides))).collect()
 }
 
 /// What a change means, in a sentence.

@@ -6,12 +6,16 @@ use serde_json::{Map, Value};
 
 use super::Document;
 use crate::Invalid;
+use crate::budget::Budget;
 
 /// A schema may have so many parts, those of its references included.
 const NODES_MAX: usize = 200_000;
 
 /// Parts may stand so deep in each other, those behind references included.
 const DEPTH_MAX: usize = 1_000;
+
+/// Of the paths of all parts and of the addresses of all references together.
+const PATH_BYTES_MAX: usize = 128 << 20;
 
 /// All parts of a schema; they mention each other by their places.
 #[derive(Debug)]
@@ -115,6 +119,20 @@ struct Loader<'a> {
     depth: usize,
     /// What references have led to.
     known: HashMap<Place, usize>,
+    /// Once a reference needs them.
+    names: Option<Names<'a>>,
+    path_bytes: Budget,
+}
+
+/// Where the parts stand that have a name; of several with the same, the first.
+#[derive(Default)]
+struct Names<'a> {
+    /// Documents, by the names of references and by their `$id`.
+    documents: HashMap<&'a str, usize>,
+    /// Any part, by its `$id`.
+    ids: HashMap<&'a str, Place>,
+    /// Paths, by the document and an anchor in it.
+    anchors: HashMap<(usize, &'a str), String>,
 }
 
 impl Model {
@@ -130,30 +148,50 @@ impl Model {
             nodes: Vec::new(),
             depth: 0,
             known: HashMap::new(),
+            names: None,
+            path_bytes: Budget::new(PATH_BYTES_MAX),
         };
         let root = loader.reserve()?;
         loader.known.insert((0, String::new()), root);
         loader.nodes[root] = loader.node(&document.root, 0, "")?;
-        Ok(Self { nodes: loader.nodes, root })
+        let mut model = Self { nodes: loader.nodes, root };
+        model.shorten_references();
+        Ok(model)
     }
 
-    /// The part, where references lead. One that leads to itself takes anything.
-    #[must_use]
-    pub fn at(&self, mut at: usize) -> (usize, &Node) {
-        for _ in 0..self.nodes.len() {
-            match &self.nodes[at] {
-                Node::Same(other) => at = *other,
-                node => return (at, node),
+    /// Lets each reference lead to the end of its chain at once. One that leads to itself takes anything.
+    fn shorten_references(&mut self) {
+        let mut met_from = vec![usize::MAX; self.nodes.len()];
+        for start in 0..self.nodes.len() {
+            let (mut chain, mut at) = (Vec::new(), start);
+            while let Node::Same(next) = self.nodes[at] {
+                if std::mem::replace(&mut met_from[at], start) == start {
+                    self.nodes[at] = Node::Anything;
+                    break;
+                }
+                chain.push(at);
+                at = next;
+            }
+            for link in chain.into_iter().filter(|link| *link != at) {
+                self.nodes[link] = Node::Same(at);
             }
         }
-        (at, &Node::Anything)
+    }
+
+    /// The part, where a reference leads.
+    #[must_use]
+    pub fn at(&self, at: usize) -> (usize, &Node) {
+        match &self.nodes[at] {
+            Node::Same(other) => (*other, &self.nodes[*other]),
+            node => (at, node),
+        }
     }
 }
 
 impl Loader<'_> {
     fn reserve(&mut self) -> Result<usize, Invalid> {
         if self.nodes.len() >= NODES_MAX {
-            return Err(Invalid::new("", format!("the schema has more than {NODES_MAX} parts")));
+            return Err(Invalid::new("", format!("the schema has more parts than the limit of {NODES_MAX}")));
         }
         self.nodes.push(Node::Anything);
         Ok(self.nodes.len() - 1)
@@ -168,8 +206,12 @@ impl Loader<'_> {
     fn node(&mut self, value: &Value, document: usize, path: &str) -> Result<Node, Invalid> {
         self.depth += 1;
         if self.depth > DEPTH_MAX {
-            return Err(Invalid::new("", format!("more than {DEPTH_MAX} schemas stand in each other")));
+            return Err(Invalid::new(
+                "",
+                format!("schemas and references are nested deeper than the limit of {DEPTH_MAX} levels"),
+            ));
         }
+        spend(&mut self.path_bytes, path.len())?;
         let node = self.part(value, document, path)?;
         self.depth -= 1;
         Ok(node)
@@ -229,7 +271,10 @@ impl Loader<'_> {
     ) -> Result<Vec<Node>, Invalid> {
         let listed: Vec<&str> = match object.get("type") {
             Some(Value::String(one)) => vec![one],
-            Some(Value::Array(all)) => all.iter().filter_map(Value::as_str).collect(),
+            Some(Value::Array(all)) => {
+                let mut seen = BTreeSet::new();
+                all.iter().filter_map(Value::as_str).filter(|kind| seen.insert(*kind)).collect()
+            }
             _ => {
                 let about = [("string", TEXT), ("number", NUMBER), ("object", OBJECT), ("array", ARRAY)];
                 let is_meant = |words: &[&str]| words.iter().any(|word| object.contains_key(*word));
@@ -368,7 +413,7 @@ impl Loader<'_> {
             Invalid::new(path, format!("there is no schema {target:?}; it may be missing in the references"))
         };
         let (address, fragment) = target.split_once('#').unwrap_or((target, ""));
-        let place = self.find(address, fragment, document).ok_or_else(missing)?;
+        let place = self.find(address, fragment, document)?.ok_or_else(missing)?;
         if let Some(at) = self.known.get(&place) {
             return Ok(*at);
         }
@@ -379,53 +424,85 @@ impl Loader<'_> {
         Ok(at)
     }
 
-    fn find(&self, address: &str, fragment: &str, document: usize) -> Option<Place> {
-        let (document, around) = if address.is_empty() {
-            (document, String::new())
-        } else {
-            let base = self.documents[document].1.get("$id").and_then(Value::as_str).unwrap_or_default();
-            let joined = base.rsplit_once('/').map(|(folder, _)| format!("{folder}/{address}"));
-            let is_meant = |name: &str| name == address || joined.as_deref() == Some(name);
-            let id_of = |value: &Value| value.get("$id").and_then(Value::as_str).map(str::to_owned);
-            let named = self.documents.iter().position(|(name, value)| {
-                is_meant(name) || id_of(value).is_some_and(|id| is_meant(id.trim_end_matches('#')))
-            });
-            match named {
-                Some(document) => (document, String::new()),
-                // A part of a schema may have an address of its own.
-                None => {
-                    let has_id = |value: &Value| id_of(value).is_some_and(|id| is_meant(&id));
-                    let all = self.documents.iter().enumerate();
-                    all.into_iter().find_map(|(at, (_, value))| Some((at, search(value, &has_id)?)))?
-                }
-            }
-        };
-        if fragment.is_empty() || fragment.starts_with('/') {
-            return Some((document, format!("{around}{}", unescaped(fragment))));
+    fn find(&mut self, address: &str, fragment: &str, document: usize) -> Result<Option<Place>, Invalid> {
+        let is_pointer = fragment.is_empty() || fragment.starts_with('/');
+        if address.is_empty() && is_pointer {
+            return Ok(Some((document, unescaped(fragment))));
         }
-        let hashed = format!("#{fragment}");
-        let is_anchor = |value: &Value| {
-            let said = |key: &str| value.get(key).and_then(Value::as_str);
-            [said("$anchor"), said("$dynamicAnchor")].contains(&Some(fragment))
-                || said("$id") == Some(&hashed)
+        let names = match &mut self.names {
+            Some(names) => names,
+            none => none.insert(Names::of(&self.documents, &mut self.path_bytes)?),
         };
-        Some((document, search(self.documents[document].1, &is_anchor)?))
+        let base = self.documents[document].1.get("$id").and_then(Value::as_str).unwrap_or_default();
+        let around =
+            if address.is_empty() { Some((document, String::new())) } else { names.place(address, base) };
+        let place = around.and_then(|(document, around)| match is_pointer {
+            true => Some((document, around + &unescaped(fragment))),
+            false => Some((document, names.anchors.get(&(document, fragment))?.clone())),
+        });
+        spend(&mut self.path_bytes, base.len() + place.as_ref().map_or(0, |(_, path)| path.len()))?;
+        Ok(place)
     }
 }
 
-/// The path of the first object below `value` that `is_meant`.
-fn search(value: &Value, is_meant: &impl Fn(&Value) -> bool) -> Option<String> {
-    if is_meant(value) {
-        return Some(String::new());
+fn spend(path_bytes: &mut Budget, bytes: usize) -> Result<(), Invalid> {
+    if path_bytes.spend(bytes) {
+        return Ok(());
     }
-    match value {
-        Value::Object(object) => object
-            .iter()
-            .find_map(|(key, value)| Some(format!("/{}{}", escaped(key), search(value, is_meant)?))),
-        Value::Array(all) => {
-            all.iter().enumerate().find_map(|(at, value)| Some(format!("/{at}{}", search(value, is_meant)?)))
+    Err(Invalid::new(
+        "",
+        format!("the paths of the schema's parts pass the limit of {} MiB", PATH_BYTES_MAX >> 20),
+    ))
+}
+
+impl<'a> Names<'a> {
+    fn of(documents: &[(&'a str, &'a Value)], path_bytes: &mut Budget) -> Result<Self, Invalid> {
+        let mut names = Self::default();
+        for (at, (name, value)) in documents.iter().enumerate() {
+            let id = value.get("$id").and_then(Value::as_str).map(|id| id.trim_end_matches('#'));
+            for name in std::iter::once(*name).chain(id) {
+                names.documents.entry(name).or_insert(at);
+            }
+            names.add(value, at, &mut String::new(), path_bytes)?;
         }
-        _ => None,
+        Ok(names)
+    }
+
+    fn add(
+        &mut self,
+        value: &'a Value,
+        document: usize,
+        path: &mut String,
+        path_bytes: &mut Budget,
+    ) -> Result<(), Invalid> {
+        let said = |key: &str| value.get(key).and_then(Value::as_str);
+        if let Some(id) = said("$id") {
+            spend(path_bytes, path.len())?;
+            self.ids.entry(id).or_insert_with(|| (document, path.clone()));
+        }
+        let anchors =
+            [said("$anchor"), said("$dynamicAnchor"), said("$id").and_then(|id| id.strip_prefix('#'))];
+        for anchor in anchors.into_iter().flatten() {
+            spend(path_bytes, path.len())?;
+            self.anchors.entry((document, anchor)).or_insert_with(|| path.clone());
+        }
+        for (step, part) in super::parts(value) {
+            let length = path.len();
+            path.extend(["/", &escaped(&step)]);
+            self.add(part, document, path, path_bytes)?;
+            path.truncate(length);
+        }
+        Ok(())
+    }
+
+    /// What `address` means in a document whose `$id` is `base`: a document, or a part with an address of its own.
+    fn place(&self, address: &str, base: &str) -> Option<Place> {
+        let joined = base.rsplit_once('/').map(|(folder, _)| format!("{folder}/{address}"));
+        let forms = || std::iter::once(address).chain(joined.as_deref());
+        let document = forms().filter_map(|name| self.documents.get(name)).min();
+        document
+            .map(|at| (*at, String::new()))
+            .or_else(|| forms().filter_map(|name| self.ids.get(name)).min().cloned())
     }
 }
 

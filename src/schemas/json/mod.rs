@@ -1,16 +1,19 @@
 //! JSON Schema, drafts 4 to 2020-12: which values a schema takes ([`load`]), whether one takes all that another took
-//! ([`compatibility`]), and whether a record fits.
+//! ([`compatibility`]), and whether a record fits ([`Validator`]).
 
 mod compare;
 pub mod compatibility;
+mod graph;
 pub mod load;
+mod validator;
 
-use std::collections::HashMap;
+use std::borrow::Cow;
 
-use jsonschema::{Draft, Registry, Validator};
 use serde_json::Value;
 
-use crate::{Invalid, Unwritable};
+use crate::Invalid;
+
+pub use validator::Validator;
 
 /// A schema, with those that it refers to.
 #[derive(Debug, Clone)]
@@ -63,45 +66,12 @@ impl Document {
     pub fn normalized(&self) -> String {
         crate::sorted(&self.root).to_string()
     }
-
-    /// What checks records.
-    ///
-    /// # Errors
-    /// Where the schema mentions one that is not there.
-    pub fn validator(&self) -> Result<Validator, Invalid> {
-        let wrong = |error: &dyn std::fmt::Display| Invalid::new("", error.to_string());
-        let base = "json-schema:///";
-        let mut registry = Registry::new();
-        let mut known = HashMap::new();
-        for (name, schema) in &self.references {
-            let address = if name.contains("://") { name.clone() } else { format!("{base}{name}") };
-            if known.insert(address.clone(), ()).is_none() {
-                registry = registry.add(address, schema).map_err(|error| wrong(&error))?;
-            }
-        }
-        let registry = registry.prepare().map_err(|error| wrong(&error))?;
-        let mut options = jsonschema::options().with_registry(&registry);
-        if !self.names_draft() {
-            options = options.with_draft(Draft::Draft7);
-        }
-        if self.root.get("$id").is_none() {
-            options = options.with_base_uri(base);
-        }
-        options.build(&self.root).map_err(|error| wrong(&error))
-    }
 }
 
-/// Checks a record.
-///
-/// # Errors
-/// The first field that does not fit.
-pub fn check(validator: &Validator, value: &Value) -> Result<(), Unwritable> {
-    validator.validate(value).map_err(|error| {
-        let mut place = String::new();
-        for step in error.instance_path().to_string().split('/').skip(1) {
-            let step = step.replace("~1", "/").replace("~0", "~");
-            place += &step.parse::<usize>().map_or_else(|_| format!(".{step}"), |index| format!("[{index}]"));
-        }
-        Unwritable::new(place, error.to_string())
-    })
+/// The members of an object with their names, or the items of an array with their indexes.
+fn parts(value: &Value) -> impl Iterator<Item = (Cow<'_, str>, &Value)> {
+    let members = value.as_object().into_iter().flatten().map(|(name, part)| (name.into(), part));
+    members.chain(
+        value.as_array().into_iter().flatten().enumerate().map(|(at, part)| (at.to_string().into(), part)),
+    )
 }

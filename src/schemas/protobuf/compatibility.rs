@@ -10,6 +10,8 @@ use crate::difference::{Difference, Sides};
 
 /// So many differences are told.
 const DIFFERENCES_MAX: usize = 100;
+/// Fields are followed into their messages up to a path of this length. Beyond it a message is compared later, under its own name.
+const PATH_STEPS_MAX: usize = 200;
 
 /// What keeps `reader` from reading what `writer` wrote.
 #[must_use]
@@ -25,6 +27,7 @@ pub fn differences(reader: &Document, writer: &Document, sides: Sides) -> Vec<Di
         path: Vec::new(),
         met: HashSet::new(),
         found: Vec::new(),
+        deferred: Vec::new(),
     };
     let (original, update) = (writer.file.file_descriptor_proto(), reader.file.file_descriptor_proto());
     if original.package() != update.package() {
@@ -32,6 +35,9 @@ pub fn differences(reader: &Document, writer: &Document, sides: Sides) -> Vec<Di
     }
     let packages = [original.package().to_owned(), update.package().to_owned()];
     check.messages(&original.message_type, &update.message_type, &packages);
+    while let Some((before, after)) = check.deferred.pop() {
+        check.within(check.original.local(before), |check| check.named(before, after));
+    }
     check.found
 }
 
@@ -71,6 +77,12 @@ impl<'a> Types<'a> {
             || (!self.is_proto3 && field.oneof_index.is_none())
     }
 
+    /// The pair of key and value that a field consists of, where it is a map.
+    fn entry(&self, field: &FieldDescriptorProto) -> Option<&'a DescriptorProto> {
+        let message = self.messages.get(field.type_name()).copied()?;
+        message.options.as_ref().is_some_and(prost_types::MessageOptions::map_entry).then_some(message)
+    }
+
     /// The type without its package.
     fn local<'n>(&self, name: &'n str) -> &'n str {
         let package = self.packages.get(name).copied().unwrap_or_default();
@@ -91,6 +103,8 @@ struct Check<'a> {
     /// Pairs of messages that have been compared, or are being.
     met: HashSet<(String, String)>,
     found: Vec<Difference>,
+    /// Pairs of types that lie too deep to be compared where they are met.
+    deferred: Vec<(&'a str, &'a str)>,
 }
 
 /// Kinds of scalars; a value of one is read as any other of the same kind.
@@ -179,8 +193,9 @@ impl<'a> Check<'a> {
         around: &[String; 2],
     ) {
         let is_own = |message: &&DescriptorProto| !message.options.as_ref().is_some_and(|it| it.map_entry());
+        let by_name: HashMap<_, _> = update.iter().map(|other| (other.name(), other)).collect();
         for one in original.iter().filter(is_own) {
-            let other = update.iter().find(|other| other.name() == one.name());
+            let other = by_name.get(one.name()).copied();
             self.within(one.name(), |check| match other {
                 None => check.add("MESSAGE_REMOVED"),
                 Some(other) => {
@@ -207,7 +222,7 @@ impl<'a> Check<'a> {
         for number in numbers {
             self.within(number.to_string(), |check| match (before.get(&number), after.get(&number)) {
                 (Some(field), now) if has_left(field, now.copied()) => check.add("ONEOF_FIELD_REMOVED"),
-                (Some(one_field), Some(other_field)) => check.field((one, one_field), (other, other_field)),
+                (Some(one_field), Some(other_field)) => check.field(one_field, other_field),
                 (Some(field), None) if field.label() == Label::Required => {
                     check.add("REQUIRED_FIELD_REMOVED");
                 }
@@ -225,9 +240,15 @@ impl<'a> Check<'a> {
         other: &DescriptorProto,
         before: &BTreeMap<i32, &FieldDescriptorProto>,
     ) {
+        let mut known_by_choice: HashMap<_, Vec<&FieldDescriptorProto>> = HashMap::new();
+        for field in &other.field {
+            known_by_choice
+                .entry(choice(other, field))
+                .or_default()
+                .extend(before.get(&field.number()).copied());
+        }
         for declared in &other.oneof_decl {
-            let own = other.field.iter().filter(|field| choice(other, field) == Some(declared.name()));
-            let known: Vec<_> = own.filter_map(|field| before.get(&field.number())).collect();
+            let known = known_by_choice.remove(&Some(declared.name())).unwrap_or_default();
             let moved = known.iter().filter(|field| choice(one, field).is_none()).count();
             self.within(declared.name(), |check| match (moved, known.len() - moved) {
                 (0, _) | (1, 0) => {}
@@ -237,11 +258,20 @@ impl<'a> Check<'a> {
         }
     }
 
-    fn field(
-        &mut self,
-        (one, before): (&'a DescriptorProto, &FieldDescriptorProto),
-        (other, after): (&'a DescriptorProto, &FieldDescriptorProto),
-    ) {
+    fn field(&mut self, before: &'a FieldDescriptorProto, after: &'a FieldDescriptorProto) {
+        match (self.original.entry(before), self.update.entry(after)) {
+            (Some(before), Some(after)) => {
+                for (before, after) in before.field.iter().zip(&after.field).take(2) {
+                    self.single(before, after);
+                }
+            }
+            (None, None) => self.single(before, after),
+            _ => self.add("FIELD_KIND_CHANGED"),
+        }
+    }
+
+    /// Fields that are no maps.
+    fn single(&mut self, before: &'a FieldDescriptorProto, after: &'a FieldDescriptorProto) {
         let is_relabelled = before.label() != after.label()
             && !matches!(before.r#type(), Type::String | Type::Bytes)
             && self.original.has_label(before)
@@ -252,22 +282,17 @@ impl<'a> Check<'a> {
             }
             (Some(before), Some(after)) if before == after => {}
             (Some(_), Some(_)) => self.add("FIELD_SCALAR_KIND_CHANGED"),
-            (None, None) => match (entry(one, before), entry(other, after)) {
-                (Some(before), Some(after)) => {
-                    for (before, after) in before.field.iter().zip(&after.field) {
-                        self.field((one, before), (other, after));
-                    }
-                }
-                (None, None) => self.named(before.type_name(), after.type_name()),
-                _ => self.add("FIELD_KIND_CHANGED"),
-            },
+            (None, None) => self.named(before.type_name(), after.type_name()),
             _ => self.add("FIELD_KIND_CHANGED"),
         }
     }
 
-    fn named(&mut self, before: &str, after: &str) {
+    fn named(&mut self, before: &'a str, after: &'a str) {
         if self.original.local(before) != self.update.local(after) {
             return self.add("FIELD_NAMED_TYPE_CHANGED");
+        }
+        if self.path.len() >= PATH_STEPS_MAX {
+            return self.deferred.push((before, after));
         }
         let (one, other) = (self.original.messages.get(before), self.update.messages.get(after));
         if let (Some(one), Some(other)) = (one.copied(), other.copied()) {
@@ -279,14 +304,6 @@ impl<'a> Check<'a> {
 /// A package or type as the beginning of a full name.
 fn dotted(name: &str) -> String {
     if name.is_empty() || name.starts_with('.') { name.to_owned() } else { format!(".{name}") }
-}
-
-/// The pair of key and value that a map consists of.
-fn entry<'m>(message: &'m DescriptorProto, field: &FieldDescriptorProto) -> Option<&'m DescriptorProto> {
-    let name = field.type_name().rsplit('.').next()?;
-    message.nested_type.iter().find(|nested| {
-        nested.name() == name && nested.options.as_ref().is_some_and(prost_types::MessageOptions::map_entry)
-    })
 }
 
 #[cfg(test)]

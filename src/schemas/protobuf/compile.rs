@@ -4,16 +4,22 @@ use std::collections::HashMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use miette::Diagnostic as _;
 use prost::Message as _;
+use prost::encoding::{DecodeContext, decode_key, skip_field};
+use prost_reflect::DescriptorPool;
 use prost_types::FileDescriptorProto;
 use protox::Compiler;
 use protox::file::{File, FileResolver, GoogleFileResolver};
 
-use super::{Document, built_in, print};
+use super::{Document, built_in, limits, print};
 use crate::Invalid;
 
-/// Messages may stand so deep in each other; protoc takes 32.
-const DEPTH_MAX: usize = 64;
+/// Errors get their line and column while their number times the bytes of the source stays below this: protox reads the whole
+/// source for each.
+const LOCATING_WORK_MAX: usize = 100_000_000;
+/// The number of `FileDescriptorProto.source_code_info`.
+const SOURCE_CODE_INFO: u32 = 9;
 
 /// Where imports are looked for.
 struct Imports {
@@ -45,17 +51,56 @@ pub(super) fn compile(text: &str, references: &[(&str, &str)]) -> Result<Documen
     let own = file(&own_name, text)?;
     let written = own.source().map(|_| own.file_descriptor_proto().clone());
     files.insert(own_name.clone(), own);
-    let mut compiler = Compiler::with_file_resolver(Imports { files, google: GoogleFileResolver::new() });
-    compiler.open_file(&own_name).map_err(|error| Invalid::new("", said(&error)))?;
-    let file = compiler.descriptor_pool().get_file_by_name(&own_name);
+    let bare = files.iter().map(|(name, file)| (name.clone(), without_source(file))).collect();
+    let pool = resolve(bare, &own_name).or_else(|error| {
+        let errors = 1 + error.related().map_or(0, Iterator::count);
+        let source = error.file().and_then(|name| files.get(name)?.source());
+        let is_cheap = source.map_or(0, str::len).saturating_mul(errors) <= LOCATING_WORK_MAX;
+        if is_cheap { resolve(files, &own_name) } else { Err(error) }
+    });
+    let file = pool.map_err(|error| Invalid::new("", said(&error)))?.get_file_by_name(&own_name);
     let file = file.ok_or_else(|| Invalid::new("", "the file has no descriptor"))?;
     Ok(Document { written: written.unwrap_or_else(|| print::with_custom_options(&file)), file })
 }
 
+fn resolve(files: HashMap<String, File>, name: &str) -> Result<DescriptorPool, protox::Error> {
+    let mut compiler = Compiler::with_file_resolver(Imports { files, google: GoogleFileResolver::new() });
+    Ok(compiler.open_file(name)?.descriptor_pool())
+}
+
+fn without_source(file: &File) -> File {
+    if file.source().is_none() {
+        return file.clone();
+    }
+    File::from_file_descriptor_proto(FileDescriptorProto {
+        source_code_info: None,
+        ..file.file_descriptor_proto().clone()
+    })
+}
+
+/// A descriptor's bytes without its places in a source that is not there.
+fn without_locations(mut rest: &[u8]) -> Option<Vec<u8>> {
+    let mut kept = Vec::with_capacity(rest.len());
+    while !rest.is_empty() {
+        let field = rest;
+        let (number, wire_type) = decode_key(&mut rest).ok()?;
+        skip_field(wire_type, number, &mut rest, DecodeContext::default()).ok()?;
+        if number != SOURCE_CODE_INFO {
+            kept.extend(&field[..field.len() - rest.len()]);
+        }
+    }
+    Some(kept)
+}
+
 /// Reads one file, whatever its own name is.
 fn file(name: &str, text: &str) -> Result<File, Invalid> {
-    let wrong = |what: String| Invalid::new("", what);
-    if let Ok(mut bytes) = STANDARD.decode(text.trim()) {
+    let file = unchecked_file(name, text)
+        .and_then(|file| limits::check_file(file.file_descriptor_proto()).map(|()| file));
+    file.map_err(|what| Invalid::new("", what))
+}
+
+fn unchecked_file(name: &str, text: &str) -> Result<File, String> {
+    if let Some(mut bytes) = STANDARD.decode(text.trim()).ok().and_then(|bytes| without_locations(&bytes)) {
         // Of two names the later one counts. Custom options would not outlast decoding and encoding.
         bytes.extend(
             FileDescriptorProto { name: Some(name.to_owned()), ..Default::default() }.encode_to_vec(),
@@ -66,49 +111,13 @@ fn file(name: &str, text: &str) -> Result<File, Invalid> {
             return Ok(file);
         }
     }
-    if depth(text) > DEPTH_MAX {
-        return Err(wrong(format!("more than {DEPTH_MAX} messages stand in each other")));
-    }
-    File::from_source(name, text).map_err(|error| wrong(said(&error)))
+    limits::check_source(text)?;
+    File::from_source(name, text).map_err(|error| said(&error))
 }
 
 /// The error behind its file, line and column, which protox prints in this form alone.
 fn said(error: &protox::Error) -> String {
     format!("{error:?}")
-}
-
-/// How many braces are open at the most; those in strings and comments do not count.
-fn depth(text: &str) -> usize {
-    let (mut open, mut most) = (0_usize, 0);
-    let mut rest = text.as_bytes();
-    while let Some((first, after)) = rest.split_first() {
-        rest = after;
-        match first {
-            b'{' => {
-                open += 1;
-                most = most.max(open);
-            }
-            b'}' => open = open.saturating_sub(1),
-            quote @ (b'"' | b'\'') => {
-                while let Some((byte, after)) = rest.split_first() {
-                    rest = if *byte == b'\\' { after.get(1..).unwrap_or_default() } else { after };
-                    if byte == quote || *byte == b'\n' {
-                        break;
-                    }
-                }
-            }
-            b'/' if rest.first() == Some(&b'/') => {
-                let end = rest.iter().position(|byte| *byte == b'\n').unwrap_or(rest.len());
-                rest = &rest[end..];
-            }
-            b'/' if rest.first() == Some(&b'*') => {
-                let end = rest.windows(2).position(|two| two == b"*/").map_or(rest.len(), |at| at + 2);
-                rest = &rest[end..];
-            }
-            _ => {}
-        }
-    }
-    most
 }
 
 #[cfg(test)]

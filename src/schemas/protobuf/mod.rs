@@ -4,6 +4,7 @@
 mod built_in;
 pub mod compatibility;
 mod compile;
+mod limits;
 mod print;
 pub mod record;
 

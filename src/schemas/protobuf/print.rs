@@ -1,6 +1,7 @@
 //! The one text of a Protobuf file: syntax, package, imports, options, messages, enums, extensions, services. The order of
 //! messages stays, since records name theirs by its place.
 
+use std::collections::{HashMap, HashSet};
 use std::fmt::Write as _;
 
 use prost_reflect::{DynamicMessage, FileDescriptor, Kind, ReflectMessage, Value};
@@ -65,6 +66,9 @@ fn spell_extensions(part: &mut DynamicMessage) {
         options.extend(spelled);
     }
 }
+
+/// The messages within one, by their names.
+type Nested<'a> = HashMap<&'a str, &'a DescriptorProto>;
 
 struct Printer {
     is_normal: bool,
@@ -169,24 +173,31 @@ impl Printer {
         if self.is_normal {
             fields.sort_by_key(|field| field.number());
         }
-        let is_of = |field: &FieldDescriptorProto, at: usize| {
-            !field.proto3_optional() && field.oneof_index.is_some_and(|of| usize::try_from(of) == Ok(at))
-        };
+        let nested: Nested<'_> =
+            message.nested_type.iter().rev().map(|nested| (nested.name(), nested)).collect();
+        let mut by_choice: HashMap<usize, Vec<&FieldDescriptorProto>> = HashMap::new();
+        for field in fields.iter().filter(|field| !field.proto3_optional()) {
+            if let Some(at) = field.oneof_index.and_then(|at| usize::try_from(at).ok()) {
+                by_choice.entry(at).or_default().push(field);
+            }
+        }
         let alone = fields.iter().filter(|field| field.proto3_optional() || field.oneof_index.is_none());
         let mut choices = Vec::new();
         for (at, choice) in message.oneof_decl.iter().enumerate() {
-            let own: Vec<_> = fields.iter().filter(|field| is_of(field, at)).collect();
+            let own = by_choice.remove(&at).unwrap_or_default();
             let Some(first) = own.first() else { continue };
             let options = self.options(choice.options.as_ref());
             let options = options.iter().map(|option| format!("option {option};\n")).collect();
-            let own = own.iter().map(|field| self.field(field, message, true)).collect();
+            let own = own.iter().map(|field| self.field(field, &nested, true)).collect();
             choices.push((first.number(), self.body(&format!("oneof {}", choice.name()), &[options, own])));
         }
         if self.is_normal {
             choices.sort();
         }
-        let is_written = |nested: &&DescriptorProto| !is_map(nested) && !is_group(nested, message);
-        let nested = message.nested_type.iter().filter(is_written).map(|nested| self.message(nested));
+        let groups: HashSet<_> =
+            fields.iter().filter(|field| is_group(field)).map(|field| short_type_name(field)).collect();
+        let is_written = |nested: &&DescriptorProto| !is_map(nested) && !groups.contains(nested.name());
+        let messages = message.nested_type.iter().filter(is_written).map(|nested| self.message(nested));
         let enums = message.enum_type.iter().map(|one| self.enumeration(one));
         let ranges = message.extension_range.iter();
         vec![
@@ -195,22 +206,29 @@ impl Printer {
                 .iter()
                 .map(|option| format!("option {option};\n"))
                 .collect(),
-            alone.map(|field| self.field(field, message, false)).collect(),
+            alone.map(|field| self.field(field, &nested, false)).collect(),
             choices.into_iter().map(|(_, choice)| choice).collect(),
-            ranges.map(|range| format!("extensions {};\n", span(range.start(), range.end() - 1))).collect(),
+            ranges
+                .map(|range| format!("extensions {};\n", span(range.start(), range.end().saturating_sub(1))))
+                .collect(),
             self.extensions(&message.extension),
-            nested.chain(enums).collect(),
+            messages.chain(enums).collect(),
         ]
     }
 
     fn reserved(&self, message: &DescriptorProto) -> Vec<String> {
-        let ranges = message.reserved_range.iter().map(|range| span(range.start(), range.end() - 1));
+        let ranges =
+            message.reserved_range.iter().map(|range| span(range.start(), range.end().saturating_sub(1)));
         let names = message.reserved_name.iter().map(|name| format!("\"{name}\""));
         reserved_lines(ranges.collect(), names.collect(), self.is_normal)
     }
 
-    fn field(&self, field: &FieldDescriptorProto, message: &DescriptorProto, is_choice: bool) -> String {
-        let kind = self.kind(field, message);
+    fn field(&self, field: &FieldDescriptorProto, nested: &Nested<'_>, is_choice: bool) -> String {
+        let own_type = nested.get(short_type_name(field));
+        let kind = match own_type.filter(|entry| is_map(entry)).map(|entry| &entry.field[..]) {
+            Some([key, value]) => format!("map<{}, {}>", type_name(key), type_name(value)),
+            _ => type_name(field),
+        };
         let label = match field.label() {
             _ if is_choice || kind.starts_with("map<") => "",
             Label::Repeated => "repeated ",
@@ -218,12 +236,9 @@ impl Printer {
             Label::Optional if field.proto3_optional() || !self.is_proto3 => "optional ",
             Label::Optional => "",
         };
-        if field.r#type == Some(Type::Group.into()) {
-            let named = |nested: &&DescriptorProto| is_named(field, nested);
-            if let Some(group) = message.nested_type.iter().find(named) {
-                let head = format!("{label}group {} = {}", group.name(), field.number());
-                return self.body(&head, &self.sections(group));
-            }
+        if let Some(group) = own_type.filter(|_| is_group(field)) {
+            let head = format!("{label}group {} = {}", group.name(), field.number());
+            return self.body(&head, &self.sections(group));
         }
         let mut options = self.options(field.options.as_ref());
         if let Some(default) = &field.default_value {
@@ -235,18 +250,6 @@ impl Printer {
             options.push(format!("json_name = {}", quoted(name)));
         }
         format!("{label}{kind} {} = {}{};\n", field.name(), field.number(), self.in_brackets(options))
-    }
-
-    /// A field's type as it stands in source.
-    fn kind(&self, field: &FieldDescriptorProto, message: &DescriptorProto) -> String {
-        let entry = message.nested_type.iter().find(|nested| is_map(nested) && is_named(field, nested));
-        if let Some([key, value]) = entry.map(|entry| &entry.field[..]) {
-            return format!("map<{}, {}>", self.kind(key, message), self.kind(value, message));
-        }
-        if let Some(name) = field.type_name.as_ref().filter(|name| !name.is_empty()) {
-            return name.clone();
-        }
-        field.r#type().as_str_name().trim_start_matches("TYPE_").to_lowercase()
     }
 
     fn enumeration(&self, one: &EnumDescriptorProto) -> String {
@@ -268,7 +271,7 @@ impl Printer {
     }
 
     fn extensions(&self, extensions: &[FieldDescriptorProto]) -> Vec<String> {
-        let none = DescriptorProto::default();
+        let none = Nested::new();
         let of = |extension: &FieldDescriptorProto| {
             self.body(
                 &format!("extend {}", extension.extendee()),
@@ -302,6 +305,13 @@ impl Printer {
     }
 }
 
+fn type_name(field: &FieldDescriptorProto) -> String {
+    match field.type_name() {
+        "" => field.r#type().as_str_name().trim_start_matches("TYPE_").to_lowercase(),
+        name => name.to_owned(),
+    }
+}
+
 fn reserved_lines(ranges: Vec<String>, names: Vec<String>, is_single: bool) -> Vec<String> {
     if is_single {
         return ranges.into_iter().chain(names).map(|one| format!("reserved {one};\n")).collect();
@@ -314,14 +324,12 @@ fn is_map(message: &DescriptorProto) -> bool {
     message.options.as_ref().is_some_and(MessageOptions::map_entry)
 }
 
-fn is_group(nested: &DescriptorProto, message: &DescriptorProto) -> bool {
-    let is_it =
-        |field: &FieldDescriptorProto| field.r#type == Some(Type::Group.into()) && is_named(field, nested);
-    message.field.iter().any(is_it)
+fn is_group(field: &FieldDescriptorProto) -> bool {
+    field.r#type == Some(Type::Group.into())
 }
 
-fn is_named(field: &FieldDescriptorProto, message: &DescriptorProto) -> bool {
-    field.type_name().rsplit('.').next() == Some(message.name())
+fn short_type_name(field: &FieldDescriptorProto) -> &str {
+    field.type_name().rsplit('.').next().unwrap_or_default()
 }
 
 fn span(start: i32, last: i32) -> String {

@@ -2,11 +2,15 @@
 //! file tells their absence, and 64-bit numbers stay numbers, so that filters can compare them.
 
 use prost::Message as _;
-use prost_reflect::{DynamicMessage, Kind, MessageDescriptor, SerializeOptions};
+use prost_reflect::{DynamicMessage, Kind, MessageDescriptor, ReflectMessage as _, SerializeOptions};
 use serde_json::{Value, json};
 
 use super::Document;
+use crate::budget::{Budget, VALUE_BYTES};
 use crate::{Unreadable, Unwritable};
+
+/// Messages may be nested so deeply, those in a `google.protobuf.Any` included. Without an `Any` the decoder stops at 100 by itself.
+const DEPTH_MAX: usize = 128;
 
 impl Document {
     /// The message at `indexes`: one of the file, then one within it, and so on.
@@ -59,8 +63,46 @@ pub fn decode(message: MessageDescriptor, bytes: &[u8]) -> Result<Value, Unreada
     let name = message.full_name().to_owned();
     let wrong = |error: &dyn std::fmt::Display| Unreadable(format!("the data is no {name}: {error}"));
     let message = DynamicMessage::decode(message, bytes).map_err(|error| wrong(&error))?;
+    measure(&message, 0, &mut Budget::of_record(bytes.len())).map_err(Unreadable)?;
     let options = SerializeOptions::new().skip_default_fields(false).stringify_64_bit_integers(false);
     message.serialize_with_options(serde_json::value::Serializer, &options).map_err(|error| wrong(&error))
+}
+
+/// Checks what the JSON of `message` would take: it has every field that is not set, and the content of each `Any`.
+fn measure(message: &DynamicMessage, depth: usize, budget: &mut Budget) -> Result<(), String> {
+    if depth > DEPTH_MAX {
+        return Err(format!("messages are nested deeper than the limit of {DEPTH_MAX} levels"));
+    }
+    let cost = |field: prost_reflect::FieldDescriptor| match !field.supports_presence()
+        || message.has_field(&field)
+    {
+        true => VALUE_BYTES + field.json_name().len(),
+        false => 1,
+    };
+    if !budget.spend(message.descriptor().fields().map(cost).sum()) {
+        return Err(Budget::record_refusal());
+    }
+    let values = message.fields().map(|(_, value)| value).chain(message.extensions().map(|(_, value)| value));
+    for value in values {
+        let (list, map) = (value.as_list().unwrap_or(std::slice::from_ref(value)), value.as_map());
+        for inner in
+            list.iter().chain(map.into_iter().flat_map(|map| map.values())).filter_map(|one| one.as_message())
+        {
+            measure(inner, depth + 1, budget)?;
+        }
+    }
+    packed(message).map_or(Ok(()), |inner| measure(&inner, depth + 1, budget))
+}
+
+/// The content of a `google.protobuf.Any`. What is wrong with it is said when it is printed.
+fn packed(message: &DynamicMessage) -> Option<DynamicMessage> {
+    let descriptor = message.descriptor();
+    if descriptor.full_name() != "google.protobuf.Any" {
+        return None;
+    }
+    let any: prost_types::Any = message.transcode_to().ok()?;
+    let inner = descriptor.parent_pool().get_message_by_name(any.type_url.rsplit('/').next()?)?;
+    DynamicMessage::decode(inner, any.value.as_slice()).ok()
 }
 
 /// The bytes of `value`.

@@ -163,7 +163,7 @@ impl State {
     /// The text in the format that the request asks for, where the schema has it.
     fn text(&self, context: &str, schema: &Stored, request: &Request<'_>) -> Result<Value, Refusal> {
         let formatted = match request.parameter("format").filter(|format| !format.is_empty()) {
-            Some(format) => self.parse(context, schema, false)?.formatted(&format),
+            Some(format) => self.parse(context, schema, false)?.formatted(&format)?,
             None => None,
         };
         Ok(formatted.unwrap_or_else(|| schema.text.clone()).into())

@@ -13,10 +13,9 @@ use super::{Refusal, Subject};
 use crate::parsed::{Parsed, Referenced};
 use crate::prefix::SchemaId;
 use crate::types::Uuid;
-use crate::{Invalid, Kind};
+use crate::{Invalid, Kind, REFERENCES_MAX};
 
-/// A schema may need so many others, and a chain of references may be so long.
-const REFERENCES_MAX: usize = 1_000;
+/// A chain of references may be so long.
 const CHAIN_MAX: usize = 50;
 
 /// A schema that another one mentions.

@@ -1,0 +1,119 @@
+//! Whether the defaults of fields are values of their types. That of a union may be of any branch.
+
+use std::collections::HashMap;
+
+use serde_json::{Map, Value};
+
+use super::{Body, Document, Field, Schema, Shape, VALUE_DEPTH_MAX};
+use crate::Invalid;
+use crate::budget::Budget;
+
+/// So many values are looked at for all defaults of a schema.
+const STEPS_MAX: usize = 5_000_000;
+
+/// Checks the defaults that the schema's own text has.
+pub(super) fn check(document: &Document) -> Result<(), Invalid> {
+    let mut check = Check { document, records: HashMap::new(), budget: Budget::new(STEPS_MAX) };
+    for named in &document.types[document.own_from..] {
+        let Body::Record { fields, .. } = &named.body else { continue };
+        for field in fields {
+            let Some(default) = &field.default else { continue };
+            let why = match check.allows(&field.schema, default, 1) {
+                Ok(true) => continue,
+                Ok(false) => format!("is no {}", document.type_name(&field.schema)),
+                Err(why) => why,
+            };
+            let what = format!("the default {} of field {:?} {why}", crate::shortened(default), field.name);
+            return Err(Invalid::new(&format!("/{}", named.name), what));
+        }
+    }
+    Ok(())
+}
+
+struct Check<'a> {
+    document: &'a Document,
+    /// Whether a value, by its address, is one of a record type; `None` while that is being checked.
+    records: HashMap<(usize, *const Value), Option<bool>>,
+    budget: Budget,
+}
+
+impl Check<'_> {
+    /// An error ends the whole check, and says why.
+    fn allows(&mut self, schema: &Schema, value: &Value, depth: usize) -> Result<bool, String> {
+        if depth > VALUE_DEPTH_MAX {
+            return Err(format!("is nested deeper than the limit of {VALUE_DEPTH_MAX} levels"));
+        }
+        if !self.budget.spend(1) {
+            return Err(format!("passes the limit of {STEPS_MAX} values in the defaults of a schema"));
+        }
+        Ok(match (&schema.shape, value) {
+            (Shape::Null, Value::Null)
+            | (Shape::Boolean, Value::Bool(_))
+            | (Shape::Float | Shape::Double, Value::Number(_))
+            | (Shape::Bytes | Shape::String, Value::String(_)) => true,
+            (Shape::Int, value) => value.as_i64().is_some_and(|value| i32::try_from(value).is_ok()),
+            (Shape::Long, value) => value.is_i64(),
+            (Shape::Array(items), Value::Array(values)) => self.allows_all(items, values.iter(), depth)?,
+            (Shape::Map(items), Value::Object(values)) => self.allows_all(items, values.values(), depth)?,
+            (Shape::Union(branches), value) => {
+                let mut verdicts = branches.iter().map(|branch| self.allows(branch, value, depth + 1));
+                verdicts.find(|verdict| *verdict != Ok(false)).unwrap_or(Ok(false))?
+            }
+            (Shape::Named(at), value) => self.allows_named(*at, value, depth)?,
+            _ => false,
+        })
+    }
+
+    fn allows_all<'v>(
+        &mut self,
+        schema: &Schema,
+        values: impl Iterator<Item = &'v Value>,
+        depth: usize,
+    ) -> Result<bool, String> {
+        values
+            .map(|value| self.allows(schema, value, depth + 1))
+            .find(|verdict| *verdict != Ok(true))
+            .unwrap_or(Ok(true))
+    }
+
+    fn allows_named(&mut self, at: usize, value: &Value, depth: usize) -> Result<bool, String> {
+        let named = &self.document.types[at];
+        match (&named.body, value) {
+            (Body::Enum { symbols, .. }, Value::String(symbol)) => {
+                let found = symbols.iter().position(|one| one == symbol);
+                self.budget.spend(found.unwrap_or(symbols.len()) / 16);
+                Ok(found.is_some())
+            }
+            (Body::Fixed { .. }, Value::String(_)) => Ok(true),
+            (Body::Record { fields, .. }, Value::Object(values)) => {
+                let key = (at, std::ptr::from_ref(value));
+                if let Some(known) = self.records.get(&key) {
+                    return known.ok_or_else(|| {
+                        format!("contains itself without end, since a {} gets the defaults of the fields that it leaves out", named.name)
+                    });
+                }
+                self.records.insert(key, None);
+                let verdict = self.allows_record(fields, values, depth)?;
+                self.records.insert(key, Some(verdict));
+                Ok(verdict)
+            }
+            _ => Ok(false),
+        }
+    }
+
+    fn allows_record(
+        &mut self,
+        fields: &[Field],
+        values: &Map<String, Value>,
+        depth: usize,
+    ) -> Result<bool, String> {
+        for field in fields {
+            let Some(value) = values.get(&field.name).or(field.default.as_ref()) else { return Ok(false) };
+            self.budget.spend(field.name.len() / 256);
+            if !self.allows(&field.schema, value, depth + 1)? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+}

@@ -1,0 +1,154 @@
+//! Whether a record fits a JSON Schema.
+
+use std::collections::HashSet;
+
+use jsonschema::error::ValidationErrorKind;
+use jsonschema::{Draft, PatternOptions, Registry, RegistryBuilder};
+use serde_json::Value;
+
+use super::Document;
+use super::graph::Graph;
+use crate::{Invalid, MESSAGE_CHARACTERS_MAX, Unwritable};
+
+/// The address of a schema that has none.
+pub(super) const BASE: &str = "json-schema:///";
+/// So many schemas may be applied within each other to a record and its parts.
+const LEVELS_MAX: usize = 20_000;
+/// So many fit on the stack of any thread.
+const SHALLOW_LEVELS_MAX: usize = 200;
+/// The place of a failure is looked for where that takes so many steps: these, ten for each value of the record, and at most those.
+const EXPLAINING_STEPS: (usize, usize) = (50_000, 1_000_000);
+/// So many schemas with `unevaluatedProperties` or `unevaluatedItems` beside a combination may be written within each other: each
+/// doubles the work.
+const UNEVALUATED_DEPTH_MAX: usize = 12;
+/// What one compiled pattern may take, and all together.
+const PATTERN_BYTES_MAX: usize = 10 << 20;
+const PATTERNS_BYTES_MAX: usize = 512 << 20;
+
+/// A schema, ready to check records.
+#[derive(Debug)]
+pub struct Validator {
+    compiled: jsonschema::Validator,
+    graph: Graph,
+    /// The most schemas that are applied within each other to one value.
+    chain: usize,
+}
+
+impl Validator {
+    /// Compiles `document`.
+    ///
+    /// # Errors
+    /// Where it mentions a schema that is not there, or is beyond a limit.
+    pub fn of(document: &Document) -> Result<Self, Invalid> {
+        let mut patterns = HashSet::new();
+        for schema in
+            std::iter::once(&document.root).chain(document.references.iter().map(|(_, schema)| schema))
+        {
+            if survey(schema, &mut patterns) > UNEVALUATED_DEPTH_MAX {
+                return Err(invalid(format_args!(
+                    "unevaluatedProperties and unevaluatedItems are nested deeper than the limit of {UNEVALUATED_DEPTH_MAX} levels"
+                )));
+            }
+        }
+        let pattern_bytes = (PATTERNS_BYTES_MAX / patterns.len().max(1)).min(PATTERN_BYTES_MAX);
+        let draft =
+            if document.names_draft() { Draft::default().detect(&document.root) } else { Draft::Draft7 };
+        let with_root = references(document)?.add(BASE, draft.create_resource_ref(&document.root));
+        let graph =
+            Graph::of(&with_root.and_then(RegistryBuilder::prepare).map_err(invalid)?, &document.root, draft);
+        let chain = graph.longest_chain()?;
+        let registry = references(document)?.prepare().map_err(invalid)?;
+        let mut options = jsonschema::options()
+            .with_registry(&registry)
+            .with_pattern_options(PatternOptions::fancy_regex().size_limit(pattern_bytes));
+        if !document.names_draft() {
+            options = options.with_draft(draft);
+        }
+        if document.root.get("$id").is_none() {
+            options = options.with_base_uri(BASE);
+        }
+        let compiled = options.build(&document.root).map_err(|error| match error.kind() {
+            ValidationErrorKind::Format { format } if format == "regex" => invalid(format_args!(
+                "a pattern is wrong, or compiles to more than the limit of {} KiB: {error}",
+                pattern_bytes >> 10
+            )),
+            _ => invalid(error),
+        })?;
+        Ok(Self { compiled, graph, chain })
+    }
+
+    /// Whether [`Self::check`] of this value needs [`crate::STACK_BYTES`].
+    #[must_use]
+    pub fn needs_deep_stack(&self, value: &Value) -> bool {
+        self.chain * depth(value) > SHALLOW_LEVELS_MAX
+    }
+
+    /// Checks a record.
+    ///
+    /// # Errors
+    /// The first field that does not fit.
+    pub fn check(&self, value: &Value) -> Result<(), Unwritable> {
+        let depth = depth(value);
+        if self.chain * depth > LEVELS_MAX {
+            let why = format!(
+                "{depth} levels of the record, each with up to {} schemas that refer to each other, pass the limit of {LEVELS_MAX}",
+                self.chain
+            );
+            return Err(Unwritable::new(String::new(), why));
+        }
+        if self.compiled.is_valid(value) {
+            return Ok(());
+        }
+        let steps_max = (EXPLAINING_STEPS.0 + 10 * crate::size(value)).min(EXPLAINING_STEPS.1);
+        if !self.graph.has_few_paths(value, steps_max) {
+            let why = format!(
+                "the record does not fit the schema; finding the place would pass the limit of {steps_max} steps"
+            );
+            return Err(Unwritable::new(String::new(), why));
+        }
+        self.compiled.validate(value).map_err(|error| {
+            let mut place = String::new();
+            for step in error.instance_path().to_string().split('/').skip(1) {
+                let step = step.replace("~1", "/").replace("~0", "~");
+                place +=
+                    &step.parse::<usize>().map_or_else(|_| format!(".{step}"), |index| format!("[{index}]"));
+            }
+            Unwritable::new(place, crate::beginning(&error.to_string(), MESSAGE_CHARACTERS_MAX))
+        })
+    }
+}
+
+fn invalid(error: impl std::fmt::Display) -> Invalid {
+    Invalid::new("", error.to_string())
+}
+
+fn references(document: &Document) -> Result<RegistryBuilder<'_>, Invalid> {
+    let (mut registry, mut known) = (Registry::new(), HashSet::new());
+    for (name, schema) in &document.references {
+        let address = if name.contains("://") { name.clone() } else { format!("{BASE}{name}") };
+        if known.insert(address.clone()) {
+            registry = registry.add(address, schema).map_err(invalid)?;
+        }
+    }
+    Ok(registry)
+}
+
+/// Collects the patterns in `schema`, and returns the depth that [`UNEVALUATED_DEPTH_MAX`] limits.
+fn survey<'a>(schema: &'a Value, patterns: &mut HashSet<&'a str>) -> usize {
+    let of_properties =
+        schema.get("patternProperties").and_then(Value::as_object).into_iter().flat_map(|all| all.keys());
+    patterns.extend(of_properties.map(String::as_str).chain(schema.get("pattern").and_then(Value::as_str)));
+    let has = |keys: &[&str]| keys.iter().any(|key| schema.get(key).is_some());
+    let doubles = has(&["unevaluatedProperties", "unevaluatedItems"])
+        && has(&["allOf", "anyOf", "oneOf", "if", "dependentSchemas"]);
+    usize::from(doubles) + super::parts(schema).map(|(_, part)| survey(part, patterns)).max().unwrap_or(0)
+}
+
+/// 1 for a value without parts.
+fn depth(value: &Value) -> usize {
+    1 + match value {
+        Value::Array(all) => all.iter().map(depth).max().unwrap_or(0),
+        Value::Object(all) => all.values().map(depth).max().unwrap_or(0),
+        _ => 0,
+    }
+}
