@@ -86,7 +86,11 @@ impl Entry {
 /// The line with which a client logs in as `user` by SCRAM.
 #[must_use]
 pub fn scram_login(user: &str, password: &Secret) -> String {
-    let quoted = |text: &str| format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""));
+    let quoted = |text: &str| {
+        let escaped =
+            text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n").replace('\r', "\\r");
+        format!("\"{escaped}\"")
+    };
     format!(
         "org.apache.kafka.common.security.scram.ScramLoginModule required username={} password={};",
         quoted(user),
@@ -263,7 +267,7 @@ mod tests {
 
     #[test]
     fn a_line_that_is_written_says_the_same() {
-        let password = Secret::new("a\\t \"b\"; /* \u{e4}");
+        let password = Secret::new("a\\t \"b\";\r\n /* \u{e4}");
         let entry = one(&scram_login("anna", &password));
         assert_eq!((&entry.module, entry.option("username")), (&Module::Scram, Some(&Secret::new("anna"))));
         assert_eq!(entry.option("password"), Some(&password));
