@@ -116,7 +116,12 @@ pub fn describe(args: &DescribeArgs, output: &mut Output) -> anyhow::Result<Exit
             let directory = Directory::open(&dir)?;
             let (mut topics, chosen) = keep(&args.selection, directory.topics()?);
             let troubles = directory.complete(&mut topics);
-            directory.warn_of_remote(&partitions_of(&topics), output)?;
+            let partitions = partitions_of(&topics);
+            directory.warn_of_remote(&partitions, output)?;
+            directory.report_damage(&partitions);
+            for topic in &topics {
+                directory.report_partitions_elsewhere(&topic.topic);
+            }
             print_descriptions(args, topics, &chosen, &troubles, output)
         }
         Target::Cluster(_) => block_on(0, async {

@@ -80,7 +80,7 @@ fn name(hash: Hash) -> &'static str {
 async fn of_target(connection: &Connection, output: &mut Output) -> anyhow::Result<Users> {
     if let Target::Dir(dir) = connection.target()? {
         let directory = Directory::open(&dir)?;
-        let credentials = directory.image().into_iter().flat_map(|image| image.scram_credentials());
+        let credentials = directory.metadata()?.scram_credentials();
         return Ok(collect(credentials.map(|it| (it.name.as_str(), it.mechanism, it.iterations))));
     }
     of_cluster(&connection.cluster(output).await?).await
