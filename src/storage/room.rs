@@ -24,6 +24,14 @@ fn kept_bytes(space: DiskSpace) -> u64 {
     (space.total_bytes / KEPT_PART).min(KEPT_BYTES_MAX)
 }
 
+impl DiskSpace {
+    /// Whether only what is kept for the node's own files is left, so that no record is taken.
+    #[must_use]
+    pub fn is_full(self) -> bool {
+        self.usable_bytes <= kept_bytes(self)
+    }
+}
+
 /// Takes room in advance; `false` where there is so little that what was taken is given back for the start.
 pub(super) fn settle(lock: &dyn DiskLock, space: DiskSpace) -> bool {
     let bytes = (kept_bytes(space) / 2).min(ADVANCE_BYTES_MAX);

@@ -60,6 +60,16 @@ pub(super) fn not_text(name: &str, head: &[u8]) -> Option<String> {
     })
 }
 
+/// A warning for a text whose lines end in `\r` alone, as spreadsheets save them for a Macintosh.
+pub(super) fn returns_only(name: &str, head: &[u8]) -> Option<String> {
+    let has_lines = head.trim_ascii().contains(&b'\r') && !head.contains(&b'\n');
+    has_lines.then(|| {
+        format!(
+            "the lines of {name} end in \\r alone, so they are read as one; \"tr '\\r' '\\n'\" mends them"
+        )
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -29,7 +29,7 @@ use crate::types::Clock;
 
 use super::bell::Bell;
 use super::delay::Due;
-use super::encoding::{HEAD_BYTES, not_text, refuse_utf16};
+use super::encoding::{HEAD_BYTES, not_text, refuse_utf16, returns_only};
 use super::oversize::SizeLimit;
 use super::report::Reporter;
 use super::source::{Source, Wake};
@@ -142,8 +142,8 @@ pub(super) struct Run<'a> {
     not_sent: u64,
     /// Records that end in the first half of a line end of Windows.
     returns: u64,
-    /// Whether the current input is plainly no text.
-    is_binary: bool,
+    /// Whether the current input is plainly no lines of text, which has been said.
+    is_no_lines: bool,
     has_warned_of_seconds: bool,
     /// Blank lines without a key, by tag, and their error: they are errors only if more than blank lines follows.
     blank_lines: Option<(Range<u64>, String)>,
@@ -191,7 +191,7 @@ impl Feed {
             sent: 0,
             not_sent: 0,
             returns: 0,
-            is_binary: false,
+            is_no_lines: false,
             has_warned_of_seconds: false,
             blank_lines: None,
             now_ms: 0,
@@ -321,7 +321,13 @@ impl Run<'_> {
         if self.feed.splitter.reads_text() {
             let head = &bytes[..bytes.len().min(HEAD_BYTES)];
             refuse_utf16(&source.name, head)?;
-            self.is_binary = not_text(&source.name, head).map(|warning| self.output.warn(warning)).is_some();
+            let ends_in_newline = self.feed.splitter.terminator().is_some_and(|end| end.ends_with(b"\n"));
+            let warning = not_text(&source.name, head)
+                .or_else(|| returns_only(&source.name, head).filter(|_| ends_in_newline));
+            self.is_no_lines = warning.is_some();
+            if let Some(warning) = warning {
+                self.output.warn(warning);
+            }
         }
         if Mark::of(bytes) == Some(Mark::Utf8) {
             source.consume(Mark::Utf8.bytes().len());
@@ -332,7 +338,7 @@ impl Run<'_> {
     /// Appends every whole record that the source holds; returns the bytes they took.
     fn take_all(&mut self, source: &mut Source) -> anyhow::Result<usize> {
         let (bytes, is_last) = source.bytes();
-        let counts_returns = self.feed.splitter.reads_lines() && !self.is_binary;
+        let counts_returns = self.feed.splitter.reads_lines() && !self.is_no_lines;
         let mut at = 0;
         let whole_is_empty = is_last && bytes.is_empty() && self.is_empty_file_a_record();
         while (at < bytes.len() || whole_is_empty) && !self.is_over() {

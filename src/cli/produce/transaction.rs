@@ -1,19 +1,28 @@
 //! `--transactional-id`: all of the input counts or nothing of it; with `--commit-every`, part by part.
 
+use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::time::Duration;
 
 use anyhow::anyhow;
 
 use crate::acls::denial::explain;
-use crate::client::TransactionError;
+use crate::client::{Bootstrap, Cluster, TransactionError};
 use crate::protocol::ErrorCode;
+use crate::queries::{LogDir, log_dirs};
+use crate::storage::disk::DiskSpace;
 use crate::types::{parse_duration, print_duration};
 
 use super::feed::Run;
 
 /// How long an abort is waited for after a fatal error, which the coordinator is likely to meet too.
 const ABORT_PATIENCE: Duration = Duration::from_secs(1);
+
+/// How often the disk is looked at while a transaction does not begin.
+const DISK_LOOK_PAUSE: Duration = Duration::from_millis(250);
+
+const NO_ROOM: &str =
+    "the disk is full: no transaction can begin until there is room; delete topics or trim records";
 
 /// When a part of the input is committed: `1000` records, or `10s`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -67,7 +76,14 @@ impl Run<'_> {
     /// Begins a transaction, where there are to be any.
     pub(super) fn begin(&mut self) -> anyhow::Result<()> {
         if self.feed.commits.is_some() {
-            let begun = self.runtime.block_on(self.producer.begin());
+            let is_directory = matches!(self.cluster.bootstrap(), Bootstrap::Dial(_));
+            let begun = self.runtime.block_on(async {
+                tokio::select! {
+                    biased;
+                    begun = self.producer.begin() => Ok(begun),
+                    () = full_disk(&self.cluster), if is_directory => Err(anyhow!(NO_ROOM)),
+                }
+            })?;
             begun.map_err(|error| self.explain(error))?;
             (self.open.is_open, self.open.since, self.open.records) = (true, None, 0);
         }
@@ -174,6 +190,25 @@ impl Run<'_> {
                 explain(error, self.cluster.options(), "write", &format!("transactional-id:{id}"))
             }
             error => error.into(),
+        }
+    }
+}
+
+/// Resolves once the disk of a directory's broker is seen to be full. A coordinator that cannot write only says that it is
+/// not the coordinator, which would be retried for a minute.
+async fn full_disk(cluster: &Cluster) {
+    let is_full = |dir: &LogDir| match (dir.total_bytes, dir.usable_bytes) {
+        (Some(total), Some(usable)) => {
+            DiskSpace { total_bytes: total.unsigned_abs(), usable_bytes: usable.unsigned_abs() }.is_full()
+        }
+        _ => false,
+    };
+    loop {
+        cluster.clock().wait(DISK_LOOK_PAUSE).await;
+        let Some(broker) = cluster.latest().brokers.keys().next().copied() else { continue };
+        let dirs = log_dirs(cluster, broker, Some(&BTreeMap::new())).await.unwrap_or_default();
+        if !dirs.is_empty() && dirs.iter().all(is_full) {
+            return;
         }
     }
 }

@@ -45,6 +45,9 @@ fn compressed_and_binary_files_are_sent_as_lines_with_one_warning_that_says_what
         assert_eq!(dir.produce(&["whole", "-D", ""], input), "");
     }
     assert_eq!(dir.consume("t", "%o"), "012345");
+    let said = dir.produce(&["t"], b"a\rb\r");
+    assert!(said.contains("\\r alone") && said.lines().count() == 1, "{said}");
+    assert_eq!(dir.produce(&["t", "-D", "\\r"], b"a\rb\r"), "");
 }
 
 #[test]
