@@ -12,8 +12,8 @@ use std::time::Duration;
 use anyhow::{Context as _, bail};
 
 use crate::client::{
-    ClientConfig, ClientError, Cluster, Committed, Consumer, Fetched, Group, IsolationLevel, Membership,
-    MembershipEvent, OffsetReset, Pulled, Subscription, Topics,
+    Bootstrap, ClientConfig, ClientError, Cluster, Committed, Consumer, Fetched, Group, IsolationLevel,
+    Membership, MembershipEvent, OffsetReset, Pulled, Subscription, Topics,
 };
 use crate::exit::{Exit, StdoutClosed};
 use crate::output::Output;
@@ -27,7 +27,7 @@ use super::print::{Pause, PrintError, Printer};
 use super::subscription::{partitions_of, subscription};
 use super::{Args, CommitWhen, Interrupt, Joining, Notices, membership_failure};
 
-/// How long the last commit may take.
+/// How long the last commit may take, at least.
 const LAST_COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often a commit is tried again that came while the group was between two generations.
 const COMMIT_AGAIN: Duration = Duration::from_millis(100);
@@ -52,7 +52,8 @@ pub(super) fn run(
     let subscription = subscription(&args.topics, config.group.excludes_internal)?;
     let runtime = Runtime::new(2)?;
     let _inside = runtime.enter();
-    let joining = runtime.block_on(Joining::open(&args.connection, &mut config, group, args.exit))?;
+    let joining =
+        runtime.block_on(Joining::open(&args.connection, &mut config, (group, &subscription), args.exit))?;
     let outcome = take_part(args, (&runtime, &joining), subscription, config, printer, output);
     let closed = runtime.block_on(joining.close());
     runtime.shutdown_timeout(Duration::ZERO);
@@ -603,6 +604,16 @@ impl Member<'_> {
         self.offsets(&partitions, LATEST)
     }
 
+    fn last_commit_timeout(&self) -> Duration {
+        let options = self.cluster.options();
+        let least = match self.cluster.bootstrap() {
+            // A holder of the directory that does not answer is an error of its own, so this only waits for busy ones.
+            Bootstrap::Dial(_) => options.api_timeout,
+            Bootstrap::Addresses(_) => LAST_COMMIT_TIMEOUT,
+        };
+        least.max(options.bootstrap_timeout)
+    }
+
     /// The end, however it came: what stdout took is committed, and the group is left.
     fn finish(mut self, outcome: anyhow::Result<()>) -> anyhow::Result<Exit> {
         self.membership.works();
@@ -614,7 +625,7 @@ impl Member<'_> {
         }
         if self.commit == CommitWhen::After {
             let due = self.positions.to_commit(|_| true);
-            for (partition, why) in self.send_commit(&due, LAST_COMMIT_TIMEOUT) {
+            for (partition, why) in self.send_commit(&due, self.last_commit_timeout()) {
                 self.notices.fail();
                 self.output.error(not_committed(&partition, &due, &why));
             }

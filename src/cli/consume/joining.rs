@@ -7,6 +7,7 @@ use crate::args::{Connection, Target};
 use crate::client::{ClientConfig, Cluster, Group, GroupOptions, MembershipError, Subscription};
 use crate::directory::Directory;
 use crate::embedded::Embedded;
+use crate::groups::report_unread_damage;
 use crate::protocol::ErrorCode;
 
 /// No network delays the heartbeats of a member on a directory, and after one was killed the next run waits this long.
@@ -29,11 +30,12 @@ impl Joining {
     pub(crate) async fn open(
         connection: &Connection,
         config: &mut ClientConfig,
-        group: &str,
+        (group, subscription): (&str, &Subscription),
         ends: bool,
     ) -> anyhow::Result<Self> {
         if let Target::Dir(dir) = connection.target()? {
             Directory::open(&dir)?;
+            report_unread_damage(&dir, group, subscription);
             let (options, default) = (&mut config.group, GroupOptions::default());
             if (options.session_timeout, options.heartbeat_interval)
                 == (default.session_timeout, default.heartbeat_interval)

@@ -111,6 +111,9 @@ impl Source {
                     metadata.partitions.iter().map(|partition| partition.partition).collect()
                 }
                 Self::Directory { directory, .. } => {
+                    if ranges.is_empty() {
+                        directory.report_partitions_elsewhere(topic.as_str());
+                    }
                     directory.partitions_of(topic.as_str()).with_context(|| no_such_topic(topic.as_str()))?
                 }
             };

@@ -150,7 +150,8 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let runtime = Runtime::new(2)?;
     let interrupt = Interrupt::listen(&runtime, true);
     let outcome = runtime.block_on(async {
-        let joining = Joining::open(&args.connection, &mut config, &args.group, args.exit).await?;
+        let joining =
+            Joining::open(&args.connection, &mut config, (&args.group, &subscription), args.exit).await?;
         let outcome = async {
             joining.check_topics(&subscription).await?;
             let (cluster, group) = (joining.cluster.clone(), joining.group.clone());

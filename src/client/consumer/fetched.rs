@@ -6,9 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::record::{
-    BatchError, BatchHeader, BatchRef, ControlKey, ControlType, InflateLimits, RecordRef, Scratch, batches,
-};
+use crate::record::{BatchError, BatchHeader, InflateLimits, RecordRef, Scratch, batches};
 
 /// Whole batches of one partition, their CRC checked.
 #[derive(Debug, Clone)]
@@ -85,7 +83,7 @@ impl Fetched {
             }
             let producer = batch.header.producer_id.0;
             if batch.header.is_control() {
-                if is_abort(&batch, &mut reading.scratch) {
+                if batch.is_abort_marker() {
                     taken_back.remove(&producer);
                 }
                 if !reading.shows_control {
@@ -106,18 +104,6 @@ impl Fetched {
             }
         }
         Ok(ControlFlow::Continue(()))
-    }
-}
-
-/// Whether a control batch takes its producer's transaction back. Markers stand alone in their batch.
-fn is_abort(batch: &BatchRef<'_>, scratch: &mut Scratch) -> bool {
-    let Ok(mut records) = batch.records(&InflateLimits::default(), scratch) else { return false };
-    match records.next() {
-        Some(Ok(record)) => {
-            let key = record.key.and_then(ControlKey::parse);
-            key.is_some_and(|key| key.kind == ControlType::Abort)
-        }
-        _ => false,
     }
 }
 
