@@ -17,6 +17,8 @@ mod transaction;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use anyhow::Context as _;
+
 use crate::args::{Connection, Target};
 use crate::audit::{AuditArgs, Auditor, Side};
 use crate::client::{Acks, ClientConfig, Partitioner};
@@ -220,7 +222,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let exit = feed.run(&runtime, cluster, config.producer, tally, output);
     // Whatever happened: what was taken is to be on disk before anything is said about it.
     if let Some(embedded) = embedded {
-        runtime.block_on(embedded.stop())?;
+        runtime.block_on(embedded.stop()).context("what was written may not be synced to disk")?;
     }
     // Whatever happened: what was acknowledged counts.
     let counted = auditor.map_or(Ok(()), Auditor::close);
