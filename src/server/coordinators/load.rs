@@ -15,6 +15,7 @@ use crate::coordinator::LogError;
 use crate::node::Node;
 use crate::protocol::ErrorCode;
 use crate::replication::{Partition, PartitionError};
+use crate::storage::{ReadError, StorageError};
 use crate::types::{LeaderEpoch, Offset, task};
 
 /// How many partitions are read at a time, as in Kafka.
@@ -31,6 +32,20 @@ enum LoadError {
     Records(#[from] LogError),
     #[error("the segment could not be read: {0}")]
     Read(#[from] std::io::Error),
+    #[error("there is no whole batch at offset {0}")]
+    Torn(Offset),
+}
+
+impl LoadError {
+    /// Whether the log itself is damaged, so that asking again will not help.
+    fn is_damage(&self) -> bool {
+        matches!(
+            self,
+            Self::Records(_)
+                | Self::Torn(_)
+                | Self::Partition(PartitionError::Read(ReadError::Storage(StorageError::Damaged(_))))
+        )
+    }
 }
 
 /// Loads these: at once where nothing has been written yet, else in the background.
@@ -91,6 +106,16 @@ fn load<S: Shard>(node: &Arc<Node>, slot: &Arc<Slot<S>>) {
         Err(LoadError::Partition(PartitionError::FencedLeaderEpoch { .. })) => {
             slot.failed(ErrorCode::NotCoordinator);
         }
+        Err(error) if error.is_damage() => {
+            error!(
+                partition = %slot.partition.id(),
+                "{} cannot be loaded: {error}. Stop the node, and run 'klamm verify --repair {}'",
+                S::WHAT,
+                slot.partition.directory().display()
+            );
+            // Clients would look for another coordinator for ever.
+            slot.failed(ErrorCode::UnknownServerError);
+        }
         Err(error) => {
             error!(partition = %slot.partition.id(), "{} cannot be loaded: {error}", S::WHAT);
             if let LoadError::Partition(error) = &error {
@@ -116,7 +141,7 @@ fn read<S: Shard>(partition: &Partition, epoch: LeaderEpoch) -> Result<(S, Offse
         let bytes = slice.region.read()?;
         let after = shard.replay(&bytes, next)?;
         if after == next {
-            return Ok((shard, end.max(next)));
+            return if next < end { Err(LoadError::Torn(next)) } else { Ok((shard, next)) };
         }
         next = after;
     }
