@@ -1,16 +1,19 @@
 //! The producer ids of this broker, which the controller hands out in blocks.
 
+use std::ops::Range;
+
 use parking_lot::Mutex;
 
 use super::node::Node;
 use crate::protocol::ErrorCode;
 use crate::protocol::messages::allocate_producer_ids_request::AllocateProducerIdsRequest;
+use crate::storage::Log;
 use crate::types::ProducerId;
 
 /// Producer ids that the controller has given to this broker and no producer has yet.
 #[derive(Debug, Default)]
 pub struct ProducerIds {
-    block: Mutex<std::ops::Range<i64>>,
+    block: Mutex<Range<i64>>,
     /// One block is asked for at a time.
     refill: tokio::sync::Mutex<()>,
 }
@@ -45,7 +48,7 @@ impl ProducerIds {
     /// The controller gives none now.
     pub async fn refill(&self, node: &Node) -> Result<(), ErrorCode> {
         let _refilling = self.refill.lock().await;
-        if self.is_empty() {
+        while self.is_empty() {
             let request = AllocateProducerIdsRequest {
                 broker_id: node.id.0,
                 broker_epoch: node.controller.broker_epoch(),
@@ -61,8 +64,19 @@ impl ProducerIds {
                 code => return Err(code),
             }
             let first = block.producer_id_start;
-            *self.block.lock() = first..first.saturating_add(i64::from(block.producer_id_len));
+            let block = first..first.saturating_add(i64::from(block.producer_id_len).max(1));
+            *self.block.lock() = if node.controller.is_member() { block } else { unused_part(node, block) };
         }
         Ok(())
     }
+}
+
+/// The end of the block that no producer in a log has an id of. A lone node whose metadata log has lost its end gives
+/// blocks out again, and the batches of a new producer with an old id would be dropped as duplicates.
+fn unused_part(node: &Node, block: Range<i64>) -> Range<i64> {
+    let last_used = |log: &Log| {
+        log.active_producers().map(|producer| producer.producer_id.0).filter(|id| block.contains(id)).max()
+    };
+    let last = node.partitions.all().iter().filter_map(|partition| partition.look(last_used)).max();
+    last.map_or(block.start, |id| id + 1)..block.end
 }
