@@ -43,7 +43,7 @@ impl FoundMetadata {
                 for record in records_of_file(Bytes::copy_from_slice(batch.bytes)).unwrap_or_default() {
                     match record {
                         MetadataRecord::Topic(topic) => {
-                            drop(names.insert(topic.topic_id, topic.name.to_string()))
+                            names.insert(topic.topic_id, topic.name.to_string());
                         }
                         MetadataRecord::RemoveTopic(topic) => {
                             removed.ids.insert(topic.topic_id);

@@ -458,6 +458,7 @@ fn log_options(config: &BrokerConfig) -> LogOptions {
         retention_ms: -1,
         retention_bytes: -1,
         delete_old_segments: false,
+        is_replicated: config.quorum.is_some(),
         ..LogOptions::default()
     }
 }

@@ -236,7 +236,7 @@ mod tests {
     fn all_distinct_lines_of_a_start_and_all_debug_lines_are_shown() {
         let (shown, suppressed) = logged(|_, limiter| {
             limiter.with_all_distinct_lines(|| {
-                (0..1_000).for_each(|partition| tracing::error!(partition, "damaged"))
+                (0..1_000).for_each(|partition| tracing::error!(partition, "damaged"));
             });
             (0..500).for_each(|_| tracing::debug!("again"));
         });

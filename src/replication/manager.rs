@@ -446,6 +446,7 @@ impl Partitions {
         };
         let settings = settings.get(&topic.id).cloned().unwrap_or_default();
         let options = LogOptions::new(&settings, config.producer_id_expiration_ms);
+        let options = LogOptions { is_replicated: registration.replicas.len() > 1, ..options };
         let opened = planned.open(options, self.clock.now_ms()).and_then(|(mut log, recovered)| {
             note(&recovered);
             info_recovered(&id, &recovered);

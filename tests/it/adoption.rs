@@ -106,7 +106,8 @@ pub fn records(records: &[MetadataRecord]) -> BatchBuilder {
 #[tokio::test]
 async fn a_node_of_a_cluster_is_refused_before_a_byte_is_touched() {
     let said = refused(copy_of("cluster-node").path()).await;
-    assert!(said.contains("voters [1, 2, 3]") && said.contains("remove-controller"), "{said}");
+    assert!(said.contains("voters [1, 2, 3]") && said.contains("--node 2 --quorum"), "{said}");
+    assert!(said.contains("klamm cluster remove-voter"), "{said}");
     let copy = copy_of("clean");
     remove_guards(&copy.path().join(LOG));
     let voter = |voter_id| Voter { voter_id, ..Default::default() };

@@ -78,7 +78,6 @@ impl Disks {
         let mut client = connect(&node);
         let mut all = Vec::new();
         for partition in 0..partitions {
-            until_led(&mut client, partition).await;
             let records = client.read_all("t", partition).await;
             all.push(records.into_iter().map(|(_, value)| String::from_utf8(value).unwrap()).collect());
         }
@@ -121,13 +120,6 @@ fn connect(node: &RunningNode) -> Client {
     Client::over(ours)
 }
 
-/// A partition that has changed its directory is led a moment after the start.
-async fn until_led(client: &mut Client, partition: i32) {
-    let is_led = async { while client.fetch_code("t", partition, 0).await == "NOT_LEADER_OR_FOLLOWER" {} };
-    tokio::time::timeout(std::time::Duration::from_secs(60), is_led).await.expect("the partition is led");
-}
-
 async fn write(client: &mut Client, partition: i32, value: &str) {
-    until_led(client, partition).await;
     assert_eq!(client.produce("t", partition, batch([value.as_bytes()])).await.error_code, 0);
 }

@@ -72,6 +72,11 @@ pub(super) async fn start(opened: Opened, parts: Parts) -> Result<Serving, Start
         untold.tell(&node).await;
     }
     let (tasks, workers) = spawn_tasks(&node, quotas, untold, registration.clone());
+    if !node.controller.is_member() {
+        // A partition that was found in another directory gets its leader with the image that says so.
+        let told = node.image().end_offset();
+        let _ = node.partitions.applied().wait_for(|applied| *applied >= told).await;
+    }
     listeners.into_iter().for_each(|listener| gate.open(listener));
     if registration.is_some() {
         // The sender lives in the node.

@@ -200,7 +200,10 @@ impl LoneNode<'_> {
             });
         }
         if !unlocated.is_empty() {
-            return Err(Incomplete::Unlocated(unlocated));
+            return Err(Incomplete::Unlocated {
+                partitions: unlocated,
+                directories: self.absent_ids().collect(),
+            });
         }
         Ok(absent.into_iter().map(|(id, partitions)| AbsentDirectory { id, partitions }).collect())
     }
@@ -209,13 +212,21 @@ impl LoneNode<'_> {
         self.surveys.iter().any(|survey| survey.id() == Some(id))
     }
 
+    /// The directories that this node had at its last start.
+    fn registered_ids(&self) -> &[Uuid] {
+        self.found.image().broker(self.claimant.node_id).map_or(&[], |broker| &broker.log_dirs)
+    }
+
+    fn absent_ids(&self) -> impl Iterator<Item = Uuid> {
+        self.registered_ids().iter().copied().filter(|id| !self.has_directory(*id))
+    }
+
     /// Whether a partition that the metadata has in no particular directory may lie on a disk that was not given.
     fn may_be_on_absent_disk(&self, directory: Uuid) -> bool {
-        let registered = self.found.image().broker(self.claimant.node_id).map_or(&[][..], |it| &it.log_dirs);
-        let is_disk_absent = match registered {
+        let is_disk_absent = match self.registered_ids() {
             // An old metadata.version has no directories, but a clean stop leaves a folder for every partition.
             [] => self.is_clean(),
-            ids => ids.iter().any(|id| !self.has_directory(*id)),
+            _ => self.absent_ids().next().is_some(),
         };
         !self.has_failed_directory && (is_disk_absent || directory == LOST)
     }

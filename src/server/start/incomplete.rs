@@ -65,11 +65,12 @@ pub enum Incomplete {
     AbsentDirectories(Vec<AbsentDirectory>),
     /// Partitions are in none of the directories, and the metadata does not say where they were.
     #[error(
-        "none of the given directories has {}, and a log directory of this node seems to be missing. Mount its disk \
-        and name it (-d, log.dirs). If it is lost for good, create an empty folder for each such partition",
-        listed(.0.iter())
+        "none of the given directories has {}, and a log directory of this node seems to be missing{}. Mount its disk, \
+        and give all directories to 'klamm serve'. If it is lost for good, create an empty folder for each such partition",
+        listed(partitions.iter()),
+        directories.iter().map(|id| format!(" (directory.id={id})")).collect::<String>()
     )]
-    Unlocated(Vec<TopicPartition>),
+    Unlocated { partitions: Vec<TopicPartition>, directories: Vec<Uuid> },
     /// Folders are gone or empty, although checkpoints say that they had records.
     #[error(
         "records are gone: nothing is left of {}, which had some. Restore from a backup what is missing. To go on with \

@@ -61,12 +61,16 @@ pub(crate) async fn run(node: Arc<Node>, mut untold: Untold) {
     loop {
         let is_told = tokio::select! {
             is_told = untold.tell(&node) => is_told,
-            () = node.stopping() => return,
+            () = node.stopping() => break,
         };
         tokio::select! {
             changed = applied.changed() => if changed.is_err() { return },
             () = node.clock.wait(RETRY_PAUSE), if !is_told => {}
-            () = node.stopping() => return,
+            () = node.stopping() => break,
         }
+    }
+    if !node.controller.is_member() {
+        // Its own controller answers at once, and the next start has to know on which disk each partition is.
+        untold.tell(&node).await;
     }
 }

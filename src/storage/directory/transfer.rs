@@ -15,7 +15,7 @@ use crate::log::folder_name_for_delete;
 use crate::types::Uuid;
 
 /// How much of a file is copied at a time.
-const COPY_BYTES: usize = 1 << 20;
+const COPY_BYTES: usize = 64 << 10;
 
 impl PlannedLog {
     /// Moves the log into `target`, with its entries in the checkpoints. `disk` is not guarded: a rename across file
@@ -106,9 +106,13 @@ fn copy_file(disk: &dyn Disk, from: &Path, to: &Path) -> io::Result<()> {
         if count == 0 {
             break;
         }
-        copy.write_at(&mut [IoSlice::new(&buffer[..count])], position)?;
+        // Preallocated files are mostly holes, and stay so.
+        if buffer[..count].iter().any(|byte| *byte != 0) {
+            copy.write_at(&mut [IoSlice::new(&buffer[..count])], position)?;
+        }
         position += count as u64;
     }
+    copy.set_len(position)?;
     if let Some(stat) = disk.stat(from)? {
         // Retention goes by it where batches have no timestamps.
         copy.set_modified_ms(stat.modified_ms)?;

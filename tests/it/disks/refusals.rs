@@ -6,6 +6,7 @@ use std::fs;
 use klamm::protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
 
 use super::{CLEAN_MARK, Disks, METADATA, connect, write};
+use crate::serving::{klamm, run};
 
 const METADATA_SEGMENT: &str = "a/__cluster_metadata-0/00000000000000000000.log";
 
@@ -90,6 +91,19 @@ async fn the_loss_of_the_last_metadata_is_accepted_by_removing_the_files_that_th
     let said = disks.refusal(&["a"]).await;
     said.split_once(", remove ").unwrap().1.split(", ").for_each(|file| fs::remove_file(file).unwrap());
     assert_eq!(disks.records(&["a"], 1).await, [["0"]]);
+}
+
+#[tokio::test]
+async fn producer_ids_that_the_metadata_has_lost_are_not_given_out_again() {
+    let disks = Disks::filled(&["a"]).await;
+    let before = fs::read(disks.path(METADATA_SEGMENT)).unwrap();
+    for line in ["first", "second"] {
+        fs::write(disks.path("input"), line).unwrap();
+        run(klamm().args(["produce", "t", &disks.shown("input"), "-d", &disks.shown("a")])).well();
+        as_if_killed(&disks);
+        fs::write(disks.path(METADATA_SEGMENT), &before).unwrap();
+    }
+    assert_eq!(disks.records(&["a"], 1).await, [["0", "first", "second"]]);
 }
 
 #[tokio::test]

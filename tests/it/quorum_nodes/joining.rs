@@ -2,9 +2,13 @@
 
 use std::fs;
 
-use super::nodes::{Nodes, eventually};
+use klamm::controller::describe_cluster;
+use klamm::protocol::messages::create_acls_request::{AclCreation, CreateAclsRequest};
+
+use super::nodes::{Nodes, connect, eventually};
 use crate::ports::free_port;
 
+const CLUSTER_ACTION: i8 = 9;
 /// Not the id that the list of voters gives.
 const ID: &str = "zKQVbZl1R1WKNf1Hfbv4VQ";
 
@@ -90,6 +94,37 @@ fn a_wrong_cluster_id_is_refused_with_the_right_one_and_not_written() {
     let (status, log) = nodes.fails(index);
     assert!(!status.success() && log.contains(ID), "{log}");
     assert_eq!(cluster_id(&nodes, index), None);
+}
+
+#[tokio::test]
+async fn a_node_that_may_not_describe_the_cluster_joins_by_the_id_of_its_list_of_voters() {
+    let rights = [
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "allow.everyone.if.no.acl.found=true",
+    ];
+    let rights = rights.map(|setting| ["--set", setting]).concat();
+    let mut nodes = Nodes::start_with(&rights);
+    let allow = AclCreation {
+        resource_type: 4,
+        resource_name: "kafka-cluster".into(),
+        resource_pattern_type: 3,
+        principal: "User:ANONYMOUS".into(),
+        host: "*".into(),
+        operation: CLUSTER_ACTION,
+        permission_type: 3,
+        ..Default::default()
+    };
+    let request = CreateAclsRequest { creations: vec![allow], ..Default::default() };
+    assert_eq!(nodes.client(0).await.call(&request).await.unwrap().results[0].error_code, 0);
+    for port in &nodes.controllers {
+        let is_denied = || async {
+            (describe_cluster(&connect(*port).await).await.unwrap().error_code != 0).then_some(())
+        };
+        eventually("only what nodes do is allowed", is_denied).await;
+    }
+    let index = nodes.add(4, &rights);
+    nodes.start_one(index);
+    assert_eq!(cluster_id(&nodes, index), cluster_id(&nodes, 0));
 }
 
 #[tokio::test]
