@@ -209,7 +209,7 @@ impl Log<'_, '_> {
             Ok(true) => dump.lines.record(dump.output, target, line, &record).map_err(Fault::Output)?,
             Ok(false) => {}
             Err(error) if error.is_of_record() => {
-                dump.failed(format_args!("{target}: offset {offset}: {error}"))
+                dump.failed(format_args!("{target}: offset {offset}: {error}"));
             }
             Err(error) => {
                 return Err(Fault::Condition(anyhow::anyhow!("{target}: offset {offset}: {error}")));

@@ -72,10 +72,10 @@ impl Folder {
             match Content::of(&entry.name) {
                 Some(Content::Log(base)) => _ = folder.logs.insert(base),
                 Some(Content::OffsetIndex(base) | Content::TimeIndex(base)) => {
-                    _ = folder.indexes.insert(base)
+                    _ = folder.indexes.insert(base);
                 }
                 None if !Content::is_set_aside(&entry.name) => {
-                    _ = folder.others.insert(path.join(entry.name))
+                    _ = folder.others.insert(path.join(entry.name));
                 }
                 _ => {}
             }
@@ -336,7 +336,7 @@ impl Check<'_> {
             && start < first
             && is_local()
         {
-            add(self.severity(), format!("{path} should begin with offset {start}"), start..first);
+            add(Severity::Damage, format!("{path} should begin with offset {start}"), start..first);
         }
         if let Some(flushed) = directory.facts.recovery_point(partition) {
             let end = folder.offsets.end().max(folder.logs.last().copied()).or(start).unwrap_or(Offset::ZERO);

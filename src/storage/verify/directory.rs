@@ -352,7 +352,7 @@ impl Concluding<'_> {
     }
 
     /// Retention moves the start of the first leader epoch with the log's. Where that is still before the first
-    /// segment, something else has taken segments away; or a crash came between the two.
+    /// segment, something else has taken segments away.
     fn first_segments(&mut self, listed: Option<Offset>, known: Option<&Known>) {
         let log = self.log;
         let (Some(first), Some(start)) = (log.first_base, log.first_epoch_start.max(listed)) else { return };
@@ -361,7 +361,7 @@ impl Concluding<'_> {
             let what = format!("offsets {start} to {} are missing before the first segment", first + -1);
             let finding =
                 Finding::damage(log.folder.join(file_name(first, Suffix::Log)), what, Remedy::RESTORE);
-            self.findings.push(finding.of(start).as_bad_as(self.facts.severity()));
+            self.findings.push(finding.of(start));
         }
     }
 

@@ -215,8 +215,9 @@ impl Facts {
         }
         let Text { value, fault } = text::offsets(&bytes);
         if let Some(fault) = fault {
-            self.findings
-                .push(Finding::damage(path, fault, Remedy::WriteCheckpoint).as_bad_as(self.severity()));
+            // No recovery can tell which records were deleted.
+            let severity = if name == LOG_START_OFFSET_FILE { Severity::Damage } else { self.severity() };
+            self.findings.push(Finding::damage(path, fault, Remedy::WriteCheckpoint).as_bad_as(severity));
         }
         Ok(value)
     }

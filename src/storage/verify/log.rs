@@ -382,7 +382,9 @@ fn check_orphans(context: &Context, names: &Names, findings: &mut Findings) {
         // What retention deletes may leave indexes before the first segment, where a kill came between.
         let was_flushed =
             base >= context.log_start && context.recovery_point.is_some_and(|point| point > base);
-        let severity = if was_flushed { Severity::Damage } else { context.severity_of_files() };
+        // Nor does a crash leave a metadata log without any segment.
+        let is_all = context.is_quorums() && context.segments.is_empty();
+        let severity = if was_flushed || is_all { Severity::Damage } else { context.severity_of_files() };
         let path = context.path(base, Suffix::Log);
         let finding = Finding::damage(path, "it is missing, but its indexes are not", Remedy::Person(ADVICE));
         findings.push(finding.of(base).as_bad_as(severity));

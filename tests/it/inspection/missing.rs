@@ -58,12 +58,12 @@ fn both_commands_find_segments_that_are_missing_emptied_renamed_or_doubled() {
 }
 
 #[test]
-fn a_missing_first_segment_is_damage_unless_a_crash_amid_retention_explains_it() {
-    for (is_clean, code) in [(true, 3), (false, 0)] {
+fn a_missing_first_segment_is_not_taken_for_retention() {
+    for is_clean in [true, false] {
         let desk = kafkas_directory(is_clean);
         remove(&desk, FOLDER, 0);
         for said in [desk.klamm(&["verify", "d"]), desk.restore(&[FOLDER])] {
-            assert_eq!(said.code, Some(code), "{said:?}");
+            assert_eq!(said.code, Some(3), "{said:?}");
             assert!((said.out + &said.err).contains("offsets 0 to 29 are missing"));
         }
     }
