@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use klamm_config::properties::shortened;
 use thiserror::Error;
 
 use crate::record::{Codec, Compression};
@@ -168,7 +169,7 @@ pub enum ConfigError {
     /// No client knows the name.
     #[error("no client property is called {name:?}{}", .nearest.map_or_else(|| "; the names are those of Kafka's Java clients and of librdkafka".to_owned(), |n| format!("; the nearest is {n:?}")))]
     Unknown {
-        /// As it was given.
+        /// As it was given, or its beginning.
         name: String,
         /// The nearest name there is.
         nearest: Option<&'static str>,
@@ -178,7 +179,7 @@ pub enum ConfigError {
     Value {
         /// The property.
         name: String,
-        /// As it was given.
+        /// As it was given, or its beginning.
         value: String,
         /// What is wrong with it.
         why: String,
@@ -318,7 +319,7 @@ impl ClientConfig {
     /// Sets one property; what is returned is to be told.
     fn set(&mut self, name: &str, value: &str) -> Result<Option<String>, ConfigError> {
         let wrong = |why: String| {
-            let value = if is_secret(name) { "[hidden]" } else { value }.to_owned();
+            let value = shortened(if is_secret(name) { "[hidden]" } else { value }).into_owned();
             ConfigError::Value { name: name.to_owned(), value, why }
         };
         let row = all_properties().find(|(names, _)| names.contains(&name)).map(|(_, property)| property);
@@ -330,7 +331,7 @@ impl ClientConfig {
             }
             Some(Property::Nothing(why)) => Ok(Some(format!("{name} has no effect: {why}"))),
             Some(Property::Refused(why)) => Err(wrong((*why).to_owned())),
-            None => Err(ConfigError::Unknown { name: name.to_owned(), nearest: nearest(name) }),
+            None => Err(ConfigError::Unknown { name: shortened(name).into_owned(), nearest: nearest(name) }),
         }
     }
 
@@ -354,23 +355,8 @@ fn is_secret(name: &str) -> bool {
 /// The name that takes the fewest edits; `None` where none is near.
 fn nearest(name: &str) -> Option<&'static str> {
     let all = all_properties().flat_map(|(names, _)| names.iter().copied());
-    let best = all.map(|known| (edits(name, known), known)).min()?;
-    (best.0 <= name.len() / 2).then_some(best.1)
-}
-
-/// Levenshtein's distance.
-fn edits(a: &str, b: &str) -> usize {
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, from) in a.bytes().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, to) in b.bytes().enumerate() {
-            let kept = diagonal + usize::from(from != to);
-            diagonal = row[j + 1];
-            row[j + 1] = kept.min(diagonal + 1).min(row[j] + 1);
-        }
-    }
-    row[b.len()]
+    let (best, edits) = klamm_config::nearest(name, all)?;
+    (edits <= name.len() / 2).then_some(best)
 }
 
 #[cfg(test)]

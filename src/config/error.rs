@@ -2,10 +2,12 @@
 
 use thiserror::Error;
 
+use super::properties::shortened;
+
 /// A configuration that is refused.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum ConfigError {
-    #[error("there is no configuration {name:?}{}", suggestion(.nearest.as_deref()))]
+    #[error("there is no configuration {:?}{}", shortened(.name), suggestion(.nearest.as_deref()))]
     UnknownKey {
         /// The key as it was given.
         name: String,
@@ -81,7 +83,7 @@ fn suggestion(nearest: Option<&str>) -> String {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum Warning {
     /// Keys of a file that no version of klamm or Kafka 4.4 knows.
-    #[error("unknown configurations are ignored: {}", .0.join(", "))]
+    #[error("unknown configurations are ignored: {}", .0.iter().map(|name| shortened(name)).collect::<Vec<_>>().join(", "))]
     UnknownKeys(Vec<String>),
     /// Keys of listeners with TLS or SASL, where there is none.
     #[error("no listener has {part}, and these have no effect: {}", .names.join(", "))]

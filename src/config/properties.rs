@@ -4,6 +4,7 @@
 //! continues it, before another character it takes its meaning away, and `\uXXXX`, `\t`, `\n`, `\r`, `\f`
 //! are characters. Lines end with `\n`, `\r` or both.
 
+use std::borrow::Cow;
 use std::iter::Peekable;
 use std::str::Chars;
 
@@ -58,6 +59,16 @@ pub fn escape(value: &str) -> String {
     written
 }
 
+/// A name or a value as a message repeats it: a file that is given by mistake may be one line of megabytes.
+#[must_use]
+pub fn shortened(text: &str) -> Cow<'_, str> {
+    const CHARACTERS_MAX: usize = 120;
+    match text.char_indices().nth(CHARACTERS_MAX) {
+        Some((end, _)) => format!("{}…", &text[..end]).into(),
+        None => text.into(),
+    }
+}
+
 /// Lines with their continuations joined, without comments and blank ones.
 struct LogicalLines<'a> {
     rest: &'a str,
@@ -84,12 +95,12 @@ impl LogicalLines<'_> {
             }
             let mut logical = line.to_owned();
             let number = self.number;
-            while ends_with_continuation(&logical) {
+            // Only the last physical line is looked at: the backslashes before it are pairs.
+            let mut last_from = 0;
+            while ends_with_continuation(&logical[last_from..]) {
                 logical.pop();
-                match self.next_physical() {
-                    Some(next) => logical.push_str(next),
-                    None => break,
-                }
+                last_from = logical.len();
+                logical.push_str(self.next_physical().unwrap_or_default());
             }
             return Some((number, logical));
         }

@@ -163,3 +163,14 @@ fn names_that_clients_choose_cannot_draw_on_the_terminal() {
     assert!(usage.contains("--\\u{1b}[2J") && !usage.contains("as a value"), "{usage}");
     assert_eq!(desk.sent("raw", b"\x1b[1mbold\n", &[]).0, "=\x1b[1mbold|");
 }
+
+#[test]
+fn client_properties_of_one_long_line_are_refused_with_a_short_message() {
+    let (desk, long) = (Desk::new(), "x".repeat(4 << 20));
+    let continued = format!("a={}", "\\\\\\\n".repeat(1 << 20));
+    for text in [format!("linger.ms={long}"), long, continued] {
+        let file = desk.save("client.properties", text.as_bytes());
+        let said = run(klamm().args(["topics", "list", "-b", "unix:nowhere", "-F", &file])).failed(2);
+        assert!(said.len() < 500, "{said:.500}");
+    }
+}
