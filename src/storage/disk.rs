@@ -2,7 +2,7 @@
 //!
 //! [`Disk`] and [`DiskFile`] are `dyn`, at the height of system calls, so that a hostile disk can stand in for
 //! [`RealDisk`]. Nothing here knows a batch or an offset. Bytes are counted by [`FileKind`], so that a test can
-//! say "a clean restart reads no log bytes" and have it counted.
+//! say "a clean restart reads only the end of each log" and have it counted.
 //!
 //! Reads and writes carry their position; no file has a cursor. A write returns when all of it was taken by the
 //! page cache; only [`DiskFile::sync`] and [`Disk::sync_dir`] make it survive a power cut.

@@ -19,6 +19,8 @@ use crate::types::{Offset, ProducerEpoch, ProducerId};
 
 /// Batches of a producer that a repeat is recognised among.
 pub(super) const BATCHES_MAX: usize = 5;
+/// For so long after a stop, a producer may still send a batch again that it sent before: five times `delivery.timeout.ms`.
+const RETRY_WINDOW_MS: u64 = 600_000;
 const NO_COORDINATOR_EPOCH: i32 = -1;
 
 /// Who appends, and so how much is checked.
@@ -450,7 +452,12 @@ impl ProducerStates {
             match producer_snapshot::parse(&bytes.unwrap_or_default()) {
                 Ok(entries) => {
                     entries.iter().for_each(|entry| self.take_over(entry));
-                    self.expire_all_but_the_latest(now_ms, expiration_ms);
+                    let stat = place.disk.stat(&path).map_err(StorageError::io("stat", &path))?;
+                    if stat.is_some_and(|stat| stat.modified_ms.abs_diff(now_ms) < RETRY_WINDOW_MS) {
+                        self.expire_all_but_the_latest(now_ms, expiration_ms);
+                    } else {
+                        self.expire(now_ms, expiration_ms);
+                    }
                     (self.end_offset, self.last_snapshot_offset) = (offset, offset);
                     return Ok(());
                 }
