@@ -111,6 +111,7 @@ fn a_new_node_that_is_not_told_its_cluster_does_not_start_and_writes_nothing() {
         "process.roles=broker",
         "controller.listener.names=CONTROLLER",
         "controller.quorum.bootstrap.servers=127.0.0.1:1",
+        "initial.broker.registration.timeout.ms=1000",
     ] {
         command.args(["--set", setting]);
     }
