@@ -130,7 +130,7 @@ impl DirectoryReader {
     /// # Errors
     /// What the system says.
     pub fn is_clean(&self) -> Result<bool, StorageError> {
-        self.has(CLEAN_SHUTDOWN_FILE)
+        Ok(self.size_of(CLEAN_SHUTDOWN_FILE)?.is_some())
     }
 
     /// Whether a broker, or a command that writes, has its lock now.
@@ -146,9 +146,9 @@ impl DirectoryReader {
         }
     }
 
-    fn has(&self, name: &str) -> Result<bool, StorageError> {
+    fn size_of(&self, name: &str) -> Result<Option<u64>, StorageError> {
         let path = self.path.join(name);
-        Ok(self.disk.stat(&path).map_err(StorageError::io("read", &path))?.is_some())
+        Ok(self.disk.stat(&path).map_err(StorageError::io("read", &path))?.map(|stat| stat.len))
     }
 
     /// Up to where a log was synced when this was first asked; `None` where no checkpoint says.

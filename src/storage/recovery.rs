@@ -2,7 +2,8 @@
 //! mended and what is thrown away.
 //!
 //! 1. Leftovers go: `.deleted`, `.cleaned`, `.tmp`; complete `.swap` segments take the place of those they cover.
-//! 2. Segments are the `.log` files that are left; an index without one goes.
+//! 2. Segments are the `.log` files that are left; an index without one goes. One without an index is held against
+//!    its name: it may be a copy, or have been renamed.
 //! 3. After a clean stop the last segment is read from its last index entry on. It must end with a whole batch, at the
 //!    recovery point; else it is checked as after a crash.
 //! 4. After any other stop every batch from the recovery point's segment on is checked; the log ends before the
@@ -20,7 +21,8 @@ mod losses;
 use std::io;
 use std::ops::Range;
 
-use super::checkpoint::{PARTITION_METADATA_FILE, parse_partition_metadata};
+use super::checkpoint::{LOG_START_OFFSET_FILE, PARTITION_METADATA_FILE, parse_partition_metadata};
+use super::damage::offsets_are;
 use super::deletions::DeletionQueue;
 use super::disk::read_small;
 use super::error::StorageError;
@@ -100,11 +102,11 @@ pub(super) fn load(
     if segments.is_empty() {
         segments.push(Segment::create(place, log_start_offset, 0, None, now_ms)?);
     }
-    let (epochs, epochs_are_whole) = match files.has_epochs {
-        true => LeaderEpochs::load(place)?,
-        // A clean stop leaves the file with every log that has a batch.
-        false => (LeaderEpochs::default(), !hints.clean || hints.recovery_point <= log_start_offset),
-    };
+    let (epochs, is_readable) =
+        if files.has_epochs { LeaderEpochs::load(place)? } else { (LeaderEpochs::default(), true) };
+    // A clean stop leaves an epoch with every log that has a batch.
+    let are_lost = epochs.entries().is_empty() && hints.clean && hints.recovery_point > log_start_offset;
+    let epochs_are_whole = is_readable && !are_lost;
     let mut loaded = Loaded {
         topic_id,
         segments,
@@ -186,6 +188,7 @@ impl Opening<'_> {
         loaded.flushed_offset = end;
         self.settle_snapshots(loaded)?;
         loaded.epochs.truncate_from_end(end.next());
+        find_first_epochs(self.place, &loaded.segments, loaded.log_start_offset, &mut loaded.epochs)?;
         self.begin_anew_if_lost(loaded)
     }
 
@@ -423,6 +426,14 @@ fn find_first_epochs(
         }
         Ok(is_known)
     })?;
+    if !earlier.entries().is_empty() {
+        tracing::warn!(
+            "{}: {} before the first leader epoch. They were probably deleted, and are readable again because \
+            {LOG_START_OFFSET_FILE} has lost that: 'klamm offsets trim' deletes them",
+            place.folder.display(),
+            offsets_are(&(log_start_offset..end))
+        );
+    }
     epochs.prepend(earlier);
     Ok(())
 }

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use super::transactions::{Fate, Fates};
 use super::{Directory, Finding, Severity};
 use crate::client::{Assignment, ConsumeError, Fetched, Pulled, in_batches};
-use crate::record::batches;
+use crate::record::{BatchHeader, batches};
 use crate::storage::reader::{LogCursor, LogReader};
 use crate::storage::{Damage, DamageKind, RealDisk, StorageError};
 use crate::types::{Offset, TopicName, TopicPartition, Uuid};
@@ -230,7 +230,7 @@ impl PartitionReader {
             let header =
                 batch.map_err(|source| ConsumeError::Damaged { offset: self.position, source })?.header;
             if is_committed_only && header.is_transactional() && !header.is_control() {
-                match self.fates.of(&header, &self.log, Offset(end), &mut self.notices).map_err(unreadable)? {
+                match self.fate(&header, Offset(end))? {
                     Fate::Open => break,
                     Fate::Aborted => aborted.push((header.producer_id.0, header.base_offset.0)),
                     Fate::Committed => {}
@@ -254,6 +254,16 @@ impl PartitionReader {
             high_watermark: end,
             aborted,
         }))
+    }
+
+    fn fate(&mut self, header: &BatchHeader, end: Offset) -> Result<Fate, ConsumeError> {
+        let fate = self.fates.of(header, &self.log, end, &mut self.notices).map_err(unreadable)?;
+        if fate != Fate::Open || self.assignment.end.is_none() {
+            return Ok(fate);
+        }
+        // The marker may lie behind the range that is read.
+        let end = self.directory.end_offset(&self.assignment.partition, &self.log).map_err(unreadable)?;
+        self.fates.of(header, &self.log, end, &mut self.notices).map_err(unreadable)
     }
 
     /// Whether the folder is gone, or is another topic's.

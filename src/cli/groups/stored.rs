@@ -67,6 +67,8 @@ pub(crate) fn report_unread_damage_of(dir: &Path, group: &str, topics: &[TopicNa
 
 fn report_unread(dir: &Path, group: &str, is_read: impl Fn(&str) -> bool) -> anyhow::Result<()> {
     let directory = Directory::open(dir)?;
+    // Commits that are lost make the group read records again.
+    let _ = directory.coordinator_partitions(OFFSETS_TOPIC);
     let mut damaged = directory.own_partitions(is_read);
     damaged.retain(|partition| !directory.findings_from(partition, Offset::ZERO).is_empty());
     if damaged.is_empty() {

@@ -190,7 +190,10 @@ impl Fetch {
             }
             None => partition.read(&spec),
         };
-        let mut outcome = read.map_err(|error| error_map::of_partition(&error))?;
+        let mut outcome = read.map_err(|error| {
+            node.note_failure(partition, &error);
+            error_map::of_partition(&error)
+        })?;
         if !outcome.is_empty() && (self.is_negative || item.partition_max_bytes < 0) {
             // As Kafka: a limit that is none would otherwise get one batch at a time, and nobody would know why.
             return Err(ErrorCode::UnknownServerError);

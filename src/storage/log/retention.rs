@@ -116,14 +116,21 @@ impl Log {
             return Ok(0);
         }
         let mut failure = None;
-        let count = self.count_while(|segment, _| match segment.largest_or_modified_ms(&self.place) {
-            Ok(youngest) => now_ms.saturating_sub(youngest) > self.options.retention_ms,
+        let count = self.count_while(|segment, _| match self.is_too_old(segment, now_ms) {
+            Ok(is_too_old) => is_too_old,
             Err(error) => {
                 failure = Some(error);
                 false
             }
         });
         failure.map_or(Ok(count), Err)
+    }
+
+    /// The time index decides, and the last batch has to agree: a damaged index must not delete young records.
+    fn is_too_old(&self, segment: &Segment, now_ms: i64) -> Result<bool, StorageError> {
+        let is_old = |timestamp_ms: i64| now_ms.saturating_sub(timestamp_ms) > self.options.retention_ms;
+        Ok(is_old(segment.largest_or_modified_ms(&self.place)?)
+            && segment.last_batch(&self.place)?.is_none_or(|last| is_old(last.max_timestamp_ms)))
     }
 
     fn count_over_size(&self) -> usize {

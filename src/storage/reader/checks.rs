@@ -79,14 +79,18 @@ impl LogReader {
             return Ok(Some(damage.in_file(self.path(due, Suffix::Log))));
         }
         let start = first.max(listed.unwrap_or_default());
-        let is_unlisted = listed.is_none() && directory.has(LOG_START_OFFSET_FILE)?;
-        if start == epoch_start || is_unlisted || self.was_compacted()? || !directory.is_clean()? {
+        let (has_checkpoint, is_clean) =
+            (directory.size_of(LOG_START_OFFSET_FILE)? > Some(0), directory.is_clean()?);
+        // After a crash the epochs may lag behind the checkpoint. A replica's first epoch may begin after its log.
+        let is_explained = has_checkpoint && (listed.is_none() || !is_clean);
+        if start == epoch_start || is_explained || self.was_compacted()? {
             return Ok(None);
         }
+        let kind = if is_clean { DamageKind::Missing } else { DamageKind::Possible };
         let why = format!(
             "the log begins at offset {start} by this file, and at {epoch_start} by its leader epochs"
         );
-        let damage = Damage::new(DamageKind::Missing, &self.folder, epoch_start..start, why);
+        let damage = Damage::new(kind, &self.folder, epoch_start..start, why);
         let is_unchanged = first_epoch() == Some(epoch_start) && start == first.max(self.start);
         Ok(is_unchanged.then(|| damage.in_file(directory.path().join(LOG_START_OFFSET_FILE))))
     }

@@ -1,13 +1,15 @@
 //! Which files of a partition's folder count at its opening: leftovers go, and what the cleaner had finished is swapped in.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::path::Path;
 
 use crate::checkpoint::{LEADER_EPOCH_FILE, PARTITION_METADATA_FILE};
 use crate::disk::Access;
 use crate::error::StorageError;
+use crate::kept::put_aside;
 use crate::place::{CLEANED_SUFFIX, DELETED_SUFFIX, Place, SWAP_SUFFIX, Suffix, file_name, parse_file_name};
-use crate::scan::{Scanner, WALK_WINDOW};
+use crate::scan::{LOOKUP_WINDOW, Scanner, WALK_WINDOW};
 use crate::segment::Segment;
 use crate::types::Offset;
 
@@ -62,6 +64,7 @@ pub(super) fn list_files(place: &Place) -> Result<Files, StorageError> {
     if !swaps.is_empty() {
         swap_in(place, &swaps, &mut files)?;
     }
+    correct_names(place, &mut files)?;
     let orphans = [
         (Suffix::OffsetIndex, &mut files.offset_indexes),
         (Suffix::TimeIndex, &mut files.time_indexes),
@@ -75,6 +78,51 @@ pub(super) fn list_files(place: &Place) -> Result<Files, StorageError> {
         bases.retain(|base| files.logs.contains(base));
     }
     Ok(files)
+}
+
+/// Takes back what a person has done to the names of segments, which shows by a `.log` without its index. A renamed one
+/// gets its name again, a copy is set aside: under a wrong name, reads would miss records and aborted transactions.
+fn correct_names(place: &Place, files: &mut Files) -> Result<(), StorageError> {
+    let unindexed: Vec<Offset> = files.logs.difference(&files.offset_indexes).copied().collect();
+    for base in unindexed {
+        let path = place.file(base, Suffix::Log);
+        let Some(first) = first_offset(place, &path).map_err(StorageError::io("read", &path))? else {
+            continue;
+        };
+        // Cleaning leaves a segment whose first batch comes after its name.
+        if first == base || (first > base && !files.offset_indexes.contains(&first)) {
+            continue;
+        }
+        let renamed = if files.logs.contains(&first) {
+            put_aside(&*place.disk, &path).map(Option::unwrap_or_default)
+        } else {
+            files.logs.insert(first);
+            let right = place.file(first, Suffix::Log);
+            place.disk.rename(&path, &right).map(|()| right)
+        };
+        let renamed = renamed.map_err(StorageError::io("rename", &path))?;
+        files.logs.remove(&base);
+        tracing::warn!(
+            "{}: its first batch has offset {first}; it is renamed to {}",
+            path.display(),
+            renamed.display()
+        );
+    }
+    Ok(())
+}
+
+/// The base offset of a file's first batch, where that is intact.
+fn first_offset(place: &Place, path: &Path) -> io::Result<Option<Offset>> {
+    let file = place.disk.open(path, Access::Read)?;
+    let (mut window, mut spill) = ([0; LOOKUP_WINDOW], Vec::new());
+    let mut scanner = Scanner::new(&*file, 0, file.len()?, &mut window);
+    let Some(first) = scanner.next().ok().flatten().filter(|first| first.header.is_some()) else {
+        return Ok(None);
+    };
+    // The base offset stands outside the checksum: the next batch vouches for it.
+    let is_followed = scanner.next_base_offset()?.is_none_or(|next| next == first.last_offset.next());
+    let is_intact = first.check_crc(scanner.bytes(&first, &mut spill)?).is_ok();
+    Ok((is_followed && is_intact).then_some(first.base_offset))
 }
 
 impl Files {
