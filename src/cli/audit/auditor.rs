@@ -11,7 +11,7 @@ use tokio::sync::{mpsc, oneshot};
 use crate::args::{Connection, Target};
 use crate::audit::tally::{Count, Counted, Side, Tally, VERSION};
 use crate::client::{ClientOptions, Cluster, Delivery, NewRecord, Producer, ProducerOptions, TopicHandle};
-use crate::directory::Directory;
+use crate::directory::require_log_directory;
 use crate::exit::usage;
 use crate::runtime::Runtime;
 use crate::types::{TopicName, random};
@@ -66,7 +66,7 @@ impl Auditor {
         let target = connection.target()?;
         // Only a producer may begin a new directory.
         if let (Target::Dir(dir), Side::Consumed) = (&target, side) {
-            Directory::open(dir)?;
+            require_log_directory(dir)?;
         }
         let identity = Identity {
             side,

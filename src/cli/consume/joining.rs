@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::acls::denial;
 use crate::args::{Connection, Target};
 use crate::client::{ClientConfig, Cluster, Group, GroupOptions, MembershipError, Subscription};
-use crate::directory::Directory;
+use crate::directory::require_log_directory;
 use crate::embedded::Embedded;
 use crate::groups::report_unread_damage;
 use crate::protocol::ErrorCode;
@@ -34,7 +34,7 @@ impl Joining {
         ends: bool,
     ) -> anyhow::Result<Self> {
         if let Target::Dir(dir) = connection.target()? {
-            Directory::open(&dir)?;
+            require_log_directory(&dir)?;
             report_unread_damage(&dir, group, subscription);
             let (options, default) = (&mut config.group, GroupOptions::default());
             if (options.session_timeout, options.heartbeat_interval)
