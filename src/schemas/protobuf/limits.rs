@@ -32,6 +32,10 @@ pub(super) fn check_source(text: &str) -> Result<(), String> {
 
 /// Checks a file before its names and options are resolved.
 pub(super) fn check_file(file: &FileDescriptorProto) -> Result<(), String> {
+    // prost-reflect panics at any other, which only a descriptor can have.
+    if let Some(syntax) = file.syntax.as_deref().filter(|syntax| !["proto2", "proto3"].contains(syntax)) {
+        return Err(format!("the syntax is {syntax:?}; klamm reads proto2 and proto3"));
+    }
     check_options(options!(file))?;
     let scope = check_name(0, file.package())?;
     check_members(&file.message_type, &file.enum_type, &file.extension, scope)?;

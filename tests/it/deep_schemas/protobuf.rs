@@ -62,6 +62,11 @@ fn a_descriptor_has_the_same_limits_as_a_source() {
 }
 
 #[test]
+fn a_descriptor_of_an_unknown_syntax_is_refused() {
+    assert_refused(read(Kind::Protobuf, &STANDARD.encode(field(b"\x62", b"editions"))), "proto2 and proto3");
+}
+
+#[test]
 fn a_long_chain_of_messages_is_compared_to_its_end() {
     let chain = |last: &str| {
         let messages = joined(20_000, " ", |n| format!("message M{n} {{ M{} next = 1; }}", n + 1));
