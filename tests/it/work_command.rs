@@ -358,6 +358,15 @@ fn a_directory_is_worked_off_in_batches_without_a_server() {
 }
 
 #[test]
+fn a_job_runs_once_although_the_holder_of_the_directory_is_killed_meanwhile() {
+    let broker = queue("a\nb\nc\n", &[]);
+    let script = format!("read job; echo $job; [ $job != b ] || kill -9 {}", broker.pid());
+    let mut command = klamm();
+    command.args(["work", "t", "-g", "g", "-e", "-d"]).arg(broker.dir()).args(["--", "sh", "-c", &script]);
+    assert_eq!(run(&mut command).well(), "a\nb\nc\n");
+}
+
+#[test]
 fn the_benchmark_accepts_every_record_and_leaves_no_group() {
     let broker = queue(&"job\n".repeat(100), &[]);
     let report =

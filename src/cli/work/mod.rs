@@ -16,9 +16,9 @@ use std::time::Duration;
 use crate::args::{Connection, Target};
 use crate::client::{ClientConfig, Cluster, Group};
 use crate::consume::Look;
-use crate::directory::Directory;
 use crate::exit::{Exit, Signals, usage};
 use crate::format::JSON;
+use crate::groups::report_unread_damage_of;
 use crate::output::Output;
 use crate::pipe::look_of;
 use crate::runtime::Runtime;
@@ -141,7 +141,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let config = args.connection.client_config(&mut Output::nowhere())?;
     job::check_program(&args.command)?;
     if let Target::Dir(dir) = args.connection.target()? {
-        Directory::open(&dir)?;
+        report_unread_damage_of(&dir, &args.group, &[TopicName::new(&args.topic)?])?;
     }
     let runtime = Runtime::new(2)?;
     runtime.block_on(async {

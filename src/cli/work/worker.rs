@@ -300,7 +300,7 @@ impl<'a> Worker<'a> {
             }
             Some(REJECT) => self.give_up(Verdict { jobs, acknowledge: Acknowledge::Reject, failure }),
             _ if self.is_last(first.count) => {
-                self.give_up(Verdict { jobs, acknowledge: Acknowledge::Release, failure })
+                self.give_up(Verdict { jobs, acknowledge: Acknowledge::Release, failure });
             }
             _ => self.retry(records, &failure.unwrap_or_default()),
         }
