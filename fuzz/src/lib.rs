@@ -2,6 +2,8 @@
 
 #[path = "../../tests/it/every_message.rs"]
 pub mod every_message;
+#[cfg(feature = "schemas")]
+pub mod schemas;
 mod seeds;
 
 use std::io::IoSlice;
@@ -49,6 +51,12 @@ pub fn pieces(mut data: &[u8]) -> impl Iterator<Item = &[u8]> {
         data = rest;
         Some(piece)
     })
+}
+
+/// What stands before the first zero byte, and what behind it.
+pub fn halves(data: &[u8]) -> (&[u8], &[u8]) {
+    let mut halves = data.splitn(2, |byte| *byte == 0);
+    (halves.next().unwrap_or_default(), halves.next().unwrap_or_default())
 }
 
 /// Makes a piece of each file of a folder, which is made too, as are folders in it. Pieces that are empty are files that

@@ -179,10 +179,10 @@ pub fn write_directory_seeds(target: &str, names: &[&str]) {
 }
 
 /// Fills `corpus/TARGET/` with what people write, each behind a byte that says how it is read, unless something is there.
-pub fn write_texts(target: &str, texts: &[(u8, &str)]) {
+pub fn write_texts(target: &str, texts: &[(u8, impl AsRef<[u8]>)]) {
     let Some(mut corpus) = Corpus::empty(target) else { return };
     for (kind, text) in texts {
-        corpus.add(&[&[*kind], text.as_bytes()].concat());
+        corpus.add(&[&[*kind], text.as_ref()].concat());
     }
 }
 

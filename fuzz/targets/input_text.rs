@@ -58,10 +58,7 @@ const SEEDS: [(u8, &str); 24] = [
 
 fuzz_target!(init: klamm_fuzz::write_texts("input_text", &SEEDS), |data: &[u8]| {
     let Some((kind, rest)) = data.split_first() else { return };
-    let (format, input) = match rest.iter().position(|byte| *byte == 0) {
-        Some(at) => (&rest[..at], &rest[at + 1..]),
-        None => (rest, &rest[..0]),
-    };
+    let (format, input) = klamm_fuzz::halves(rest);
     let Ok(format) = str::from_utf8(format) else { return };
     match kind % 8 {
         0 => formats(format, input, kind & 8 != 0),

@@ -223,7 +223,10 @@ impl Url {
 }
 
 /// What an answer brings, as soon as all of it is there. Without a length it goes as far as the connection.
-fn answered(answer: &[u8], is_over: bool, bytes_max: usize) -> Result<Option<Answered>, HttpError> {
+///
+/// # Errors
+/// The bytes are no answer of HTTP, or announce more than `bytes_max`.
+pub fn answered(answer: &[u8], is_over: bool, bytes_max: usize) -> Result<Option<Answered>, HttpError> {
     let mut fields = [httparse::EMPTY_HEADER; FIELDS_MAX];
     let mut head = httparse::Response::new(&mut fields);
     let body = match head.parse(answer).map_err(|_| HttpError::NoHttp)? {

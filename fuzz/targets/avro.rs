@@ -1,0 +1,41 @@
+//! Avro schemas, their comparison, and their records (see `schemas::run`). What is written can be read.
+#![no_main]
+
+use klamm_fuzz::schemas;
+use klamm_schemas::avro::{decode, encode};
+use klamm_schemas::{Kind, Parsed};
+use libfuzzer_sys::fuzz_target;
+
+const SEEDS: [(u8, &str); 4] = [
+    (
+        1,
+        concat!(
+            r#"{"type":"record","name":"a.N","fields":[{"name":"next","type":["null","N"],"default":null},
+        {"name":"tags","type":{"type":"map","values":{"type":"enum","name":"E","symbols":["A"]}},"default":{"k":"A"}}]}"#,
+            "\0",
+            r#"{"next":{"a.N":{"next":{}}}}"#
+        ),
+    ),
+    (
+        1,
+        concat!(
+            r#"[{"type":"fixed","name":"F","size":4,"logicalType":"decimal","scale":2},"double","bytes"]"#,
+            "\0",
+            r#""-1.5""#
+        ),
+    ),
+    (2, concat!(r#"{"type":"array","items":["null","string","long"]}"#, "\0", "\x06\0\x02\x02a\x04\x07\0")),
+    (2, concat!(r#"{"type":"bytes","logicalType":"decimal","scale":3}"#, "\0", "\x04\x7f\x01")),
+];
+
+fuzz_target!(init: schemas::write_seeds("avro", Kind::Avro, &SEEDS), |data: &[u8]| {
+    schemas::run(Kind::Avro, data, |schema, record, is_json| {
+        let Parsed::Avro(document) = schema else { return };
+        let value = if is_json { serde_json::from_slice(record).ok() } else { decode::decode(document, record).ok() };
+        if let Some(Ok(bytes)) = value.map(|value| encode::encode(document, &value))
+            && let Err(error) = decode::decode(document, &bytes)
+        {
+            assert!(error.0.contains("limit"), "written but not read: {error}");
+        }
+    });
+});
