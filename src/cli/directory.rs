@@ -14,7 +14,7 @@ mod transactions;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use anyhow::{Context, bail};
 
@@ -45,6 +45,8 @@ pub struct Directory {
     folders: Vec<PartitionFolder>,
     image: Option<Image>,
     is_metadata_damaged: bool,
+    /// By the dynamic broker settings.
+    compacts_by_default: OnceLock<bool>,
     high_watermarks: BTreeMap<TopicPartition, Offset>,
 }
 
@@ -59,8 +61,15 @@ impl Directory {
         let reader = DirectoryReader::open(Arc::clone(&disk), dir)?;
         let (meta, folders) = (reader.meta_properties()?, reader.folders()?);
         let high_watermarks = reader.checkpoint(HIGH_WATERMARK_FILE)?;
-        let mut directory =
-            Self { reader, meta, folders, image: None, is_metadata_damaged: false, high_watermarks };
+        let mut directory = Self {
+            reader,
+            meta,
+            folders,
+            image: None,
+            is_metadata_damaged: false,
+            compacts_by_default: OnceLock::new(),
+            high_watermarks,
+        };
         let metadata_log = TopicName::new(METADATA_TOPIC).map(|topic| TopicPartition::new(topic, 0))?;
         let Some(log) = directory.reader.log(&metadata_log)? else { return Ok(directory) };
         let damage = match read_image(&*disk, &log) {
@@ -113,13 +122,19 @@ impl Directory {
     }
 
     fn cleanup_policy(&self, topic: &TopicName) -> CleanupPolicy {
-        let config = self.image.as_ref().map(|image| {
-            let broker = image.broker_config(&BrokerConfig::default(), self.node().map(|node| node.0));
-            TopicConfig::resolve(&broker, &image.configs(&ConfigResource::topic(topic.as_str())))
+        let is_compacted = self.image.as_ref().map(|image| {
+            match image.configs(&ConfigResource::topic(topic.as_str())).get("cleanup.policy") {
+                Some(policy) => policy.contains("compact"),
+                None => *self.compacts_by_default.get_or_init(|| {
+                    let broker =
+                        image.broker_config(&BrokerConfig::default(), self.node().map(|node| node.0));
+                    broker.topic_defaults.cleanup_policy.compact
+                }),
+            }
         });
-        match config {
+        match is_compacted {
             _ if topic.is_internal() => CleanupPolicy::Compact,
-            Some(config) if config.cleanup_policy.compact => CleanupPolicy::Compact,
+            Some(true) => CleanupPolicy::Compact,
             // A whole log directory has the cleaner's checkpoint; a copy of some folders has nothing to go by.
             None if self.meta.is_none() => CleanupPolicy::Unknown,
             _ => CleanupPolicy::Delete,

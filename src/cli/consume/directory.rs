@@ -32,10 +32,8 @@ pub(super) fn start(
     is_committed_only: bool,
     clock: Arc<dyn Clock>,
 ) -> anyhow::Result<Consumer> {
-    let mut readers = Vec::new();
-    for assignment in assignments {
-        readers.push(PartitionReader::open(&directory, assignment, READ_BYTES)?);
-    }
+    let open = move |assignment| PartitionReader::open(&directory, assignment, READ_BYTES);
+    let mut readers = assignments.into_iter().map(open).collect::<anyhow::Result<Vec<_>>>()?;
     note_whole_topics(&mut readers);
     let (tell, pulled) = mpsc::channel(WAITING_MAX);
     let count = readers.len();
