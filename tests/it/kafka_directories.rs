@@ -159,8 +159,11 @@ async fn a_directory_that_kafka_4_4_formatted_and_never_started_begins_with_what
 
 /// Unpacks directories that klamm 2991e4f wrote.
 fn released(names: &[&str]) -> TempDir {
+    unpack(&Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/released/2991e4f.tar.zst"), names)
+}
+
+pub fn unpack(archive: &Path, names: &[&str]) -> TempDir {
     let folder = tempfile::tempdir().unwrap();
-    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/released/2991e4f.tar.zst");
     let mut tar = Command::new("tar");
     tar.args(["-x", "-C"]).arg(folder.path()).args(names).stdin(Stdio::piped());
     let mut tar = tar.spawn().unwrap();
@@ -169,8 +172,8 @@ fn released(names: &[&str]) -> TempDir {
     folder
 }
 
-/// Everything that was acknowledged is there: records, settings, and where groups had come to.
-fn is_whole(name: &str, klamm: impl Fn(&[&str]) -> String) {
+/// Every record and setting that was acknowledged is there.
+pub fn has_the_records(name: &str, klamm: impl Fn(&[&str]) -> String) {
     let mut seen = BTreeSet::new();
     for line in klamm(&["consume", "plain", "-e", "-f", "%k %H %s\\n"]).lines() {
         let number: i64 = line.split([' ', '-']).nth(2).unwrap().parse().unwrap();
@@ -178,7 +181,6 @@ fn is_whole(name: &str, klamm: impl Fn(&[&str]) -> String) {
         assert!(seen.insert(number), "{name}: {line} is listed twice");
     }
     assert!(seen.into_iter().eq(1..=60_000), "{name}");
-    let numbers = |output: String| output.lines().map(|line| line.parse().unwrap()).collect::<Vec<i64>>();
     assert!(numbers(klamm(&["consume", "squeezed", "-e"])).into_iter().eq(1..=20_000), "{name}");
     let newest = klamm(&["consume", "newest", "-e", "-f", "%k %s\\n"]);
     let newest: BTreeMap<&str, &str> = newest.lines().filter_map(|line| line.split_once(' ')).collect();
@@ -187,6 +189,15 @@ fn is_whole(name: &str, klamm: impl Fn(&[&str]) -> String) {
     let trimmed = numbers(klamm(&["consume", "trimmed", "-e"]));
     assert!(trimmed.ends_with(&(124..=500).collect::<Vec<_>>()), "{name}");
     assert!(klamm(&["configs", "get", "topic:newest", "cleanup.policy"]).contains("compact"), "{name}");
+}
+
+fn numbers(output: impl AsRef<str>) -> Vec<i64> {
+    output.as_ref().lines().map(|line| line.parse().unwrap()).collect()
+}
+
+/// So is where groups had come to.
+pub fn is_whole(name: &str, klamm: impl Fn(&[&str]) -> String) {
+    has_the_records(name, &klamm);
     // Each group reads what it had not, and nothing twice.
     let half = klamm(&["consume", "plain", "-e", "-g", "half"]);
     let different: BTreeSet<&str> = half.lines().collect();
@@ -208,7 +219,13 @@ fn what_an_earlier_version_left_stopped_or_killed_is_opened_whole() {
 
 #[test]
 fn the_nodes_of_an_earlier_version_are_a_cluster_again() {
-    let folder = released(&["n1", "n2", "n3"]);
+    serves_as_a_cluster(&released(&["n1", "n2", "n3"]));
+}
+
+/// The directories `n1` to `n3` in `folder`.
+pub fn serves_as_a_cluster(folder: &TempDir) {
+    static FIXED_PORTS: parking_lot::Mutex<()> = parking_lot::Mutex::new(());
+    let _alone = FIXED_PORTS.lock();
     let mut nodes = Nodes::none();
     // Where their log says that the voters are.
     nodes.controllers = vec![17_931, 17_932, 17_933];

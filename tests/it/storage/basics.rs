@@ -66,7 +66,7 @@ fn segments_roll_by_size_and_reads_cross_them() {
 }
 
 #[test]
-fn a_clean_restart_reads_no_byte_of_any_log_file() {
+fn a_clean_restart_reads_only_the_end_of_the_last_segment() {
     let world = World::small_segments(10_000);
     let mut log = world.create();
     for _ in 0..100 {
@@ -79,7 +79,7 @@ fn a_clean_restart_reads_no_byte_of_any_log_file() {
     let before = read.load(Ordering::Relaxed);
     let (log, recovered) = world.open(hints);
     assert_eq!(recovered, Recovered::default());
-    assert_eq!(read.load(Ordering::Relaxed), before);
+    assert!(read.load(Ordering::Relaxed) - before < 5_000, "an index interval and a batch, of 30,000 bytes");
     assert_eq!((log.log_end_offset(), log.flushed_offset()), (Offset(100), Offset(100)));
     assert_eq!(values(&log).len(), 100);
 }

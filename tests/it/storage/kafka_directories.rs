@@ -68,7 +68,7 @@ fn whole(log: &Log) -> Vec<u8> {
 }
 
 #[test]
-fn a_directory_that_kafka_left_is_opened_without_reading_a_batch_and_left_as_it_was() {
+fn a_directory_that_kafka_left_is_opened_without_a_recovery_and_left_as_it_was() {
     let root = tempfile::tempdir().unwrap();
     let path = root.path().join("logs");
     copy_folder(&testdata("clean"), &path);
@@ -79,7 +79,8 @@ fn a_directory_that_kafka_left_is_opened_without_reading_a_batch_and_left_as_it_
     assert!(directories.clean_broker_epoch().is_some());
     let mut logs = open_all(&directories);
     assert_eq!(logs.len(), 26);
-    assert_eq!(disk.stats().of(FileKind::Log).bytes_read.load(Ordering::Relaxed), 0);
+    let read = disk.stats().of(FileKind::Log).bytes_read.load(Ordering::Relaxed);
+    assert!(read < 26 * 2_048, "{read} bytes are more than the ends of the logs");
     let ends = offsets(&path.join("recovery-point-offset-checkpoint"));
     let starts = offsets(&path.join("log-start-offset-checkpoint"));
     for (log, recovered) in &logs {

@@ -367,6 +367,19 @@ fn retention_by_time_deletes_whole_segments_and_even_the_active_one() {
 }
 
 #[test]
+fn retention_deletes_no_young_segment_by_a_damaged_time_index() {
+    let world = World::small_segments(1_000);
+    let mut log = world.create();
+    append_times(&mut log, 4, &sized(400));
+    log.advance_high_watermark(Offset(4));
+    log.close_clean().unwrap();
+    let hints = clean_hints(&log);
+    std::fs::write(world.path().join(TIME_INDEX), [&1_i64.to_be_bytes()[..], &[0; 4]].concat()).unwrap();
+    let (mut log, _) = world.open(hints);
+    assert_eq!((log.high_watermark(), log.apply_retention(NOW).unwrap().segments), (Offset(4), 0));
+}
+
+#[test]
 fn retention_never_passes_the_high_watermark() {
     let mut world = World::small_segments(1_000);
     world.options.retention_ms = 1;

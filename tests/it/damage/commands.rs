@@ -1,0 +1,203 @@
+//! The commands that read or write a directory, and what the rule asks of each.
+
+use std::io::{BufRead as _, BufReader};
+use std::path::Path;
+
+use nix::sys::signal::Signal;
+use serde_json::Value;
+
+use super::fixture::{files_of, finish, on, spawn};
+use crate::serving::{Said, send_signal};
+
+/// What a command does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    /// Prints records, and changes nothing.
+    Records,
+    /// Prints facts, and changes nothing.
+    Facts,
+    /// Fails wherever `consume` does.
+    Check,
+    /// Prints records through a broker of its own.
+    Group,
+    /// Writes the record `new` to `t`.
+    Produce,
+    /// Serves a producer of `new`, and a consumer.
+    Serve,
+    /// Changes something else.
+    Change,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub struct Command {
+    pub kind: Kind,
+    pub line: &'static str,
+}
+
+const fn command(kind: Kind, line: &'static str) -> Command {
+    Command { kind, line }
+}
+
+pub const CONSUME: Command = command(Kind::Records, "consume t -e");
+pub const PRODUCE: Command = command(Kind::Produce, "produce t");
+
+/// The others. In the middle of the second segment it is 1700000035000.
+pub const READERS: [Command; 11] = [
+    command(Kind::Records, "consume t -e -o @1700000035000"),
+    command(Kind::Records, "consume t -e -o 33:75 --uncommitted"),
+    command(Kind::Records, "dump-segment DIR/t-0 --print-data-log --skip-record-metadata --json"),
+    command(Kind::Facts, "offsets get t --json"),
+    command(Kind::Facts, "topics describe t --json"),
+    command(Kind::Facts, "topics list"),
+    command(Kind::Facts, "groups lag g w --json"),
+    command(Kind::Facts, "groups export g"),
+    command(Kind::Facts, "log-dirs --json"),
+    command(Kind::Facts, "configs get topic:t retention.ms"),
+    command(Kind::Check, "verify DIR"),
+];
+
+pub const WRITERS: [Command; 6] = [
+    command(Kind::Group, "consume t -e -g g"),
+    command(Kind::Group, "pipe t out -e -g g -d DIR -- cat"),
+    command(Kind::Group, "work t -e -g w --batch 100 -d DIR -- cat"),
+    command(Kind::Serve, "serve"),
+    command(Kind::Change, "topics create other"),
+    command(Kind::Change, "groups reset h t --to latest --execute"),
+];
+
+impl Command {
+    pub fn writes(self) -> bool {
+        !matches!(self.kind, Kind::Records | Kind::Facts | Kind::Check)
+    }
+
+    /// Runs it. What `pipe` copies counts as its output; what may differ between copies of a directory does not.
+    pub fn run(self, dir: &Path) -> Said {
+        let mut said = match self.kind {
+            Kind::Serve => serve(&[dir]),
+            _ => on(dir, self.line, "new\n"),
+        };
+        if self.line.starts_with("pipe") {
+            said.out = on(dir, "consume out -e", "").out;
+        } else if self.line.starts_with("work") {
+            let is_count = |line: &&str| line.ends_with(" 0 rejected, 0 given up");
+            said.err = said.err.lines().filter(|line| !is_count(line)).collect();
+        } else if self.line.contains("--json") {
+            said.out = said
+                .out
+                .lines()
+                .map(|line| stable(serde_json::from_str(line).unwrap()).to_string() + "\n")
+                .collect();
+        }
+        said
+    }
+}
+
+/// Without sizes, which are those of the files whatever they hold, and without whose and where they are, times and leader epochs.
+fn stable(value: Value) -> Value {
+    const UNSTABLE: [&str; 8] = [
+        "size_bytes",
+        "usable_bytes",
+        "total_bytes",
+        "broker",
+        "directory",
+        "file",
+        "lag_seconds",
+        "leader_epoch",
+    ];
+    match value {
+        Value::Array(all) => all.into_iter().map(stable).collect(),
+        Value::Object(all) => all
+            .into_iter()
+            .filter(|(key, _)| !UNSTABLE.contains(&key.as_str()))
+            .map(|(key, it)| (key, stable(it)))
+            .collect(),
+        other => other,
+    }
+}
+
+/// Serves directories to a consumer of `t` and then to a producer. The output is the consumer's, the exit code the
+/// broker's or else the producer's, and stderr has the consumer's failure and the broker's warnings.
+pub fn serve(dirs: &[&Path]) -> Said {
+    let words = |line: &str| line.split(' ').map(str::to_owned).collect::<Vec<_>>();
+    let dirs = dirs.iter().flat_map(|dir| ["-d".to_owned(), dir.display().to_string()]);
+    let mut broker = spawn(words("serve --listen 127.0.0.1:0").into_iter().chain(dirs), "");
+    let mut ready = String::new();
+    BufReader::new(broker.stdout.as_mut().unwrap()).read_line(&mut ready).unwrap();
+    let Some(address) = ready.split_whitespace().find_map(|word| word.strip_prefix("listener=")) else {
+        return finish(broker);
+    };
+    let ask = |line: &str| finish(spawn(words(&format!("{line} -b {address}")), "new\n"));
+    let (read, written) =
+        (ask("consume t -e"), ask("produce t -X delivery.timeout.ms=3000 -X request.timeout.ms=2000"));
+    send_signal(broker.id(), Signal::SIGTERM);
+    let served = finish(broker);
+    let warnings = served.err.lines().filter(|line| line.contains("WARN") || line.contains("ERROR"));
+    let err = warnings.chain(read.err.lines()).chain(written.err.lines()).collect::<Vec<_>>().join("\n");
+    Said { code: read.code.and(served.code).and(written.code), out: read.out, err }
+}
+
+/// What a command is held against.
+pub struct Expected<'a> {
+    /// What it prints of the sound directory.
+    pub out: &'a str,
+    /// What `consume` prints of the sound directory, and what it did with the damaged one.
+    pub records: &'a str,
+    pub consumed: &'a Said,
+    /// A crash may have done this: a warning is enough.
+    pub is_crash: bool,
+}
+
+/// Runs a command on a damaged directory; says how it breaks the rule, if it does.
+pub fn judge(command: Command, dir: &Path, expected: &Expected<'_>) -> Result<(), String> {
+    let before = files_of(dir);
+    let said = command.run(dir);
+    let is_unchanged = || files_of(dir) == before;
+    let require = |holds: bool, rule: &str| if holds { Ok(()) } else { Err(format!("{rule}: {said:?}")) };
+    require(matches!(said.code, Some(0 | 1 | 3)), "it crashes or hangs")?;
+    require(command.writes() || is_unchanged(), "a reader changes files")?;
+    let (is_done, has_told) = (said.code == Some(0), !said.err.is_empty());
+    if command.kind == Kind::Check {
+        let has_found = !is_done || (expected.is_crash && said.out.contains("note: "));
+        return require(
+            has_found || expected.consumed.code == Some(0),
+            "it finds nothing where consume fails",
+        );
+    }
+    require(is_done || has_told, "it fails without a word")?;
+    if matches!(command.kind, Kind::Records | Kind::Facts | Kind::Group) && said.out != expected.out {
+        require(has_told, "the result is silently incomplete or wrong")?;
+        require(!is_done || expected.is_crash, "damage ends with exit 0")?;
+    }
+    if command.kind == Kind::Serve && said.out != expected.out {
+        require(has_told, "records are silently left out")?;
+    }
+    if !command.writes() || (!is_done && is_unchanged()) {
+        return Ok(());
+    }
+    // A command that reads a topic, or a group's offsets, meets damage only after its broker has started.
+    let has_met_damage = command.kind == Kind::Group
+        || (command.line.starts_with("groups") && said.err.contains("klamm verify"));
+    require(is_done || has_met_damage, "a refusal changes files")?;
+    let (after, is_whole) = rescue(dir);
+    let is_acknowledged = matches!(command.kind, Kind::Produce | Kind::Serve);
+    require(!is_acknowledged || after.ends_with("new\n"), "the acknowledged record cannot be read")?;
+    let after = after.trim_end_matches("new\n");
+    let keeps = |line: &str| after.lines().any(|kept| kept == line);
+    require(has_told || expected.consumed.out.lines().all(keeps), "readable records are silently dropped")?;
+    require(
+        has_told || !is_whole || after == expected.records,
+        "it silently hides the damage from later readers",
+    )
+}
+
+/// All that `consume` reads, following its advice for damaged batches; and whether it has nothing to say.
+pub fn rescue(dir: &Path) -> (String, bool) {
+    let mut said = on(dir, CONSUME.line, "");
+    let is_whole = said.code == Some(0) && said.err.is_empty();
+    let mut records = said.out;
+    while let Some((_, advice)) = said.err.split_once("To read on behind it: ") {
+        said = on(dir, &format!("{} {}", CONSUME.line, advice.lines().next().unwrap()), "");
+        records += &said.out;
+    }
+    (records, is_whole)
+}
