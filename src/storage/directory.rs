@@ -163,6 +163,7 @@ impl LogDirectory {
         if !room::settle(&*self.lock, self.space()?) {
             self.remove_deleted()?;
         }
+        self.lock.claim();
         if self.clean_broker_epoch.is_none() {
             return Ok(());
         }

@@ -33,7 +33,7 @@ use lock::Locks;
 
 pub use super::disk_stats::{DiskStats, FileKind, KindStats};
 pub use super::region::Region;
-pub use lock::{DiskLock, LockError, LockFile, LockState, OnLock, Reservation};
+pub use lock::{DiskLock, LockError, LockFile, LockState, OnClaim, Reservation};
 pub use owner::open_keeping_owner;
 
 /// How a file is opened. All may read.
@@ -243,13 +243,13 @@ impl RealDisk {
         Self::with_files_max(default_files_max())
     }
 
-    /// The same, which calls `on_lock` for each directory that it locks.
+    /// The same, which calls `on_claim` for each directory that it locks and goes on to write.
     #[must_use]
-    pub fn observed_by(on_lock: Box<OnLock>) -> Arc<Self> {
+    pub fn observed_by(on_claim: Arc<OnClaim>) -> Arc<Self> {
         Arc::new(Self {
             stats: Arc::default(),
             files_max: default_files_max(),
-            locks: Locks::observed_by(on_lock),
+            locks: Locks::observed_by(on_claim),
         })
     }
 

@@ -1,5 +1,5 @@
-//! The process that holds a log directory's lock, as other commands see it. The socket is there for exactly as long as the
-//! lock; requests that come while the broker starts or stops wait for it.
+//! The process that holds a log directory's lock, as other commands see it. The socket is there from the broker's first
+//! write until it gives the lock up; requests that come while it recovers or stops wait for it.
 
 use std::future::pending;
 use std::io;
@@ -80,7 +80,7 @@ impl Holder {
     async fn start(options: NodeOptions, role: Role) -> Result<(RunningNode, Self), StartError> {
         let (incoming, requests) = unbounded_channel();
         let acceptor = Acceptor { role: role.clone(), incoming, runtime: Handle::current() };
-        let disk = RealDisk::observed_by(Box::new(move |dir| match acceptor.listen(dir) {
+        let disk = RealDisk::observed_by(Arc::new(move |dir| match acceptor.listen(dir) {
             Ok(listening) => Some(Box::new(listening)),
             Err(error) => {
                 debug!(

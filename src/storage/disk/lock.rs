@@ -6,7 +6,7 @@ use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use nix::fcntl::{FallocateFlags, FcntlArg, fallocate, fcntl};
 use nix::libc;
@@ -43,14 +43,17 @@ pub enum LockError {
 
 /// Keeps a lock until it is dropped.
 pub trait DiskLock: Send + Sync + fmt::Debug {
+    /// The directory has been examined and is about to be written: one that is refused stays untouched.
+    fn claim(&self) {}
+
     /// Takes so much room on the disk for the lock's file, beyond its end: it stays as long as it is. 0 gives it back.
     fn keep_room(&self, _bytes: u64) -> io::Result<()> {
         Ok(())
     }
 }
 
-/// Called with a directory that has just been locked. What it returns is dropped before the lock is given up.
-pub type OnLock = dyn Fn(&Path) -> Option<Box<dyn Send + Sync>> + Send + Sync;
+/// Called with a directory at [`DiskLock::claim`]. What it returns is dropped before the lock is given up.
+pub type OnClaim = dyn Fn(&Path) -> Option<Box<dyn Send + Sync>> + Send + Sync;
 
 /// The lock files that are held, each with the owner that new files beside and below it get.
 type Held = Arc<Mutex<Vec<(PathBuf, Option<Owner>)>>>;
@@ -59,7 +62,7 @@ type Held = Arc<Mutex<Vec<(PathBuf, Option<Owner>)>>>;
 #[derive(Default)]
 pub(super) struct Locks {
     held: Held,
-    on_lock: Option<Box<OnLock>>,
+    on_claim: Option<Arc<OnClaim>>,
 }
 
 impl fmt::Debug for Locks {
@@ -69,8 +72,8 @@ impl fmt::Debug for Locks {
 }
 
 impl Locks {
-    pub(super) fn observed_by(on_lock: Box<OnLock>) -> Self {
-        Self { held: Held::default(), on_lock: Some(on_lock) }
+    pub(super) fn observed_by(on_claim: Arc<OnClaim>) -> Self {
+        Self { held: Held::default(), on_claim: Some(on_claim) }
     }
 
     pub(super) fn take(&self, path: &Path) -> Result<Box<dyn DiskLock>, LockError> {
@@ -81,12 +84,13 @@ impl Locks {
         match fcntl(&file, FcntlArg::F_OFD_SETLK(&whole_file(libc::F_WRLCK))) {
             Ok(_) => {
                 self.held.lock().push((path.to_owned(), owner));
-                let companion = self.on_lock.as_ref().and_then(|on_lock| on_lock(directory));
+                let (held, on_claim) = (Arc::clone(&self.held), self.on_claim.clone());
                 Ok(Box::new(RealLock {
                     file,
                     path: path.to_owned(),
-                    held: Arc::clone(&self.held),
-                    companion,
+                    held,
+                    on_claim,
+                    companion: OnceLock::new(),
                 }))
             }
             Err(nix::Error::EAGAIN | nix::Error::EACCES) => {
@@ -119,8 +123,9 @@ struct RealLock {
     file: fs::File,
     path: PathBuf,
     held: Held,
-    /// What [`OnLock`] has returned.
-    companion: Option<Box<dyn Send + Sync>>,
+    on_claim: Option<Arc<OnClaim>>,
+    /// What that has returned.
+    companion: OnceLock<Option<Box<dyn Send + Sync>>>,
 }
 
 impl fmt::Debug for RealLock {
@@ -138,6 +143,10 @@ impl Drop for RealLock {
 }
 
 impl DiskLock for RealLock {
+    fn claim(&self) {
+        self.companion.get_or_init(|| self.on_claim.as_ref()?(self.path.parent()?));
+    }
+
     fn keep_room(&self, bytes: u64) -> io::Result<()> {
         if bytes == 0 {
             return self.file.set_len(0);
