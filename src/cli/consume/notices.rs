@@ -122,7 +122,7 @@ impl Notices {
     fn failed(&mut self, partition: &TopicPartition, error: &ConsumeError, output: &mut Output) {
         match error {
             ConsumeError::Corrupt { next, .. } => {
-                self.has_damage = true;
+                self.has_failed = true;
                 let remedy = self.remedy(partition.topic.as_str(), partition.partition, *next);
                 output.error(format_args!("{partition}: {error}; {remedy}"));
             }
@@ -154,7 +154,7 @@ impl Notices {
                 output.error(format_args!(
                     "{topic}-{partition}: the batch at offset {offset} is corrupt: {source}; {remedy}"
                 ));
-                Exit::Damage.into()
+                Exit::Failed.into()
             }
             PrintError::Format { offset, why } => {
                 anyhow::anyhow!(

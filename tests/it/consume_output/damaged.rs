@@ -28,7 +28,7 @@ fn a_checksum_that_fails_is_reported_with_the_offset_behind_the_batch() {
     let broker = broker_with(67, b'x');
     let said = broker.target.run(&["consume", "t", "-e"]);
     assert_eq!(said.out, "0\n1\n");
-    let said = said.failed(3);
+    let said = said.failed(1);
     for words in ["offset 2 is corrupt", "'-p 0 -o 4' continues", "klamm verify"] {
         assert!(said.contains(words), "{said}");
     }
@@ -37,7 +37,7 @@ fn a_checksum_that_fails_is_reported_with_the_offset_behind_the_batch() {
     for arguments in
         [&["consume", "t", "-g", "g", "-e"][..], &["pipe", "t", "u", "-g", "g", "-e", "--", "cat"]]
     {
-        let said = broker.target.run(arguments).failed(3);
+        let said = broker.target.run(arguments).failed(1);
         assert!(said.contains("klamm groups reset g t:0 --to 4 --execute"), "{said}");
     }
     broker.target.run(&["groups", "reset", "g", "t:0", "--to", "4", "--execute"]).well();
@@ -50,6 +50,6 @@ fn a_base_offset_or_length_that_no_checksum_covers_skips_no_record_silently() {
     for (position, byte) in [(4, 1), (7, 3), (7, 0), (9, 1)] {
         let said = broker_with(position, byte).target.run(&["consume", "t", "-e"]);
         assert_eq!(said.out, "0\n1\n", "{position}: {said:?}");
-        assert!(said.failed(3).contains("offset 2 is corrupt"), "{position}");
+        assert!(said.failed(1).contains("offset 2 is corrupt"), "{position}");
     }
 }
