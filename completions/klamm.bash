@@ -1933,7 +1933,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__consume)
-            opts="-g -p -o -e -c -f -D -K -Z -u -b -d -F -X -h --group --commit --partitions --offset --exit --count --tail --idle --format --delimiter --key-delimiter --null --json --grep --where --unbuffered --uncommitted --control-records --schemas --schemas-user --audit --audit-as --bootstrap --dir --timeout --command-config --help"
+            opts="-g -p -o -e -c -f -D -K -Z -u -b -d -F -X -h --group --commit --partitions --offset --exit --count --tail --idle --format --delimiter --key-delimiter --null --json --grep --where --raw --unbuffered --uncommitted --control-records --schemas --schemas-user --audit --audit-as --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2071,13 +2071,21 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__dump__subcmd__segment)
-            opts="-h --files --json --summary --from --to --where --schemas --schemas-user --deep-iteration --print-data-log --skip-record-metadata --max-bytes --verify-index-only --index-sanity-check --max-message-size --key-decoder-class --value-decoder-class --offsets-decoder --transaction-log-decoder --cluster-metadata-decoder --share-group-state-decoder --remote-log-metadata-decoder --help"
+            opts="-d -h --files --dir --json --raw --summary --from --to --where --schemas --schemas-user --deep-iteration --print-data-log --skip-record-metadata --max-bytes --verify-index-only --index-sanity-check --max-message-size --key-decoder-class --value-decoder-class --offsets-decoder --transaction-log-decoder --cluster-metadata-decoder --share-group-state-decoder --remote-log-metadata-decoder --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
             fi
             case "${prev}" in
                 --files)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --dir)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -d)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -2849,7 +2857,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__pipe)
-            opts="-g -D -K -Z -f -z -e -b -F -X -d -h --group --batch --every --on-error --delimiter --key-delimiter --null --format --json --stdin --stdout --compression --exit --bootstrap --timeout --command-config --dir --help"
+            opts="-g -D -K -Z -f -z -e -b -d -F -X -h --group --batch --every --on-error --delimiter --key-delimiter --null --format --json --stdin --stdout --compression --exit --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2923,6 +2931,14 @@ _klamm() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --dir)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -d)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --timeout)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -2939,14 +2955,6 @@ _klamm() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
-                --dir)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                -d)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
                 *)
                     COMPREPLY=()
                     ;;
@@ -2955,7 +2963,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__produce)
-            opts="-D -K -f -k -p -H -Z -z -a -T -c -b -d -F -X -h --delimiter --key-delimiter --format --json --key --partition --header --timestamp --delay --at --null --keep-partition --compression --acks --partitioner --report --tee --count --schema --key-schema --message --transactional-id --commit-every --schemas --schemas-user --audit --audit-as --bootstrap --dir --timeout --command-config --help"
+            opts="-D -K -f -k -p -H -Z -z -a -T -c -b -d -F -X -h --delimiter --key-delimiter --format --json --key --partition --header --timestamp --delay --at --null --keep-partition --compression --acks --partitioner --report --tee --raw --count --schema --key-schema --message --transactional-id --commit-every --schemas --schemas-user --audit --audit-as --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3773,7 +3781,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__serve)
-            opts="-d -h --dir --listen --advertise --node --quorum --tls --user --audit-log --audit-allowed --metrics --registry --topic --durable --environment --cluster-id --config --set --help"
+            opts="-d -h --dir --listen --advertise --node --quorum --tls --user --audit-log --audit-allowed --metrics --registry --topic --durable --environment --cluster-id --config --set --timeout --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3836,6 +3844,10 @@ _klamm() {
                     return 0
                     ;;
                 --set)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --timeout)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -4795,12 +4807,20 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__verify)
-            opts="-b -q -j -F -X -h --bootstrap --json --repair --quiet --threads --timeout --command-config --help"
+            opts="-d -b -q -j -F -X -h --dir --bootstrap --json --repair --quiet --threads --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
             fi
             case "${prev}" in
+                --dir)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -d)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --bootstrap)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -4841,7 +4861,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__work)
-            opts="-g -j -D -K -f -e -c -b -d -F -X -h --group --jobs --batch --retry-after --dead-letters --delimiter --key-delimiter --format --json --exit --count --bootstrap --dir --timeout --command-config --help"
+            opts="-g -j -D -K -f -e -c -b -d -F -X -h --group --jobs --batch --retry-after --dead-letters --allow-all-failures --delimiter --key-delimiter --format --json --exit --count --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0

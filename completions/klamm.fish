@@ -67,6 +67,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand serve" -l topic -d 'Create t
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -l cluster-id -d 'Id of a new cluster [default: random, or derived from the list of voters]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -l config -d 'A server.properties of Apache Kafka; \'klamm man klamm.properties\' explains its keys' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -l set -d 'Set a configuration key of Kafka; wins over the file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand serve" -l timeout -d 'Give up when a command that holds the directory does not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -l audit-allowed -d 'Have the audit log name allowed requests, too'
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -l durable -d 'Acknowledge records when they are on disk, so that they survive a power cut, too; one sync serves all that wait'
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -l environment -d 'Take settings from variables, as Kafka\'s container images do: KAFKA_NUM_PARTITIONS=3 is num.partitions=3'
@@ -77,7 +78,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand produce" -s f -l format -d '
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s k -l key -d 'The key of every record that has none of its own' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s p -l partition -d 'The partition of every record' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s H -l header -d 'A header of every record; without \'=\' its value is null. May be repeated' -r
-complete -c klamm -n "__fish_klamm_using_subcommand produce" -l timestamp -d 'The timestamp of every record that has none of its own: ISO 8601, epoch milliseconds, -15m' -r
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l timestamp -d 'The timestamp of every record that has none of its own: ISO 8601, epoch seconds or milliseconds, 09:30, -15m' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l delay -d 'Let share groups (\'klamm work\') get each record no sooner than so long from now; other consumers see it at once. The topic needs klamm.delivery.delay.enable=true, and gets it if it is new' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l at -d 'The same until a time: ISO 8601 (UTC unless it says otherwise), epoch milliseconds, +2h' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s z -l compression -d 'Compress: none, gzip, snappy, lz4 or zstd, with a level if you like: zstd:9' -r
@@ -100,7 +101,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand produce" -l audit -d 'Count 
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l audit-as -d 'Name to count under. Records may be read under several names, each of which should read all of them [default: the group, else the client.id]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand produce" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l json -d 'Read one JSON object a line: what \'consume --json\' and \'kcat -J\' print. Reports are JSON too'
@@ -108,6 +109,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand produce" -s Z -l null -d 'An
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l keep-partition -d 'Send each record to the partition that it names (--json, or %p in -f)'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l report -d 'Print topic, partition and offset of every record that was acknowledged'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s T -l tee -d 'Print the input again, record by record, as it is sent'
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l raw -d 'With --tee, print control characters as they are on a terminal too'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s g -l group -d 'Read as a member of this consumer group: begin at its committed offsets, commit what was printed' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l commit -d 'With -g, when to commit: after records are printed (at least once), before (at most once), or never' -r -f -a "after\t''
@@ -129,12 +131,13 @@ complete -c klamm -n "__fish_klamm_using_subcommand consume" -l audit -d 'Count 
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l audit-as -d 'Name to count under. Records may be read under several names, each of which should read all of them [default: the group, else the client.id]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand consume" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s e -l exit -d 'Stop at the current end of the topics'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s Z -l null -d 'Print NULL for a key or value that is null'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l json -d 'One JSON object a line; bytes that are not UTF-8 in base64'
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l raw -d 'Print the exact bytes on a terminal too. Without it, control characters and bytes that are not UTF-8 are escaped there; pipes and files always get the exact bytes'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s u -l unbuffered -d 'Write each record immediately'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l uncommitted -d 'Also print records of open and aborted transactions'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l control-records -d 'Also print the control records that end transactions'
@@ -151,10 +154,10 @@ complete -c klamm -n "__fish_klamm_using_subcommand pipe" -l stdin -d 'How the c
 complete -c klamm -n "__fish_klamm_using_subcommand pipe" -l stdout -d 'How the command prints records, where it reads them in another way: a format string, or json' -r
 complete -c klamm -n "__fish_klamm_using_subcommand pipe" -s z -l compression -d 'Compress: none, gzip, snappy, lz4 or zstd' -r
 complete -c klamm -n "__fish_klamm_using_subcommand pipe" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand pipe" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand pipe" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand pipe" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand pipe" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand pipe" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
-complete -c klamm -n "__fish_klamm_using_subcommand pipe" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand pipe" -s Z -l null -d 'An empty key or value that the command prints is null'
 complete -c klamm -n "__fish_klamm_using_subcommand pipe" -l json -d 'One JSON object a line, both ways: with key, headers, timestamp'
 complete -c klamm -n "__fish_klamm_using_subcommand pipe" -s e -l exit -d 'Stop at the end as it is now'
@@ -170,14 +173,16 @@ complete -c klamm -n "__fish_klamm_using_subcommand work" -s f -l format -d 'Giv
 complete -c klamm -n "__fish_klamm_using_subcommand work" -s c -l count -d 'Stop after so many deliveries' -r
 complete -c klamm -n "__fish_klamm_using_subcommand work" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand work" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand work" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand work" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand work" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand work" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand work" -l allow-all-failures -d 'Reject jobs and give them up although the command has not succeeded yet'
 complete -c klamm -n "__fish_klamm_using_subcommand work" -l json -d 'Give the command one JSON object a line: with key, headers, timestamp'
-complete -c klamm -n "__fish_klamm_using_subcommand work" -s e -l exit -d 'Stop when the records that are there now are finished, but for those that are not due. What other workers have is waited for, up to 75 seconds'
+complete -c klamm -n "__fish_klamm_using_subcommand work" -s e -l exit -d 'Stop when the records that are there now are finished, but for those that are not due, and count them on stderr. What other workers have is waited for, up to 75 seconds'
 complete -c klamm -n "__fish_klamm_using_subcommand work" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l files -d 'The same, separated by commas' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l from -d 'Only records from this offset or time on' -r
+complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -s d -l dir -d 'The log directory to read [env: KLAMM_DIR]' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l from -d 'Only records from this offset or time on; a time of day such as @09:30 is today, in UTC' -r
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l to -d 'Only records before this offset or time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l where -d 'With --deep-iteration or --print-data-log, only records for which this holds, in jq\'s language; see \'klamm consume\'' -r
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l schemas -d 'Registry of schemas; \'auto\' asks the broker for it [env: KLAMM_SCHEMAS]' -r
@@ -186,7 +191,8 @@ complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l max-bytes -
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l max-message-size -d 'No effect: klamm reads batches of any size' -r
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l key-decoder-class -d 'How keys are read: StringDecoder, IntegerDecoder, LongDecoder or hex' -r
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l value-decoder-class -d 'How values are read: StringDecoder, IntegerDecoder, LongDecoder or hex' -r
-complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l json -d 'One JSON object a line: batches, or their records with --deep-iteration or --print-data-log'
+complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l json -d 'One JSON object a line: batches, or their records with --deep-iteration or --print-data-log; then a folder stands for its logs alone'
+complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l raw -d 'Do not escape control characters in records on a terminal; pipes and files never get them escaped'
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l summary -d 'A table of segments instead of their content'
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l deep-iteration -d 'Show records too'
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l print-data-log -d 'Show records with keys and values'
@@ -199,23 +205,24 @@ complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l cluster-met
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l share-group-state-decoder -d 'The log is one of __share_group_state'
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l remote-log-metadata-decoder -d 'The log is one of __remote_log_metadata'
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klamm -n "__fish_klamm_using_subcommand verify" -s d -l dir -d 'A log directory to check; repeat it for several disks [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -s b -l bootstrap -d 'Compare the replicas in this cluster' -r
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -s j -l threads -d 'Number of threads [default: the number of cores]; with -b, partitions at a time [default: 8]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -l timeout -d 'With -b: give up when no broker answers for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -l json -d 'One JSON object a line: a finding, or the summary of a directory'
-complete -c klamm -n "__fish_klamm_using_subcommand verify" -l repair -d 'Repair what can be repaired, and keep what is removed in .kept files. No broker may use the directories'
+complete -c klamm -n "__fish_klamm_using_subcommand verify" -l repair -d 'Repair what can be repaired, and keep what is removed in .kept files. No other process may use the directories'
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -s q -l quiet -d 'Do not show notes; with -b, nor partitions without a difference'
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand audit" -l topic -d 'Only counts of this topic; may be repeated' -r
 complete -c klamm -n "__fish_klamm_using_subcommand audit" -l consumer -d 'Only counts of consumers with this name; may be repeated' -r
-complete -c klamm -n "__fish_klamm_using_subcommand audit" -l from -d 'Only minutes from this time on: ISO 8601, epoch milliseconds, -15m' -r
+complete -c klamm -n "__fish_klamm_using_subcommand audit" -l from -d 'Only minutes from this time on: ISO 8601, 09:30 (today, UTC), epoch milliseconds, -15m' -r
 complete -c klamm -n "__fish_klamm_using_subcommand audit" -l until -d 'Only minutes before this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand audit" -l grace -d 'How long after its end a minute is still open' -r
 complete -c klamm -n "__fish_klamm_using_subcommand audit" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand audit" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand audit" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand audit" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand audit" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand audit" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand audit" -l all -d 'Also show minutes without a difference'
@@ -230,7 +237,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand topics; and not __fish_seen_
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from list" -s e -l regex -d 'Topics whose whole name matches, by RE2 syntax' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from list" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from list" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from list" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from list" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from list" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from list" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from list" -l internal -d 'Also internal topics, such as __consumer_offsets'
@@ -239,7 +246,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from describe" -s e -l regex -d 'Topics whose whole name matches, by RE2 syntax' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from describe" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from describe" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from describe" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from describe" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from describe" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from describe" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from describe" -l internal -d 'Also internal topics, such as __consumer_offsets'
@@ -253,10 +260,10 @@ complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -s p -l partitions -d 'Number of partitions [default: the broker\'s num.partitions]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -s r -l replication-factor -d 'Replicas of each partition [default: the broker\'s default.replication.factor]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -l replica-assignment -d 'Brokers of each partition: 1:2,2:3 puts partition 0 on brokers 1 and 2, partition 1 on 2 and 3' -r
-complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -l config -d 'Set a configuration of the topics; may be repeated' -r
+complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -l config -d 'Set a configuration of the topics; may be repeated. Durations and sizes may have a unit: 7d, 1GiB' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -l if-not-exists -d 'Do not fail where a topic exists already'
@@ -268,7 +275,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -l replica-assignment -d 'Brokers of each new partition: 1:2,2:3' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -l internal -d 'Also internal topics, such as __consumer_offsets'
@@ -278,7 +285,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from delete" -s e -l regex -d 'Topics whose whole name matches, by RE2 syntax' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from delete" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from delete" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from delete" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from delete" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from delete" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from delete" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from delete" -l internal -d 'Also internal topics, such as __consumer_offsets'
@@ -292,7 +299,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand configs; and not __fish_seen
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and not __fish_seen_subcommand_from get set unset" -f -a "unset" -d 'Remove configurations, so that the broker\'s setting or the default applies again'
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from get" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from get" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from get" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from get" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from get" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from get" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from get" -s a -l all -d 'Also keys with their default value'
@@ -300,7 +307,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_sub
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from get" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -l validate-only -d 'Only ask the cluster whether it would accept this'
@@ -308,7 +315,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_sub
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -l validate-only -d 'Only ask the cluster whether it would accept this'
@@ -320,14 +327,14 @@ complete -c klamm -n "__fish_klamm_using_subcommand quotas; and not __fish_seen_
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and not __fish_seen_subcommand_from list set unset" -f -a "unset" -d 'Remove quotas'
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from list" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from list" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from list" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from list" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from list" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from list" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from list" -l json -d 'One JSON object a line, a line a quota: entity, quota, value'
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from set" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from set" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from set" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from set" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from set" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from set" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from set" -l validate-only -d 'Only ask the cluster whether it would accept this'
@@ -335,7 +342,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from set" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from unset" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from unset" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from unset" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from unset" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from unset" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from unset" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from unset" -l validate-only -d 'Only ask the cluster whether it would accept this'
@@ -347,14 +354,14 @@ complete -c klamm -n "__fish_klamm_using_subcommand offsets; and not __fish_seen
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from get" -l at -d 'earliest, latest, max-timestamp, or a time: the first record at or after it; may be repeated' -r
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from get" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from get" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from get" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from get" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from get" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from get" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from get" -l json -d 'One JSON object a line'
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from get" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from trim" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from trim" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from trim" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from trim" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from trim" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from trim" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from trim" -l execute -d 'Delete the records; without this, only show what would be deleted'
@@ -373,14 +380,14 @@ complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from list" -l type -d 'Only groups of these types: classic, consumer, share, streams; simple: offsets that no member committed' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from list" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from list" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from list" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from list" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from list" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from list" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from list" -l json -d 'One JSON object a line: group, type, state, protocol_type, coordinator'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from describe" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from describe" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from describe" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from describe" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from describe" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from describe" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from describe" -l all -d 'All groups'
@@ -388,7 +395,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from describe" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from members" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from members" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from members" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from members" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from members" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from members" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from members" -l all -d 'All groups'
@@ -399,7 +406,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from lag" -l watch -d 'Repeat, until interrupted or above --fail-above' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from lag" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from lag" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from lag" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from lag" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from lag" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from lag" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from lag" -l total -d 'Print one line for each group, not for each partition'
@@ -413,7 +420,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -l by-duration -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -l all-topics -d 'All partitions that the group has committed offsets for'
@@ -428,7 +435,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete" -l execute -d 'Delete them; without this, only show what would be deleted'
@@ -436,7 +443,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete-offsets" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete-offsets" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete-offsets" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete-offsets" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete-offsets" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete-offsets" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete-offsets" -l execute -d 'Delete them; without this, only show what would be deleted'
@@ -445,7 +452,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from export" -l topic -d 'Only these topics and partitions; may be repeated' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from export" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from export" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from export" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from export" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from export" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from export" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from export" -l all -d 'All groups'
@@ -460,7 +467,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand metrics" -l exclude-groups -
 complete -c klamm -n "__fish_klamm_using_subcommand metrics" -l topic-config -d 'Show this setting of each topic too; may be repeated' -r
 complete -c klamm -n "__fish_klamm_using_subcommand metrics" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand metrics" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand metrics" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand metrics" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand metrics" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand metrics" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand metrics" -s h -l help -d 'Print help'
@@ -476,14 +483,14 @@ complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_see
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from list" -l pattern -d 'Only ids that match, as a whole' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from list" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from list" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from list" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from list" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from list" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from list" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from list" -l json -d 'One JSON object a line: id, state, producer_id, coordinator'
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from describe" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from describe" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from describe" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from describe" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from describe" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from describe" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from describe" -l json -d 'One JSON object a line: id, state, producer_id, producer_epoch, coordinator, timeout_ms, started, partitions'
@@ -491,7 +498,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_see
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from producers" -l broker -d 'Ask this broker, which has replicas of them, and not their leaders' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from producers" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from producers" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from producers" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from producers" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from producers" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from producers" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from producers" -l open -d 'Only those with an open transaction'
@@ -499,7 +506,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_see
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from producers" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from terminate" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from terminate" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from terminate" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from terminate" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from terminate" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from terminate" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from terminate" -l execute -d 'Do it; without this only what would be ended is shown'
@@ -509,14 +516,14 @@ complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_see
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from find-hanging" -l longer-than -d 'The longest that a transaction may take here (the brokers\' transaction.max.timeout.ms)' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from find-hanging" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from find-hanging" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from find-hanging" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from find-hanging" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from find-hanging" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from find-hanging" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from find-hanging" -l json -d 'One JSON object a line, as \'klamm transactions producers\' has them'
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from find-hanging" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from abort" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from abort" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from abort" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from abort" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from abort" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from abort" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from abort" -l execute -d 'Do it; without this only what would be ended is shown'
@@ -574,7 +581,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand registry" -l key -d 'The cer
 complete -c klamm -n "__fish_klamm_using_subcommand registry" -l topic -d 'Topic that has the schemas' -r
 complete -c klamm -n "__fish_klamm_using_subcommand registry" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand registry" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand registry" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand registry" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand registry" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand registry" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand registry" -l login -d 'Have clients log in as users of the cluster; they may read and change schemas as they may read and write the topic'
@@ -587,14 +594,14 @@ complete -c klamm -n "__fish_klamm_using_subcommand users; and not __fish_seen_s
 complete -c klamm -n "__fish_klamm_using_subcommand users; and not __fish_seen_subcommand_from list describe add passwd delete" -f -a "delete" -d 'Delete users: they can log in no more. Connections that are logged in stay'
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from list" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from list" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from list" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from list" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from list" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from list" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from list" -l json -d 'One JSON object a line: user, mechanisms'
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from describe" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from describe" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from describe" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from describe" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from describe" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from describe" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from describe" -l json -d 'One JSON object a line: user, mechanisms'
@@ -605,20 +612,20 @@ SCRAM-SHA-512\t''"
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from add" -l iterations -d 'How often the password is hashed: more makes guessing dearer, and each login too' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from add" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from add" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from add" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from add" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from add" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from add" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from add" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from passwd" -l password-file -d 'Read the password from the first line of a file; - is standard input' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from passwd" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from passwd" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from passwd" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from passwd" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from passwd" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from passwd" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from passwd" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from delete" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from delete" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from delete" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from delete" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from delete" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from delete" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from delete" -l execute -d 'Delete them; without this, only show what would be deleted'
@@ -633,7 +640,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand acls; and not __fish_seen_su
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and not __fish_seen_subcommand_from list allow deny revoke can of" -f -a "of" -d 'Show what somebody may do, by all ACLs together'
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from list" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from list" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from list" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from list" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from list" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from list" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from list" -l json -d 'One JSON object a line: resource_type, resource_name, pattern_type, principal, permission, operation, host'
@@ -641,7 +648,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcom
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from allow" -l host -d 'Only from this address, or from a range of addresses; repeatable [default: from anywhere]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from allow" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from allow" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from allow" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from allow" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from allow" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from allow" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from allow" -l json -d 'One JSON object a line: resource_type, resource_name, pattern_type, principal, permission, operation, host, added'
@@ -649,7 +656,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcom
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from deny" -l host -d 'Only from this address, or from a range of addresses; repeatable [default: from anywhere]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from deny" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from deny" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from deny" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from deny" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from deny" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from deny" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from deny" -l json -d 'One JSON object a line: resource_type, resource_name, pattern_type, principal, permission, operation, host, added'
@@ -657,7 +664,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcom
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from revoke" -l host -d 'Only what is allowed or denied from this address or range' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from revoke" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from revoke" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from revoke" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from revoke" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from revoke" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from revoke" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from revoke" -l denials -d 'Remove denials too'
@@ -667,7 +674,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcom
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from can" -l host -d 'The address that they come from [default: any that no ACL names]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from can" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from can" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from can" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from can" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from can" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from can" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from can" -l json -d 'One JSON object a line: operation, resource_type, resource_name, pattern_type, principal, allowed, by, reason'
@@ -675,7 +682,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcom
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from of" -l host -d 'The address that they come from [default: any that no ACL names]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from of" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from of" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from of" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from of" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from of" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from of" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from of" -l json -d 'One JSON object a line: operation, resource_type, resource_name, pattern_type, principal, allowed, by, reason'
@@ -683,7 +690,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcom
 complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and not __fish_seen_subcommand_from move" -l broker -d 'Only these brokers [default: all]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and not __fish_seen_subcommand_from move" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and not __fish_seen_subcommand_from move" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and not __fish_seen_subcommand_from move" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and not __fish_seen_subcommand_from move" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and not __fish_seen_subcommand_from move" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and not __fish_seen_subcommand_from move" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and not __fish_seen_subcommand_from move" -s p -l partitions -d 'Print a line for each partition, not for each directory'
@@ -693,7 +700,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and not __fish_see
 complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and __fish_seen_subcommand_from move" -l broker -d 'Broker whose replicas move; needed where a partition has several' -r
 complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and __fish_seen_subcommand_from move" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and __fish_seen_subcommand_from move" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and __fish_seen_subcommand_from move" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and __fish_seen_subcommand_from move" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and __fish_seen_subcommand_from move" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and __fish_seen_subcommand_from move" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and __fish_seen_subcommand_from move" -l no-wait -d 'Do not wait until the moves are complete'
@@ -709,7 +716,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_su
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -l brokers -d 'Use these brokers only [default: all]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -l balance -d 'Also balance replicas that could stay'
@@ -721,7 +728,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_su
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -l give-up-after -d 'Stop waiting after this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -l preserve-throttles -d 'Do not remove throttles at the end'
@@ -730,14 +737,14 @@ complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_su
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from status" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from status" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from status" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from status" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from status" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from status" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from status" -l json -d 'One JSON object a line: topic, partition, state, replicas, adding, removing, size_bytes, left_bytes, waits_for'
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from status" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from cancel" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from cancel" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from cancel" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from cancel" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from cancel" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from cancel" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from cancel" -l all -d 'Cancel all reassignments'
@@ -757,7 +764,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand cluster; and not __fish_seen
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and not __fish_seen_subcommand_from nodes id quorum add-voter remove-voter features set-feature elect-leaders unregister" -f -a "unregister" -d 'Remove the registration of a broker that will not come back'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from nodes" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from nodes" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from nodes" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from nodes" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from nodes" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from nodes" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from nodes" -l fail-if-fenced -d 'Exit with 4 if a broker is fenced'
@@ -765,7 +772,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_sub
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from nodes" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from id" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from id" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from id" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from id" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from id" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from id" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from id" -l json -d 'One JSON object: cluster'
@@ -773,7 +780,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_sub
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -l fail-above -d 'Exit with 4 if a voter is behind by more than this many records' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -l json -d 'One JSON object a line: node, role, directory, end_offset, lag, last_fetch_ms, last_caught_up_ms, leader_epoch, high_watermark'
@@ -782,7 +789,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_sub
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from add-voter" -l listener -d 'Address of its controller listener; may be repeated' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from add-voter" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from add-voter" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from add-voter" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from add-voter" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from add-voter" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from add-voter" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from add-voter" -l json -d 'One JSON object: node, directory, voter'
@@ -790,7 +797,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_sub
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from remove-voter" -l directory -d 'The id of its directory [default: the one it is a voter with]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from remove-voter" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from remove-voter" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from remove-voter" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from remove-voter" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from remove-voter" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from remove-voter" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from remove-voter" -l execute -d 'Remove it; without this, only show what would change'
@@ -798,14 +805,14 @@ complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_sub
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from remove-voter" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from features" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from features" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from features" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from features" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from features" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from features" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from features" -l json -d 'One JSON object a line: feature, level, min, max, brokers'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from features" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from set-feature" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from set-feature" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from set-feature" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from set-feature" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from set-feature" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from set-feature" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from set-feature" -l downgrade -d 'Allow lower levels'
@@ -815,7 +822,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_sub
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from set-feature" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from elect-leaders" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from elect-leaders" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from elect-leaders" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from elect-leaders" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from elect-leaders" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from elect-leaders" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from elect-leaders" -l unclean -d 'Elect replicas that are not in sync, where a partition has no leader; acknowledged records may be lost'
@@ -824,7 +831,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_sub
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from elect-leaders" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -l execute -d 'Remove it; without this, only show what would change'
@@ -834,7 +841,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand top" -s i -l interval -d 'Ti
 complete -c klamm -n "__fish_klamm_using_subcommand top" -s c -l count -d 'Print so many rounds and end, without taking over the terminal' -r
 complete -c klamm -n "__fish_klamm_using_subcommand top" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand top" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand top" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand top" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand top" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand top" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand top" -l json -d 'One JSON object a line and round, until interrupted or -c'
@@ -843,7 +850,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand check" -l topic -d 'Look at 
 complete -c klamm -n "__fish_klamm_using_subcommand check" -l group -d 'Look at a consumer group too. Then the topics have to be readable' -r
 complete -c klamm -n "__fish_klamm_using_subcommand check" -s b -l bootstrap -d 'Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand check" -s d -l dir -d 'Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand check" -l timeout -d 'Give up when no broker answers for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand check" -l timeout -d 'Give up when the brokers, or the process that holds the directory, do not answer for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand check" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand check" -s X -d 'Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand check" -l json -d 'One JSON object a line: step, ok, found, remedy'
