@@ -123,7 +123,6 @@ async fn serve(
         host: args.advertise.clone(),
         topic: args.topic.clone(),
         group: group(&args.topic),
-        is_alone: false,
     };
     let mut registry = RunningRegistry::start(options, listener).await?;
     output.line(format_args!("ready listener={scheme}://{}", registry.address()))?;

@@ -51,8 +51,6 @@ pub struct RegistryOptions {
     pub host: Option<String>,
     pub topic: String,
     pub group: String,
-    /// Nobody else can write: there is no need to elect anybody.
-    pub is_alone: bool,
 }
 
 /// What keeps a change out of the topic.
@@ -136,7 +134,7 @@ impl RunningRegistry {
     ) -> Boxed<'static, Result<Self, RegistryError>> {
         Box::pin(async move {
             let address = listener.local_addr()?;
-            let RegistryOptions { cluster, logins, tls, host, topic, group, is_alone } = options;
+            let RegistryOptions { cluster, logins, tls, host, topic, group } = options;
             topic::prepare(&cluster, &topic).await?;
             let mut tasks = JoinSet::new();
             let (log, reading) = Log::open(&cluster, &topic).await?;
@@ -147,10 +145,8 @@ impl RunningRegistry {
                 port: address.port(),
                 scheme: if tls.is_some() { "https" } else { "http" },
             };
-            let office = Arc::new(Office::new(identity, is_alone));
-            if !is_alone {
-                tasks.spawn(Arc::clone(&office).run(cluster.clone(), group));
-            }
+            let office = Arc::new(Office::new(identity));
+            tasks.spawn(Arc::clone(&office).run(cluster.clone(), group));
             let users = logins.map(|config| Users::new(config, cluster.bootstrap().clone(), topic));
             let turn = tokio::sync::Mutex::default();
             let state = log.shared();

@@ -71,10 +71,8 @@ fn url(identity: &Value) -> Option<Url> {
 }
 
 impl Office {
-    pub(super) fn new(identity: Identity, is_alone: bool) -> Self {
-        let holder = if is_alone { Holder::Own(1) } else { Holder::Unknown };
-        let held_until = if is_alone { Duration::MAX } else { Duration::ZERO };
-        let (holder, held_until) = (watch::Sender::new(holder), watch::Sender::new(held_until));
+    pub(super) fn new(identity: Identity) -> Self {
+        let (holder, held_until) = (watch::Sender::new(Holder::Unknown), watch::Sender::new(Duration::ZERO));
         Self { identity, holder, held_until, member: Mutex::default() }
     }
 

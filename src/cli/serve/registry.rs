@@ -68,7 +68,6 @@ pub(super) async fn start(
         host,
         topic: TOPIC.to_owned(),
         group: GROUP.to_owned(),
-        is_alone: false,
     };
     let registry = RunningRegistry::start(options, listener).await.context("the registry of schemas")?;
     output.line(format_args!("ready registry={scheme}://{}", registry.address()))?;
