@@ -7,6 +7,7 @@
 mod broker;
 mod holder;
 mod holder_client;
+mod preflight;
 mod socket;
 
 use std::io;
@@ -19,14 +20,16 @@ use anyhow::bail;
 use tokio::sync::Mutex;
 
 use crate::client::{Bootstrap, Dial, Dialed};
-use crate::directory::{refuse_partition_folder, require_log_directory};
+use crate::directory::require_log_directory;
 use crate::observe;
-use crate::storage::checkpoint::{LOCK_FILE, META_PROPERTIES_FILE};
+use crate::storage::disk::DiskSpace;
+use crate::storage::{Disk as _, RealDisk};
 use crate::types::Boxed;
 use broker::{Broker, Ending};
 pub(crate) use holder::Holder;
 use holder_client::HolderClient;
-use socket::{Request, SOCKET_FILE};
+pub(crate) use preflight::{check_place, unwritable_partition};
+use socket::Request;
 
 /// The broker of a log directory, in this process or in another.
 pub struct Embedded {
@@ -141,6 +144,17 @@ impl Dial for Access {
     fn has_successors(&self) -> bool {
         true
     }
+
+    fn check_room(&self) -> io::Result<()> {
+        if !RealDisk::new().space(&self.dir).is_ok_and(DiskSpace::is_full) {
+            return Ok(());
+        }
+        Err(io::Error::other(format!(
+            "{}: the disk is full, so that groups and transactions cannot be stored: delete topics (klamm topics delete), trim \
+            records (klamm offsets trim), or give it more room",
+            self.dir.display()
+        )))
+    }
 }
 
 fn prepare(dir: &Path) -> anyhow::Result<()> {
@@ -154,33 +168,4 @@ fn prepare(dir: &Path) -> anyhow::Result<()> {
 fn take_over(dir: &Path) -> anyhow::Result<Broker> {
     require_log_directory(dir)?;
     Broker::start(dir)
-}
-
-/// Looks at what `-d` names before anything is written there.
-///
-/// # Errors
-/// It is the folder of a partition.
-pub(crate) fn check_place(dir: &Path) -> anyhow::Result<()> {
-    refuse_partition_folder(dir)?;
-    warn_of_other_files(dir);
-    Ok(())
-}
-
-/// Warns where a log directory is about to be made among files that are not its own: `-d .` is easily typed.
-fn warn_of_other_files(dir: &Path) {
-    let Ok(entries) = dir.read_dir() else { return };
-    let mut others = entries.flatten().map(|entry| entry.file_name().to_string_lossy().into_owned());
-    // Another command may be formatting it just now.
-    let is_ours = |name: &str| {
-        [LOCK_FILE, SOCKET_FILE, "lost+found"].contains(&name) || name.starts_with(META_PROPERTIES_FILE)
-    };
-    if let Some(other) = others.find(|name| !is_ours(name))
-        && !dir.join(META_PROPERTIES_FILE).exists()
-    {
-        tracing::warn!(
-            "{} is not a log directory yet, and has other files such as {other}: topics will be stored among them. Give -d a \
-            folder of its own",
-            dir.display()
-        );
-    }
 }

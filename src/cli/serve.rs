@@ -28,7 +28,7 @@ use crate::config::{
     BrokerConfig, ClientAuth, ConfigError, Layers, Listener, ListenerTls, REGISTRY_URL, SecurityProtocol,
     properties,
 };
-use crate::embedded::{Holder, check_place};
+use crate::embedded::{Holder, check_place, unwritable_partition};
 use crate::exit::{Exit, Signals, bad_file, usage};
 use crate::observe;
 use crate::output::Output;
@@ -187,7 +187,10 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     topics::check(&topics, &config)?;
     warn_of_open_doors(&config);
     metrics::warn_of_open_door(&config);
-    config.log_dirs.iter().try_for_each(|dir| check_place(dir))?;
+    for dir in &config.log_dirs {
+        check_place(dir)?;
+        unwritable_partition(dir).inspect(|why| tracing::error!("{why}"));
+    }
     let (config, own) = prepare(config, tls, users)?;
     let mut own = Own { topics, registry, is_for_image, timeout, ..own };
     let audit = audit.map(|target| open_audit(&target, audit_allowed, &config)).transpose()?;

@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use crate::net::outgoing::{Connection, Pending};
+use crate::net::outgoing::{Connection, ConnectionError, Pending};
 use crate::protocol::messages::find_coordinator_request::FindCoordinatorRequest;
 use crate::protocol::{ErrorCode, Request, Str};
 use crate::types::BrokerId;
 
+use super::address::Bootstrap;
 use super::cluster::{Cluster, Lane};
 use super::error::{BrokerError, ClientError};
 use super::metadata::Topics;
@@ -84,6 +85,11 @@ impl Coordinator {
     }
 
     async fn find(&self) -> Result<BrokerId, ClientError> {
+        if let Bootstrap::Dial(dial) = self.cluster.bootstrap() {
+            // A coordinator that cannot write only says that it is none, and would be looked for without end.
+            dial.check_room()
+                .map_err(|error| ConnectionError::Directory { why: error.to_string().into() })?;
+        }
         let connection = self.cluster.home().await?;
         let version = connection.version_of::<FindCoordinatorRequest>(i16::MAX)?;
         let (key, key_type): (Str, i8) = ((&*self.key).into(), self.kind as i8);

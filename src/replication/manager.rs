@@ -434,6 +434,10 @@ impl Partitions {
         };
         let owned = owner.and_then(|topic| Some((topic, topic.partitions.get(&id.partition)?)));
         let Some((topic, registration)) = owned.filter(|(_, it)| it.replicas.contains(&self.node.0)) else {
+            if planned.is_foreign() {
+                planned.ignore();
+                return None;
+            }
             match planned.put_away_as_stray(random::id()) {
                 Ok(path) => {
                     warn!(partition = %id, "the folder belongs to no topic and is renamed to {}", path.display());

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use thiserror::Error;
 
 use super::checkpoint::{
-    CLEAN_SHUTDOWN_FILE, CheckpointError, LOCK_FILE, META_PROPERTIES_FILE, MetaProperties,
+    CLEAN_SHUTDOWN_FILE, CheckpointError, LEADER_EPOCH_FILE, LOCK_FILE, META_PROPERTIES_FILE, MetaProperties,
     PARTITION_METADATA_FILE, parse_clean_shutdown, parse_partition_metadata, render_clean_shutdown,
 };
 use super::disk::{Disk, DiskLock, DiskSpace, LockError, create_folder_durably, read_small, replace_file};
@@ -257,7 +257,9 @@ impl LogDirectory {
                         topic_id,
                     });
                 }
-                _ if entry.name.ends_with("-delete") => self.home.deletions.add_folder(folder, now_ms),
+                Some(PartitionFolder { kind: FolderKind::Deleted, .. }) => {
+                    self.home.deletions.add_folder(folder, now_ms)
+                }
                 Some(PartitionFolder { kind: FolderKind::Stray, .. }) => tracing::warn!(
                     folder = %folder.display(),
                     "the folder was set aside and is not served; 'klamm dump-segment' reads its records"
@@ -443,6 +445,22 @@ impl PlannedLog {
         let (mut log, recovered) = opened;
         log.set_cleaner_point(hints.cleaner_point);
         Ok((log, recovered))
+    }
+
+    /// Whether its folder only has the name of a partition, as `photos-2024` has: no file of a log is in it.
+    #[must_use]
+    pub fn is_foreign(&self) -> bool {
+        let is_of_a_log = |name: &str| {
+            parse_file_name(name).is_some() || [PARTITION_METADATA_FILE, LEADER_EPOCH_FILE].contains(&name)
+        };
+        let entries = self.directory.home.disk.list(&self.folder);
+        entries.is_ok_and(|entries| !entries.iter().any(|entry| is_of_a_log(&entry.name)))
+    }
+
+    /// Leaves its folder as it is.
+    pub fn ignore(self) {
+        self.directory.unopened.fetch_sub(1, Ordering::Relaxed);
+        self.directory.partitions.fetch_sub(1, Ordering::Relaxed);
     }
 
     /// Renames its folder to `…-delete` and has it removed: another log is the partition's.

@@ -28,7 +28,8 @@ impl DiskSpace {
     /// Whether only what is kept for the node's own files is left, so that no record is taken.
     #[must_use]
     pub fn is_full(self) -> bool {
-        self.usable_bytes <= kept_bytes(self)
+        // Less than a page would do for one small record at best.
+        self.usable_bytes < kept_bytes(self) + 4_096
     }
 }
 

@@ -56,6 +56,9 @@ type Started = anyhow::Result<Option<(RunningNode, Holder)>>;
 impl Broker {
     /// Begins to start one without a port, unless another process gets the lock first.
     pub(super) fn start(dir: &Path) -> anyhow::Result<Self> {
+        if let Some(why) = super::unwritable_partition(dir) {
+            bail!(why);
+        }
         let (options, dir) = (NodeOptions::new(config(dir, Layers::default())?), dir.to_owned());
         Self::spawn(async move || {
             Holder::try_start(NodeOptions { listens: false, ..options })

@@ -20,8 +20,8 @@ use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _, lchown};
 use std::os::unix::net::UnixListener;
 use std::path::{Path, PathBuf};
 
-use nix::fcntl::{FcntlArg, OFlag, fcntl};
-use nix::sys::stat::{FchmodatFlags, Mode, fchmodat};
+use nix::fcntl::{AtFlags, FcntlArg, OFlag, fcntl};
+use nix::sys::stat::{FchmodatFlags, Mode, fchmodat, fstat, fstatat};
 use nix::unistd::{UnlinkatFlags, geteuid, unlinkat};
 use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer, SendAncillaryMessage,
@@ -220,7 +220,10 @@ impl SocketDirectory {
     fn is_writable_lock(&self, file: &File) -> bool {
         let access =
             fcntl(file, FcntlArg::F_GETFL).map(|flags| OFlag::from_bits_truncate(flags) & OFlag::O_ACCMODE);
-        access == Ok(OFlag::O_RDWR) && file.metadata().is_ok_and(|it| identity(&it) == identity(&self.lock))
+        // By its name as it is now: it may have been removed and made anew.
+        let (lock, shown) = (fstatat(&self.folder, LOCK_FILE, AtFlags::empty()), fstat(file));
+        let is_lock = matches!((lock, shown), (Ok(lock), Ok(shown)) if (lock.st_dev, lock.st_ino) == (shown.st_dev, shown.st_ino));
+        is_lock && access == Ok(OFlag::O_RDWR)
     }
 }
 

@@ -25,6 +25,14 @@ pub trait Dial: Send + Sync {
     fn has_successors(&self) -> bool {
         false
     }
+
+    /// Looks whether the broker can store records now.
+    ///
+    /// # Errors
+    /// Why it cannot, which no other broker makes up for.
+    fn check_room(&self) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 /// What [`Dial`] makes.

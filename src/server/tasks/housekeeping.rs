@@ -165,8 +165,10 @@ pub fn free_space(node: &Node, retention: bool) {
     let mut trimmed = Vec::new();
     for partition in node.partitions.all() {
         let is_trimmed = partition.with_log(-1, |log| {
-            if log.log_start_offset() >= log.log_end_offset() {
-                // The active segment is never deleted.
+            // The active segment goes neither by a trim nor by its size.
+            if log.log_start_offset() >= log.log_end_offset()
+                || (retention && log.is_active_segment_over_retention())
+            {
                 log.roll(now_ms)?;
             }
             Ok(log.segment_base_offsets().nth(1).is_some_and(|second| second <= log.log_start_offset()))

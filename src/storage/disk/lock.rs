@@ -1,4 +1,7 @@
 //! The lock of a log directory: the whole-file fcntl lock on `.lock` that Java's `FileChannel.tryLock` takes.
+//!
+//! klamm also takes shared fcntl locks on single bytes of the directory itself ([`Mark`]). They need no file, end with their
+//! process, and do not meet a script's `flock DIR`.
 
 use std::fmt;
 use std::fs;
@@ -82,11 +85,17 @@ impl Locks {
         let owner = Owner::to_keep(directory);
         let file = owner::open_or_create(read_and_write(), path, owner).map_err(failed)?;
         match fcntl(&file, FcntlArg::F_OFD_SETLK(&whole_file(libc::F_WRLCK))) {
+            Ok(_) if Mark::exists(directory, Mark::HELD) => {
+                unlock(&file);
+                Err(LockError::Held { path: path.to_owned(), holder: None })
+            }
             Ok(_) => {
+                let mark = Mark::set(directory, Mark::HELD);
                 self.held.lock().push((path.to_owned(), owner));
                 let (held, on_claim) = (Arc::clone(&self.held), self.on_claim.clone());
                 Ok(Box::new(RealLock {
                     file,
+                    mark,
                     path: path.to_owned(),
                     held,
                     on_claim,
@@ -94,7 +103,7 @@ impl Locks {
                 }))
             }
             Err(nix::Error::EAGAIN | nix::Error::EACCES) => {
-                Err(LockError::Held { path: path.to_owned(), holder: LockFile(file).holder_pid() })
+                Err(LockError::Held { path: path.to_owned(), holder: holder_pid(&file) })
             }
             Err(error) => Err(failed(error.into())),
         }
@@ -104,8 +113,11 @@ impl Locks {
         if self.held.lock().iter().any(|(held, _)| held == path) {
             return Ok(false);
         }
+        if path.parent().is_some_and(|directory| Mark::exists(directory, Mark::HELD)) {
+            return Ok(true);
+        }
         match fs::File::open(path) {
-            Ok(file) => Ok(conflicting_pid(&file)?.is_some()),
+            Ok(file) => Ok(conflicting_pid(&file, whole_file(libc::F_WRLCK))?.is_some()),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
             Err(error) => Err(error),
         }
@@ -121,6 +133,7 @@ impl Locks {
 
 struct RealLock {
     file: fs::File,
+    mark: Option<Mark>,
     path: PathBuf,
     held: Held,
     on_claim: Option<Arc<OnClaim>>,
@@ -136,7 +149,7 @@ impl fmt::Debug for RealLock {
 
 impl Drop for RealLock {
     fn drop(&mut self) {
-        drop(self.companion.take());
+        drop((self.companion.take(), self.mark.take()));
         unlock(&self.file);
         self.held.lock().retain(|(path, _)| *path != self.path);
     }
@@ -168,7 +181,10 @@ pub enum LockState {
 
 /// A directory's `.lock`, open for writing and not locked. To have it proves the right to write there.
 #[derive(Debug)]
-pub struct LockFile(fs::File);
+pub struct LockFile {
+    file: fs::File,
+    directory: PathBuf,
+}
 
 impl LockFile {
     /// Opens the one of `directory`; makes nothing.
@@ -176,72 +192,91 @@ impl LockFile {
     /// # Errors
     /// It is missing, or may not be written.
     pub fn open(directory: &Path) -> io::Result<Self> {
-        read_and_write().open(directory.join(LOCK_FILE)).map(Self)
+        Ok(Self { file: read_and_write().open(directory.join(LOCK_FILE))?, directory: directory.to_owned() })
     }
 
     /// Who holds it now. Where the file system cannot tell, whoever tries to lock it hears why.
     #[must_use]
     pub fn state(&self) -> LockState {
-        match conflicting_pid(&self.0) {
+        match conflicting_pid(&self.file, whole_file(libc::F_WRLCK)) {
+            Ok(None) if Mark::exists(&self.directory, Mark::HELD) => LockState::Klamm,
             Ok(None) | Err(_) => LockState::Free,
             Ok(Some(-1)) => LockState::Klamm,
             Ok(Some(_)) => LockState::Foreign,
         }
     }
 
-    /// The pid of who holds it. The kernel names none for klamm's kind of lock, so the open files of all processes that
-    /// this one may look at are searched: for messages only.
+    /// The pid of who holds it, where that can be found: for messages only.
     #[must_use]
     pub fn holder_pid(&self) -> Option<i32> {
-        if let pid @ 1.. = conflicting_pid(&self.0).ok()?? {
-            return Some(pid);
-        }
-        let ours = self.0.metadata().ok()?;
-        let holds = |pid: &i32| {
-            fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten().any(|fd| {
-                let info = format!("/proc/{pid}/fdinfo/{}", fd.file_name().display());
-                // By the name first: to ask another file for its inode may wait for a file system that hangs.
-                fs::read_link(fd.path()).is_ok_and(|target| target.ends_with(LOCK_FILE))
-                    && fs::metadata(fd.path())
-                        .is_ok_and(|it| (it.dev(), it.ino()) == (ours.dev(), ours.ino()))
-                    && fs::read_to_string(info).is_ok_and(|info| info.contains("\nlock:"))
-            })
-        };
-        fs::read_dir("/proc")
-            .ok()?
-            .filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok())
-            .find(holds)
+        holder_pid(&self.file)
     }
+}
+
+/// The kernel names no pid for klamm's kind of lock, so the open files of all processes that this one may look at are searched.
+fn holder_pid(file: &fs::File) -> Option<i32> {
+    if let pid @ 1.. = conflicting_pid(file, whole_file(libc::F_WRLCK)).ok()?? {
+        return Some(pid);
+    }
+    let ours = file.metadata().ok()?;
+    let holds = |pid: &i32| {
+        fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten().any(|fd| {
+            let info = format!("/proc/{pid}/fdinfo/{}", fd.file_name().display());
+            // By the name first: to ask another file for its inode may wait for a file system that hangs.
+            fs::read_link(fd.path()).is_ok_and(|target| target.ends_with(LOCK_FILE))
+                && fs::metadata(fd.path()).is_ok_and(|it| (it.dev(), it.ino()) == (ours.dev(), ours.ino()))
+                && fs::read_to_string(info).is_ok_and(|info| info.contains("\nlock:"))
+        })
+    };
+    fs::read_dir("/proc").ok()?.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok()).find(holds)
 }
 
 impl AsFd for LockFile {
     fn as_fd(&self) -> BorrowedFd<'_> {
-        self.0.as_fd()
+        self.file.as_fd()
     }
 }
 
-/// Asks commands to leave a directory's lock to this process, which is waiting for it. It is a shared fcntl lock on the
-/// directory itself: that needs no file, ends with its process, and does not meet a script's `flock DIR`.
+/// Asks commands to leave a directory's lock to this process, which is waiting for it.
 #[derive(Debug)]
-pub struct Reservation(fs::File);
+pub struct Reservation(#[expect(dead_code, reason = "acts until it is dropped")] Mark);
 
 impl Reservation {
     /// Reserves `directory`, where it exists and its file system has such locks.
     #[must_use]
     pub fn make(directory: &Path) -> Option<Self> {
-        let file = open_directory(directory)?;
-        fcntl(&file, FcntlArg::F_OFD_SETLK(&whole_file(libc::F_RDLCK))).ok()?;
-        Some(Self(file))
+        Mark::set(directory, Mark::RESERVED).map(Self)
     }
 
     /// Whether somebody has reserved `directory`.
     #[must_use]
     pub fn exists(directory: &Path) -> bool {
-        open_directory(directory).is_some_and(|file| matches!(conflicting_pid(&file), Ok(Some(_))))
+        Mark::exists(directory, Mark::RESERVED)
     }
 }
 
-impl Drop for Reservation {
+/// A shared lock on one byte of a directory.
+#[derive(Debug)]
+struct Mark(fs::File);
+
+impl Mark {
+    const RESERVED: libc::off_t = 0;
+    /// Set by the holder of `.lock`, so that there is no second one after somebody has removed that file as stale.
+    const HELD: libc::off_t = 1;
+
+    fn set(directory: &Path, byte: libc::off_t) -> Option<Self> {
+        let file = open_directory(directory)?;
+        fcntl(&file, FcntlArg::F_OFD_SETLK(&one_byte(libc::F_RDLCK, byte))).ok()?;
+        Some(Self(file))
+    }
+
+    fn exists(directory: &Path, byte: libc::off_t) -> bool {
+        open_directory(directory)
+            .is_some_and(|file| matches!(conflicting_pid(&file, one_byte(libc::F_WRLCK, byte)), Ok(Some(_))))
+    }
+}
+
+impl Drop for Mark {
     fn drop(&mut self) {
         unlock(&self.0);
     }
@@ -265,9 +300,9 @@ fn unlock(file: &fs::File) {
     let _ = fcntl(file, FcntlArg::F_OFD_SETLK(&whole_file(libc::F_UNLCK)));
 }
 
-/// The pid in any lock that another open file has on this one: -1 for klamm's kind, 0 from another pid namespace.
-fn conflicting_pid(file: &fs::File) -> io::Result<Option<i32>> {
-    let mut conflicting = whole_file(libc::F_WRLCK);
+/// The pid in a lock of another open file that stands in the way of `wanted`: -1 for klamm's kind, 0 from another pid namespace.
+fn conflicting_pid(file: &fs::File, wanted: libc::flock) -> io::Result<Option<i32>> {
+    let mut conflicting = wanted;
     fcntl(file, FcntlArg::F_OFD_GETLK(&mut conflicting))?;
     Ok((conflicting.l_type != libc::F_UNLCK as libc::c_short).then_some(conflicting.l_pid))
 }
@@ -281,4 +316,8 @@ const fn whole_file(kind: libc::c_int) -> libc::flock {
         l_len: 0,
         l_pid: 0,
     }
+}
+
+const fn one_byte(kind: libc::c_int, byte: libc::off_t) -> libc::flock {
+    libc::flock { l_start: byte, l_len: 1, ..whole_file(kind) }
 }

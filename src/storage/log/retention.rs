@@ -52,6 +52,14 @@ impl Log {
         Ok(due > 0)
     }
 
+    /// Whether the active segment alone is larger than `retention.bytes`, which then waits for `segment.bytes`.
+    #[must_use]
+    pub fn is_active_segment_over_retention(&self) -> bool {
+        let limit = u64::try_from(self.options.retention_bytes);
+        let size = self.segments.last().map_or(0, |active| active.size);
+        self.options.delete_old_segments && limit.is_ok_and(|limit| size > limit)
+    }
+
     /// Deletes the segments below the log start.
     ///
     /// # Errors

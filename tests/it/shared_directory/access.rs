@@ -111,3 +111,26 @@ fn a_new_directory_among_other_files_gets_one_warning() {
     });
     assert!(said[0].contains("other files such as notes.txt") && said[1].is_empty(), "{said:?}");
 }
+
+#[test]
+fn folders_that_only_have_names_like_partitions_are_left_alone() {
+    let dir = Dir::new();
+    let files = ["photos-2024/a.jpg", "2024-01/b.txt", "to-delete/c.txt"].map(|name| dir.path.join(name));
+    for file in &files {
+        fs::create_dir_all(file.parent().unwrap()).unwrap();
+        fs::write(file, "mine").unwrap();
+    }
+    dir.well("produce a", "x\n");
+    dir.well("produce a", "y\n");
+    assert!(files.iter().all(|file| file.exists()), "{:?}", entries(&dir.path));
+    assert_eq!(dir.well("consume a -e", ""), "x\ny\n");
+}
+
+#[test]
+fn a_partition_of_another_user_is_named_with_the_remedy() {
+    let Some((dir, as_user)) = of_service() else { return };
+    dir.well("produce a", "x\n");
+    chown(dir.path.join("a-0"), Some(0), Some(0)).unwrap();
+    let said = failed(&run(&mut as_user(&dir, SERVICE, "produce a"), "y\n"));
+    assert!(said.contains("a-0 belongs to uid 0") && said.contains("chown -R"), "{said}");
+}

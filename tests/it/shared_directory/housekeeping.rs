@@ -85,3 +85,23 @@ fn commands_that_read_change_no_byte() {
     }
     assert!(state() == before);
 }
+
+#[test]
+fn retention_bytes_holds_with_segments_of_the_default_size() {
+    let dir = Dir::new();
+    dir.well("topics create sized --config retention.bytes=500000", "");
+    (0..4).for_each(|round| drop(dir.well("produce sized", &keyed(round))));
+    assert_eq!(dir.well("consume sized -e", ""), keyed(3));
+}
+
+#[test]
+fn pipe_copies_large_records_and_warns_of_timestamps_in_seconds() {
+    let dir = Dir::new();
+    dir.well("topics create from to --config max.message.bytes=3000000", "");
+    let value = "x".repeat(2_000_000);
+    dir.well("produce from --json", &format!("{{\"value\":\"{value}\",\"timestamp\":1700000000}}\n"));
+    let piped = dir.run("pipe from to -g copy --json -e -- cat", "");
+    succeeded(&piped);
+    assert!(String::from_utf8_lossy(&piped.stderr).contains("1700000000 looks like seconds"));
+    assert!(dir.well("consume to -e -f %T:%s", "") == format!("1700000000:{value}"));
+}

@@ -193,3 +193,15 @@ fn every_command_that_lists_a_directory_takes_one() {
     let refused: BTreeSet<_> = found.iter().filter(|(line, _)| is_refused(line)).collect();
     assert!(refused.len() > 5 && refused.iter().all(|(_, is_listed)| !is_listed), "{refused:?}");
 }
+
+#[test]
+fn a_lock_file_that_is_removed_makes_no_second_holder() {
+    let dir = Dir::new();
+    let mut holder = dir.writer("produce a");
+    fs::remove_file(dir.path.join(".lock")).unwrap();
+    dir.well("produce a", "second\n");
+    holder.send("third");
+    drop(dir.serve(""));
+    succeeded(&holder.end());
+    assert_eq!(dir.well("consume a -e", ""), "first\nsecond\nthird\n");
+}
