@@ -102,3 +102,14 @@ pub struct InputHeader<'a> {
     pub key: Cow<'a, [u8]>,
     pub value: Option<Cow<'a, [u8]>>,
 }
+
+/// A warning for a timestamp that is a day between 1973 and 2286 as seconds, and early in 1970 as milliseconds. The value is
+/// kept all the same, so that a copy stays exact.
+pub(crate) fn seconds_warning(timestamp: i64) -> Option<String> {
+    (100_000_000..10_000_000_000).contains(&timestamp).then(|| {
+        format!(
+            "the timestamp {timestamp} looks like seconds, but timestamps are milliseconds: it is sent as it is, a time in \
+            1970, and retention may delete such records at once; multiply it by 1000"
+        )
+    })
+}

@@ -11,7 +11,8 @@ use std::time::Duration;
 
 use crate::acls::denial;
 use crate::args::Connection;
-use crate::client::{ClientConfig, Cluster, Membership, Producer, TopicHandle};
+use crate::client::{ClientConfig, Cluster, Membership, Producer, ProducerOptions, TopicHandle};
+use crate::configs::needed::has_topic;
 use crate::consume::{Interrupt, Joining, Look, Notices, subscription};
 use crate::exit::{Exit, usage};
 use crate::format::escape::unescape;
@@ -21,6 +22,7 @@ use crate::format::{JSON, has_no_verb};
 use crate::output::Output;
 use crate::record::Codec;
 use crate::runtime::Runtime;
+use crate::topics::single_replica_warning;
 use crate::types::{TopicName, parse_duration, random};
 
 use shares::Pace;
@@ -155,7 +157,8 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         let outcome = async {
             joining.check_topics(&subscription).await?;
             let (cluster, group) = (joining.cluster.clone(), joining.group.clone());
-            let (producer, destination) = open_destination(&cluster, &config, &args.destination).await?;
+            let (producer, destination) =
+                open_destination(&cluster, &config, &args.destination, output).await?;
             let rack = &config.consumer.rack;
             let membership = Membership::join(
                 &group,
@@ -193,11 +196,23 @@ async fn open_destination(
     cluster: &Cluster,
     config: &ClientConfig,
     topic: &str,
+    output: &mut Output,
 ) -> anyhow::Result<(Producer, TopicHandle)> {
     let (mut producer, _) = Producer::start(cluster.clone(), config.producer.clone())?;
+    if config.producer.request_bytes_max == ProducerOptions::default().request_bytes_max {
+        // What the source has taken is the destination's to refuse.
+        producer.send_any_size();
+    }
+    let is_new = matches!(has_topic(cluster, topic).await, Ok(false));
     let opened = producer.open_topic(topic).await;
     let destination = opened
         .map_err(|error| denial::explain(error, cluster.options(), "write", &format!("topic:{topic}")))?;
+    if is_new
+        && producer.replication_factor(destination) == 1
+        && let Some(warning) = single_replica_warning(cluster, topic)
+    {
+        output.warn(warning);
+    }
     // What an instance of the same name has left open is taken back now, not after its time.
     producer.begin().await?;
     Ok((producer, destination))

@@ -17,6 +17,7 @@ use crate::client::{
 use crate::consume::{Interrupt, Look, Notices, membership_failure};
 use crate::exit::Exit;
 use crate::format::input::{Splitter, Take};
+use crate::format::seconds_warning;
 use crate::output::Output;
 use crate::record::HeaderRef;
 use crate::types::{Clock, TopicPartition, print_duration};
@@ -110,6 +111,7 @@ pub(super) struct State {
     commit_at: Duration,
     /// It has been said that the begin of the new partitions cannot be found for now.
     has_warned: bool,
+    has_warned_of_seconds: bool,
     is_over: bool,
 }
 
@@ -449,6 +451,12 @@ impl Work<'_> {
                 }
                 Take::Record(taken, record) => (taken, record),
             };
+            if !self.state.has_warned_of_seconds
+                && let Some(warning) = record.timestamp_ms.and_then(seconds_warning)
+            {
+                self.state.has_warned_of_seconds = true;
+                self.output.warn(format_args!("the command's output: {warning}"));
+            }
             let new = NewRecord {
                 // Without a key the order of the source is kept.
                 partition: record.key.is_none().then(|| partition.partition % count.max(1)),

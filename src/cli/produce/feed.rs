@@ -19,6 +19,7 @@ use crate::client::{AppendError, Cluster, Delivery, NewRecord, Producer, Produce
 use crate::exit::{Exit, Signals};
 use crate::format::InputRecord;
 use crate::format::input::{Splitter, Take};
+use crate::format::seconds_warning;
 use crate::format::terminal::escape_text;
 use crate::output::Output;
 use crate::record::{HeaderRef, NOT_BEFORE_HEADER};
@@ -37,9 +38,6 @@ use super::transaction::{Commits, Open};
 
 /// How long `--json` waits for its first line before it creates the topic all the same, for readers that start early.
 const FIRST_LINE_PATIENCE: Duration = Duration::from_secs(2);
-
-/// Timestamps that are a day between 1973 and 2286 as seconds, and early in 1970 as milliseconds.
-const LIKE_SECONDS: Range<i64> = 100_000_000..10_000_000_000;
 
 /// What is to be sent, and how.
 pub(super) struct Feed {
@@ -487,14 +485,12 @@ impl Run<'_> {
         }
     }
 
-    /// The value is kept, so that a copy stays exact.
     fn warn_of_seconds(&mut self, timestamp: i64) {
-        if LIKE_SECONDS.contains(&timestamp) && !std::mem::replace(&mut self.has_warned_of_seconds, true) {
-            self.output.warn(format_args!(
-                "{}: the timestamp {timestamp} looks like seconds, but timestamps are milliseconds: it is sent as it is, \
-                 a time in 1970, and retention may delete such records at once; multiply it by 1000",
-                self.reporter.places.name(self.tag)
-            ));
+        if !self.has_warned_of_seconds
+            && let Some(warning) = seconds_warning(timestamp)
+        {
+            self.has_warned_of_seconds = true;
+            self.output.warn(format_args!("{}: {warning}", self.reporter.places.name(self.tag)));
         }
     }
 

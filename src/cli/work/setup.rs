@@ -12,6 +12,7 @@ use crate::metadata::ConfigResourceType;
 use crate::output::Output;
 use crate::protocol::messages::share_fetch_request::ShareFetchRequest;
 use crate::queries::bounds_of;
+use crate::topics::single_replica_warning;
 use crate::types::{TopicName, TopicPartition};
 
 use super::Args;
@@ -54,7 +55,7 @@ pub(super) async fn prepare(args: &Args, group: &Group, output: &mut Output) -> 
     // The right to work in a group does not include the right to look at its settings.
     let settings = Settings::of(cluster, (ConfigResourceType::Group, name), None).await.ok();
     if let Some(letters) = &args.dead_letters {
-        set_dead_letters(group, letters, settings.as_ref()).await.context("'--dead-letters'")?;
+        set_dead_letters(group, letters, settings.as_ref(), output).await.context("'--dead-letters'")?;
     }
     if may_skip(group, topic, settings.as_ref(), kind.is_none()).await {
         output.warn(format_args!(
@@ -84,7 +85,12 @@ async fn may_skip(group: &Group, topic: &str, settings: Option<&Settings>, is_ne
     !offsets.keys().any(|partition| partition.topic.as_str() == topic)
 }
 
-async fn set_dead_letters(group: &Group, topic: &str, settings: Option<&Settings>) -> anyhow::Result<()> {
+async fn set_dead_letters(
+    group: &Group,
+    topic: &str,
+    settings: Option<&Settings>,
+    output: &mut Output,
+) -> anyhow::Result<()> {
     let cluster = group.cluster();
     if settings.is_some_and(|own| own.value(COPY_RECORD).is_none()) {
         bail!("the cluster has no dead letters: klamm has them, and Apache Kafka from 4.4 on");
@@ -96,6 +102,12 @@ async fn set_dead_letters(group: &Group, topic: &str, settings: Option<&Settings
     }
     if !has_topic(cluster, topic).await? {
         create_topic_with(cluster, topic, DEAD_LETTERS_ENABLE).await?;
+        let created = cluster.topic(topic, true).await?;
+        if created.partitions.iter().all(|partition| partition.replicas.len() == 1)
+            && let Some(warning) = single_replica_warning(cluster, topic)
+        {
+            output.warn(warning);
+        }
     }
     if !Settings::of(cluster, (ConfigResourceType::Topic, topic), None).await?.is(DEAD_LETTERS_ENABLE, "true")
     {
