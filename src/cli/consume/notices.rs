@@ -113,7 +113,7 @@ impl Notices {
         // A partition reports each absence once: a second report means that the brokers were back in between.
         if self.unreachable.is_empty() || self.unreachable.contains(partition) {
             self.unreachable.clear();
-            output.warn(format_args!("{error}; klamm keeps trying"));
+            output.warn(format_args!("{partition}: {error}; klamm keeps trying"));
         }
         self.unreachable.insert(partition.clone());
     }

@@ -375,7 +375,12 @@ fn errors_name_the_file_and_the_remedy() {
     let error =
         ControllerError::OtherVoters { file: "/d/quorum-state".into(), voters: vec![1, 2], node_id: 1 };
     let message = error.to_string();
-    assert!(message.starts_with("/d/quorum-state: ") && message.contains("Apache Kafka"), "{message}");
+    assert!(
+        message.starts_with("/d/quorum-state: ")
+            && message.contains("--quorum")
+            && message.contains("remove-voter"),
+        "{message}"
+    );
 }
 
 #[tokio::test]
