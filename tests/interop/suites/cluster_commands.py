@@ -253,13 +253,15 @@ def verifies_sound_replicas(cluster):
     klamm_out("produce", "kept", *to, given="".join(f"line {n}\n" for n in range(50_000)))
     klamm_out("produce", "kept", "-z", "zstd", "-p", 0, *to, given=f"{MARK}\n")
     klamm_out("produce", "kept", "-p", 1, *to, given=f"{MARK}\n")
+    # A start checks the last batch, and a replica fetches it again: the damage has to lie before it.
+    klamm_out("produce", "kept", "-p", 1, *to, given="last\n")
     klamm_out("produce", "keyed", "-K", " ", *to, given="".join(f"{n % 100} {n}\n" for n in range(5_000)))
     code, out, err = run_klamm("verify", *to, "--json")
     expect(f"all topics: exit code ({out[-600:]!r} {err[-300:]!r})", code, 0)
     found = [json.loads(line) for line in out.splitlines()]
     expect("nothing is wrong", [one for one in found if one.get("severity") or one["findings"]], [])
     kept = [one for one in found if one["topic"] == "kept"]
-    expect("all of it was compared", (sum(one["to"] for one in kept), {one["copies"] for one in kept}), (50_002, {3}))
+    expect("all of it was compared", (sum(one["to"] for one in kept), {one["copies"] for one in kept}), (50_003, {3}))
     expect_in("for people", "kept", klamm_out("verify", *to, "kept").decode())
     expect_in("a topic that is none", "no-such", refused("verify", *to, "no-such"))
 
