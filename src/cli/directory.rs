@@ -28,7 +28,7 @@ use crate::quotas::{Holder, Quotas};
 use crate::record::{BatchError, BatchHeader};
 use crate::storage::checkpoint::{HIGH_WATERMARK_FILE, LOG_START_OFFSET_FILE, MetaProperties};
 use crate::storage::reader::{CleanupPolicy, DirectoryReader, FolderKind, LogReader, PartitionFolder};
-use crate::storage::{Damage, Disk, METADATA_TOPIC, RealDisk, StorageError};
+use crate::storage::{Damage, DamageKind, Disk, METADATA_TOPIC, RealDisk, StorageError};
 use crate::topics::{PartitionView, TopicView};
 use crate::types::{BrokerId, LeaderEpoch, Offset, TopicName, TopicPartition};
 
@@ -74,8 +74,15 @@ impl Directory {
         let Some(log) = directory.reader.log(&metadata_log)? else { return Ok(directory) };
         let damage = match read_image(&*disk, &log) {
             Ok(image) => {
+                let is_blank = image.topics().iter().next().is_none();
                 directory.image = Some(image);
-                log.damage_at_end()?
+                // A partition's folder is created only after its topic's record is on the disk.
+                if is_blank && directory.current_folders().next().is_some() && log.segments()?.is_empty() {
+                    let nothing = Offset::ZERO..Offset::ZERO;
+                    Some(Damage::new(DamageKind::Missing, log.folder(), nothing, "it has no segment"))
+                } else {
+                    log.damage_at_end()?
+                }
             }
             // The partitions can still be read, by their folders.
             Err(error) => match error.downcast_ref() {
@@ -115,10 +122,11 @@ impl Directory {
     pub fn log(&self, partition: &TopicPartition) -> anyhow::Result<Option<LogReader>> {
         let topic = partition.topic.as_str();
         let is_tiered = self.image.as_ref().is_some_and(|image| image.is_tiered(topic));
-        Ok(self
-            .reader
-            .log(partition)?
-            .map(|log| log.of_topic(self.cleanup_policy(&partition.topic), is_tiered)))
+        let is_alone = self.meta.is_some()
+            && self.image.as_ref().is_some_and(|image| image.brokers().iter().count() == 1);
+        let log = self.reader.log(partition)?;
+        Ok(log
+            .map(|log| log.of_topic(self.cleanup_policy(&partition.topic), is_tiered).on_lone_node(is_alone)))
     }
 
     fn cleanup_policy(&self, topic: &TopicName) -> CleanupPolicy {

@@ -4,6 +4,7 @@ use std::fmt;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
+use super::disk::{Access, Disk};
 use super::error::StorageError;
 use crate::types::Offset;
 
@@ -71,7 +72,10 @@ impl fmt::Display for Damage {
         match self.kind {
             DamageKind::Possible => write!(f, ". 'klamm verify {directory}' checks every file"),
             DamageKind::Missing if self.position.is_none() => {
-                write!(f, ". Restore the files from a backup; 'klamm verify {directory}' lists all damage")
+                write!(
+                    f,
+                    ". Restore the files from a backup; 'klamm verify {directory}' lists all damage, and what --repair does about it"
+                )
             }
             _ => write!(
                 f,
@@ -86,6 +90,13 @@ impl From<Damage> for StorageError {
     fn from(damage: Damage) -> Self {
         Self::Damaged(Box::new(damage))
     }
+}
+
+/// Whether the time index at `path` shows that its segment had records. Room for entries to come is zeros.
+pub(crate) fn has_entries(disk: &dyn Disk, path: &Path) -> bool {
+    let mut timestamp = [0; 8];
+    let read = disk.open(path, Access::Read).and_then(|file| file.read_at(&mut timestamp, 0));
+    read.is_ok() && i64::from_be_bytes(timestamp) > 0
 }
 
 /// `offset 7 is`, `offsets 7 to 9 are`.

@@ -22,6 +22,7 @@ mod directory;
 pub mod disk;
 mod disk_stats;
 mod error;
+mod fillers;
 mod guard;
 pub mod hostile;
 mod index_file;

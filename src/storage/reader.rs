@@ -239,6 +239,8 @@ pub struct LogReader {
     policy: CleanupPolicy,
     /// Its first records may be in remote storage.
     is_tiered: bool,
+    /// Its node is the only broker: no other cleaner than its own has left gaps in it.
+    is_alone: bool,
 }
 
 impl LogReader {
@@ -246,13 +248,19 @@ impl LogReader {
     #[must_use]
     pub fn in_folder(disk: Arc<dyn Disk>, folder: &Path) -> Self {
         let (folder, policy) = (folder.to_owned(), CleanupPolicy::Unknown);
-        Self { disk, folder, start: Offset::ZERO, home: None, policy, is_tiered: false }
+        Self { disk, folder, start: Offset::ZERO, home: None, policy, is_tiered: false, is_alone: false }
     }
 
     /// The same, of a topic with these settings: they say which records may be absent.
     #[must_use]
     pub fn of_topic(self, policy: CleanupPolicy, is_tiered: bool) -> Self {
         Self { policy, is_tiered, ..self }
+    }
+
+    /// The same, of a node that is the only broker of its cluster, or not.
+    #[must_use]
+    pub fn on_lone_node(self, is_alone: bool) -> Self {
+        Self { is_alone, ..self }
     }
 
     /// Where it is.

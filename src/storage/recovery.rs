@@ -13,7 +13,9 @@
 //! 5. Leader epochs and producer state are brought in line with what is left.
 //!
 //! An only copy loses no intact batch by this. Damage below the recovery point, which no crash explains, is logged and
-//! left in place where batches follow it; what is cut off stays in `.kept` files.
+//! left in place where batches follow it; what is cut off stays in `.kept` files. The same holds for changed bytes in a
+//! sealed segment above it, where they are not what a power cut leaves. An only copy that ends below its recovery point
+//! continues behind that, so that no offset is used twice and readers find the gap.
 
 mod files;
 mod losses;
@@ -31,8 +33,10 @@ use super::leader_epochs::LeaderEpochs;
 use super::options::LogOptions;
 use super::place::{Place, Suffix};
 use super::producer_state::{Marker, ProducerStates};
+use super::reader::{FolderKind, PartitionFolder};
 use super::scan::{LOOKUP_WINDOW, Scanned, Scanner, WALK_WINDOW};
 use super::segment::{Rules, Segment};
+use crate::METADATA_TOPIC;
 use crate::record::BatchRef;
 use crate::types::{LeaderEpoch, Offset, Uuid};
 use files::{Files, list_files, list_segments};
@@ -126,10 +130,12 @@ pub(super) fn load(
     let rebuild_from =
         if epochs_are_whole { unreadable.map(|segment| segment.base) } else { Some(Offset::ZERO) };
     match opening.end_after_clean_stop(&loaded.segments, &files)?.filter(|_| rebuild_from.is_none()) {
-        Some(end) => opening.take_over(&mut loaded, end)?,
-        None => opening.check(&mut loaded, rebuild_from)?,
+        Some(end) => {
+            opening.take_over(&mut loaded, end)?;
+            losses::log_missing_end(&opening, &loaded, &files);
+        }
+        None => opening.check(&mut loaded, &files, rebuild_from)?,
     }
-    losses::log_missing_end(&opening, &loaded, &files);
     loaded.epochs.truncate_from_start(loaded.log_start_offset);
     if loaded.epochs != epochs || !epochs_are_whole {
         loaded.epochs.store(place)?;
@@ -181,6 +187,15 @@ impl Opening<'_> {
         if self.hints.clean { Offset(i64::MAX) } else { self.hints.recovery_point }
     }
 
+    /// Whether this is the one log that a topic's partition has. The metadata log and a copy on its way to another
+    /// directory must have no gaps: their owners see to what they lack.
+    fn is_sole_log(&self) -> bool {
+        let is_partition = |folder: PartitionFolder| {
+            folder.kind == FolderKind::Current && folder.partition.topic.as_str() != METADATA_TOPIC
+        };
+        !self.options.is_replicated && PartitionFolder::parse(&self.place.folder).is_some_and(is_partition)
+    }
+
     /// After a clean stop everything is as it should be; producer state comes from the snapshot.
     fn take_over(&self, loaded: &mut Loaded, end: Offset) -> Result<(), StorageError> {
         self.load_producers(loaded, (loaded.log_start_offset, end))?;
@@ -194,7 +209,12 @@ impl Opening<'_> {
 
     /// After any other stop: checks the segments from the recovery point's on, or from that of
     /// `rebuild_from`, and ends the log at the first bad batch.
-    fn check(&self, loaded: &mut Loaded, rebuild_from: Option<Offset>) -> Result<(), StorageError> {
+    fn check(
+        &self,
+        loaded: &mut Loaded,
+        files: &Files,
+        rebuild_from: Option<Offset>,
+    ) -> Result<(), StorageError> {
         losses::set_aside_misnamed(self, loaded)?;
         let from = rebuild_from.map_or(self.hints.recovery_point, |from| from.min(self.hints.recovery_point));
         let first = loaded.segments.partition_point(|segment| segment.base <= from).saturating_sub(1);
@@ -223,6 +243,8 @@ impl Opening<'_> {
                 loaded.segments[slot].seal(self.place)?;
             }
         }
+        losses::log_missing_end(self, loaded, files);
+        losses::continue_behind_loss(self, loaded)?;
         loaded.flushed_offset = self.hints.recovery_point.min(loaded.log_end_offset);
         self.settle_snapshots(loaded)?;
         // An epoch that began at the end and wrote nothing yet is kept.
@@ -271,6 +293,7 @@ impl Opening<'_> {
             end: segments.get(slot + 1).map(|next| next.base),
             clean_end: self.hints.clean.then_some(self.hints.recovery_point),
             is_only_copy: !self.options.is_replicated,
+            tolerates_gaps: self.is_sole_log(),
         };
         let segment = &mut segments[slot];
         recovered.bytes_checked += segment.size;

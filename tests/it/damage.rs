@@ -9,4 +9,5 @@ mod commands;
 mod faults;
 mod fixture;
 mod following;
+mod losses;
 mod matrix;

@@ -610,7 +610,9 @@ fn a_repair_leaves_lost_offsets_and_says_so() {
 fn a_repair_that_takes_a_logs_only_batch_leaves_no_entries_in_its_indexes() {
     let log = "binary-0/00000000000000000000.log";
     let (_, _, said, root, _folder) = repair_one(log, &|bytes| bytes[100] ^= 1);
-    assert_eq!(fs::metadata(root.join(log)).unwrap().len(), 0, "{said}");
+    let left = fs::read(root.join(log)).unwrap();
+    let counts = klamm::record::batches(&left).map(|batch| batch.unwrap().header.record_count);
+    assert_eq!(Vec::from_iter(counts), [0], "{said}");
     assert_eq!(lines(&damage(&check(&root))), "", "{said}");
 }
 

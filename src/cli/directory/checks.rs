@@ -101,6 +101,15 @@ impl Directory {
         }
     }
 
+    /// The same, with the corrupt batches that a broker's start may cut off, and would tell no consumer of.
+    pub(crate) fn findings_before_start(&self, partition: &TopicPartition, from: Offset) -> Vec<Finding> {
+        let mut found = self.findings_from(partition, from);
+        if let Ok(Some(log)) = self.log(partition) {
+            found.extend(log.damage_before_recovery(from).iter().flatten().map(Finding::of));
+        }
+        found
+    }
+
     /// Without its high watermark, nothing of a replica counts as committed.
     pub(crate) fn unknown_high_watermark(
         &self,

@@ -70,7 +70,7 @@ fn report_unread(dir: &Path, group: &str, is_read: impl Fn(&str) -> bool) -> any
     // Commits that are lost make the group read records again.
     let _ = directory.coordinator_partitions(OFFSETS_TOPIC);
     let mut damaged = directory.own_partitions(is_read);
-    damaged.retain(|partition| !directory.findings_from(partition, Offset::ZERO).is_empty());
+    damaged.retain(|partition| !directory.findings_before_start(partition, Offset::ZERO).is_empty());
     if damaged.is_empty() {
         return Ok(());
     }
@@ -79,7 +79,10 @@ fn report_unread(dir: &Path, group: &str, is_read: impl Fn(&str) -> bool) -> any
     for partition in &damaged {
         let shared = group.share_offsets.get(partition).and_then(|it| it.as_ref().ok()?.start);
         let from = group.offsets.get(partition).map(|committed| committed.offset).or(shared);
-        directory.findings_from(partition, Offset(from.unwrap_or(0))).iter().for_each(Finding::report);
+        directory
+            .findings_before_start(partition, Offset(from.unwrap_or(0)))
+            .iter()
+            .for_each(Finding::report);
     }
     Ok(())
 }

@@ -2,9 +2,9 @@
 //!
 //! | what is gone | what tells |
 //! |---|---|
-//! | the last records | the recovery point, and the producer snapshot of a clean stop |
+//! | the last records | the recovery point, the producer snapshot of a clean stop, and indexes without their batches |
 //! | the first segments | the first leader epoch, which retention moves along with the log start offset |
-//! | records in between | the offsets around them; in a compacted log, indexes without their batches |
+//! | records in between | the offsets around them; in a compacted log, indexes without their batches, or no cleaning so far |
 //!
 //! A writer may change the files at any time, so each check reads them in an order in which its steps look harmless.
 
@@ -13,11 +13,12 @@ use std::ops::Range;
 
 use super::{CleanupPolicy, LogReader, SegmentFile};
 use crate::checkpoint::{CLEANER_OFFSET_FILE, LOG_START_OFFSET_FILE, RECOVERY_POINT_FILE};
-use crate::damage::{Damage, DamageKind};
+use crate::damage::{Damage, DamageKind, has_entries};
 use crate::error::StorageError;
 use crate::place::{CLEANED_SUFFIX, SWAP_SUFFIX, Suffix, file_name, parse_file_name};
 use crate::scan::{LOOKUP_WINDOW, ScanError, Scanner, WALK_WINDOW, intact_behind};
 use crate::types::{Offset, plural};
+use crate::verify::Compaction;
 
 /// How far behind bad bytes at a segment's end an intact batch is looked for. What lies further away has an index
 /// entry, and a preallocated segment ends with a gigabyte of zeros.
@@ -53,6 +54,24 @@ impl LogReader {
         // A gap that spans an empty segment is met from both sides of it.
         let mut ends = BTreeSet::new();
         found.retain(|damage| ends.insert(damage.offsets.end) || damage.offsets.is_empty());
+        Ok(found)
+    }
+
+    /// The corrupt batches from `from` on among those that the next start will check, and may cut off with all behind
+    /// them. Reads every one of them.
+    ///
+    /// # Errors
+    /// What the system says.
+    pub fn damage_before_recovery(&self, from: Offset) -> Result<Vec<Damage>, StorageError> {
+        let mut found = Vec::new();
+        let Some((directory, partition)) = &self.home else { return Ok(found) };
+        if directory.is_clean()? || directory.is_in_use()? {
+            return Ok(found);
+        }
+        let synced_to = directory.recovery_point(partition).unwrap_or_default();
+        let mut cursor = self.cursor(from.max(synced_to).max(self.log_start_offset()?));
+        while cursor.read_intact(WALK_WINDOW, Offset(i64::MAX), |damage| found.push(damage))?.is_some() {}
+        found.retain(|damage| damage.kind == DamageKind::Corrupt);
         Ok(found)
     }
 
@@ -100,8 +119,39 @@ impl LogReader {
     /// # Errors
     /// What the system says.
     pub fn damage_at_end(&self) -> Result<Option<Damage>, StorageError> {
-        let Some((directory, partition)) = &self.home else { return Ok(None) };
         let end = self.end()?;
+        match self.early_end(end.clone())? {
+            Some(damage) if damage.kind != DamageKind::Possible => Ok(Some(damage)),
+            possible => Ok(self.lost_last_segment(end.as_ref())?.or(possible)),
+        }
+    }
+
+    /// A last segment that is gone or empty after an unclean stop, when no checkpoint says how far it reached.
+    fn lost_last_segment(&self, end: Option<&End>) -> Result<Option<Damage>, StorageError> {
+        let Some((directory, _)) = &self.home else { return Ok(None) };
+        let next = end.map_or(self.start, |end| end.next.max(self.start));
+        let last = self.files(Suffix::TimeIndex)?.into_iter().max();
+        let Some(base) = last.filter(|base| *base >= next || end.is_none()) else { return Ok(None) };
+        let was_written = has_entries(&*self.disk, &self.path(base, Suffix::TimeIndex));
+        let (kind, why) = match end.map(|end| end.segment) {
+            Some(segment) if !was_written || segment.bytes > 0 && segment.base >= base => return Ok(None),
+            Some(segment) if segment.base >= base => {
+                (DamageKind::Possible, "is empty, but its index has entries")
+            }
+            // A segment is created before its indexes get entries. A follower removes its files one by one.
+            _ if was_written && self.is_alone => (DamageKind::Missing, "is gone, but its index has entries"),
+            _ => (DamageKind::Possible, "is gone, but its indexes are not"),
+        };
+        if directory.is_in_use()? || directory.is_clean()? || self.end()?.as_ref() != end {
+            return Ok(None);
+        }
+        let why = format!("the segment {why}: the records from offset {next} on are missing");
+        Ok(Some(Damage::new(kind, &self.folder, next..next, why).in_file(self.path(base, Suffix::Log))))
+    }
+
+    /// What the recovery point, the producer snapshots and the last bytes say of `end`.
+    fn early_end(&self, end: Option<End>) -> Result<Option<Damage>, StorageError> {
+        let Some((directory, partition)) = &self.home else { return Ok(None) };
         let next = end.as_ref().map_or(self.start, |end| end.next.max(self.start));
         let torn = end.as_ref().and_then(|end| end.torn.as_ref());
         let snapshot = self.files(Suffix::Snapshot)?.into_iter().max().unwrap_or_default();
@@ -231,15 +281,53 @@ impl LogReader {
                 }
             }
         }
-        if is_compacted {
+        let kind =
+            if is_compacted { self.kind_beyond_cleaning(before, &gap)? } else { Some(self.kind_of_gaps()) };
+        let Some(kind) = kind else { return Ok(None) };
+        let why = format!("this file was cut, or {} behind it is gone", file_name(gap.start, Suffix::Log));
+        damage(kind, before, if before == gap.start { "the segment lacks its first records" } else { &why })
+    }
+
+    /// What a gap behind the segment at `before` is in a compacted log; `None` where the cleaner may have been there.
+    /// The rule is that of [`Compaction`].
+    fn kind_beyond_cleaning(
+        &self,
+        before: Offset,
+        gap: &Range<Offset>,
+    ) -> Result<Option<DamageKind>, StorageError> {
+        let Some((directory, partition)) = self.home.as_ref().filter(|_| self.is_alone) else {
+            return Ok(None);
+        };
+        if directory.is_in_use()? {
             return Ok(None);
         }
-        let why = format!("this file was cut, or {} behind it is gone", file_name(gap.start, Suffix::Log));
-        damage(
-            self.kind_of_gaps(),
-            before,
-            if before == gap.start { "the segment lacks its first records" } else { &why },
-        )
+        // The cleaner's checkpoint is written after its segments.
+        let kind = if directory.is_clean()? { DamageKind::Missing } else { DamageKind::Possible };
+        let Ok(cleaned) = directory.checkpoint(CLEANER_OFFSET_FILE) else { return Ok(None) };
+        if cleaned.get(partition).is_some_and(|cleaned_to| *cleaned_to >= gap.end) {
+            return Ok(None);
+        }
+        let segments = self.segments()?;
+        for (slot, segment) in segments.iter().enumerate().filter(|(_, segment)| segment.base >= before) {
+            if (segment.bytes == 0 && slot + 1 < segments.len()) || self.shows_cleaning(segment)? {
+                return Ok(None);
+            }
+        }
+        Ok(Some(kind))
+    }
+
+    /// Whether a segment has gaps, or batches that a cleaner has written.
+    fn shows_cleaning(&self, segment: &SegmentFile) -> Result<bool, StorageError> {
+        let Some(file) = self.open(segment.base, Suffix::Log)? else { return Ok(true) };
+        let (mut window, mut next) = (vec![0; WALK_WINDOW], segment.base);
+        let mut scanner = Scanner::new(&*file, 0, segment.bytes, &mut window);
+        while let Ok(Some(batch)) = scanner.next() {
+            if batch.base_offset > next || batch.header.as_ref().is_some_and(Compaction::shows_in) {
+                return Ok(true);
+            }
+            next = batch.last_offset.next();
+        }
+        Ok(false)
     }
 
     /// What a gap is in a log that shows no sign of compaction.

@@ -5,6 +5,7 @@ use std::io;
 use std::path::Path;
 
 use crate::checkpoint::{LEADER_EPOCH_FILE, PARTITION_METADATA_FILE};
+use crate::damage::has_entries;
 use crate::disk::Access;
 use crate::error::StorageError;
 use crate::kept::put_aside;
@@ -23,6 +24,8 @@ pub(super) struct Files {
     pub(super) snapshots: BTreeSet<Offset>,
     /// The bases of indexes whose `.log` was gone.
     pub(super) orphans: BTreeSet<Offset>,
+    /// The base of a last segment that is gone or empty, and whose time index has entries or is all that is left.
+    pub(super) lost_last: Option<Offset>,
     pub(super) has_metadata: bool,
     pub(super) has_epochs: bool,
 }
@@ -65,6 +68,7 @@ pub(super) fn list_files(place: &Place) -> Result<Files, StorageError> {
         swap_in(place, &swaps, &mut files)?;
     }
     correct_names(place, &mut files)?;
+    files.lost_last = lost_last(place, &files)?;
     let orphans = [
         (Suffix::OffsetIndex, &mut files.offset_indexes),
         (Suffix::TimeIndex, &mut files.time_indexes),
@@ -78,6 +82,19 @@ pub(super) fn list_files(place: &Place) -> Result<Files, StorageError> {
         bases.retain(|base| files.logs.contains(base));
     }
     Ok(files)
+}
+
+fn lost_last(place: &Place, files: &Files) -> Result<Option<Offset>, StorageError> {
+    let last = files.time_indexes.last().filter(|base| files.logs.last() <= Some(*base));
+    let Some(&base) = last else { return Ok(None) };
+    let path = place.file(base, Suffix::Log);
+    let stat = place.disk.stat(&path).map_err(StorageError::io("stat", &path))?;
+    let is_lost = match stat {
+        Some(stat) if stat.len > 0 => false,
+        None if files.logs.is_empty() => true,
+        _ => has_entries(&*place.disk, &place.file(base, Suffix::TimeIndex)),
+    };
+    Ok(is_lost.then_some(base))
 }
 
 /// Takes back what a person has done to the names of segments, which shows by a `.log` without its index. A renamed one

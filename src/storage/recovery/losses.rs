@@ -6,11 +6,13 @@ use std::ops::Range;
 use super::files::Files;
 use super::{Loaded, Opening};
 use crate::damage::{Damage, DamageKind, offsets_are};
+use crate::disk::replace_file;
 use crate::error::StorageError;
+use crate::fillers::fillers;
 use crate::place::Suffix;
 use crate::record::BATCH_HEADER_SIZE;
 use crate::segment::Segment;
-use crate::types::Offset;
+use crate::types::{LeaderEpoch, Offset};
 
 /// Segments that are gone or empty, as far as names and sizes tell. A reader that comes by finds the other gaps.
 pub(super) fn log_missing_segments(opening: &Opening<'_>, loaded: &Loaded, files: &Files) {
@@ -52,21 +54,62 @@ pub(super) fn log_missing_end(opening: &Opening<'_>, loaded: &Loaded, files: &Fi
     let snapshot = files.snapshots.last().copied().unwrap_or_default();
     let lost = end..if hints.clean { hints.recovery_point.max(snapshot) } else { hints.recovery_point };
     if lost.is_empty() {
-        if end < snapshot && loaded.recovered.fault.is_none() {
+        if let Some(base) = files.lost_last.filter(|base| *base >= end) {
+            tracing::warn!(
+                "{}: the segment is gone or empty, but its indexes are left: the records from offset {base} on are \
+                missing, and new records get their offsets",
+                place.file(base, Suffix::Log).display()
+            );
+        } else if end < snapshot && loaded.recovered.fault.is_none() {
             tracing::warn!("{folder}: {} missing from the end of the log", offsets_are(&(end..snapshot)));
         }
         return;
     }
-    let remedy = match opening.options.is_replicated {
-        true => "They are fetched again if another replica leads",
-        false => {
-            "New records get these offsets: restore the folder from a backup, or reset the groups that had read further"
-        }
+    let remedy = if opening.options.is_replicated {
+        "They are fetched again if another replica leads"
+    } else if skips_lost_offsets(opening, loaded) {
+        "New records get later offsets. Restore the folder from a backup, or accept the loss with 'klamm verify --repair'"
+    } else {
+        "New records get these offsets: restore the folder from a backup, or reset the groups that had read further"
     };
     tracing::error!(
         "{folder}: {} missing from the end of the log, and had been synced. {remedy}",
         offsets_are(&lost)
     );
+}
+
+/// Whether the log is to continue behind offsets that it had synced and has lost.
+fn skips_lost_offsets(opening: &Opening<'_>, loaded: &Loaded) -> bool {
+    let (hints, end) = (opening.hints, loaded.log_end_offset);
+    // Where the other checkpoint agrees with the log, it is the recovery point that is wrong.
+    let is_contradicted = hints.clean && hints.high_watermark == Some(end);
+    let is_plausible = !is_contradicted && hints.recovery_point < Offset(i64::MAX / 2);
+    end.max(loaded.log_start_offset) < hints.recovery_point && is_plausible && opening.is_sole_log()
+}
+
+/// Begins a segment at the recovery point of a log that ends before it. A group may have committed the lost offsets, and
+/// would skip new records that got them. The segment begins with an empty batch: a consumer passes a gap only by a batch
+/// behind it, and would else never reach the end of the log.
+pub(super) fn continue_behind_loss(opening: &Opening<'_>, loaded: &mut Loaded) -> Result<(), StorageError> {
+    if !skips_lost_offsets(opening, loaded) {
+        return Ok(());
+    }
+    let (place, base) = (opening.place, opening.hints.recovery_point);
+    if let Some(last) = loaded.segments.last_mut() {
+        // No recovery comes by here again.
+        last.seal(place)?;
+        let mut files = Vec::new();
+        last.files_to_sync(place, true, &mut files)?;
+        let synced = files.iter().try_for_each(|file| file.sync());
+        synced.map_err(StorageError::io("sync a file of", &place.folder))?;
+    }
+    let (path, bytes) =
+        (place.file(base, Suffix::Log), fillers(base, base, loaded.epochs.entries()).concat());
+    replace_file(&*place.disk, &path, &bytes).map_err(StorageError::io("create", &path))?;
+    let slot = loaded.segments.len();
+    loaded.segments.push(Segment::existing(base, bytes.len() as u64, false, opening.now_ms));
+    let mut youngest = LeaderEpoch::UNKNOWN;
+    opening.check_segment(loaded, slot, &mut youngest).map(drop)
 }
 
 /// Takes last segments out of the log whose batches all lie below their names: copies, or renamed files. New records

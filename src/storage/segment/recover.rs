@@ -2,6 +2,7 @@
 
 use std::cell::{Cell, OnceCell};
 use std::io::IoSlice;
+use std::ops::Range;
 
 use super::Segment;
 use super::rebuild::IndexMarks;
@@ -16,6 +17,11 @@ use crate::time_index::TimeIndex;
 use crate::transaction_index::{AbortedTransaction, TransactionIndex};
 use crate::types::Offset;
 
+/// The least that a disk writes whole.
+const SECTOR_BYTES: u64 = 512;
+/// More bad bytes than this in a row are not looked into.
+const EXAMINED_BYTES_MAX: u64 = 64 << 20;
+
 /// What a check goes by.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Rules {
@@ -27,6 +33,8 @@ pub(crate) struct Rules {
     pub(crate) clean_end: Option<Offset>,
     /// No other broker has what is cut off here.
     pub(crate) is_only_copy: bool,
+    /// The log may go on behind damage that is not below `synced_to`.
+    pub(crate) tolerates_gaps: bool,
 }
 
 impl Rules {
@@ -130,7 +138,14 @@ impl Segment {
             let (bad, expected) = (rebuilt.position, rebuilt.next_offset);
             let intact = self.intact_behind(place, bad, expected)?;
             let resume = intact.or(rules.end.map(|end| (self.size, end)));
-            let Some((position, offset)) = resume.filter(|(_, offset)| rules.spares(*offset)) else {
+            let is_spared = match resume {
+                Some((_, offset)) if rules.spares(offset) => true,
+                Some((end, _)) if rules.tolerates_gaps && rules.end.is_some() => {
+                    self.was_changed(place, bad..end)?
+                }
+                _ => false,
+            };
+            let Some((position, offset)) = resume.filter(|_| is_spared) else {
                 if intact.is_some() || expected < rules.synced_to {
                     self.keep_from(place, bad)?;
                 }
@@ -141,6 +156,28 @@ impl Segment {
             (rebuilt.position, rebuilt.next_offset) = (position, offset.max(expected));
         }
         Ok(None)
+    }
+
+    /// Whether bad bytes were written whole and changed later. A power cut leaves a file that is too short, zeros where
+    /// sectors did not reach the disk, or intact batches from before a truncation.
+    fn was_changed(&self, place: &Place, bad: Range<u64>) -> Result<bool, StorageError> {
+        if bad.end - bad.start > EXAMINED_BYTES_MAX {
+            return Ok(false);
+        }
+        let mut bytes = vec![0; (bad.end - bad.start) as usize];
+        self.log_file(place)?
+            .read_at(&mut bytes, bad.start)
+            .map_err(|error| self.read_error(place, error))?;
+        let first = Scanned::all_in(&bytes).next();
+        let is_intact = first.is_some_and(|(batch, bytes)| batch.check_crc(bytes).is_ok());
+        let is_short = first.is_none() && bad.end == self.size;
+        let in_first_sector = (SECTOR_BYTES - bad.start % SECTOR_BYTES) as usize;
+        let (head, rest) = bytes.split_at(in_first_sector.min(bytes.len()));
+        let mut sectors = [head].into_iter().chain(rest.chunks(SECTOR_BYTES as usize));
+        // A batch whose last record has no headers ends with one zero.
+        let has_zeros =
+            sectors.any(|sector| sector.iter().all(|byte| *byte == 0)) || bytes.ends_with(&[0, 0]);
+        Ok(!is_intact && !is_short && !has_zeros)
     }
 
     /// Copies the bytes that are about to be cut off, where the disk has room for that.

@@ -62,6 +62,8 @@ pub(super) struct Context {
     /// The topic is compacted, or was once.
     pub(super) is_compacted: bool,
     pub(super) compaction: Compaction,
+    /// The metadata log says that the partition has no other replica.
+    pub(super) is_only_copy: bool,
     /// The log's neighbours and checkpoints are there to be held against it.
     pub(super) is_whole: bool,
 }

@@ -309,7 +309,7 @@ impl Concluding<'_> {
             }
             _ => {}
         }
-        self.last_segments(of(&facts.recovery_points).flatten());
+        self.last_segments(of(&facts.recovery_points).flatten(), of(&facts.high_watermarks).flatten());
         self.first_segments(of(&facts.log_starts).flatten(), known);
         if !is_clean {
             return;
@@ -338,8 +338,11 @@ impl Concluding<'_> {
     }
 
     /// A log that was cut between two batches, or has lost its last segments, has no damage in its own bytes.
-    fn last_segments(&mut self, flushed: Option<Offset>) {
-        let log = self.log;
+    fn last_segments(&mut self, flushed: Option<Offset>, high_watermark: Option<Offset>) {
+        let (log, state) = (self.log, self.facts.state());
+        // A power cut may leave the high watermark behind the log's end, but it leaves the log a segment.
+        let is_gone = log.last_segment.is_none() && log.is_only_copy && state != State::Running;
+        let flushed = flushed.max(high_watermark.filter(|_| is_gone));
         let Some(flushed) = flushed.filter(|flushed| *flushed > log.end) else { return };
         let (base, bytes) = log.last_segment.unwrap_or((log.end, 0));
         let what = format!(
@@ -347,7 +350,10 @@ impl Concluding<'_> {
             log.end,
             flushed + -1
         );
-        let finding = Finding::damage(log.folder.join(file_name(base, Suffix::Log)), what, Remedy::RESTORE);
+        // Where the other checkpoint agrees with the log, it is the recovery point that is wrong.
+        let is_contradicted = state == State::Clean && high_watermark == Some(log.end);
+        let remedy = Remedy::of_lost(log.end..flushed, log.is_only_copy && !is_contradicted);
+        let finding = Finding::damage(log.folder.join(file_name(base, Suffix::Log)), what, remedy);
         self.findings.push(finding.at(bytes).of(log.end));
     }
 
@@ -359,8 +365,8 @@ impl Concluding<'_> {
         let is_local = known.and_then(|known| known.topic(self.partition)).is_some() && !log.is_tiered;
         if start < first && is_local && self.facts.state() != State::Running {
             let what = format!("offsets {start} to {} are missing before the first segment", first + -1);
-            let finding =
-                Finding::damage(log.folder.join(file_name(first, Suffix::Log)), what, Remedy::RESTORE);
+            let remedy = Remedy::of_lost(start..first, log.is_only_copy);
+            let finding = Finding::damage(log.folder.join(file_name(first, Suffix::Log)), what, remedy);
             self.findings.push(finding.of(start));
         }
     }

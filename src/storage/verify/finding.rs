@@ -53,6 +53,14 @@ pub enum Remedy {
         /// The last one; before `first` where none is.
         last: Offset,
     },
+    /// No file has these offsets, and no other replica: they get a segment of empty batches.
+    Fill {
+        /// The first offset that is lost.
+        first: Offset,
+        last: Offset,
+    },
+    /// A segment is a symbolic link to nothing. Its records may be on a disk that is not mounted.
+    BrokenLink,
     /// Both neighbours say what the base offset was.
     SetBaseOffset(Offset),
     /// Both neighbours and the checkpoint say what the epoch was.
@@ -87,6 +95,15 @@ impl Remedy {
     /// For offsets that are missing.
     pub(super) const RESTORE: Self = Self::Person("restore them from a backup or another replica");
 
+    /// For offsets that no segment has. A replica must not hold empty batches where the others have records.
+    pub(super) fn of_lost(offsets: std::ops::Range<Offset>, is_only_copy: bool) -> Self {
+        let fits_a_segment = offsets.end - offsets.start <= i64::from(i32::MAX);
+        match is_only_copy && fits_a_segment {
+            true => Self::Fill { first: offsets.start, last: offsets.end + -1 },
+            false => Self::RESTORE,
+        }
+    }
+
     /// Whether `--repair` mends it.
     #[must_use]
     pub fn mends(&self) -> bool {
@@ -94,13 +111,13 @@ impl Remedy {
             self,
             Self::Nothing | Self::LeftAlone | Self::LeftWithFolder | Self::Passes | Self::Unread
         );
-        !is_left && !matches!(self, Self::Person(_) | Self::LostDecisions { .. })
+        !is_left && !matches!(self, Self::Person(_) | Self::LostDecisions { .. } | Self::BrokenLink)
     }
 
     /// Whether its folder is left alone as a whole: recovery would cut off what a person has to decide on.
     #[must_use]
     pub(super) fn leaves_folder(&self) -> bool {
-        matches!(self, Self::LeftAlone | Self::LostDecisions { .. })
+        matches!(self, Self::LeftAlone | Self::LostDecisions { .. } | Self::BrokenLink)
     }
 }
 
@@ -123,6 +140,12 @@ impl fmt::Display for Remedy {
                 f,
                 "recovery would truncate the log here; --repair removes the bytes up to {end}, losing offsets \
                 {first} to {last}"
+            ),
+            Self::Fill { .. } => f.write_str(
+                "restore them from a backup, or accept the loss with --repair, which gives them an empty batch",
+            ),
+            Self::BrokenLink => f.write_str(
+                "--repair does not change this folder: bring back the file that it points to, or remove the link",
             ),
             Self::SetBaseOffset(offset) => write!(f, "--repair sets it to {offset}"),
             Self::SetLeaderEpoch(epoch) => write!(f, "--repair sets it to {epoch}"),

@@ -209,7 +209,8 @@ impl Joined {
             ),
         };
         let what = format!("{what}, which compaction does not explain");
-        let finding = Finding::damage(context.path(path, Suffix::Log), what, Remedy::RESTORE).at(0).of(from);
+        let remedy = Remedy::of_lost(missing.clone(), context.is_only_copy);
+        let finding = Finding::damage(context.path(path, Suffix::Log), what, remedy).at(0).of(from);
         self.between.push((missing.end, finding));
     }
 
@@ -362,8 +363,13 @@ impl Joined {
             self.findings.append(std::mem::take(&mut self.unless_cleaned));
         }
         for (end, finding) in std::mem::take(&mut self.between) {
-            if let Some(severity) = context.compaction.judge(end, self.traces_to) {
-                self.findings.push(finding.as_bad_as(severity));
+            match context.compaction.judge(end, self.traces_to) {
+                Some(Severity::Damage) => self.findings.push(finding),
+                // What may be the cleaner's work is not filled.
+                Some(severity) => {
+                    self.findings.push(Finding { severity, remedy: Remedy::RESTORE, ..finding })
+                }
+                None => {}
             }
         }
         self.judge_epochs(context);

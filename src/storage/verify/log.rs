@@ -18,6 +18,7 @@ use super::text::{self, Text};
 use super::unit::{Counts, Tools, Unit, UnitReport, read_unit};
 use crate::METADATA_TOPIC;
 use crate::checkpoint::{LEADER_EPOCH_FILE, PARTITION_METADATA_FILE};
+use crate::damage::has_entries;
 use crate::disk::Disk;
 use crate::inspect::Content;
 use crate::kept::KEPT_SUFFIX;
@@ -57,6 +58,8 @@ pub struct LogOutcome {
     pub start: Offset,
     /// What came before the first segment may be in remote storage; its epochs and its start are in the checkpoints.
     pub is_tiered: bool,
+    /// The metadata log says that the partition has no other replica.
+    pub is_only_copy: bool,
     /// The base offset of the first segment.
     pub first_base: Option<Offset>,
     /// The base offset and the size of the last one.
@@ -140,7 +143,9 @@ impl LogCheck {
         let compaction = Compaction::of(partition.as_ref(), current, known);
         let compaction = if names.has_cleaned { compaction.interrupted() } else { compaction };
         let is_compacted = compaction.is_compacted == Some(true);
+        let replicas = partition.as_ref().and_then(|partition| known?.partition(partition));
         let mut context = Context {
+            is_only_copy: current.is_some() && replicas.is_some_and(|known| known.assigned.len() == 1),
             disk,
             folder: folder.to_owned(),
             state,
@@ -248,6 +253,7 @@ impl LogCheck {
         LogOutcome {
             start: context.log_start,
             is_tiered,
+            is_only_copy: context.is_only_copy,
             first_base: context.segments.first().map(|first| first.base),
             last_segment: context.segments.last().map(|last| (last.base, last.bytes)),
             end,
@@ -276,11 +282,18 @@ impl Names {
                 findings.push(Finding::damage(path, what, Remedy::Nothing).as_bad_as(Severity::Note));
             } else if let Some((base, suffix)) = parse_file_name(&entry.name) {
                 match suffix {
-                    // One that is gone again was removed by a running broker.
-                    Suffix::Log => {
-                        let stat = disk.stat(&path)?;
-                        names.segments.extend(stat.map(|stat| SegmentFiles { base, bytes: stat.len }));
-                    }
+                    Suffix::Log => match disk.stat(&path)? {
+                        Some(stat) => names.segments.push(SegmentFiles { base, bytes: stat.len }),
+                        None if state != State::Running && path.is_symlink() => {
+                            findings.push(Finding::damage(
+                                path,
+                                "a symbolic link to nothing",
+                                Remedy::BrokenLink,
+                            ));
+                        }
+                        // It was removed by a running broker.
+                        None => {}
+                    },
                     Suffix::Snapshot => names.snapshots.push(base),
                     _ => names.indexes.push((base, suffix)),
                 }
@@ -384,7 +397,13 @@ fn check_orphans(context: &Context, names: &Names, findings: &mut Findings) {
             base >= context.log_start && context.recovery_point.is_some_and(|point| point > base);
         // Nor does a crash leave a metadata log without any segment.
         let is_all = context.is_quorums() && context.segments.is_empty();
-        let severity = if was_flushed || is_all { Severity::Damage } else { context.severity_of_files() };
+        // A segment is created before its indexes get entries.
+        let was_written = base >= context.log_start
+            && context.is_only_copy
+            && !context.is_compacted
+            && has_entries(&*context.disk, &context.path(base, Suffix::TimeIndex));
+        let severity =
+            if was_flushed || is_all || was_written { Severity::Damage } else { context.severity_of_files() };
         let path = context.path(base, Suffix::Log);
         let finding = Finding::damage(path, "it is missing, but its indexes are not", Remedy::Person(ADVICE));
         findings.push(finding.of(base).as_bad_as(severity));

@@ -10,7 +10,7 @@ use super::faults::Fault;
 use super::fixture::{CLEAN_MARK, COMMITTED, START, committed, files_of, on, segment, sound};
 
 /// As after a `kill -9` before anything was flushed.
-fn make_crashed(dir: &Path) {
+pub fn make_crashed(dir: &Path) {
     fs::remove_file(dir.join(CLEAN_MARK)).unwrap();
     fs::remove_file(dir.join(segment(4, "snapshot"))).unwrap();
     fs::write(dir.join("recovery-point-offset-checkpoint"), "0\n1\nt 0 60\n").unwrap();
@@ -35,7 +35,7 @@ fn a_torn_tail_after_a_clean_stop_is_damage_and_the_next_writer_cuts_it_off() {
     assert_eq!(on(dir.path(), "consume t -o 20:30", "").well(), committed(20..30), "it was not asked for");
     let written = on(dir.path(), "produce t", "new\n");
     assert!(written.code == Some(0) && written.err.contains("offsets 78 to 79 are missing"), "{written:?}");
-    assert_eq!(rescue(dir.path()), (committed(START..78) + "new\n", true));
+    assert_eq!(rescue(dir.path()), (committed(START..78) + "new\n", false));
 }
 
 #[test]
@@ -78,13 +78,15 @@ fn a_group_hears_of_a_gap_until_it_has_passed_it() {
 }
 
 #[test]
-fn gaps_of_a_compacted_topic_are_no_damage_unless_an_index_is_left_of_the_records() {
+fn gaps_of_a_compacted_topic_are_no_damage_where_the_cleaner_has_been_and_no_index_is_left() {
     let dir = sound();
     on(dir.path(), "configs set topic:t cleanup.policy=compact min.compaction.lag.ms=9000000000000", "")
         .well();
     Fault::Missing.apply(&dir.path().join(segment(1, "log")), 0);
     assert!(on(dir.path(), "consume t -e", "").failed(3).contains("the segment is gone"));
     Fault::Missing.apply(&dir.path().join(segment(1, "timeindex")), 0);
+    assert!(on(dir.path(), "consume t -e", "").failed(3).contains("offsets 20 to 39 are missing"));
+    fs::write(dir.path().join("cleaner-offset-checkpoint"), "0\n1\nt 0 40\n").unwrap();
     assert_eq!(rescue(dir.path()), (committed((START..20).chain(40..80)), true));
 }
 

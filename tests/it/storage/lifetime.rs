@@ -471,8 +471,8 @@ fn recovery_cuts_at_the_first_bad_batch_and_drops_the_segments_behind_it() {
     drop(log);
     let path = world.path().join("00000000000000000004.log");
     let mut bytes = std::fs::read(&path).unwrap();
-    let flipped = bytes.len() - 10;
-    bytes[flipped] ^= 0x10;
+    // The second sector did not reach the disk.
+    bytes[512..].fill(0);
     std::fs::write(&path, bytes).unwrap();
     let (mut log, recovered) = world.reopen_unclean(Offset(3));
     assert_eq!((recovered.segments_checked, recovered.segments_dropped), (2, 2));

@@ -5,10 +5,11 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::Done;
-use crate::disk::{Access, Disk, DiskFile};
+use crate::disk::{Access, Disk, DiskFile, replace_file};
+use crate::fillers::fillers;
 use crate::kept::{copy, keep, suffixed};
-use crate::record::{BATCH_HEADER_SIZE, BatchHeader, LOG_OVERHEAD, NO_SEQUENCE, NO_TIMESTAMP, empty_batch};
-use crate::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
+use crate::place::{Suffix, file_name};
+use crate::types::{LeaderEpoch, Offset};
 use crate::verify::finding::{Finding, Remedy};
 
 /// Where a batch keeps its leader epoch.
@@ -100,40 +101,32 @@ fn rewrite(
     }
     copy(&**file, from..file.len()?, &*fresh, to)?;
     fresh.sync()?;
-    for extension in ["index", "timeindex"] {
-        disk.remove_file(&path.with_extension(extension))?;
-    }
-    sync_folder(disk, path)?;
+    remove_indexes(disk, path)?;
     disk.rename(&fresh_path, path)?;
     sync_folder(disk, path)
 }
 
-/// Batches without records, as the cleaner leaves them, for `first` to `last`: one for each epoch.
-fn fillers(first: Offset, last: Offset, epochs: &[(LeaderEpoch, Offset)]) -> Vec<[u8; BATCH_HEADER_SIZE]> {
-    let mut batches = Vec::new();
-    let mut from = first;
-    while from <= last {
-        let after = epochs.partition_point(|(_, start)| *start <= from);
-        let leader_epoch = after.checked_sub(1).map_or(LeaderEpoch::UNKNOWN, |slot| epochs[slot].0);
-        let epoch_end = epochs.get(after).map_or(last, |(_, start)| *start + -1);
-        let until = last.min(epoch_end).min(from + i64::from(i32::MAX));
-        batches.push(empty_batch(&BatchHeader {
-            base_offset: from,
-            length: (BATCH_HEADER_SIZE - LOG_OVERHEAD) as i32,
-            leader_epoch,
-            crc: 0,
-            attributes: 0,
-            last_offset_delta: (until - from) as i32,
-            base_timestamp_ms: NO_TIMESTAMP,
-            max_timestamp_ms: NO_TIMESTAMP,
-            producer_id: ProducerId::NONE,
-            producer_epoch: ProducerEpoch::NONE,
-            base_sequence: NO_SEQUENCE,
-            record_count: 0,
-        }));
-        from = until.next();
+/// Gives the lost offsets `first` to `last` a segment of empty batches, unless a file with bytes has that name.
+pub(super) fn fill(
+    disk: &dyn Disk,
+    folder: &Path,
+    (first, last): (Offset, Offset),
+    epochs: &[(LeaderEpoch, Offset)],
+) -> io::Result<Option<Done>> {
+    let path = folder.join(file_name(first, Suffix::Log));
+    if disk.stat(&path)?.is_some_and(|stat| stat.len > 0) {
+        return Ok(None);
     }
-    batches
+    remove_indexes(disk, &path)?;
+    replace_file(disk, &path, &fillers(first, last, epochs).concat())?;
+    Ok(Some(Done::new(path, format!("offsets {first} to {last} are lost; an empty batch holds them"))))
+}
+
+fn remove_indexes(disk: &dyn Disk, log: &Path) -> io::Result<()> {
+    for extension in ["index", "timeindex"] {
+        disk.remove_file(&log.with_extension(extension))?;
+    }
+    sync_folder(disk, log)
 }
 
 fn sync_folder(disk: &dyn Disk, path: &Path) -> io::Result<()> {

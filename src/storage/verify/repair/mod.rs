@@ -5,8 +5,11 @@
 //! is changed. A bad batch with sound ones behind it is taken out alone; the offsets it held get an empty batch, as
 //! cleaning leaves them. Indexes, epochs and producers' snapshots are made by recovery itself, from the whole log.
 //!
-//! Left alone: batches that are sound and do not fit between their neighbours (recovery would cut them off), lost
-//! offsets, and holes in the metadata log that no snapshot covers: they are decisions that would be forgotten. What
+//! Offsets that the only copy of a partition has lost between segments or at its ends get empty batches too: the loss is
+//! accepted, and the offsets are not used again.
+//!
+//! Left alone: batches that are sound and do not fit between their neighbours (recovery would cut them off), offsets
+//! that a replica has lost, and holes in the metadata log that no snapshot covers: they are decisions that would be forgotten. What
 //! only the cluster knows (a damaged snapshot, whose directory it is, a vote) is mended where another file says the
 //! same; else the finding says what a person can do.
 
@@ -67,8 +70,8 @@ pub fn mend_folder(
     if findings.iter().any(|finding| finding.remedy.leaves_folder()) || log.is_left_alone() {
         return Ok(Vec::new());
     }
-    let mut done = mend_logs(disk, folder, findings).map_err(StorageError::io("mend", folder))?;
-    done.extend(put_away(&**disk, findings).map_err(StorageError::io("mend", folder))?);
+    let done = mend_files(&**disk, folder, findings);
+    let mut done = done.map_err(StorageError::io("mend", folder))?;
     let hints = OpenHints {
         clean: false,
         recovery_point: Offset::ZERO,
@@ -95,12 +98,14 @@ pub fn mend_folder(
     Ok(done)
 }
 
-/// Mends the `.log` files.
-fn mend_logs(disk: &Arc<dyn Disk>, folder: &Path, findings: &[&Finding]) -> io::Result<Vec<Done>> {
-    let epochs = read_small(&**disk, &folder.join(LEADER_EPOCH_FILE))?.unwrap_or_default();
+/// Mends the `.log` files, puts away what is wrong beside them, and fills the gaps that are left.
+fn mend_files(disk: &dyn Disk, folder: &Path, findings: &[&Finding]) -> io::Result<Vec<Done>> {
+    let (gaps, findings): (Vec<&Finding>, Vec<&Finding>) =
+        findings.iter().partition(|finding| matches!(finding.remedy, Remedy::Fill { .. }));
+    let epochs = read_small(disk, &folder.join(LEADER_EPOCH_FILE))?.unwrap_or_default();
     let epochs = text::epochs(&epochs).value.unwrap_or_default();
     let mut logs: BTreeMap<&Path, Vec<&Finding>> = BTreeMap::new();
-    for finding in findings {
+    for finding in &findings {
         let is_log = finding.file.extension().is_some_and(|extension| extension == "log");
         if is_log && finding.position.is_some() && finding.remedy.mends() {
             logs.entry(&finding.file).or_default().push(finding);
@@ -108,7 +113,13 @@ fn mend_logs(disk: &Arc<dyn Disk>, folder: &Path, findings: &[&Finding]) -> io::
     }
     let mut done = Vec::new();
     for (path, findings) in logs {
-        done.extend(edits::mend_log(&**disk, path, &findings, &epochs)?);
+        done.extend(edits::mend_log(disk, path, &findings, &epochs)?);
+    }
+    done.extend(put_away(disk, &findings)?);
+    for gap in gaps {
+        if let Remedy::Fill { first, last } = gap.remedy {
+            done.extend(edits::fill(disk, folder, (first, last), &epochs)?);
+        }
     }
     Ok(done)
 }

@@ -1,0 +1,141 @@
+//! Records that are lost for good: their offsets are not used again, the gap stays visible, and a repair accepts it.
+
+use std::fs;
+use std::path::Path;
+
+use super::cases::make_crashed;
+use super::commands::{rescue, serve};
+use super::faults::Fault;
+use super::fixture::{CLEAN_MARK, START, committed, files_of, on, segment, sound};
+
+/// As after a `kill -9` before any checkpoint had the topic's records.
+fn make_unsynced(dir: &Path) {
+    make_crashed(dir);
+    fs::write(dir.join("recovery-point-offset-checkpoint"), "0\n1\nt 0 0\n").unwrap();
+}
+
+fn empty_folder(folder: &Path) {
+    fs::remove_dir_all(folder).unwrap();
+    fs::create_dir(folder).unwrap();
+}
+
+#[test]
+fn a_group_reads_what_is_written_after_a_lost_tail() {
+    for is_repaired in [false, true] {
+        let dir = sound();
+        on(dir.path(), "consume t -e -g g", "").well();
+        Fault::Cut.apply(&dir.path().join(segment(3, "log")), 0);
+        if is_repaired {
+            on(dir.path(), "verify --repair DIR", "").well();
+        }
+        on(dir.path(), "produce t", "a\nb\nc\n").well();
+        assert_eq!(on(dir.path(), "consume t -e -g g", "").well(), "a\nb\nc\n");
+        let all = committed(START..78) + "a\nb\nc\n";
+        assert_eq!(rescue(dir.path()), (all.clone(), is_repaired));
+        assert_eq!(serve(&[dir.path()]).out, all);
+    }
+}
+
+#[test]
+fn a_lost_tail_stays_visible_and_holds_up_no_consumer() {
+    let dir = sound();
+    Fault::Missing.apply(&dir.path().join(segment(3, "log")), 0);
+    on(dir.path(), "produce out", "x\n").well();
+    let read = on(dir.path(), "consume t -e", "");
+    assert!(read.failed(3).contains("offsets 60 to 79 are missing"));
+    assert_eq!(on(dir.path(), "verify DIR", "").code, Some(3));
+    for line in ["consume t -e -g g", "work t -e -g w --batch 100 -d DIR -- cat"] {
+        let read = on(dir.path(), line, "");
+        assert!(read.code == Some(3) && read.out.ends_with(&committed(50..60)), "{line}: {read:?}");
+    }
+    let served = serve(&[dir.path()]);
+    assert_eq!((served.code, served.out), (Some(0), committed(START..60)));
+    on(dir.path(), "verify --repair DIR", "").well();
+    assert_eq!(rescue(dir.path()), (committed(START..60) + "new\n", true));
+}
+
+#[test]
+fn a_repair_accepts_the_loss_of_any_segment() {
+    for (number, fault) in [0, 1, 3].into_iter().flat_map(|it| [(it, Fault::Missing), (it, Fault::Emptied)]) {
+        let dir = sound();
+        fault.apply(&dir.path().join(segment(number, "log")), 0);
+        let said = on(dir.path(), "verify --repair DIR", "");
+        assert!(said.code == Some(0) && said.out.contains("are lost"), "{number} {fault:?}: {said:?}");
+        on(dir.path(), "produce t", "new\n").well();
+        let left = committed((START..80).filter(|offset| offset / 20 != number));
+        assert_eq!(rescue(dir.path()), (left + "new\n", true), "{number} {fault:?}");
+        assert_eq!(on(dir.path(), "consume t -e -o 80", "").well(), "new\n");
+    }
+}
+
+#[test]
+fn a_repair_makes_an_emptied_folder_usable() {
+    for prepare in [|dir: &Path| fs::remove_file(dir.join(CLEAN_MARK)).unwrap(), make_unsynced] {
+        let dir = sound();
+        prepare(dir.path());
+        empty_folder(&dir.path().join("t-0"));
+        on(dir.path(), "verify --repair DIR", "").well();
+        on(dir.path(), "produce t", "new\n").well();
+        assert_eq!(on(dir.path(), "consume t -e -g g", "").well(), "new\n");
+    }
+}
+
+#[test]
+fn a_changed_byte_in_a_sealed_segment_costs_no_later_segment_after_a_crash() {
+    let dir = sound();
+    make_unsynced(dir.path());
+    // In the records of the segment's second batch.
+    Fault::Flipped.apply(&dir.path().join(segment(1, "log")), 150 * 8);
+    assert!(on(dir.path(), "consume t -e -g g", "").failed(1).contains("offsets 22 to 23 are unreadable"));
+    on(dir.path(), "produce t", "new\n").well();
+    let intact = committed((START..22).chain(24..80)) + "new\n";
+    assert_eq!(rescue(dir.path()), (intact.clone(), false));
+    on(dir.path(), "verify --repair DIR", "").well();
+    assert_eq!(rescue(dir.path()), (intact, true));
+}
+
+#[test]
+fn a_group_that_reads_a_log_which_recovery_cuts_does_not_exit_0() {
+    for (number, fault) in [(1, Fault::Missing), (1, Fault::Cut), (1, Fault::ZeroedTail), (3, Fault::Flipped)]
+    {
+        let dir = sound();
+        make_unsynced(dir.path());
+        fault.apply(&dir.path().join(segment(number, "log")), 150 * 8);
+        let read = on(dir.path(), "consume t -e -g g", "");
+        assert!(matches!(read.code, Some(1 | 3)) && read.err.contains("klamm verify"), "{fault:?}: {read:?}");
+    }
+}
+
+#[test]
+fn an_index_with_entries_tells_of_a_last_segment_that_is_lost_after_a_crash() {
+    for (fault, code) in [(Fault::Missing, 3), (Fault::Emptied, 0)] {
+        let dir = sound();
+        make_crashed(dir.path());
+        fault.apply(&dir.path().join(segment(3, "log")), 0);
+        assert_eq!(on(dir.path(), "verify DIR", "").code, Some(code), "{fault:?}");
+        for (line, code) in [("consume t -e", code), ("offsets get t", code), ("produce t", 0)] {
+            let said = on(dir.path(), line, "new\n");
+            let has_told = said.err.contains("the records from offset 60 on are missing");
+            assert!(said.code == Some(code) && has_told, "{fault:?}: {line}: {said:?}");
+        }
+    }
+}
+
+#[test]
+fn an_emptied_metadata_folder_is_damage() {
+    let dir = sound();
+    empty_folder(&dir.path().join("__cluster_metadata-0"));
+    assert!(on(dir.path(), "topics list", "").failed(3).contains("it has no segment"));
+}
+
+#[test]
+fn a_repair_names_a_broken_link_and_leaves_its_folder() {
+    let dir = sound();
+    let (path, folder) = (dir.path().join(segment(1, "log")), dir.path().join("t-0"));
+    fs::remove_file(&path).unwrap();
+    std::os::unix::fs::symlink("unmounted/segment", &path).unwrap();
+    let before = files_of(&folder);
+    let said = on(dir.path(), "verify --repair DIR", "");
+    assert!(said.code == Some(3) && said.out.contains("20.log: a symbolic link to nothing"), "{said:?}");
+    assert!(path.is_symlink() && files_of(&folder) == before);
+}
