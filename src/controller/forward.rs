@@ -178,7 +178,7 @@ impl Controller {
                     let why = format!("The controller at {peer} does not support this request.");
                     return self.refuse(request, ErrorCode::UnsupportedVersion, &why);
                 }
-                Err(ConnectionError::Refused { peer, code }) if !code.is_retriable() => {
+                Err(ref error @ ConnectionError::Refused { ref peer, code }) if !error.is_retriable() => {
                     let why = format!(
                         "The controller at {peer} takes no requests from this broker: {}",
                         code.message()

@@ -96,6 +96,8 @@ impl ConnectionError {
     pub fn is_retriable(&self) -> bool {
         match self {
             Self::Connect { .. } | Self::Disconnected { .. } | Self::TimedOut { .. } => true,
+            // A controller that has yet to learn its cluster id.
+            Self::Refused { code: ErrorCode::BrokerNotAvailable, .. } => true,
             Self::Refused { code, .. } => code.is_retriable(),
             _ => false,
         }

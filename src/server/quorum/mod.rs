@@ -59,7 +59,6 @@ use crate::protocol::messages::unregister_broker_request::UnregisterBrokerReques
 use crate::protocol::messages::unregister_controller_request::UnregisterControllerRequest;
 use crate::protocol::messages::update_features_request::UpdateFeaturesRequest;
 use crate::protocol::messages::update_raft_voter_request::UpdateRaftVoterRequest;
-use crate::protocol::messages::vote_request::VoteRequest;
 use crate::security::rights::{Authorizer, Operation};
 
 pub(super) use voters::{add, describe, remove};
@@ -106,7 +105,7 @@ static APIS: ApiTable<QuorumService> = ApiTable::new(&[
         users::describe(&service.controller.image(), &call)
     }),
     decided::<AlterUserScramCredentialsRequest, _>(),
-    needs::<VoteRequest, _>(Operation::ClusterAction, peers::vote),
+    named(ApiKey::Vote, peers::vote),
     needs::<BeginQuorumEpochRequest, _>(Operation::ClusterAction, peers::begin_epoch),
     needs::<EndQuorumEpochRequest, _>(Operation::ClusterAction, peers::end_epoch),
     needs::<DescribeQuorumRequest, _>(Operation::Describe, |service, _, call| {

@@ -18,6 +18,8 @@ use crate::protocol::messages::fetch_snapshot_request::FetchSnapshotRequest;
 use crate::protocol::messages::update_raft_voter_request::UpdateRaftVoterRequest;
 use crate::protocol::messages::vote_request::VoteRequest;
 use crate::protocol::{DecodeError, ErrorCode, Message};
+use crate::refusals::refuse;
+use crate::security::rights::Operation;
 use crate::session::Session;
 
 /// Whoever fetches the metadata log says the epoch of its last record since this version.
@@ -50,9 +52,18 @@ fn answer<M: Message + 'static>(
     }
 }
 
-/// Vote, versions 0 to 2.
+/// Vote, versions 0 to 2. It needs CLUSTER_ACTION. One with this cluster's id and no partition is invalid whoever sends
+/// it, so that a new node can confirm the id that it derives from the list of voters before it has any right.
 pub(super) fn vote(service: &Arc<QuorumService>, _: &mut Session, call: Call) -> Result<Reply, DecodeError> {
     let request: VoteRequest = call.decode()?;
+    if let Err(denied) = call.rights.cluster(Operation::ClusterAction) {
+        let is_probe =
+            request.topics.is_empty() && request.cluster_id.is_some_and(|id| *id == *service.cluster_id);
+        return match is_probe {
+            true => Ok(call.reply(&voted::refused(ErrorCode::InvalidRequest))),
+            false => refuse::<VoteRequest>(&call, &denied),
+        };
+    }
     let asked = wire::check_cluster(request.cluster_id.as_ref(), &service.cluster_id)
         .and_then(|()| voted::asked(&request).map(Request::Vote));
     Ok(answer(service, call, asked, voted::refused, |response| match response {

@@ -39,7 +39,7 @@ const NOT_READY: ErrorCode = ErrorCode::NotController;
 /// More than any ApiVersions request takes.
 const REQUEST_BYTES_MAX: usize = 64 << 10;
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
-/// When the wait is first mentioned in the log, and the pause before it is again.
+/// When the wait is first mentioned in the log, and the pause before it is again for the same reason.
 const FIRST_WARNING: Duration = Duration::from_secs(1);
 const WARNING_PAUSE: Duration = Duration::from_secs(30);
 
@@ -112,7 +112,7 @@ impl Inquiry {
     async fn wait(&mut self) -> Result<String, StartError> {
         let Prepared { config, clock, .. } = &self.prepared;
         let (began, patience) = (clock.elapsed(), duration_of_ms(config.cluster.registration_timeout_ms));
-        let mut warn_at = began + FIRST_WARNING;
+        let (mut warn_at, mut warned) = (began + FIRST_WARNING, None);
         loop {
             let (why, quorum) = match (&self.state, &config.quorum) {
                 (State::Known(id), _) => return Ok(id.clone()),
@@ -124,11 +124,11 @@ impl Inquiry {
             if now >= began.saturating_add(patience) && (quorum.is_broker || quorum.voters.is_empty()) {
                 return Err(StartError::UnknownCluster { waited: patience, why: why.clone() });
             }
-            if now >= warn_at {
+            if now >= warn_at || warned.as_ref().is_some_and(|warned| warned != why) {
                 warn!(
                     "waiting for the quorum: {why}. This node is new, and needs the voters to learn its cluster id"
                 );
-                warn_at = now + WARNING_PAUSE;
+                (warn_at, warned) = (now + WARNING_PAUSE, Some(why.clone()));
             }
             clock.wait(RETRY_PAUSE).await;
             self.state = ask_all(&self.prepared, quorum).await?;
@@ -231,12 +231,15 @@ async fn ask(address: &Address, options: &ConnectionOptions, derived: Option<Str
         && let Ok(connection) = Connection::connect(address, options).await
     {
         let probe = VoteRequest { cluster_id: Some(id.as_str().into()), ..VoteRequest::default() };
-        if connection
-            .call(&probe)
-            .await
-            .is_ok_and(|answer| answer.error_code == ErrorCode::InvalidRequest.code())
-        {
-            return Said::Id { id, has_leader: false };
+        match connection.call(&probe).await.map(|answer| ErrorCode::from_wire(answer.error_code)) {
+            Ok(ErrorCode::InvalidRequest) => return Said::Id { id, has_leader: false },
+            Ok(code @ ErrorCode::ClusterAuthorizationFailed) => {
+                return Said::Nothing(format!(
+                    "does not authorize this node ({}): add its principal to super.users on the voters",
+                    code.name()
+                ));
+            }
+            _ => {}
         }
     }
     Said::Nothing(format!("does not tell its cluster id ({why}); give it with --cluster-id"))

@@ -11,6 +11,29 @@ fn objects(text: &str) -> Vec<Value> {
     text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
 }
 
+/// Damages a record in the second node's copy.
+fn flip_bit_in(nodes: &Nodes, value: &[u8]) {
+    let segment = nodes.dir(1).join("kept-0/00000000000000000000.log");
+    let mut bytes = fs::read(&segment).unwrap();
+    let at = bytes.windows(value.len()).rposition(|part| part == value).unwrap();
+    bytes[at] ^= 1;
+    fs::write(&segment, bytes).unwrap();
+}
+
+#[tokio::test]
+async fn a_copy_whose_last_batch_is_damaged_fetches_it_again_at_its_start() {
+    let mut nodes = Nodes::start();
+    assert_eq!(nodes.create(0, "kept", 1, 3).await, 0);
+    nodes.done(&["produce", "kept"], "the only record\n");
+    assert!(nodes.stop(1).success());
+    flip_bit_in(&nodes, b"the only record");
+    nodes.start_all();
+    nodes.all_in_sync("kept", 3).await;
+    let compared = objects(&nodes.done(&["verify", "kept", "--json"], ""));
+    assert_eq!((&compared[0]["to"], &compared[0]["copies"]), (&1.into(), &3.into()), "{compared:?}");
+    assert!(nodes.log(1).contains("CRC-32C mismatch"));
+}
+
 #[tokio::test]
 async fn copies_are_compared_over_the_wire_and_one_that_a_disk_has_changed_is_named() {
     let mut nodes = Nodes::start();
@@ -25,17 +48,15 @@ async fn copies_are_compared_over_the_wire_and_one_that_a_disk_has_changed_is_na
     let compared = objects(&nodes.done(&["verify", "kept", "--json"], ""));
     assert_eq!((&compared[0]["to"], &compared[0]["copies"]), (&5_000.into(), &3.into()), "{compared:?}");
 
+    // A start checks the last batch, so the damage has to lie before it.
+    nodes.done(&["produce", "kept"], "last\n");
     assert!(nodes.stop(1).success());
     let output = nodes.klamm(&["verify", "kept"], "");
     let said = String::from_utf8(output.stdout).unwrap();
     assert_eq!(output.status.code(), Some(1), "{said}");
     assert!(said.contains("not compared: broker 2: "), "{said}");
 
-    let segment = nodes.dir(1).join("kept-0/00000000000000000000.log");
-    let mut bytes = fs::read(&segment).unwrap();
-    let at = bytes.windows(9).rposition(|part| part == b"line 4999").unwrap();
-    bytes[at] ^= 1;
-    fs::write(&segment, bytes).unwrap();
+    flip_bit_in(&nodes, b"line 4999");
     nodes.start_all();
     nodes.all_in_sync("kept", 3).await;
     let output = nodes.klamm(&["verify", "kept", "--json"], "");
