@@ -183,7 +183,7 @@ impl Output {
 
     /// Something is odd but the work goes on.
     pub fn warn(&mut self, message: impl fmt::Display) {
-        self.talk("warning: ", AnsiColor::Yellow.on_default().bold(), &printable(&message.to_string()));
+        self.talk("warning: ", WARNING, &printable(&message.to_string()));
     }
 
     /// Something failed; the exit code will say so as well.
@@ -239,9 +239,7 @@ impl Output {
         if matches!(self.sink, Sink::Nowhere) {
             return;
         }
-        // anstream strips the style where stderr is no terminal or NO_COLOR is set. Talk that cannot be
-        // written is lost: there is no third stream to complain on.
-        let _ = writeln!(anstream::stderr(), "{style}{prefix}{style:#}{message}");
+        write_message(prefix, style, message);
     }
 
     /// Collects data in memory instead.
@@ -264,6 +262,19 @@ impl Output {
             _ => panic!("not made by for_test"),
         }
     }
+}
+
+const WARNING: Style = AnsiColor::Yellow.on_default().bold();
+
+/// [`Output::warn`] for a task that runs while the owner of the [`Output`] waits.
+pub(crate) fn warn_directly(message: impl fmt::Display) {
+    write_message("warning: ", WARNING, &printable(&message.to_string()));
+}
+
+fn write_message(prefix: &str, style: Style, message: &str) {
+    // anstream strips the style where stderr is no terminal or NO_COLOR is set. Talk that cannot be
+    // written is lost: there is no third stream to complain on.
+    let _ = writeln!(anstream::stderr(), "{style}{prefix}{style:#}{message}");
 }
 
 impl Default for Output {

@@ -109,6 +109,7 @@ pub async fn bounds_of(
 pub fn trouble_with(partition: &TopicPartition, error: &ClientError) -> String {
     match error {
         ClientError::Broker(error) if error.about == partition.to_string() => error.to_string(),
+        ClientError::Offline { .. } => error.to_string(),
         error => format!("{partition}: {error}"),
     }
 }

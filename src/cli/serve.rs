@@ -6,6 +6,7 @@
 //! broker that has certificates read them anew instead.
 
 mod environment;
+mod metadata_dir;
 mod metrics;
 mod registry;
 mod supervisor;
@@ -64,7 +65,8 @@ Examples:
   klamm serve -d data --user anna --audit-log /var/log/klamm/audit.json
   klamm serve --config server.properties --set log.retention.hours=24")]
 pub struct Args {
-    /// Log directory; repeat it for several disks. The first one has the metadata [env: KLAMM_DIR]
+    /// Log directory; repeat it for several disks. The first one has the metadata, unless --set names a
+    /// metadata.log.dir [env: KLAMM_DIR]
     #[arg(short, long = "dir", value_name = "DIR")]
     dirs: Vec<PathBuf>,
 
@@ -177,6 +179,7 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     if is_for_image {
         environment::add_to(&mut layers, &mut topics)?;
     }
+    metadata_dir::settle(&mut layers);
     let tls = tls.map(|folder| own_tls(folder.as_deref(), &layers)).transpose()?;
     layers.tls = tls.as_ref().map(|own| own.certificates().clone());
     layers.users = users.iter().map(|user| user.name.clone()).collect();

@@ -17,7 +17,7 @@ use crate::types::{Boxed, BrokerId, Clock, LeaderEpoch, TopicPartition};
 
 use super::address::Bootstrap;
 use super::error::{BrokerError, ClientError};
-use super::metadata::{ClusterMetadata, TopicMetadata, Topics};
+use super::metadata::{ClusterMetadata, PartitionMetadata, TopicMetadata, Topics};
 use super::options::ClientOptions;
 
 /// Why connections to a silent broker are closed.
@@ -221,9 +221,26 @@ impl Cluster {
         if let Some((leader, found)) = found.and_then(|p| Some((p.leader.filter(is_there)?, p))) {
             return Ok((leader, found.leader_epoch));
         }
-        let code = found.map_or(ErrorCode::UnknownTopicOrPartition, |_| ErrorCode::LeaderNotAvailable);
         self.forget_topic(partition.topic.as_str());
-        Err(BrokerError { code, about: partition.to_string(), message: None }.into())
+        let code = ErrorCode::UnknownTopicOrPartition;
+        Err(match found {
+            Some(found) => self.why_leaderless(&topic.name, found),
+            None => BrokerError { code, about: partition.to_string(), message: None }.into(),
+        })
+    }
+
+    /// The error for a partition of `topic` that has no leader.
+    pub(super) fn why_leaderless(&self, topic: &str, partition: &PartitionMetadata) -> ClientError {
+        let (name, latest) = (format!("{topic}-{}", partition.partition), self.latest());
+        let are_all_offline = partition.replicas.iter().all(|replica| partition.offline.contains(replica));
+        // The replicas of a broker that is down count as offline too.
+        match partition.offline.iter().find(|broker| latest.brokers.contains_key(broker)) {
+            Some(&broker) if are_all_offline => {
+                let is_permanent = matches!(self.inner.bootstrap, Bootstrap::Dial(_));
+                ClientError::Offline { partition: name, broker, is_permanent }
+            }
+            _ => BrokerError { code: ErrorCode::LeaderNotAvailable, about: name, message: None }.into(),
+        }
     }
 
     /// Sends `request` to whichever broker is at hand. What any of them answers at once it need not answer for longer

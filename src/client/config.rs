@@ -68,6 +68,8 @@ pub struct ProducerOptions {
     pub buffer_bytes: usize,
     /// `delivery.timeout.ms`: when a record that was not acknowledged counts as failed.
     pub delivery_timeout: Duration,
+    /// How long records wait for a partition without a leader, where that is less than `delivery_timeout`.
+    pub leader_timeout: Option<Duration>,
     /// `retries`: the most attempts after the first.
     pub retries: u32,
     /// `compression.type`.
@@ -202,6 +204,7 @@ impl Default for ProducerOptions {
             request_bytes_max: 1 << 20,
             buffer_bytes: 32 << 20,
             delivery_timeout: Duration::from_secs(120),
+            leader_timeout: None,
             retries: i32::MAX as u32,
             codec: Codec::None,
             levels: Vec::new(),

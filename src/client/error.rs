@@ -27,6 +27,17 @@ pub enum ClientError {
     /// The cluster has no such broker (any more).
     #[error("the cluster has no broker {0}")]
     NoSuchBroker(BrokerId),
+    /// A partition has no leader because all its replicas are offline, one of them on a broker that runs.
+    #[error(
+        "{partition}: its log directory on broker {broker} is offline or missing, or its log cannot be opened; the \
+        broker's log says which (LEADER_NOT_AVAILABLE)"
+    )]
+    Offline {
+        partition: String,
+        broker: BrokerId,
+        /// With `-d` nobody is expected to restart the broker meanwhile.
+        is_permanent: bool,
+    },
     /// A broker answered with one of Kafka's error codes.
     #[error(transparent)]
     Broker(#[from] BrokerError),
@@ -76,6 +87,7 @@ impl ClientError {
             Self::NoBroker { .. } => true,
             Self::Connection(error) => error.is_retriable(),
             Self::Broker(error) => error.code.is_retriable(),
+            Self::Offline { is_permanent, .. } => !is_permanent,
             Self::NoSuchBroker(_) => false,
         }
     }
@@ -90,7 +102,7 @@ impl ClientError {
     #[must_use]
     pub fn is_before_sending(&self) -> bool {
         match self {
-            Self::NoBroker { .. } | Self::NoSuchBroker(_) => true,
+            Self::NoBroker { .. } | Self::NoSuchBroker(_) | Self::Offline { .. } => true,
             Self::Connection(error) => error.is_before_sending(),
             Self::Broker(_) => false,
         }
@@ -102,6 +114,7 @@ impl ClientError {
         match self {
             Self::Broker(error) => Some(error.code),
             Self::Connection(error) => error.code(),
+            Self::Offline { .. } => Some(ErrorCode::LeaderNotAvailable),
             _ => None,
         }
     }

@@ -28,7 +28,7 @@ pub struct Layers {
     pub listen: Vec<String>,
     /// `--advertise`.
     pub advertise: Vec<String>,
-    /// `-d`; they replace `log.dirs`, and the first holds the metadata.
+    /// `-d`; they replace `log.dirs`, and the first holds the metadata unless `flags` name `metadata.log.dir`.
     pub dirs: Vec<PathBuf>,
     /// `--node`.
     pub node: Option<i32>,
@@ -66,6 +66,10 @@ impl BrokerConfig {
             fixed.remove("inter.broker.listener.name");
             fixed.remove("security.inter.broker.protocol");
         }
+        if !layers.dirs.is_empty() {
+            // The file's belongs to the file's log.dirs.
+            fixed.remove("metadata.log.dir");
+        }
         for (name, value) in layers.flags {
             match is_known(&name) {
                 true => drop(fixed.insert(name.clone(), without_unit(&name, &value))),
@@ -75,8 +79,8 @@ impl BrokerConfig {
         if !layers.dirs.is_empty() {
             let dirs: Vec<String> = layers.dirs.iter().map(|dir| dir.display().to_string()).collect();
             fixed.insert("log.dirs".to_owned(), dirs.join(","));
-            fixed.remove("metadata.log.dir");
         }
+        let has_metadata_dir = fixed.get("metadata.log.dir").is_some_and(|dir| !dir.is_empty());
         if let Some(node) = layers.node {
             fixed.insert("node.id".to_owned(), node.to_string());
             fixed.remove("broker.id");
@@ -113,7 +117,9 @@ impl BrokerConfig {
             }
         };
         if !layers.dirs.is_empty() {
-            config.metadata_log_dir.clone_from(&layers.dirs[0]);
+            if !has_metadata_dir {
+                config.metadata_log_dir.clone_from(&layers.dirs[0]);
+            }
             // As in a list: one that is named twice counts once.
             let mut seen = BTreeSet::new();
             config.log_dirs = layers.dirs.into_iter().filter(|dir| seen.insert(dir.clone())).collect();

@@ -2,10 +2,13 @@
 
 mod absent;
 mod metadata_dir;
+mod offline;
 mod refusals;
 
 use std::fs;
+use std::io::Read as _;
 use std::path::PathBuf;
+use std::process::Stdio;
 
 use klamm::config::{BrokerConfig, Layers};
 use klamm::server::{NodeOptions, RunningNode};
@@ -14,6 +17,7 @@ use tokio::net::UnixStream;
 
 use crate::adoption::state_of;
 use crate::harness::{Client, batch};
+use crate::serving::klamm;
 
 const METADATA: &str = "__cluster_metadata-0";
 const CLEAN_MARK: &str = ".kafka_cleanshutdown";
@@ -69,6 +73,23 @@ impl Disks {
         let before = state_of(self.root.path());
         let said = self.start(names).await.err().expect("the start is refused");
         assert!(state_of(self.root.path()) == before, "something has changed: {said}");
+        said
+    }
+
+    /// What `klamm serve` logs until it is ready. Paths in `arguments` may be short names.
+    fn log_of_start(&self, arguments: &[&str]) -> String {
+        let mut server = klamm()
+            .current_dir(self.root.path())
+            .args(["serve", "--listen", "127.0.0.1:0"])
+            .args(arguments)
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap();
+        let ready = server.stdout.as_mut().unwrap().read_exact(&mut [0; 5]);
+        server.kill().unwrap();
+        let said = String::from_utf8(server.wait_with_output().unwrap().stderr).unwrap();
+        assert!(ready.is_ok(), "{said}");
         said
     }
 

@@ -57,6 +57,7 @@ pub(super) fn run(
         idle_since: clock.elapsed(),
         clock,
         notices,
+        skipped: Vec::new(),
         output,
     };
     let outcome = work.run(&wish, printer);
@@ -77,6 +78,8 @@ struct Work<'a> {
     /// When the last records were dealt with.
     idle_since: Duration,
     notices: Notices,
+    /// Partitions that were offline at the start, and are not read.
+    skipped: Vec<TopicPartition>,
     output: &'a mut Output,
 }
 
@@ -94,14 +97,14 @@ type Places = BTreeMap<TopicPartition, Option<Assignment>>;
 
 impl Work<'_> {
     fn run(&mut self, wish: &Wish, printer: &mut Printer) -> anyhow::Result<()> {
-        let found = self.runtime.block_on(self.source.partitions(&wish.topics, &wish.partitions))?;
+        let mut found = self.runtime.block_on(self.source.partitions(&wish.topics, &wish.partitions))?;
         if let Source::Directory { directory, .. } = &self.source {
             directory.warn_of_remote(&found, self.output)?;
         }
+        let mut assignments = self.take_offline(wish, &mut found);
         if let Some(count) = wish.tail {
             return self.tail(wish, &found, count, printer);
         }
-        let mut assignments = Vec::new();
         for span in self.runtime.block_on(self.source.spans(found, &wish.range))? {
             let Span { partition, earliest, latest, start, end, .. } = &span;
             if start < earliest {
@@ -116,6 +119,23 @@ impl Work<'_> {
         self.print_all(wish, assignments, printer)
     }
 
+    /// Takes the offline partitions out of `found`, so that they do not hold up the others. They are errors, except for
+    /// a reader that follows from the beginning: it needs no offsets, and gets assignments that wait for them.
+    fn take_offline(&mut self, wish: &Wish, found: &mut Vec<TopicPartition>) -> Vec<Assignment> {
+        let offline = self.runtime.block_on(self.source.offline(found));
+        found.retain(|partition| !offline.contains_key(partition));
+        let is_patient = matches!(&self.source, Source::Cluster { options, .. } if options.is_patient);
+        if is_patient && !wish.ends && wish.tail.is_none() && wish.range == Range::default() {
+            return offline.into_keys().map(|partition| from_beginning(partition, Uuid::default())).collect();
+        }
+        for (partition, error) in offline {
+            self.output.error(error);
+            self.notices.fail();
+            self.skipped.push(partition);
+        }
+        Vec::new()
+    }
+
     /// Prints what comes until everything ended, enough came, or nobody wants more.
     fn print_all(
         &mut self,
@@ -125,6 +145,7 @@ impl Work<'_> {
     ) -> anyhow::Result<()> {
         let mut places: Places =
             assignments.iter().map(|one| (one.partition.clone(), Some(one.clone()))).collect();
+        places.extend(self.skipped.iter().map(|partition| (partition.clone(), None)));
         let mut consumer = self.start(assignments)?;
         let mut look_at = if wish.ends { Duration::MAX } else { self.clock.elapsed() + LOOK_AT_TOPICS };
         while !printer.is_done() {

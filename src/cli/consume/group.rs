@@ -9,11 +9,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context as _, bail};
+use anyhow::bail;
 
 use crate::client::{
-    Bootstrap, ClientConfig, ClientError, Cluster, Committed, Consumer, Fetched, Group, IsolationLevel,
-    Membership, MembershipEvent, OffsetReset, Pulled, Subscription, Topics,
+    Bootstrap, ClientConfig, ClientError, Cluster, Committed, ConsumeError, Consumer, Fetched, Group,
+    IsolationLevel, Membership, MembershipEvent, OffsetReset, Pulled, Subscription, Topics,
 };
 use crate::exit::{Exit, StdoutClosed};
 use crate::output::Output;
@@ -393,7 +393,10 @@ impl Member<'_> {
         let found = self.runtime.block_on(offsets_at(&self.cluster, partitions, point, isolation));
         let mut offsets = BTreeMap::new();
         for (partition, outcome) in found {
-            let found = outcome.with_context(|| partition.to_string())?;
+            let found = outcome.map_err(|error| match error {
+                ClientError::Offline { .. } => error.into(),
+                error => anyhow::Error::from(error).context(partition.to_string()),
+            })?;
             offsets.insert(partition, found.offset.map_or(0, |offset| offset.0));
         }
         Ok(offsets)
@@ -407,6 +410,13 @@ impl Member<'_> {
         {
             self.positions.remove(std::slice::from_ref(partition));
             return Ok(());
+        }
+        if let Pulled::Failed(
+            _,
+            ConsumeError::Client(error @ ClientError::Offline { is_permanent: true, .. }),
+        ) = pulled
+        {
+            return Err(error.into());
         }
         self.notices.say(&pulled, self.output);
         match pulled {

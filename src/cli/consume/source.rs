@@ -9,7 +9,8 @@ use anyhow::{Context as _, anyhow};
 use crate::acls::denial;
 use crate::args::{Connection, Target};
 use crate::client::{
-    Assignment, Bootstrap, ClientConfig, Cluster, Consumer, ConsumerOptions, IsolationLevel, Topics,
+    Assignment, Bootstrap, ClientConfig, ClientError, Cluster, Consumer, ConsumerOptions, IsolationLevel,
+    Topics,
 };
 use crate::directory::Directory;
 use crate::exit::usage;
@@ -127,6 +128,24 @@ impl Source {
             wanted.extend(meant.map(|partition| TopicPartition::new(topic.clone(), partition)));
         }
         Ok(wanted)
+    }
+
+    /// Those of `partitions` whose log directories are offline, each with its error.
+    pub(super) async fn offline(
+        &self,
+        partitions: &[TopicPartition],
+    ) -> BTreeMap<TopicPartition, ClientError> {
+        let mut offline = BTreeMap::new();
+        let Self::Cluster { cluster, .. } = self else { return offline };
+        for partition in partitions {
+            match cluster.leader_now(partition).await {
+                Err(error @ ClientError::Offline { .. }) => drop(offline.insert(partition.clone(), error)),
+                // Asking for the offsets reports it.
+                Err(ClientError::NoBroker { .. }) => break,
+                _ => {}
+            }
+        }
+        offline
     }
 
     /// The id and the number of partitions of those `topics` that a cluster has now; none where it does not answer.

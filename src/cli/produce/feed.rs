@@ -21,7 +21,7 @@ use crate::format::InputRecord;
 use crate::format::input::{Splitter, Take};
 use crate::format::seconds_warning;
 use crate::format::terminal::escape_text;
-use crate::output::Output;
+use crate::output::{Output, warn_directly};
 use crate::record::{HeaderRef, NOT_BEFORE_HEADER};
 use crate::runtime::Runtime;
 use crate::saved::Mark;
@@ -164,6 +164,7 @@ impl Feed {
         let limit = SizeLimit::new(self, &options);
         let (mut producer, delivered) = Producer::start(cluster.clone(), options.clone())?;
         producer.halt_on_fatal_error();
+        producer.report_waits(|why| warn_directly(format_args!("{why}; waiting for a leader")));
         if limit.follows_topic {
             producer.send_any_size();
         }

@@ -236,6 +236,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
 fn config(args: &Args, output: &mut Output) -> anyhow::Result<ClientConfig> {
     let mut config = args.connection.client_config(output)?;
     let producer = &mut config.producer;
+    producer.leader_timeout = args.connection.timeout.is_given.then_some(args.connection.timeout.time);
     if let Some(acks) = args.acks {
         producer.acks = match acks {
             AcksArg::None => Acks::None,

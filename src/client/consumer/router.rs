@@ -138,8 +138,12 @@ async fn locate(setting: &Setting, place: &mut Place, unknown: &mut Unknown) -> 
     }
     place.found(topic.id, partition.leader_epoch.0);
     let Some(leader) = partition.leader else {
-        let error = broker_error(place, ErrorCode::LeaderNotAvailable);
-        return wait(setting, place, error, false).await;
+        let error = cluster.why_leaderless(&topic.name, partition);
+        // No election ends this, so a reader that keeps trying says it at once.
+        let keeps_trying = setting.options.is_patient && place.assignment.end.is_none();
+        let is_enough =
+            matches!(error, ClientError::Offline { is_permanent, .. } if is_permanent || keeps_trying);
+        return wait(setting, place, error, is_enough).await;
     };
     let brokers = &cluster.latest().brokers;
     let now = cluster.options().clock.elapsed();

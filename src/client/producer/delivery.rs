@@ -123,6 +123,8 @@ pub enum DeliveryCause {
     TakenBack,
     /// The broker's disk is full; these are its words.
     DiskFull(String),
+    /// Its partition takes no records, and is not waited for any longer.
+    Unavailable(ClientError),
     /// The broker closes the connection on a request of this size.
     RequestTooLarge {
         size: usize,
@@ -139,7 +141,7 @@ impl DeliveryError {
     pub fn code(&self) -> Option<ErrorCode> {
         match &self.cause {
             DeliveryCause::Refused { code, .. } => Some(*code),
-            DeliveryCause::Client(error) => error.code(),
+            DeliveryCause::Client(error) | DeliveryCause::Unavailable(error) => error.code(),
             DeliveryCause::DiskFull(_) => Some(ErrorCode::KafkaStorageError),
             _ => None,
         }
@@ -149,7 +151,7 @@ impl DeliveryError {
     #[must_use]
     pub fn is_fatal(&self) -> bool {
         match &self.cause {
-            DeliveryCause::DiskFull(_) => true,
+            DeliveryCause::DiskFull(_) | DeliveryCause::Unavailable(_) => true,
             DeliveryCause::Client(error) => error.is_fatal(),
             _ => false,
         }
@@ -173,7 +175,7 @@ impl fmt::Display for DeliveryError {
                     write!(f, ": {last}")?;
                 }
             }
-            DeliveryCause::Client(error) => write!(f, "{error}")?,
+            DeliveryCause::Client(error) | DeliveryCause::Unavailable(error) => write!(f, "{error}")?,
             DeliveryCause::TakenBack => f.write_str("its transaction is taken back")?,
             DeliveryCause::DiskFull(words) => f.write_str(words)?,
             DeliveryCause::RequestTooLarge { size, limit: Some(limit) } => write!(

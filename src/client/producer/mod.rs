@@ -170,6 +170,11 @@ impl Producer {
         self.tell(Event::HaltOnFatalError);
     }
 
+    /// From now on `report` is told why records wait for a partition without a leader, once for each such wait.
+    pub fn report_waits(&mut self, report: fn(&ClientError)) {
+        self.tell(Event::ReportWaits(report));
+    }
+
     /// From now on a record above `max.request.size` is sent in a request of its own, for the broker to judge.
     pub fn send_any_size(&mut self) {
         self.record_bytes_max = i32::MAX as usize;

@@ -6,6 +6,7 @@
 mod answers;
 mod halt;
 mod identity;
+mod leaderless;
 mod request_limit;
 mod routes;
 mod transaction;
@@ -33,6 +34,7 @@ use super::queue::{Batch, Identity, Outcome, Queue, Rules};
 use super::transactions::Adder;
 
 use halt::Halt;
+use leaderless::Leaderless;
 use request_limit::{PARTITION_OVERHEAD_BYTES, RequestLimit};
 use transaction::Transaction;
 
@@ -93,6 +95,7 @@ pub(super) enum Event {
         limit: RequestLimit,
     },
     HaltOnFatalError,
+    ReportWaits(fn(&ClientError)),
 }
 
 /// The loop's state.
@@ -114,6 +117,8 @@ pub(super) struct Sender {
     /// Of a producer that has transactions, once the first has begun.
     transaction: Option<Transaction>,
     halt: Halt,
+    /// Is told why records wait for a leader.
+    report_wait: fn(&ClientError),
     flushes: Vec<oneshot::Sender<Settled>>,
     /// When it was last looked for what can be sent: what was due then is not due again.
     looked_at: Duration,
@@ -139,6 +144,8 @@ struct Road {
     topic: usize,
     partition: i32,
     leader: Option<BrokerId>,
+    /// Set while records wait and the metadata names no leader.
+    leaderless: Option<Leaderless>,
     queue: Queue,
 }
 
@@ -188,6 +195,7 @@ impl Sender {
             identity: IdentityState::Idle { ask_at: Duration::ZERO, failures: 0 },
             transaction: None,
             halt: Halt::Never,
+            report_wait: |_| (),
             flushes: Vec::new(),
             looked_at: Duration::ZERO,
         }
@@ -241,6 +249,7 @@ impl Sender {
             Event::Identified(identity) => self.identified(identity),
             Event::Limited { broker, limit } => self.links.entry(broker).or_default().limit = limit,
             Event::HaltOnFatalError => self.halt = Halt::OnFatalError,
+            Event::ReportWaits(report) => self.report_wait = report,
         }
     }
 
@@ -278,6 +287,7 @@ impl Sender {
                 topic,
                 partition: partition.partition,
                 leader: partition.leader,
+                leaderless: None,
                 queue: Queue::new(),
             });
         }

@@ -10,8 +10,10 @@ use super::checks::{Findings, LoneNode};
 use super::incomplete::Incomplete;
 use super::survey::Survey;
 use crate::config::BrokerConfig;
-use crate::controller::{Claimant, Controller, FoundMetadata};
-use crate::storage::checkpoint::{LOCK_FILE, PARTITION_METADATA_FILE, render_partition_metadata};
+use crate::controller::{Claimant, Controller, ControllerError, FoundMetadata};
+use crate::storage::checkpoint::{
+    LOCK_FILE, META_PROPERTIES_FILE, PARTITION_METADATA_FILE, render_partition_metadata,
+};
 use crate::storage::disk::{LockError, replace_file};
 use crate::storage::{DirectoryError, Disk, LogDirectories, StorageError};
 use crate::types::Uuid;
@@ -125,7 +127,7 @@ fn examine(
         node_id,
         has_several_voters: config.quorum.is_some(),
     };
-    let found = Controller::examine(&claimant)?;
+    let found = Controller::examine(&claimant).map_err(|error| blame_properties(error, home))?;
     let failed = paths.len() - surveys.len();
     let Findings { absent, lost_topic_ids } = match config.quorum {
         None => LoneNode {
@@ -141,9 +143,28 @@ fn examine(
         return Err(Incomplete::AbsentDirectories(absent).into());
     }
     let unused = if absent.len() > failed { empty_log_dirs(&surveys, config) } else { Vec::new() };
+    let is_usable =
+        |survey: &Survey| config.log_dirs.contains(&survey.path) && !unused.contains(&survey.path);
+    if !unused.is_empty() && !surveys.iter().any(is_usable) {
+        return Err(Incomplete::NoLogDirectory { empty: unused, absent }.into());
+    }
     let has_lost_metadata =
         found.end_offset().0 == 0 && surveys.iter().any(|survey| survey.has_records(&**disk));
     Ok(Examined { node_id, cluster_id, found, has_lost_metadata, unused, lost_topic_ids })
+}
+
+/// A directory without an id is not the voter that its metadata log names, but the fault is in `meta.properties`.
+fn blame_properties(error: ControllerError, home: &Survey) -> StartError {
+    let (node_id, directory_id) = match &error {
+        ControllerError::OtherDirectory { node_id, found, .. } if home.id().is_none() => {
+            (*node_id, Some(found.clone()))
+        }
+        ControllerError::OtherVoters { voters, .. } if home.meta.is_none() && voters.len() == 1 => {
+            (voters[0], None)
+        }
+        _ => return error.into(),
+    };
+    Incomplete::NoProperties { file: home.path.join(META_PROPERTIES_FILE), node_id, directory_id }.into()
 }
 
 /// The directories that can be read. The others go offline when they are opened, but for that of the metadata.
@@ -179,11 +200,10 @@ fn identity(surveys: &[Survey], config: &BrokerConfig) -> Result<(i32, Option<St
     Ok((node_id, cluster_id))
 }
 
-/// The log directories with nothing in them, unless the node has no other.
+/// The log directories with nothing in them.
 fn empty_log_dirs(surveys: &[Survey], config: &BrokerConfig) -> Vec<PathBuf> {
     let log_dirs = surveys.iter().filter(|survey| config.log_dirs.contains(&survey.path));
-    let (empty, others): (Vec<_>, Vec<_>) = log_dirs.partition(|survey| survey.is_new());
-    if others.is_empty() { Vec::new() } else { empty.into_iter().map(|survey| survey.path.clone()).collect() }
+    log_dirs.filter(|survey| survey.is_new()).map(|survey| survey.path.clone()).collect()
 }
 
 impl Examined {

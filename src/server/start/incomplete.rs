@@ -63,6 +63,23 @@ pub enum Incomplete {
         listed(.0.iter())
     )]
     AbsentDirectories(Vec<AbsentDirectory>),
+    /// Partitions are on a disk that is not there, and the node has no other for records.
+    #[error(
+        "{}. No log directory is left, since nothing is in {}, and records written there would be hidden once the disk \
+        is back. Mount it. If it is lost for good, create an empty folder there for each of its partitions",
+        listed(absent.iter()),
+        paths(empty)
+    )]
+    NoLogDirectory { empty: Vec<PathBuf>, absent: Vec<AbsentDirectory> },
+    /// The directory of the metadata log has lost its identity.
+    #[error(
+        "{} is missing or has no directory.id, so the owner of this directory is unknown. Restore it from a backup, or \
+        write it by hand with the lines version=1, cluster.id=ID (as in another directory of this node, if it has one), \
+        node.id={node_id} and directory.id={}",
+        file.display(),
+        directory_id.as_deref().unwrap_or("ID (from the broker's registration in the metadata log)")
+    )]
+    NoProperties { file: PathBuf, node_id: i32, directory_id: Option<String> },
     /// Partitions are in none of the directories, and the metadata does not say where they were.
     #[error(
         "none of the given directories has {}, and a log directory of this node seems to be missing{}. Mount its disk, \

@@ -1,7 +1,6 @@
 //! A disk other than the first is missing, empty or new.
 
 use std::fs;
-use std::process::Stdio;
 
 use super::{Disks, connect, write};
 use crate::serving::{klamm, run};
@@ -47,15 +46,7 @@ async fn the_log_names_the_empty_directory_and_the_missing_one() {
     let disks = Disks::filled(&["a", "b"]).await;
     let id = id_of_second(&disks);
     disks.remove("b");
-    let mut server = klamm()
-        .args(["serve", "--listen", "127.0.0.1:0", "-d", &disks.shown("a"), "-d", &disks.shown("b")])
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
-    std::io::Read::read_exact(server.stdout.as_mut().unwrap(), &mut [0; 5]).unwrap();
-    server.kill().unwrap();
-    let said = String::from_utf8(server.wait_with_output().unwrap().stderr).unwrap();
+    let said = disks.log_of_start(&["-d", &disks.shown("a"), "-d", &disks.shown("b")]);
     assert!(said.contains(&format!("{} is empty", disks.shown("b"))) && said.contains(&id), "{said}");
 }
 
@@ -67,4 +58,26 @@ async fn a_new_empty_disk_is_added_and_gets_the_next_partition() {
     node.shutdown().await.unwrap();
     assert_eq!(disks.names("b", "next-"), ["next-0"]);
     assert_eq!(disks.records(&["a", "b"], 1).await, [["0"]]);
+}
+
+#[tokio::test]
+async fn a_server_whose_only_disk_for_records_is_missing_is_refused() {
+    let disks = Disks { metadata: Some("m"), ..Disks::new() };
+    let node = disks.start(&["b"]).await.unwrap();
+    let mut client = connect(&node);
+    client.create_topic("t", 1, &[]).await;
+    write(&mut client, 0, "kept").await;
+    node.shutdown().await.unwrap();
+    let id = id_of_second(&disks);
+    disks.rename("b", "unmounted");
+    let said = disks.refusal(&["b"]).await;
+    assert!(said.contains(&id) && said.contains(&format!("nothing is in {}", disks.shown("b"))), "{said}");
+    fs::create_dir(disks.path("b")).unwrap();
+    assert_eq!(disks.refusal(&["b"]).await, said);
+    disks.rename("unmounted", "b");
+    assert_eq!(disks.records(&["b"], 1).await, [["kept"]]);
+
+    disks.remove("b");
+    fs::create_dir_all(disks.path("b/t-0")).unwrap();
+    assert!(disks.records(&["b"], 1).await[0].is_empty(), "the remedy for a lost disk works");
 }

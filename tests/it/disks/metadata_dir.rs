@@ -10,7 +10,7 @@ use klamm::storage::hostile::{HostileDisk, Survival};
 use klamm::storage::{AppendOrigin, Disk, DiskFile, Log, LogDirectories, LogOptions};
 use klamm::types::{LeaderEpoch, Offset, TopicPartition, Uuid, random};
 
-use super::{Disks, connect, write};
+use super::{Disks, METADATA, connect, write};
 use crate::harness::batch;
 
 /// Both partitions of `t` have a record; the one in `m` is returned. From now on `m` is for metadata.
@@ -154,4 +154,24 @@ fn a_power_cut_at_any_call_of_a_move_across_file_systems_keeps_the_records_and_t
             assert_eq!(found, (Path::new("/a/t-0"), Offset(1), Offset(3)), "{moment:?}, {survival:?}");
         }
     }
+}
+
+#[tokio::test]
+async fn the_setting_holds_beside_directories_that_are_given_by_flags() {
+    let disks = Disks::new();
+    disks.log_of_start(&["-d", "a", "--set", "metadata.log.dir=m"]);
+    assert!(disks.path("m").join(METADATA).is_dir() && !disks.path("a").join(METADATA).exists());
+
+    let disks = Disks::filled(&["a", "b"]).await;
+    let said = disks.log_of_start(&["-d", "b", "-d", "a", "--set", "metadata.log.dir=./a"]);
+    assert!(!said.contains("ignored"), "{said}");
+    assert_eq!(disks.records(&["a", "b"], 2).await, [["0"], ["1"]]);
+}
+
+#[tokio::test]
+async fn a_metadata_log_in_the_first_directory_of_the_flags_stays_there_with_a_warning() {
+    let disks = Disks::filled(&["a"]).await;
+    let said = disks.log_of_start(&["-d", "a", "--set", "metadata.log.dir=m"]);
+    assert!(said.contains("metadata.log.dir=m is ignored") && !disks.path("m").exists(), "{said}");
+    assert_eq!(disks.records(&["a"], 1).await, [["0"]]);
 }

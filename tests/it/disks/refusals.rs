@@ -165,3 +165,18 @@ async fn a_directory_that_was_wiped_or_only_formatted_is_new() {
         node.shutdown().await.unwrap();
     }
 }
+
+#[tokio::test]
+async fn missing_properties_are_named_with_the_lines_that_restore_them() {
+    let disks = Disks::filled(&["a"]).await;
+    let lost = fs::read_to_string(disks.path("a/meta.properties")).unwrap();
+    let line = |key| lost.lines().find(|line| line.starts_with(key)).unwrap();
+    disks.remove("a/meta.properties");
+    let said = disks.refusal(&["a"]).await;
+    assert!(said.contains(&format!("{} is missing", disks.shown("a/meta.properties"))), "{said}");
+    let lines = ["version=", "node.id=", "directory.id="].map(line);
+    assert!(lines.iter().all(|line| said.contains(line)), "{said}");
+    fs::write(disks.path("a/meta.properties"), format!("{}\n{}\n", lines.join("\n"), line("cluster.id=")))
+        .unwrap();
+    assert_eq!(disks.records(&["a"], 1).await, [["0"]]);
+}

@@ -9,8 +9,9 @@ use crate::protocol::ErrorCode;
 use crate::protocol::messages::produce_response::{PartitionProduceResponse, ProduceResponse};
 use crate::types::BrokerId;
 
+use super::super::super::address::Bootstrap;
 use super::super::super::config::Acks;
-use super::super::super::error::ClientError;
+use super::super::super::error::{BrokerError, ClientError};
 use super::super::delivery::{Delivered, Delivery, DeliveryCause, DeliveryError};
 use super::super::judgement::{NO_ROOM, is_disk_full, judge, leader_is_elsewhere};
 use super::super::queue::{Batch, Outcome, Verdict};
@@ -99,6 +100,16 @@ impl Sender {
         {
             return self.fail(queue, id, DeliveryCause::DiskFull(words.clone()), !words.contains(NO_ROOM));
         }
+        // A directory has no other replica that could take over.
+        if self.halt != Halt::Never
+            && code == ErrorCode::KafkaStorageError
+            && matches!(self.cluster.bootstrap(), Bootstrap::Dial(dial) if dial.has_successors())
+        {
+            let road = &self.roads[queue];
+            let about = format!("{}-{}", self.topics[road.topic].name, road.partition);
+            let cause = DeliveryCause::Unavailable(BrokerError { code, about, message }.into());
+            return self.fail(queue, id, cause, true);
+        }
         if leader_is_elsewhere(code) {
             self.roads[queue].leader = None;
             self.forget(&[(queue, id)]);
@@ -155,7 +166,8 @@ impl Sender {
         let maybe_written = batch.maybe_written;
         let outcome = end.map_err(|cause| match cause {
             DeliveryCause::GaveUp { .. } => {
-                let cause = DeliveryCause::GaveUp { after, last: batch.last_failure.clone() };
+                let leaderless = self.roads[queue].leaderless.as_ref().map(|wait| wait.why.to_string());
+                let cause = DeliveryCause::GaveUp { after, last: batch.last_failure.clone().or(leaderless) };
                 DeliveryError { cause, maybe_written }
             }
             cause => DeliveryError { cause, maybe_written },

@@ -35,10 +35,15 @@ impl Sender {
         let is_chosen = |&queue: &usize| chosen(self.roads[queue].topic);
         let queues: Vec<usize> = self.active.iter().copied().filter(is_chosen).collect();
         for queue in queues {
-            let batches: Vec<_> = self.roads[queue].queue.take_all_waiting().collect();
-            for batch in batches {
-                self.over(queue, batch, Err(cause.clone()));
-            }
+            self.give_up_queue(queue, cause);
+        }
+    }
+
+    /// Fails the batches that wait for one partition.
+    pub(super) fn give_up_queue(&mut self, queue: usize, cause: &DeliveryCause) {
+        let batches: Vec<_> = self.roads[queue].queue.take_all_waiting().collect();
+        for batch in batches {
+            self.over(queue, batch, Err(cause.clone()));
         }
     }
 }

@@ -63,7 +63,8 @@ impl Sender {
                 if all_led {
                     topic.failures = 0;
                 }
-                topic.newest.send_replace(metadata);
+                topic.newest.send_replace(Arc::clone(&metadata));
+                self.check_leaders(index, &metadata);
             }
             Err(error) if error.is_retriable() => {}
             Err(error) => self.give_up(|topic| topic == index, &DeliveryCause::Client(error)),

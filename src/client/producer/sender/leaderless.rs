@@ -1,0 +1,51 @@
+//! Records that wait for a partition without a leader: when that is reported, and when they are given up.
+
+use std::time::Duration;
+
+use super::super::super::error::ClientError;
+use super::super::super::metadata::TopicMetadata;
+use super::super::delivery::DeliveryCause;
+use super::Sender;
+
+/// An ordinary election is over by then.
+const REPORT_AFTER: Duration = Duration::from_secs(5);
+
+/// The wait of one partition.
+pub(super) struct Leaderless {
+    pub(super) why: ClientError,
+    since: Duration,
+    is_reported: bool,
+}
+
+impl Sender {
+    /// Compares the queues of a topic with its new metadata.
+    pub(super) fn check_leaders(&mut self, topic: usize, metadata: &TopicMetadata) {
+        for (number, queue) in (0..).zip(self.topics[topic].queues.clone()) {
+            let road = &mut self.roads[queue];
+            match metadata.partition(number).filter(|it| it.leader.is_none() && !road.queue.is_empty()) {
+                Some(partition) => {
+                    self.wait_for_leader(queue, self.cluster.why_leaderless(&metadata.name, partition))
+                }
+                None => road.leaderless = None,
+            }
+        }
+    }
+
+    fn wait_for_leader(&mut self, queue: usize, why: ClientError) {
+        let now = self.now();
+        let wait = self.roads[queue].leaderless.get_or_insert_with(|| Leaderless {
+            why: why.clone(),
+            since: now,
+            is_reported: false,
+        });
+        wait.why = why.clone();
+        let waited = now.saturating_sub(wait.since);
+        if !why.is_retriable() || self.options.leader_timeout.is_some_and(|timeout| waited >= timeout) {
+            return self.give_up_queue(queue, &DeliveryCause::Unavailable(why));
+        }
+        let is_due = waited >= REPORT_AFTER || matches!(why, ClientError::Offline { .. });
+        if is_due && !std::mem::replace(&mut wait.is_reported, true) {
+            (self.report_wait)(&why);
+        }
+    }
+}
