@@ -268,7 +268,7 @@ impl Cluster {
         loop {
             match attempt().await {
                 Err(ClientError::Connection(ConnectionError::Disconnected { .. })) if retries > 0 => {
-                    retries -= 1
+                    retries -= 1;
                 }
                 outcome => return outcome,
             }

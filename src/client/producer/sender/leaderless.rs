@@ -24,7 +24,7 @@ impl Sender {
             let road = &mut self.roads[queue];
             match metadata.partition(number).filter(|it| it.leader.is_none() && !road.queue.is_empty()) {
                 Some(partition) => {
-                    self.wait_for_leader(queue, self.cluster.why_leaderless(&metadata.name, partition))
+                    self.wait_for_leader(queue, self.cluster.why_leaderless(&metadata.name, partition));
                 }
                 None => road.leaderless = None,
             }
