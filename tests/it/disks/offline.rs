@@ -67,7 +67,7 @@ async fn commands_on_a_directory_do_not_wait_for_a_log_that_cannot_be_opened() {
     symlink(disks.path("unmounted/segment"), disks.path(segment)).unwrap();
     let read = run(klamm().args(["consume", "t", "-g", "g", "-d", &dir]));
     for said in [read.failed(1), produce(&["-d", &dir]).failed(1)] {
-        let error = said.lines().find(|line| line.starts_with("error: ")).unwrap();
+        let error = said.lines().rfind(|line| line.starts_with("error: ")).unwrap();
         assert!(error.contains("offline") && error.contains("t-0"), "{said}");
     }
 }
