@@ -120,7 +120,7 @@ impl LogReader {
     /// What the system says.
     pub fn damage_at_end(&self) -> Result<Option<Damage>, StorageError> {
         let end = self.end()?;
-        match self.early_end(end.clone())? {
+        match self.early_end(end.as_ref())? {
             Some(damage) if damage.kind != DamageKind::Possible => Ok(Some(damage)),
             possible => Ok(self.lost_last_segment(end.as_ref())?.or(possible)),
         }
@@ -150,10 +150,10 @@ impl LogReader {
     }
 
     /// What the recovery point, the producer snapshots and the last bytes say of `end`.
-    fn early_end(&self, end: Option<End>) -> Result<Option<Damage>, StorageError> {
+    fn early_end(&self, end: Option<&End>) -> Result<Option<Damage>, StorageError> {
         let Some((directory, partition)) = &self.home else { return Ok(None) };
-        let next = end.as_ref().map_or(self.start, |end| end.next.max(self.start));
-        let torn = end.as_ref().and_then(|end| end.torn.as_ref());
+        let next = end.map_or(self.start, |end| end.next.max(self.start));
+        let torn = end.and_then(|end| end.torn.as_ref());
         let snapshot = self.files(Suffix::Snapshot)?.into_iter().max().unwrap_or_default();
         let known = directory.recovery_point(partition);
         if torn.is_none() && next >= snapshot && known.is_none_or(|known| known == next) {
@@ -166,7 +166,7 @@ impl LogReader {
         let point =
             directory.checkpoint(RECOVERY_POINT_FILE).ok().and_then(|all| all.get(partition).copied());
         let point = point.unwrap_or_default();
-        if self.end()? != end {
+        if self.end()?.as_ref() != end {
             return Ok(None);
         }
         let synced_to = if is_clean { point.max(snapshot) } else { point };
@@ -178,7 +178,7 @@ impl LogReader {
             None if next >= snapshot => return Ok(None),
             _ => (DamageKind::Possible, next..snapshot),
         };
-        Ok(Some(self.describe_end(end.as_ref(), kind, lost)))
+        Ok(Some(self.describe_end(end, kind, lost)))
     }
 
     fn describe_end(&self, end: Option<&End>, kind: DamageKind, lost: Range<Offset>) -> Damage {

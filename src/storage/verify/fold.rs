@@ -367,7 +367,7 @@ impl Joined {
                 Some(Severity::Damage) => self.findings.push(finding),
                 // What may be the cleaner's work is not filled.
                 Some(severity) => {
-                    self.findings.push(Finding { severity, remedy: Remedy::RESTORE, ..finding })
+                    self.findings.push(Finding { severity, remedy: Remedy::RESTORE, ..finding });
                 }
                 None => {}
             }
