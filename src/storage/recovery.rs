@@ -15,7 +15,7 @@
 //! An only copy loses no intact batch by this. Damage below the recovery point, which no crash explains, is logged and
 //! left in place where batches follow it; what is cut off stays in `.kept` files. The same holds for changed bytes in a
 //! sealed segment above it, where they are not what a power cut leaves. An only copy that ends below its recovery point
-//! continues behind that, so that no offset is used twice and readers find the gap.
+//! continues behind that, so that no offset is used twice.
 
 mod files;
 mod losses;

@@ -38,7 +38,8 @@ pub use crate::verify::pass::{Checked, Pass};
 /// truncated. In a compacted log, a changed base offset cannot be found where the order is still right.
 ///
 /// --repair does what recovery does, but never deletes an intact batch: it replaces only the corrupt batch by an empty
-/// one. It keeps everything that it removes in .kept files. Where the partition has other replicas, it is better to
+/// one, and so it does for offsets that the only copy of a partition has lost. It keeps everything that it removes
+/// in .kept files. Where the partition has other replicas, it is better to
 /// delete its folder and let the broker fetch them.
 ///
 /// With -b, klamm reads each replica from its own broker, and compares them from the first common offset to the high

@@ -67,6 +67,8 @@ pub(super) fn log_missing_end(opening: &Opening<'_>, loaded: &Loaded, files: &Fi
     }
     let remedy = if opening.options.is_replicated {
         "They are fetched again if another replica leads"
+    } else if skips_lost_offsets(opening, loaded) && has_torn_tail(loaded) {
+        "The torn batch is cut off, and new records get later offsets; only a backup has these records"
     } else if skips_lost_offsets(opening, loaded) {
         "New records get later offsets. Restore the folder from a backup, or accept the loss with 'klamm verify --repair'"
     } else {
@@ -87,14 +89,26 @@ fn skips_lost_offsets(opening: &Opening<'_>, loaded: &Loaded) -> bool {
     end.max(loaded.log_start_offset) < hints.recovery_point && is_plausible && opening.is_sole_log()
 }
 
+/// Whether the last segment ended within a batch, which recovery has cut off.
+fn has_torn_tail(loaded: &Loaded) -> bool {
+    loaded.recovered.bytes_cut > 0 && loaded.recovered.segments_dropped == 0
+}
+
 /// Begins a segment at the recovery point of a log that ends before it. A group may have committed the lost offsets, and
 /// would skip new records that got them. The segment begins with an empty batch: a consumer passes a gap only by a batch
 /// behind it, and would else never reach the end of the log.
+///
+/// A torn tail is recovery's to repair, so there the empty batch covers the lost offsets and the log is whole again. A
+/// segment that is gone may come back, and its gap stays visible.
 pub(super) fn continue_behind_loss(opening: &Opening<'_>, loaded: &mut Loaded) -> Result<(), StorageError> {
     if !skips_lost_offsets(opening, loaded) {
         return Ok(());
     }
-    let (place, base) = (opening.place, opening.hints.recovery_point);
+    let (place, synced) = (opening.place, opening.hints.recovery_point);
+    let (base, last_offset) =
+        if has_torn_tail(loaded) { (loaded.log_end_offset, synced + -1) } else { (synced, synced) };
+    // The new segment takes the place of one that the cut has left empty.
+    loaded.segments.pop_if(|last| last.base == base);
     if let Some(last) = loaded.segments.last_mut() {
         // No recovery comes by here again.
         last.seal(place)?;
@@ -104,7 +118,7 @@ pub(super) fn continue_behind_loss(opening: &Opening<'_>, loaded: &mut Loaded) -
         synced.map_err(StorageError::io("sync a file of", &place.folder))?;
     }
     let (path, bytes) =
-        (place.file(base, Suffix::Log), fillers(base, base, loaded.epochs.entries()).concat());
+        (place.file(base, Suffix::Log), fillers(base, last_offset, loaded.epochs.entries()).concat());
     replace_file(&*place.disk, &path, &bytes).map_err(StorageError::io("create", &path))?;
     let slot = loaded.segments.len();
     loaded.segments.push(Segment::existing(base, bytes.len() as u64, false, opening.now_ms));

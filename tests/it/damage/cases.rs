@@ -35,7 +35,7 @@ fn a_torn_tail_after_a_clean_stop_is_damage_and_the_next_writer_cuts_it_off() {
     assert_eq!(on(dir.path(), "consume t -o 20:30", "").well(), committed(20..30), "it was not asked for");
     let written = on(dir.path(), "produce t", "new\n");
     assert!(written.code == Some(0) && written.err.contains("offsets 78 to 79 are missing"), "{written:?}");
-    assert_eq!(rescue(dir.path()), (committed(START..78) + "new\n", false));
+    assert_eq!(rescue(dir.path()), (committed(START..78) + "new\n", true));
 }
 
 #[test]

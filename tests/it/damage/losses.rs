@@ -31,9 +31,20 @@ fn a_group_reads_what_is_written_after_a_lost_tail() {
         on(dir.path(), "produce t", "a\nb\nc\n").well();
         assert_eq!(on(dir.path(), "consume t -e -g g", "").well(), "a\nb\nc\n");
         let all = committed(START..78) + "a\nb\nc\n";
-        assert_eq!(rescue(dir.path()), (all.clone(), is_repaired));
+        assert_eq!(rescue(dir.path()), (all.clone(), true));
         assert_eq!(serve(&[dir.path()]).out, all);
     }
+}
+
+#[test]
+fn a_log_whose_only_batch_is_torn_is_whole_after_the_next_write() {
+    let dir = tempfile::tempdir().unwrap();
+    on(dir.path(), "produce t", "a\nb\nc\n").well();
+    Fault::Cut.apply(&dir.path().join("t-0/00000000000000000000.log"), 0);
+    let written = on(dir.path(), "produce t", "new\n");
+    assert!(written.code == Some(0) && written.err.contains("offsets 0 to 2 are missing"), "{written:?}");
+    assert_eq!(on(dir.path(), "consume t -e -f %o:%s", "").well(), "3:new");
+    on(dir.path(), "verify DIR", "").well();
 }
 
 #[test]
