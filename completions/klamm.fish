@@ -53,7 +53,7 @@ complete -c klamm -n "__fish_klamm_needs_command" -f -a "check" -d 'Find out whe
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "bench" -d 'Measure a broker: throughput, latency, processor time and memory'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "man" -d 'Show the manual page of a command, or of the configuration keys. Into a file or pipe, print its source'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "completions" -d 'Print completions for a shell'
-complete -c klamm -n "__fish_klamm_using_subcommand serve" -s d -l dir -d 'Log directory; repeat it for several disks. The first one has the metadata [env: KLAMM_DIR]' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand serve" -s d -l dir -d 'Log directory; repeat it for several disks. The first one has the metadata, unless --set names a metadata.log.dir [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -l listen -d 'Address to listen on, or unix:PATH; port 0 chooses a free port [default: 127.0.0.1:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -l advertise -d 'Address that clients connect to, where it differs from --listen' -r
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -l node -d 'Id of the node; an existing directory keeps its id [default: 1]' -r
