@@ -258,7 +258,7 @@ impl LogDirectory {
                     });
                 }
                 Some(PartitionFolder { kind: FolderKind::Deleted, .. }) => {
-                    self.home.deletions.add_folder(folder, now_ms)
+                    self.home.deletions.add_folder(folder, now_ms);
                 }
                 Some(PartitionFolder { kind: FolderKind::Stray, .. }) => tracing::warn!(
                     folder = %folder.display(),
