@@ -1,6 +1,6 @@
 //! A partition's folder as a crash or a stranger left it: pieces of the input are its files. `klamm verify` looks
 //! through it; a broker opens it, reads it to the end, cuts it and closes it, on a disk in memory. Whatever recovery
-//! accepts is read again, and no batch with a wrong CRC is among it.
+//! accepts is read again, and no batch with a wrong CRC is among it; but an only copy keeps those of its sealed segments.
 #![no_main]
 
 use std::path::Path;
@@ -38,14 +38,17 @@ fuzz_target!(init: klamm_fuzz::write_folder_seeds("log_folder", &FILES), |data: 
     let Some(partition) = TopicPartition::from_dir_name("t-0") else { return };
     verify(&disk, folder, &partition);
     let hints = OpenHints { clean: kind & 1 == 1, ..OpenHints::default() };
-    let options = LogOptions { segment_index_bytes: 1_024, ..LogOptions::default() };
+    let is_replicated = kind & 0x80 == 0;
+    let options = LogOptions { segment_index_bytes: 1_024, is_replicated, ..LogOptions::default() };
     let home = LogHome::new(Arc::clone(&disk));
     let Ok((mut log, _)) = Log::open(&home, folder, partition.clone(), options, hints, 0) else { return };
-    read(&log, !hints.clean);
+    let sound_from = if is_replicated { Some(Offset::ZERO) } else { log.segment_base_offsets().last() };
+    let sound_from = sound_from.filter(|_| !hints.clean);
+    read(&log, sound_from);
     let _ = log.aborted_transactions(Offset::ZERO, log.log_end_offset());
     let _ = (log.offset_for_timestamp(0), log.max_timestamp());
-    let _ = log.truncate_to(Offset(i64::from(kind >> 1)), 0);
-    read(&log, !hints.clean);
+    let _ = log.truncate_to(Offset(i64::from((kind & 0x7f) >> 1)), 0);
+    read(&log, sound_from.filter(|_| is_replicated));
     let _ = log.close_clean();
     drop(log);
     verify(&disk, folder, &partition);
@@ -61,8 +64,8 @@ fn verify(disk: &Arc<dyn Disk>, folder: &Path, partition: &TopicPartition) {
     let _ = check.finish();
 }
 
-/// Reads to the end; of what was recovered, every CRC is right.
-fn read(log: &Log, is_recovered: bool) {
+/// Reads to the end; in what is read from `sound_from` on, every CRC is right.
+fn read(log: &Log, sound_from: Option<Offset>) {
     let mut next = log.log_start_offset();
     while next < log.log_end_offset() {
         let Ok(slice) = log.read(next, log.log_end_offset(), 1 << 16, true) else { return };
@@ -71,7 +74,7 @@ fn read(log: &Log, is_recovered: bool) {
         let before = next;
         while rest.len() > FRAME_SIZE {
             let Ok(batch) = BatchRef::first(rest) else { break };
-            assert!(!is_recovered || batch.check_crc().is_ok(), "a wrong batch at {next}");
+            assert!(sound_from.is_none_or(|from| before < from) || batch.check_crc().is_ok(), "a wrong batch at {next}");
             rest = &rest[batch.bytes.len()..];
             next = next.max(batch.header.next_offset());
         }
