@@ -74,7 +74,10 @@ fn read(log: &Log, sound_from: Option<Offset>) {
         let before = next;
         while rest.len() > FRAME_SIZE {
             let Ok(batch) = BatchRef::first(rest) else { break };
-            assert!(sound_from.is_none_or(|from| before < from) || batch.check_crc().is_ok(), "a wrong batch at {next}");
+            assert!(
+                sound_from.is_none_or(|from| before < from) || batch.check_crc().is_ok(),
+                "a wrong batch at {next}"
+            );
             rest = &rest[batch.bytes.len()..];
             next = next.max(batch.header.next_offset());
         }

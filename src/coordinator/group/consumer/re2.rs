@@ -118,26 +118,15 @@ fn escape<'a>(tail: &'a str, out: &mut String) -> Result<&'a str, InvalidPattern
 
 /// An escape that means the same inside and outside of a class.
 fn push_escape<'a>(escaped: char, rest: &'a str, out: &mut String) -> Result<&'a str, InvalidPattern> {
+    if matches!(escaped, 'p' | 'P') {
+        // Else the engine would take whatever follows for the name, a parenthesis too.
+        let length = unicode_name_length(rest).ok_or_else(|| invalid_escape(&escaped.to_string()))?;
+        let _ = write!(out, "\\{escaped}{}", &rest[..length]);
+        return Ok(&rest[length..]);
+    }
     let known = matches!(
         escaped,
-        'A' | 'b'
-            | 'B'
-            | 'z'
-            | 'd'
-            | 'D'
-            | 's'
-            | 'S'
-            | 'w'
-            | 'W'
-            | 'p'
-            | 'P'
-            | 'x'
-            | 'a'
-            | 'f'
-            | 'n'
-            | 'r'
-            | 't'
-            | 'v'
+        'A' | 'b' | 'B' | 'z' | 'd' | 'D' | 's' | 'S' | 'w' | 'W' | 'x' | 'a' | 'f' | 'n' | 'r' | 't' | 'v'
     );
     if escaped.is_ascii_alphanumeric() && !known {
         return Err(invalid_escape(&escaped.to_string()));
@@ -153,6 +142,15 @@ fn push_escape<'a>(escaped: char, rest: &'a str, out: &mut String) -> Result<&'a
         return Ok(rest);
     }
     Err(invalid_escape(&escaped.to_string()))
+}
+
+/// How long the `L` or `{Greek}` is that the text begins with.
+fn unicode_name_length(text: &str) -> Option<usize> {
+    let Some(braced) = text.strip_prefix('{') else {
+        return text.starts_with(|first: char| first.is_ascii_alphabetic()).then_some(1);
+    };
+    let (name, _) = braced.split_once('}')?;
+    name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_').then_some(name.len() + 2)
 }
 
 /// `\0` to `\777`; a single digit but 0 would refer back to a group, which RE2 has not.
@@ -251,4 +249,22 @@ fn group<'a>(tail: &'a str, out: &mut String) -> Result<&'a str, InvalidPattern>
     out.push('?');
     out.push_str(&flags);
     Ok(&special[flags.len()..])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::translate;
+
+    #[test]
+    fn only_a_name_follows_a_unicode_class() {
+        for pattern in [r"\pL+", r"\p{Latin}", r"[\P{Lu}-]"] {
+            assert!(
+                translate(pattern).is_ok_and(|translated| regex::Regex::new(&translated).is_ok()),
+                "{pattern}"
+            );
+        }
+        for pattern in [r"a\p()?b", r"[\p{]}]", r"\P"] {
+            assert!(translate(pattern).is_err(), "{pattern}");
+        }
+    }
 }
