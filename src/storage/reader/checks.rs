@@ -65,11 +65,12 @@ impl LogReader {
     pub fn damage_before_recovery(&self, from: Offset) -> Result<Vec<Damage>, StorageError> {
         let mut found = Vec::new();
         let Some((directory, partition)) = &self.home else { return Ok(found) };
-        if directory.is_clean()? || directory.is_in_use()? {
+        if directory.is_in_use()? {
             return Ok(found);
         }
-        let synced_to = directory.recovery_point(partition).unwrap_or_default();
-        let mut cursor = self.cursor(from.max(synced_to).max(self.log_start_offset()?));
+        // Every start checks the last batch, synced or not.
+        let last_synced = directory.recovery_point(partition).unwrap_or_default() + -1;
+        let mut cursor = self.cursor(from.max(last_synced).max(self.log_start_offset()?));
         while cursor.read_intact(WALK_WINDOW, Offset(i64::MAX), |damage| found.push(damage))?.is_some() {}
         found.retain(|damage| damage.kind == DamageKind::Corrupt);
         Ok(found)
