@@ -159,6 +159,10 @@ impl ClientProperties {
     }
 }
 
+fn parse_bootstrap(list: &str) -> anyhow::Result<Bootstrap> {
+    Bootstrap::parse(list).map_err(|error| usage(format!("'--bootstrap': {error}")))
+}
+
 /// A variable of the environment that says something.
 fn variable(name: &str) -> Option<OsString> {
     std::env::var_os(name).filter(|value| !value.is_empty())
@@ -221,8 +225,7 @@ impl Connection {
     ) -> anyhow::Result<Cluster> {
         match self.target()? {
             Target::Cluster(bootstrap) => {
-                let bootstrap =
-                    Bootstrap::parse(&bootstrap).map_err(|error| usage(format!("'--bootstrap': {error}")))?;
+                let bootstrap = parse_bootstrap(&bootstrap)?;
                 let mut options = self.options(output)?;
                 adjust(&mut options);
                 Ok(Cluster::connect(bootstrap, options).await?)
@@ -282,8 +285,7 @@ impl Connection {
     ) -> anyhow::Result<(Cluster, Option<Embedded>)> {
         let dir = match self.target()? {
             Target::Cluster(list) => {
-                let bootstrap =
-                    Bootstrap::parse(&list).map_err(|error| usage(format!("'--bootstrap': {error}")))?;
+                let bootstrap = parse_bootstrap(&list)?;
                 return Ok((Cluster::connect(bootstrap, options).await?, None));
             }
             Target::Dir(dir) => dir,

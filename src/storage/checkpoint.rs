@@ -29,6 +29,8 @@ pub const META_PROPERTIES_FILE: &str = "meta.properties";
 pub const CLEAN_SHUTDOWN_FILE: &str = ".kafka_cleanshutdown";
 /// In each log directory: locked while a broker runs on it.
 pub const LOCK_FILE: &str = ".lock";
+/// Where the holder of the lock serves other commands; klamm's own.
+pub const SOCKET_FILE: &str = ".klamm.sock";
 
 /// The largest checkpoint that is believed: a line of each of a million partitions.
 const ENTRIES_MAX: usize = 10_000_000;

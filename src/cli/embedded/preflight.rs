@@ -6,9 +6,8 @@ use std::path::Path;
 use nix::errno::Errno;
 use nix::unistd::{AccessFlags, eaccess, geteuid};
 
-use super::socket::SOCKET_FILE;
 use crate::directory::refuse_partition_folder;
-use crate::storage::checkpoint::{LOCK_FILE, META_PROPERTIES_FILE, PARTITION_METADATA_FILE};
+use crate::storage::checkpoint::{LOCK_FILE, META_PROPERTIES_FILE, PARTITION_METADATA_FILE, SOCKET_FILE};
 use crate::storage::reader::PartitionFolder;
 
 /// Looks at what `-d` names before anything is written there.

@@ -30,10 +30,9 @@ use rustix::net::{
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, Interest};
 use tokio::net::UnixStream;
 
-use crate::storage::checkpoint::LOCK_FILE;
+use crate::storage::checkpoint::{LOCK_FILE, SOCKET_FILE};
 use crate::storage::disk::LockFile;
 
-pub(super) const SOCKET_FILE: &str = ".klamm.sock";
 /// How every request begins: the version of this protocol.
 const PREFIX: &str = "klamm 1 ";
 /// What `sockaddr_un` has room for.

@@ -6,10 +6,9 @@ use crate::types::Offset;
 
 use super::super::checkpoint::{
     CLEAN_SHUTDOWN_FILE, CLEANER_OFFSET_FILE, HIGH_WATERMARK_FILE, LEADER_EPOCH_FILE, LOCK_FILE,
-    LOG_START_OFFSET_FILE, META_PROPERTIES_FILE, PARTITION_METADATA_FILE, RECOVERY_POINT_FILE,
+    LOG_START_OFFSET_FILE, META_PROPERTIES_FILE, PARTITION_METADATA_FILE, RECOVERY_POINT_FILE, SOCKET_FILE,
 };
 
-const SOCKET_FILE: &str = ".klamm.sock";
 /// The digits before a suffix.
 const OFFSET_DIGITS: usize = 20;
 /// The digits of the epoch in a metadata snapshot's name.
