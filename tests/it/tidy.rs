@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The only files of `cli` that may name `server`: every other command goes through `client` or reads.
-const SERVER_DOORS: &[&str] = &["cli/serve.rs", "cli/embedded/broker.rs", "cli/embedded/holder.rs"];
+const SERVER_DOORS: &[&str] = &["cli/serve/mod.rs", "cli/embedded/broker.rs", "cli/embedded/holder.rs"];
 
 /// Modules that decide and do not act, and the files among them that may act.
 const PURE: &[(&str, &[&str])] = &[
@@ -22,7 +22,7 @@ const PURE: &[(&str, &[&str])] = &[
     (
         "controller",
         &[
-            "controller/mod.rs",
+            "controller/lib.rs",
             "controller/driver.rs",
             "controller/forward.rs",
             "controller/member/mod.rs",
@@ -201,14 +201,14 @@ fn time_is_read_through_the_clock() {
 #[test]
 fn system_calls_and_unsafe_stay_in_storage_disk() {
     let mut findings = Vec::new();
-    for source in sources().iter().filter(|s| s.path != "storage/disk.rs") {
+    for source in sources().iter().filter(|s| s.path != "storage/disk/mod.rs") {
         for (number, line) in source.code() {
             let touches_files = source.module() == "storage"
                 && !source.path.starts_with("storage/disk/")
                 && line.contains("std::fs");
             if line.contains("unsafe ") || touches_files {
                 findings.push(format!(
-                    "src/{}:{number}: belongs in storage/disk.rs: {}",
+                    "src/{}:{number}: belongs in storage/disk/mod.rs: {}",
                     source.path,
                     line.trim()
                 ));

@@ -1,6 +1,6 @@
 //! `klamm topics`: list, describe, create, alter and delete topics.
 //!
-//! `view.rs` is what is known of topics, read from a cluster or (by `cli/directory.rs`) from a directory;
+//! `view.rs` is what is known of topics, read from a cluster or (by `cli/directory/mod.rs`) from a directory;
 //! `show.rs` prints it; `change.rs` creates, alters and deletes.
 
 mod change;
