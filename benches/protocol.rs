@@ -3,17 +3,17 @@
 
 use bytes::Bytes;
 use divan::{Bencher, black_box};
-use klamm::protocol::frame::encode_response;
-use klamm::protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
-use klamm::protocol::messages::fetch_response::{FetchResponse, FetchableTopicResponse, PartitionData};
-use klamm::protocol::messages::metadata_response::{
+use klamm_protocol::frame::encode_response;
+use klamm_protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
+use klamm_protocol::messages::fetch_response::{FetchResponse, FetchableTopicResponse, PartitionData};
+use klamm_protocol::messages::metadata_response::{
     MetadataResponse, MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
-use klamm::protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
-use klamm::protocol::messages::produce_response::{
+use klamm_protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
+use klamm_protocol::messages::produce_response::{
     PartitionProduceResponse, ProduceResponse, TopicProduceResponse,
 };
-use klamm::protocol::{ApiKey, Decoder, Message, Records, decode_whole, encode_to_bytes};
+use klamm_protocol::{ApiKey, Decoder, Message, Records, decode_whole, encode_to_bytes};
 
 fn main() {
     divan::main();

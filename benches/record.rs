@@ -7,7 +7,7 @@
 
 use divan::counter::BytesCount;
 use divan::{Bencher, black_box};
-use klamm::record::{
+use klamm_record::{
     BatchBuilder, BatchRef, Codec, Compression, Compressor, InflateLimits, Scratch, WalkRules,
     inflate_to_vec, walk,
 };

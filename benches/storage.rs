@@ -11,12 +11,12 @@ use std::sync::Arc;
 
 use divan::counter::{BytesCount, ItemsCount};
 use divan::{Bencher, black_box};
-use klamm::record::{BatchBuilder, Compression, Scratch, WalkRules, walk};
-use klamm::storage::disk::Access;
-use klamm::storage::{
+use klamm_record::{BatchBuilder, Compression, Scratch, WalkRules, walk};
+use klamm_storage::disk::Access;
+use klamm_storage::{
     AppendOrigin, Disk, Log, LogDirectories, LogHome, LogOptions, LogPoint, OpenHints, RealDisk,
 };
-use klamm::types::{LeaderEpoch, Offset, TopicName, TopicPartition};
+use klamm_types::{LeaderEpoch, Offset, TopicName, TopicPartition};
 
 fn main() {
     divan::main();
@@ -166,7 +166,7 @@ fn open_1000_clean(bencher: Bencher<'_, '_>) {
         let directories = LogDirectories::open(&disk, &paths).unwrap();
         let planned = directories.plan(NOW_MS).unwrap();
         let open =
-            |planned: klamm::storage::PlannedLog| planned.open(LogOptions::default(), NOW_MS).unwrap().0;
+            |planned: klamm_storage::PlannedLog| planned.open(LogOptions::default(), NOW_MS).unwrap().0;
         planned.into_iter().map(open).collect::<Vec<Log>>()
     });
 }

@@ -12,12 +12,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
 
-use klamm::cli::output::Output;
-use klamm::cli::verify::Pass;
-use klamm::record::{BatchBuilder, Compression};
-use klamm::storage::disk::{Access, Disk, DiskFile};
-use klamm::storage::{AppendOrigin, Log, LogHome, LogOptions, RealDisk};
-use klamm::types::{LeaderEpoch, TopicName, TopicPartition};
+use klamm_cli::output::Output;
+use klamm_cli::verify::Pass;
+use klamm_record::{BatchBuilder, Compression};
+use klamm_storage::disk::{Access, Disk, DiskFile};
+use klamm_storage::{AppendOrigin, Log, LogHome, LogOptions, RealDisk};
+use klamm_types::{LeaderEpoch, TopicName, TopicPartition};
 
 const NOW_MS: i64 = 1_700_000_000_000;
 const BYTES: u64 = 768 << 20;

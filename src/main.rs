@@ -3,5 +3,5 @@
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    klamm::cli::run(std::env::args_os())
+    klamm_cli::run(std::env::args_os())
 }

@@ -10,7 +10,7 @@ use klamm_cli::dump_segment::dump_all;
 use klamm_cli::output::Output;
 use klamm_cli::verify::{Pass, repair};
 use klamm_storage::Disk;
-use klamm_storage::hostile::HostileDisk;
+use klamm_test_support::hostile_disk::HostileDisk;
 use klamm_storage::reader::{DirectoryReader, LogReader};
 use klamm_types::Offset;
 use libfuzzer_sys::fuzz_target;

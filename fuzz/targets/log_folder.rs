@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use klamm_record::{BatchRef, FRAME_SIZE};
-use klamm_storage::hostile::HostileDisk;
+use klamm_test_support::hostile_disk::HostileDisk;
 use klamm_storage::reader::FolderKind;
 use klamm_storage::verify::{LogCheck, Tools};
 use klamm_storage::{Disk, Log, LogHome, LogOptions, OpenHints};

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use klamm_controller::{Claimant, Controller};
 use klamm_storage::Disk;
-use klamm_storage::hostile::HostileDisk;
+use klamm_test_support::hostile_disk::HostileDisk;
 use klamm_types::Uuid;
 use libfuzzer_sys::fuzz_target;
 

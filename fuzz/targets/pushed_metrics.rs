@@ -6,7 +6,6 @@
 #[allow(dead_code, reason = "the broker reads more of a sample")]
 mod otlp;
 
-use klamm_observe as observe;
 use klamm_observe::exposition::Exposition;
 use libfuzzer_sys::fuzz_target;
 

@@ -8,16 +8,16 @@ use std::time::Duration;
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::parser::ValueSource;
 use clap::{Arg, Command};
+use klamm_client::{Backoff, Bootstrap, ClientConfig, ClientOptions, Cluster};
+use klamm_config::properties;
+use klamm_observe::printable;
+use klamm_types::parse_duration;
 
-use crate::client::{Backoff, Bootstrap, ClientConfig, ClientOptions, Cluster};
-use crate::config::properties;
 use crate::directory::require_log_directory;
 use crate::embedded::Embedded;
 use crate::exit::{Exit, bad_file, block_on, usage};
-use crate::observe::printable;
 use crate::output::Output;
 use crate::saved;
-use crate::types::parse_duration;
 
 /// Where a command that neither flag nor environment points anywhere connects to.
 const DEFAULT_BOOTSTRAP: &str = "localhost:9092";

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::client::{BrokerError, ClientError, Cluster, ConnectionError, Topics};
-use crate::protocol::messages::describe_cluster_request::DescribeClusterRequest;
-use crate::protocol::messages::describe_cluster_response::DescribeClusterResponse;
+use klamm_client::{BrokerError, ClientError, Cluster, ConnectionError, Topics};
+use klamm_protocol::messages::describe_cluster_request::DescribeClusterRequest;
+use klamm_protocol::messages::describe_cluster_response::DescribeClusterResponse;
 
 /// A broker that is registered.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -71,9 +71,10 @@ async fn ask(cluster: &Cluster) -> Result<DescribeClusterResponse, ClientError> 
 
 #[cfg(test)]
 mod tests {
+    use klamm_client::{Bootstrap, ClientOptions};
+    use klamm_test_support::mock_broker::{Reply, kafka_2_4};
+
     use super::*;
-    use crate::client::{Bootstrap, ClientOptions};
-    use crate::scripted::{Reply, kafka_2_4};
 
     #[tokio::test]
     async fn clusters_without_describe_cluster_have_their_brokers_in_the_metadata() {

@@ -6,12 +6,11 @@
 use std::collections::VecDeque;
 use std::ffi::{OsStr, OsString};
 
+use Ours::{Always, Behind, Flag, Instead, Last, Named, Place, Says, Sub};
 use clap::error::ErrorKind;
 use clap::{Arg, Args as _, Command};
 
 use crate::args::Connection;
-
-use Ours::{Always, Behind, Flag, Instead, Last, Named, Place, Says, Sub};
 
 /// What a word of another tool is here.
 #[derive(Debug, Clone, Copy)]

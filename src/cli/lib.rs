@@ -7,21 +7,6 @@
 //!
 //! `man/` and `completions/` are made from this tree; `tests/it/manual.rs` fails when they are stale.
 
-use klamm_client as client;
-use klamm_config as config;
-use klamm_coordinator as coordinator;
-use klamm_metadata as metadata;
-use klamm_net as net;
-use klamm_observe as observe;
-use klamm_protocol as protocol;
-use klamm_query as query;
-use klamm_record as record;
-use klamm_schemas as schema;
-use klamm_security as security;
-use klamm_server as server;
-use klamm_storage as storage;
-use klamm_types as types;
-
 pub mod acls;
 pub mod args;
 pub mod audit;
@@ -53,10 +38,6 @@ pub mod registry;
 mod runtime;
 pub mod saved;
 pub mod schemas;
-#[cfg(test)]
-#[path = "../net/outgoing/fake.rs"]
-#[allow(dead_code, reason = "not every crate scripts all that it can answer")]
-mod scripted;
 mod scripts;
 pub mod serve;
 pub mod top;
@@ -71,9 +52,9 @@ use std::process::ExitCode;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
+use klamm_observe::printable;
 
 use crate::exit::{BadFile, Exit, StdoutClosed, Usage};
-use crate::observe::printable;
 use crate::output::Output;
 
 /// Apache Kafka's core as one Unix program.
@@ -217,7 +198,7 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     if let Err(error) = output.flush_all() {
         outcome = outcome.and(Err(error.into()));
     }
-    observe::report_suppressed_lines();
+    klamm_observe::report_suppressed_lines();
     match outcome {
         Ok(exit) => directory::with_findings(exit).into(),
         Err(error) => judge(&error, &matches, &mut output),

@@ -9,9 +9,9 @@ use clap::builder::Resettable;
 use clap_complete::Shell;
 use clap_mangen::Man;
 use clap_mangen::roff::{Roff, bold, roman};
+use klamm_config::{ConfigKey, Fallback, Scope, Update, table};
 
 use crate::command;
-use crate::config::{ConfigKey, Fallback, Scope, Update, table};
 use crate::exit::{Exit, usage};
 use crate::output::Output;
 

@@ -4,21 +4,21 @@ use std::collections::BTreeMap;
 
 use anyhow::{anyhow, bail};
 use clap::Subcommand;
+use klamm_client::{BrokerError, ClientError, Cluster};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::delete_records_request::{
+    DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
+};
+use klamm_protocol::messages::delete_records_response::DeleteRecordsPartitionResult;
+use klamm_types::{BrokerId, Clock, Offset, SystemClock, TopicPartition, UnitError, parse_time};
 use serde_json::json;
 
 use crate::args::{Connection, Target};
-use crate::client::{BrokerError, ClientError, Cluster};
 use crate::directory::Directory;
 use crate::exit::{Exit, block_on};
 use crate::output::{Output, Table};
 use crate::partitions::{Partitions, expand, expand_in_cluster};
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::delete_records_request::{
-    DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
-};
-use crate::protocol::messages::delete_records_response::DeleteRecordsPartitionResult;
 use crate::queries::{self, EARLIEST, FoundOffset, LATEST, MAX_TIMESTAMP, trouble_with};
-use crate::types::{BrokerId, Clock, Offset, SystemClock, TopicPartition, UnitError, parse_time};
 
 /// `DeleteRecords` up to the high watermark.
 const TO_HIGH_WATERMARK: i64 = -1;

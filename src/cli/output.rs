@@ -14,12 +14,12 @@ use std::sync::LazyLock;
 
 use anstyle::{AnsiColor, Style};
 use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
+use klamm_observe::{acts, printable};
 use rustix::event::{PollFd, PollFlags, Timespec};
 use serde::Serialize;
 use tokio::sync::watch;
 
 use crate::exit::StdoutClosed;
-use crate::observe::{acts, printable};
 
 const BUFFER_BYTES: usize = 64 << 10;
 const NO_WAIT: Timespec = Timespec { tv_sec: 0, tv_nsec: 0 };

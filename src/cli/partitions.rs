@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
+use klamm_client::{Cluster, Topics};
+use klamm_protocol::ErrorCode;
+use klamm_types::{TopicName, TopicPartition};
+
 use crate::acls::denial::no_right;
-use crate::client::{Cluster, Topics};
 use crate::output::Output;
-use crate::protocol::ErrorCode;
-use crate::types::{TopicName, TopicPartition};
 
 /// `orders` (all of its partitions), `orders:0`, `orders:0,2-4`.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -4,19 +4,18 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use tokio::task::JoinSet;
-
-use crate::client::{BrokerError, ClientError, Cluster, Lane};
-use crate::protocol::messages::describe_configs_request::{DescribeConfigsRequest, DescribeConfigsResource};
-use crate::protocol::messages::describe_configs_response::DescribeConfigsResult;
-use crate::protocol::messages::describe_log_dirs_request::{DescribableLogDirTopic, DescribeLogDirsRequest};
-use crate::protocol::messages::describe_log_dirs_response::DescribeLogDirsResult;
-use crate::protocol::messages::list_offsets_request::{
+use klamm_client::{BrokerError, ClientError, Cluster, Lane};
+use klamm_protocol::messages::describe_configs_request::{DescribeConfigsRequest, DescribeConfigsResource};
+use klamm_protocol::messages::describe_configs_response::DescribeConfigsResult;
+use klamm_protocol::messages::describe_log_dirs_request::{DescribableLogDirTopic, DescribeLogDirsRequest};
+use klamm_protocol::messages::describe_log_dirs_response::DescribeLogDirsResult;
+use klamm_protocol::messages::list_offsets_request::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
-use crate::protocol::messages::list_offsets_response::ListOffsetsResponse;
-use crate::protocol::{ErrorCode, Str};
-use crate::types::{BrokerId, LeaderEpoch, Offset, TopicPartition};
+use klamm_protocol::messages::list_offsets_response::ListOffsetsResponse;
+use klamm_protocol::{ErrorCode, Str};
+use klamm_types::{BrokerId, LeaderEpoch, Offset, TopicPartition};
+use tokio::task::JoinSet;
 
 /// `ListOffsets`: the high watermark (or the last stable offset, for read_committed).
 pub const LATEST: i64 = -1;
@@ -43,7 +42,7 @@ pub struct FoundOffset {
 pub type Offsets = BTreeMap<TopicPartition, Result<FoundOffset, ClientError>>;
 
 /// Looks up `timestamp` (a time, or one of the constants above) in each partition, at its leader. One that has none is
-/// waited for as long as [`crate::client::ClientOptions::timeout_after`] says.
+/// waited for as long as [`klamm_client::ClientOptions::timeout_after`] says.
 pub async fn offsets_at(
     cluster: &Cluster,
     partitions: &[TopicPartition],
@@ -284,7 +283,7 @@ fn log_dir(broker: BrokerId, result: &DescribeLogDirsResult) -> LogDir {
     };
     let replicas = result.topics.iter().flat_map(|topic| {
         topic.partitions.iter().filter_map(|partition| {
-            let name = crate::types::TopicName::new(&topic.name).ok()?;
+            let name = klamm_types::TopicName::new(&topic.name).ok()?;
             Some(ReplicaSize {
                 partition: TopicPartition::new(name, partition.partition_index),
                 size_bytes: partition.partition_size,
@@ -331,11 +330,12 @@ pub async fn configs(
 
 #[cfg(test)]
 mod tests {
+    use klamm_client::{Bootstrap, ClientOptions};
+    use klamm_protocol::messages::describe_configs_response::DescribeConfigsResponse;
+    use klamm_test_support::mock_broker::{Asked, kafka_2_4};
+    use klamm_types::TopicName;
+
     use super::*;
-    use crate::client::{Bootstrap, ClientOptions};
-    use crate::protocol::messages::describe_configs_response::DescribeConfigsResponse;
-    use crate::scripted::{Asked, kafka_2_4};
-    use crate::types::TopicName;
 
     #[tokio::test]
     async fn an_older_cluster_is_asked_nothing_that_it_would_take_for_something_else() {

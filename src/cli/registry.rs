@@ -4,15 +4,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::Context as _;
+use klamm_client::{ClientConfig, Cluster};
+use klamm_config::{ClientAuth, KeyStore, ListenerTls, Source, TlsSettings};
+use klamm_net::tls::TlsServer;
 use klamm_registry::{GROUP, RegistryOptions, RunningRegistry, TOPIC};
 use tokio::net::TcpListener;
 
 use crate::args::{Connection, Target};
-use crate::client::{ClientConfig, Cluster};
-use crate::config::{ClientAuth, KeyStore, ListenerTls, Source, TlsSettings};
 use crate::exit::{Exit, Signals, usage};
-use crate::net::tls::TlsServer;
-use crate::observe;
 use crate::output::Output;
 
 /// Keep schemas of records: a registry that Confluent's clients know
@@ -61,7 +60,7 @@ pub struct Args {
 /// # Errors
 /// Where no broker answers, the address cannot be listened at, or the topic cannot be used.
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
-    observe::log_to_stderr("info");
+    klamm_observe::log_to_stderr("info");
     let tls = args.certificate.as_ref().map(|file| tls(file, args.key.as_ref())).transpose()?;
     if args.login && matches!(args.connection.target()?, Target::Dir(_)) {
         return Err(usage(

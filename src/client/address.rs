@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use crate::net::outgoing::{Address, Dial, InvalidAddress};
+use klamm_net::outgoing::{Address, Dial, InvalidAddress};
 
 /// Where a client begins.
 #[derive(Clone)]

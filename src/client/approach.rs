@@ -8,14 +8,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_config::{ServerCheck, TlsSettings};
+use klamm_net::outgoing::{Address, Connection, ConnectionError, ConnectionOptions, Login};
+use klamm_net::tls::TlsClient;
+use klamm_protocol::messages::metadata_request::MetadataRequest;
+use klamm_protocol::messages::sasl_handshake_request::SaslHandshakeRequest;
+use klamm_protocol::{ApiKey, ErrorCode};
 use tokio::net::{TcpStream, UnixStream};
 use tokio::task::JoinSet;
-
-use crate::net::outgoing::{Address, Connection, ConnectionError, ConnectionOptions, Login};
-use crate::net::tls::TlsClient;
-use crate::protocol::messages::metadata_request::MetadataRequest;
-use crate::protocol::messages::sasl_handshake_request::SaslHandshakeRequest;
-use crate::protocol::{ApiKey, ErrorCode};
 
 use super::metadata::{ClusterMetadata, Topics};
 use super::options::ClientOptions;

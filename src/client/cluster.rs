@@ -8,12 +8,11 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_net::outgoing::{Address, Connection, ConnectionError, Target};
+use klamm_protocol::messages::sasl_handshake_request::SaslHandshakeRequest;
+use klamm_protocol::{ApiKey, ErrorCode, Request};
+use klamm_types::{Boxed, BrokerId, Clock, LeaderEpoch, TopicPartition};
 use parking_lot::Mutex;
-
-use crate::net::outgoing::{Address, Connection, ConnectionError, Target};
-use crate::protocol::messages::sasl_handshake_request::SaslHandshakeRequest;
-use crate::protocol::{ApiKey, ErrorCode, Request};
-use crate::types::{Boxed, BrokerId, Clock, LeaderEpoch, TopicPartition};
 
 use super::address::Bootstrap;
 use super::error::{BrokerError, ClientError};
@@ -529,12 +528,13 @@ fn is_answered_at_once(key: ApiKey) -> bool {
 mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
 
+    use klamm_protocol::ApiKey;
+    use klamm_protocol::messages::metadata_response::{MetadataResponse, MetadataResponseBroker};
+    use klamm_protocol::messages::produce_request::ProduceRequest;
+    use klamm_test_support::mock_broker::listen;
+
     use super::super::fake::{Fake, Reply};
     use super::*;
-    use crate::protocol::ApiKey;
-    use crate::protocol::messages::metadata_response::{MetadataResponse, MetadataResponseBroker};
-    use crate::protocol::messages::produce_request::ProduceRequest;
-    use crate::scripted::listen;
 
     #[tokio::test]
     async fn a_broker_that_hangs_up_fails_what_waits_and_is_called_anew() {

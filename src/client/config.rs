@@ -6,9 +6,8 @@
 use std::time::Duration;
 
 use klamm_config::properties::shortened;
+use klamm_record::{Codec, Compression};
 use thiserror::Error;
-
-use crate::record::{Codec, Compression};
 
 use super::login::{LOGIN, LoginOptions};
 use super::membership::Assignor;

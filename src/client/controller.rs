@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::protocol::messages::{
+use klamm_protocol::messages::{
     add_raft_voter_response::AddRaftVoterResponse, alter_client_quotas_response::AlterClientQuotasResponse,
     alter_partition_reassignments_response::AlterPartitionReassignmentsResponse,
     alter_user_scram_credentials_response::AlterUserScramCredentialsResponse,
@@ -14,7 +14,7 @@ use crate::protocol::messages::{
     remove_raft_voter_response::RemoveRaftVoterResponse,
     unregister_broker_response::UnregisterBrokerResponse, update_features_response::UpdateFeaturesResponse,
 };
-use crate::protocol::{ErrorCode, Request};
+use klamm_protocol::{ErrorCode, Request};
 
 use super::cluster::{Cluster, Lane};
 use super::error::{BrokerError, ClientError};
@@ -113,13 +113,14 @@ mod tests {
     use std::sync::Arc;
     use std::sync::atomic::AtomicUsize;
 
+    use klamm_protocol::ApiKey;
+    use klamm_protocol::messages::create_topics_request::CreateTopicsRequest;
+    use klamm_protocol::messages::create_topics_response::CreatableTopicResult;
+    use klamm_protocol::messages::metadata_response::{MetadataResponse, MetadataResponseBroker};
+
     use super::super::fake::{Asked, Fake, Reply};
     use super::super::{ClientOptions, Cluster};
     use super::*;
-    use crate::protocol::ApiKey;
-    use crate::protocol::messages::create_topics_request::CreateTopicsRequest;
-    use crate::protocol::messages::create_topics_response::CreatableTopicResult;
-    use crate::protocol::messages::metadata_response::{MetadataResponse, MetadataResponseBroker};
 
     /// The first question is not answered, the second one by a broker that is no longer the controller, and the metadata
     /// names a controller that is gone; then all is well.

@@ -3,12 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_net::outgoing::{Connection, ConnectionError, Pending};
+use klamm_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
+use klamm_protocol::{ErrorCode, Request, Str};
+use klamm_types::BrokerId;
 use parking_lot::Mutex;
-
-use crate::net::outgoing::{Connection, ConnectionError, Pending};
-use crate::protocol::messages::find_coordinator_request::FindCoordinatorRequest;
-use crate::protocol::{ErrorCode, Request, Str};
-use crate::types::BrokerId;
 
 use super::address::Bootstrap;
 use super::cluster::{Cluster, Lane};
@@ -210,16 +209,17 @@ impl Coordinator {
 mod tests {
     use std::sync::atomic::{AtomicI32, Ordering};
 
+    use klamm_protocol::ApiKey;
+    use klamm_protocol::messages::end_txn_request::EndTxnRequest;
+    use klamm_protocol::messages::end_txn_response::EndTxnResponse;
+    use klamm_protocol::messages::find_coordinator_response::{
+        Coordinator as Found, FindCoordinatorResponse,
+    };
+    use klamm_protocol::messages::metadata_response::{MetadataResponse, MetadataResponseBroker};
+
     use super::super::fake::Fake;
     use super::super::options::ClientOptions;
     use super::*;
-    use crate::protocol::ApiKey;
-    use crate::protocol::messages::end_txn_request::EndTxnRequest;
-    use crate::protocol::messages::end_txn_response::EndTxnResponse;
-    use crate::protocol::messages::find_coordinator_response::{
-        Coordinator as Found, FindCoordinatorResponse,
-    };
-    use crate::protocol::messages::metadata_response::{MetadataResponse, MetadataResponseBroker};
 
     #[tokio::test]
     async fn a_coordinator_that_the_cluster_has_lost_is_looked_for_again() {

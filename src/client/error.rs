@@ -3,11 +3,10 @@
 use std::fmt;
 use std::time::Duration;
 
+use klamm_net::outgoing::ConnectionError;
+use klamm_protocol::ErrorCode;
+use klamm_types::{BrokerId, print_duration};
 use thiserror::Error;
-
-use crate::net::outgoing::ConnectionError;
-use crate::protocol::ErrorCode;
-use crate::types::{BrokerId, print_duration};
 
 /// Why a call to a cluster failed. Cheap to clone: one broken connection fails every call on it.
 #[derive(Debug, Clone, Error)]

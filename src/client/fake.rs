@@ -1,8 +1,7 @@
 //! A broker for tests that answers from a script, in this process.
 
-pub(super) use crate::scripted::{Asked, Reply};
-
-use crate::scripted;
+use klamm_test_support::mock_broker;
+pub(super) use klamm_test_support::mock_broker::{Asked, Reply};
 
 use super::address::Bootstrap;
 
@@ -11,6 +10,6 @@ pub(super) struct Fake;
 
 impl Fake {
     pub(super) fn bootstrap(script: impl Fn(Asked) -> Reply + Send + Sync + 'static) -> Bootstrap {
-        Bootstrap::Dial(scripted::Fake::dialled(script))
+        Bootstrap::Dial(mock_broker::Fake::dialled(script))
     }
 }

@@ -12,11 +12,6 @@
 //! The client promises: a call ends (every wait has a deadline), an answer is never taken for another
 //! request's, and what a broker claims about sizes is not believed before the bytes are there.
 
-use klamm_net as net;
-use klamm_protocol as protocol;
-use klamm_record as record;
-use klamm_types as types;
-
 mod address;
 mod approach;
 mod cluster;
@@ -35,10 +30,6 @@ mod options;
 mod partitioner;
 mod producer;
 mod properties;
-#[cfg(test)]
-#[path = "../net/outgoing/fake.rs"]
-#[allow(dead_code, reason = "not every crate scripts all that it can answer")]
-mod scripted;
 mod security;
 mod share;
 mod topic_changes;
@@ -55,6 +46,12 @@ pub use consumer::{Assignment, ConsumeError, Consumer, Fetched, Pulled, Reading,
 pub use controller::Decision;
 pub use coordinator::Coordinator;
 pub use error::{BrokerError, ClientError};
+pub use klamm_net::http::{Answered, HttpError, Question, Url};
+pub use klamm_net::outgoing::{
+    Address, ApiVersions, Connection, ConnectionError, Dial, Dialed, Entered, Entry, InvalidAddress, Login,
+    Pending, Written,
+};
+pub use klamm_net::tls::{BlockingTlsStream, TlsClient};
 pub use lag::{Position, Unread};
 pub use membership::{
     Assignor, Committed, CommittedOffsets, Coordinated, CoordinatedGroup, Group, Identity, Membership,
@@ -71,10 +68,3 @@ pub use share::{
     Acknowledge, AcquireMode, Acquired, ShareConsumer, ShareEvent, ShareOffset, ShareOffsets, Span,
 };
 pub use topic_changes::TopicChange;
-
-pub use crate::net::http::{Answered, HttpError, Question, Url};
-pub use crate::net::outgoing::{
-    Address, ApiVersions, Connection, ConnectionError, Dial, Dialed, Entered, Entry, InvalidAddress, Login,
-    Pending, Written,
-};
-pub use crate::net::tls::{BlockingTlsStream, TlsClient};

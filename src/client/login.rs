@@ -4,15 +4,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use Property::{Nothing, Sets};
+use klamm_net::outgoing::Login;
 use klamm_security::client::Proof;
 use klamm_security::jaas::{self, Entry, Module};
 use klamm_security::{Mechanism, Secret, plain};
 
 use super::config::{ClientConfig, ConfigError};
 use super::properties::{Property, boolean};
-
-use crate::net::outgoing::Login;
-use Property::{Nothing, Sets};
 
 const KERBEROS: &str = "klamm does not support Kerberos (GSSAPI)";
 const TOKENS_COME_FROM_ELSEWHERE: &str = "klamm reads tokens from a file, and renews none itself";
@@ -226,9 +225,9 @@ impl LoginOptions {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use klamm_security::scram::Hash;
 
+    use super::*;
     use crate::config::ClientConfig;
 
     fn with(properties: &[(&str, &str)]) -> Result<Option<Login>, String> {

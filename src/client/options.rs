@@ -4,10 +4,10 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::net::outgoing::{ConnectionOptions, Login};
-use crate::net::tls::TlsClient;
-use crate::protocol::ErrorCode;
-use crate::types::{Clock, SystemClock};
+use klamm_net::outgoing::{ConnectionOptions, Login};
+use klamm_net::tls::TlsClient;
+use klamm_protocol::ErrorCode;
+use klamm_types::{Clock, SystemClock};
 
 use super::error::ClientError;
 

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use crate::record::Codec;
+use klamm_record::Codec;
 
 use super::config::{Acks, ClientConfig, GroupProtocol, IsolationLevel, OffsetReset};
 use super::membership::Assignor;

@@ -6,11 +6,11 @@ use std::fmt;
 use std::sync::Arc;
 
 use klamm_config::{KeyStore, Password, SecurityProtocol, ServerCheck, Source, TlsSettings};
+use klamm_net::tls::TlsClient;
 
 use super::config::{ClientConfig, ConfigError};
 use super::properties::Property::{self, Nothing, Refused, Sets};
 use super::properties::boolean;
-use crate::net::tls::TlsClient;
 
 const OWN_TLS: &str = "klamm has TLS of its own";
 

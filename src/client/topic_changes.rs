@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
-use crate::protocol::messages::create_partitions_request::CreatePartitionsRequest;
-use crate::protocol::messages::create_topics_request::CreateTopicsRequest;
-use crate::protocol::messages::delete_topics_request::DeleteTopicsRequest;
-use crate::protocol::{ErrorCode, Request, Str};
-use crate::types::duration_of_ms;
+use klamm_protocol::messages::create_partitions_request::CreatePartitionsRequest;
+use klamm_protocol::messages::create_topics_request::CreateTopicsRequest;
+use klamm_protocol::messages::delete_topics_request::DeleteTopicsRequest;
+use klamm_protocol::{ErrorCode, Request, Str};
+use klamm_types::duration_of_ms;
 
 use super::cluster::Cluster;
 use super::controller::Decision;
@@ -102,15 +102,15 @@ impl Cluster {
 mod tests {
     use std::sync::Arc;
 
+    use klamm_protocol::ApiKey;
+    use klamm_protocol::messages::create_topics_request::CreatableTopic;
+    use klamm_protocol::messages::create_topics_response::{CreatableTopicResult, CreateTopicsResponse};
+    use klamm_protocol::messages::metadata_response::{MetadataResponse, MetadataResponseBroker};
     use parking_lot::Mutex;
 
     use super::super::ClientOptions;
     use super::super::fake::{Asked, Fake};
     use super::*;
-    use crate::protocol::ApiKey;
-    use crate::protocol::messages::create_topics_request::CreatableTopic;
-    use crate::protocol::messages::create_topics_response::{CreatableTopicResult, CreateTopicsResponse};
-    use crate::protocol::messages::metadata_response::{MetadataResponse, MetadataResponseBroker};
 
     /// Takes the first topic of each request and puts off the others for `throttle_time_ms`.
     async fn create(throttle_time_ms: i32) -> (Vec<(String, i16)>, Vec<usize>) {

@@ -4,8 +4,6 @@
 //! [`table::KEYS`] has a row for every key; [`BrokerConfig`] and [`TopicConfig`] are the typed views that
 //! the rest of the program reads. Adding a key is adding a row, and a field where it acts.
 
-use klamm_types as types;
-
 mod adopted;
 mod authorizer;
 mod bounded;

@@ -1,6 +1,6 @@
 //! What the broker's keys say about quotas: over which time each rate is measured.
 
-use crate::types::RateWindow;
+use klamm_types::RateWindow;
 
 use super::error::ConfigError;
 use super::layers::BrokerLayers;

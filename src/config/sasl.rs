@@ -4,12 +4,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use klamm_types::duration_of_ms;
+
 use super::error::ConfigError;
 use super::key::Value;
 use super::layers::{BrokerLayers, key};
 use super::listeners::SecurityProtocol;
 use super::password::Password;
-use crate::types::duration_of_ms;
 
 /// The key that says how brokers log in to each other.
 pub const INTER_BROKER_MECHANISM: &str = "sasl.mechanism.inter.broker.protocol";

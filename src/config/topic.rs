@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use thiserror::Error;
+
 use super::broker::BrokerConfig;
 use super::error::ConfigError;
 use super::key::{Scope, Value};
@@ -10,8 +12,6 @@ use super::nearest::suggest;
 use super::share::{DEAD_LETTERS_ENABLE, DELAY_ENABLE};
 use super::table;
 use super::throttled::ThrottledReplicas;
-
-use thiserror::Error;
 
 /// What happens to old segments. Neither: they are kept for ever.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::types::{ByteSize, parse_duration};
+use klamm_types::{ByteSize, parse_duration};
 
 /// The last word of a key that holds a duration, and the unit that it stands for.
 const TIME_UNITS: [(&str, Duration); 6] = [

@@ -3,19 +3,19 @@
 
 use std::collections::{BTreeSet, HashSet};
 
-use crate::metadata::{Acls, METADATA_VERSION, MetadataRecord};
-use crate::protocol::messages::access_control_entry_record::AccessControlEntryRecord;
-use crate::protocol::messages::create_acls_request::{AclCreation, CreateAclsRequest};
-use crate::protocol::messages::create_acls_response::{AclCreationResult, CreateAclsResponse};
-use crate::protocol::messages::delete_acls_request::{DeleteAclsFilter, DeleteAclsRequest};
-use crate::protocol::messages::delete_acls_response::{
+use klamm_metadata::{Acls, METADATA_VERSION, MetadataRecord};
+use klamm_protocol::messages::access_control_entry_record::AccessControlEntryRecord;
+use klamm_protocol::messages::create_acls_request::{AclCreation, CreateAclsRequest};
+use klamm_protocol::messages::create_acls_response::{AclCreationResult, CreateAclsResponse};
+use klamm_protocol::messages::delete_acls_request::{DeleteAclsFilter, DeleteAclsRequest};
+use klamm_protocol::messages::delete_acls_response::{
     DeleteAclsFilterResult, DeleteAclsMatchingAcl, DeleteAclsResponse,
 };
-use crate::protocol::messages::remove_access_control_entry_record::RemoveAccessControlEntryRecord;
-use crate::protocol::{ErrorCode, Str};
-use crate::security::rights::acl::{CLUSTER_NAME, PatternType, Permission};
-use crate::security::rights::{Acl, AclFilter, Operation, ResourceType, check_range};
-use crate::types::Uuid;
+use klamm_protocol::messages::remove_access_control_entry_record::RemoveAccessControlEntryRecord;
+use klamm_protocol::{ErrorCode, Str};
+use klamm_security::rights::acl::{CLUSTER_NAME, PatternType, Permission};
+use klamm_security::rights::{Acl, AclFilter, Operation, ResourceType, check_range};
+use klamm_types::Uuid;
 
 use super::decision::{Answer, Context, Decision, Refusal, check_text};
 

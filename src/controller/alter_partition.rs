@@ -4,10 +4,10 @@
 //! it is now. Nobody gets into the ISR who is fenced, on its way down, or of another life than the leader saw it
 //! in (KIP-903): its log may not be the one that the leader sent records to.
 
-use crate::metadata::{LeaderRecoveryState, MetadataRecord, PartitionRegistration, Topic};
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::alter_partition_request::{AlterPartitionRequest, BrokerState, PartitionData};
-use crate::protocol::messages::alter_partition_response::{
+use klamm_metadata::{LeaderRecoveryState, MetadataRecord, PartitionRegistration, Topic};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::alter_partition_request::{AlterPartitionRequest, BrokerState, PartitionData};
+use klamm_protocol::messages::alter_partition_response::{
     AlterPartitionResponse, PartitionData as PartitionAnswer, TopicData as TopicAnswer,
 };
 

@@ -4,8 +4,7 @@ use std::any::Any;
 use std::sync::Arc;
 
 use bytes::Bytes;
-
-use crate::protocol::{AnyMessage, ApiKey, DecodeError, Request};
+use klamm_protocol::{AnyMessage, ApiKey, DecodeError, Request};
 
 use super::decision::{Answer, Context, Decision, Refusal};
 use super::envelope::unseal;

@@ -1,19 +1,19 @@
 //! This node in the metadata: what it registers as, and what its return does to the partitions it holds.
 
-use crate::config::BrokerConfig;
-use crate::metadata::{BrokerEndpoint, Image, MetadataRecord, PartitionRegistration};
-use crate::protocol::Str;
-use crate::protocol::messages::broker_registration_change_record::BrokerRegistrationChangeRecord;
-use crate::protocol::messages::config_record::ConfigRecord;
-use crate::protocol::messages::feature_level_record::FeatureLevelRecord;
-use crate::protocol::messages::partition_change_record::PartitionChangeRecord;
-use crate::protocol::messages::register_broker_record::{
+use klamm_config::BrokerConfig;
+use klamm_metadata::{BrokerEndpoint, Image, MetadataRecord, PartitionRegistration};
+use klamm_protocol::Str;
+use klamm_protocol::messages::broker_registration_change_record::BrokerRegistrationChangeRecord;
+use klamm_protocol::messages::config_record::ConfigRecord;
+use klamm_protocol::messages::feature_level_record::FeatureLevelRecord;
+use klamm_protocol::messages::partition_change_record::PartitionChangeRecord;
+use klamm_protocol::messages::register_broker_record::{
     BrokerEndpoint as BrokerEndpointRecord, BrokerFeature, RegisterBrokerRecord,
 };
-use crate::protocol::messages::register_controller_record::{
+use klamm_protocol::messages::register_controller_record::{
     ControllerEndpoint, ControllerFeature, RegisterControllerRecord,
 };
-use crate::types::Uuid;
+use klamm_types::Uuid;
 
 use super::log_dirs::{is_online, stop_leading};
 
@@ -53,7 +53,7 @@ pub(super) fn feature_records() -> impl Iterator<Item = MetadataRecord> {
 /// With eligible leader replicas, the least in-sync replicas are set for the whole cluster from the start.
 pub(super) fn min_isr_record(min_insync_replicas: i32) -> MetadataRecord {
     MetadataRecord::from(ConfigRecord {
-        resource_type: crate::metadata::ConfigResourceType::Broker.id(),
+        resource_type: klamm_metadata::ConfigResourceType::Broker.id(),
         resource_name: Str::empty(),
         name: "min.insync.replicas".into(),
         value: Some(min_insync_replicas.to_string().into()),

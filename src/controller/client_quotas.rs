@@ -3,15 +3,15 @@
 
 use std::collections::BTreeSet;
 
-use crate::metadata::{MetadataRecord, QuotaEntity};
-use crate::protocol::messages::alter_client_quotas_request::{
+use klamm_metadata::{MetadataRecord, QuotaEntity};
+use klamm_protocol::messages::alter_client_quotas_request::{
     AlterClientQuotasRequest, EntityData, EntryData, OpData,
 };
-use crate::protocol::messages::alter_client_quotas_response::{self, AlterClientQuotasResponse};
-use crate::protocol::messages::client_quota_record::{self, ClientQuotaRecord};
-use crate::protocol::{ErrorCode, Str};
-use crate::security::quotas::Quota;
-use crate::security::rights::Operation;
+use klamm_protocol::messages::alter_client_quotas_response::{self, AlterClientQuotasResponse};
+use klamm_protocol::messages::client_quota_record::{self, ClientQuotaRecord};
+use klamm_protocol::{ErrorCode, Str};
+use klamm_security::quotas::Quota;
+use klamm_security::rights::Operation;
 
 use super::decision::{Answer, Context, Decision, Refusal, SETTINGS_BYTES_MAX, check_text};
 

@@ -3,18 +3,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::config::{
+use klamm_config::{
     BrokerConfig, ConfigKey, Effect, Kind, Scope, TopicConfig, Update, Value, broker_key, suggest, table,
 };
-use crate::metadata::{ConfigResource, ConfigResourceType, MetadataRecord, MetricsSubscription};
-use crate::protocol::messages::alter_configs_request::{self, AlterConfigsRequest};
-use crate::protocol::messages::alter_configs_response::{self, AlterConfigsResponse};
-use crate::protocol::messages::clear_elr_record::ClearElrRecord;
-use crate::protocol::messages::config_record::ConfigRecord;
-use crate::protocol::messages::incremental_alter_configs_request::{self, IncrementalAlterConfigsRequest};
-use crate::protocol::messages::incremental_alter_configs_response::{self, IncrementalAlterConfigsResponse};
-use crate::protocol::{ErrorCode, Str};
-use crate::security::rights::Operation::AlterConfigs;
+use klamm_metadata::{ConfigResource, ConfigResourceType, MetadataRecord, MetricsSubscription};
+use klamm_protocol::messages::alter_configs_request::{self, AlterConfigsRequest};
+use klamm_protocol::messages::alter_configs_response::{self, AlterConfigsResponse};
+use klamm_protocol::messages::clear_elr_record::ClearElrRecord;
+use klamm_protocol::messages::config_record::ConfigRecord;
+use klamm_protocol::messages::incremental_alter_configs_request::{self, IncrementalAlterConfigsRequest};
+use klamm_protocol::messages::incremental_alter_configs_response::{self, IncrementalAlterConfigsResponse};
+use klamm_protocol::{ErrorCode, Str};
+use klamm_security::rights::Operation::AlterConfigs;
 
 use super::decision::{Answer, Context, Decision, Refusal, SETTINGS_BYTES_MAX, check_text};
 

@@ -5,12 +5,12 @@ use std::any::Any;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::config::{BrokerConfig, ConfigError};
-use crate::metadata::rights::{Denied, authorizer_of};
-use crate::metadata::{ApplyError, Image, ImageBuilder, MetadataRecord, Rights};
-use crate::protocol::{ErrorCode, Request, Str};
-use crate::security::rights::Operation;
-use crate::types::Uuid;
+use klamm_config::{BrokerConfig, ConfigError};
+use klamm_metadata::rights::{Denied, authorizer_of};
+use klamm_metadata::{ApplyError, Image, ImageBuilder, MetadataRecord, Rights};
+use klamm_protocol::{ErrorCode, Request, Str};
+use klamm_security::rights::Operation;
+use klamm_types::Uuid;
 
 use super::envelope::Client;
 use super::mutations::Mutations;

@@ -11,12 +11,11 @@ use std::io::IoSlice;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use parking_lot::Mutex;
-
-use crate::storage::disk::{
+use klamm_storage::disk::{
     Access, DirectoryEntry, DiskFile, DiskLock, DiskSpace, DiskStats, FileStat, LockError, Mapped,
 };
-use crate::storage::{Disk, Region};
+use klamm_storage::{Disk, Region};
+use parking_lot::Mutex;
 
 /// See the module.
 #[derive(Debug)]

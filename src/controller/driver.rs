@@ -13,17 +13,16 @@ use std::sync::{Arc, Weak};
 use std::thread::JoinHandle;
 
 use arc_swap::ArcSwap;
+use klamm_config::BrokerConfig;
+use klamm_metadata::record::{LEVEL_CONTROLLER_REGISTRATION, LEVEL_TRANSACTIONS, LEVELS};
+use klamm_metadata::snapshot::SnapshotId;
+use klamm_metadata::{Image, ImageBuilder, METADATA_VERSION, MetadataRecord, Rights};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::begin_transaction_record::BeginTransactionRecord;
+use klamm_protocol::messages::end_transaction_record::EndTransactionRecord;
+use klamm_types::{Clock, Offset, Uuid, duration_of_ms, random};
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
-
-use crate::config::BrokerConfig;
-use crate::metadata::record::{LEVEL_CONTROLLER_REGISTRATION, LEVEL_TRANSACTIONS, LEVELS};
-use crate::metadata::snapshot::SnapshotId;
-use crate::metadata::{Image, ImageBuilder, METADATA_VERSION, MetadataRecord, Rights};
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::begin_transaction_record::BeginTransactionRecord;
-use crate::protocol::messages::end_transaction_record::EndTransactionRecord;
-use crate::types::{Clock, Offset, Uuid, duration_of_ms, random};
 
 use super::brokers::{
     NodeIdentity, elect_after_return, fence, min_isr_record, register_broker, register_controller, unfence,
@@ -516,7 +515,7 @@ impl Start<'_> {
             return Ok(());
         }
         for record in records {
-            let unfit = |error: crate::metadata::ApplyError| ControllerError::Record(error.to_string());
+            let unfit = |error: klamm_metadata::ApplyError| ControllerError::Record(error.to_string());
             self.builder.apply(record.clone()).map_err(unfit)?;
         }
         let level = level_of(self.builder.image());

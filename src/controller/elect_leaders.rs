@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use crate::metadata::{MetadataRecord, Topic};
-use crate::protocol::messages::elect_leaders_request::ElectLeadersRequest;
-use crate::protocol::messages::elect_leaders_response::{
+use klamm_metadata::{MetadataRecord, Topic};
+use klamm_protocol::messages::elect_leaders_request::ElectLeadersRequest;
+use klamm_protocol::messages::elect_leaders_response::{
     ElectLeadersResponse, PartitionResult, ReplicaElectionResult,
 };
-use crate::protocol::{ErrorCode, Str};
+use klamm_protocol::{ErrorCode, Str};
 
 use super::decision::{Answer, Context, Decision, Refusal};
 use super::partition_change::{Election, NO_LEADER, PartitionChange};

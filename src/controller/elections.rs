@@ -1,8 +1,8 @@
 //! What becomes of partitions when a broker leaves, comes back, or turns out to have stopped uncleanly; and
 //! leaderships that go back to the preferred replicas by themselves.
 
-use crate::config::BrokerConfig;
-use crate::metadata::{Image, MetadataRecord, PartitionRegistration, Topic};
+use klamm_config::BrokerConfig;
+use klamm_metadata::{Image, MetadataRecord, PartitionRegistration, Topic};
 
 use super::partition_change::{Election, NO_LEADER, PartitionChange, may_elect_uncleanly};
 

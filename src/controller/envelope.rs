@@ -5,15 +5,14 @@ use core::net::IpAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
-
-use crate::metadata::Origin;
-use crate::protocol::frame::{ResponseHeader, SIZE_PREFIX, encode_any_request, join};
-use crate::protocol::messages::default_principal::DefaultPrincipal;
-use crate::protocol::messages::envelope_request::EnvelopeRequest;
-use crate::protocol::{
+use klamm_metadata::Origin;
+use klamm_protocol::frame::{ResponseHeader, SIZE_PREFIX, encode_any_request, join};
+use klamm_protocol::messages::default_principal::DefaultPrincipal;
+use klamm_protocol::messages::envelope_request::EnvelopeRequest;
+use klamm_protocol::{
     AnyMessage, ApiKey, DecodeError, Decoder, EncodeError, ErrorCode, Message, Request, Str, encode_to_bytes,
 };
-use crate::security::Principal;
+use klamm_security::Principal;
 
 /// The version of a principal stands before it.
 const VERSION_BYTES: usize = 2;
@@ -103,9 +102,10 @@ fn read_principal(bytes: &Bytes) -> Option<Principal> {
 
 #[cfg(test)]
 mod tests {
+    use klamm_protocol::frame::RequestHeader;
+    use klamm_protocol::messages::create_topics_request::CreateTopicsRequest;
+
     use super::*;
-    use crate::protocol::frame::RequestHeader;
-    use crate::protocol::messages::create_topics_request::CreateTopicsRequest;
 
     fn client(host: &str) -> Client {
         let principal = Arc::new(Principal { by_token: true, ..Principal::user("anna:x") });

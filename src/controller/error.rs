@@ -2,10 +2,9 @@
 
 use std::path::PathBuf;
 
+use klamm_metadata::snapshot::SnapshotWriteError;
+use klamm_storage::{AppendError, StorageError, room_hint};
 use thiserror::Error;
-
-use crate::metadata::snapshot::SnapshotWriteError;
-use crate::storage::{AppendError, StorageError, room_hint};
 
 /// Why the controller did not start.
 #[derive(Debug, Error)]

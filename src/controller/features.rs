@@ -4,12 +4,12 @@
 //! over levels that change no record; going down in spite of that is refused, as by Kafka. `kraft.version` is the quorum's:
 //! to ask for the level that it is at changes nothing, and it is moved by nobody here.
 
-use crate::metadata::record::LEVELS;
-use crate::metadata::{Image, METADATA_VERSION, MetadataRecord};
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::feature_level_record::FeatureLevelRecord;
-use crate::protocol::messages::update_features_request::{FeatureUpdateKey, UpdateFeaturesRequest};
-use crate::protocol::messages::update_features_response::{UpdatableFeatureResult, UpdateFeaturesResponse};
+use klamm_metadata::record::LEVELS;
+use klamm_metadata::{Image, METADATA_VERSION, MetadataRecord};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::feature_level_record::FeatureLevelRecord;
+use klamm_protocol::messages::update_features_request::{FeatureUpdateKey, UpdateFeaturesRequest};
+use klamm_protocol::messages::update_features_response::{UpdatableFeatureResult, UpdateFeaturesResponse};
 
 use super::brokers::{FEATURES, KRAFT_FEATURE, min_isr_record};
 use super::decision::{Answer, Context, Decision, Refusal, repeated};
@@ -72,7 +72,7 @@ fn records_of(context: &Context<'_>, update: &FeatureUpdateKey) -> Vec<MetadataR
     let mut records = vec![MetadataRecord::from(record)];
     // Who is eligible is decided by one number for the whole cluster.
     if *update.feature == *ELIGIBLE && update.max_version_level > 0 {
-        let default = crate::metadata::ConfigResource::cluster_default();
+        let default = klamm_metadata::ConfigResource::cluster_default();
         if !context.image().configs(&default).contains_key("min.insync.replicas") {
             records.push(min_isr_record(context.config.topic_defaults.min_insync_replicas));
         }

@@ -6,12 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use klamm_net::outgoing::{Address, Connection, ConnectionError, ConnectionOptions};
+use klamm_protocol::{AnyMessage, ApiKey, DecodeError, ErrorCode, Request};
+use klamm_security::Principal;
+use klamm_types::{Boxed, Clock};
 use tokio::sync::oneshot;
-
-use crate::net::outgoing::{Address, Connection, ConnectionError, ConnectionOptions};
-use crate::protocol::{AnyMessage, ApiKey, DecodeError, ErrorCode, Request};
-use crate::security::Principal;
-use crate::types::{Boxed, Clock};
 
 use super::any_request::{AnyAnswer, AnyRequest};
 use super::decision::{Answer, Context, Decision, Needs, on_behalf_of};

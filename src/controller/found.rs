@@ -4,14 +4,14 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::metadata::record::LEVELS;
-use crate::metadata::snapshot::SnapshotId;
-use crate::metadata::{Image, METADATA_VERSION, MetadataRecord};
-use crate::protocol::messages::voters_record::VotersRecord;
-use crate::storage::disk::read_small;
-use crate::storage::place::{Suffix, file_name};
-use crate::storage::{Disk, METADATA_TOPIC};
-use crate::types::{Offset, Uuid};
+use klamm_metadata::record::LEVELS;
+use klamm_metadata::snapshot::SnapshotId;
+use klamm_metadata::{Image, METADATA_VERSION, MetadataRecord};
+use klamm_protocol::messages::voters_record::VotersRecord;
+use klamm_storage::disk::read_small;
+use klamm_storage::place::{Suffix, file_name};
+use klamm_storage::{Disk, METADATA_TOPIC};
+use klamm_types::{Offset, Uuid};
 
 use super::error::ControllerError;
 use super::incarnation::is_adopted;

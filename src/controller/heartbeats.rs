@@ -4,13 +4,13 @@
 //! hands its leaderships over first, and may go when every broker that serves has heard of that. One that is
 //! silent for `broker.session.timeout.ms`, or whose connection is lost with nobody at its port, is fenced.
 
-use crate::metadata::record::LEVEL_DIRECTORIES;
-use crate::metadata::{BrokerRegistration, METADATA_VERSION, MetadataRecord};
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::broker_heartbeat_request::BrokerHeartbeatRequest;
-use crate::protocol::messages::broker_heartbeat_response::BrokerHeartbeatResponse;
-use crate::protocol::messages::broker_registration_change_record::BrokerRegistrationChangeRecord;
-use crate::types::Uuid;
+use klamm_metadata::record::LEVEL_DIRECTORIES;
+use klamm_metadata::{BrokerRegistration, METADATA_VERSION, MetadataRecord};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::broker_heartbeat_request::BrokerHeartbeatRequest;
+use klamm_protocol::messages::broker_heartbeat_response::BrokerHeartbeatResponse;
+use klamm_protocol::messages::broker_registration_change_record::BrokerRegistrationChangeRecord;
+use klamm_types::Uuid;
 
 use super::brokers::{fence, unfence};
 use super::decision::{Answer, Context, Decision, Refusal};
@@ -200,7 +200,7 @@ fn cordon_directories(
     context: &mut Context<'_>,
     request: &BrokerHeartbeatRequest,
 ) -> Result<Vec<MetadataRecord>, Refusal> {
-    use crate::metadata::record::LEVEL_CORDONED_DIRECTORIES;
+    use klamm_metadata::record::LEVEL_CORDONED_DIRECTORIES;
     let image = context.image();
     let (Some(cordoned), Some(broker)) = (&request.cordoned_log_dirs, image.broker(request.broker_id)) else {
         return Ok(Vec::new());

@@ -4,11 +4,10 @@
 use std::collections::{HashMap, HashSet};
 
 use bytes::Bytes;
-
-use crate::metadata::{MetadataRecord, records_of_file};
-use crate::storage::inspect::BatchScan;
-use crate::storage::place::{Suffix, file_name};
-use crate::types::{Offset, Uuid};
+use klamm_metadata::{MetadataRecord, records_of_file};
+use klamm_storage::inspect::BatchScan;
+use klamm_storage::place::{Suffix, file_name};
+use klamm_types::{Offset, Uuid};
 
 use super::error::ControllerError;
 use super::found::{Claimant, FoundMetadata};

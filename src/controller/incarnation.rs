@@ -10,8 +10,8 @@
 //! So a directory stays known as adopted over restarts, a Kafka in between is noticed, and nothing lies in the
 //! directory that Kafka does not know.
 
-use crate::metadata::Image;
-use crate::types::Uuid;
+use klamm_metadata::Image;
+use klamm_types::Uuid;
 
 const MARK: usize = 6;
 const OWN: u8 = 0x80;
@@ -35,9 +35,9 @@ pub(super) fn is_adopted(image: &Image, node_id: i32) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use crate::protocol::messages::register_broker_record::RegisterBrokerRecord;
-    use crate::protocol::messages::topic_record::TopicRecord;
-    use crate::types::{LeaderEpoch, Offset};
+    use klamm_protocol::messages::register_broker_record::RegisterBrokerRecord;
+    use klamm_protocol::messages::topic_record::TopicRecord;
+    use klamm_types::{LeaderEpoch, Offset};
 
     use super::*;
 

@@ -3,18 +3,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::config::BrokerConfig;
-use crate::metadata::record::LEVEL_DIRECTORIES;
-use crate::metadata::{Image, METADATA_VERSION, MetadataRecord, ReplicaDirectory};
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::assign_replicas_to_dirs_request::{
+use klamm_config::BrokerConfig;
+use klamm_metadata::record::LEVEL_DIRECTORIES;
+use klamm_metadata::{Image, METADATA_VERSION, MetadataRecord, ReplicaDirectory};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::assign_replicas_to_dirs_request::{
     AssignReplicasToDirsRequest, DirectoryData, PartitionData, TopicData,
 };
-use crate::protocol::messages::assign_replicas_to_dirs_response::{
+use klamm_protocol::messages::assign_replicas_to_dirs_response::{
     AssignReplicasToDirsResponse, DirectoryData as DirectoryAnswer, PartitionData as PartitionAnswer,
     TopicData as TopicAnswer,
 };
-use crate::types::Uuid;
+use klamm_types::Uuid;
 
 use super::decision::{Answer, Context, Decision, Refusal};
 use super::elections::leave_where;

@@ -8,18 +8,18 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::config::BrokerConfig;
-use crate::metadata::record::LEVELS;
-use crate::metadata::snapshot::{SnapshotHead, SnapshotId, SnapshotWriter};
-use crate::metadata::{Image, MetadataRecord};
-use crate::protocol::messages::kraft_version_record::KRaftVersionRecord;
-use crate::protocol::messages::leader_change_message::{LeaderChangeMessage, Voter as LeaderVoter};
-use crate::protocol::messages::voters_record::{Endpoint, KRaftVersionFeature, Voter, VotersRecord};
-use crate::protocol::{Message, encode_to_bytes};
-use crate::record::{BatchBuilder, Compression, ControlType};
-use crate::storage::disk::replace_file;
-use crate::storage::{AppendOrigin, Disk, Log, LogHome, LogOptions, METADATA_TOPIC, OpenHints, ReadError};
-use crate::types::{LeaderEpoch, Offset, TopicName, TopicPartition, Uuid};
+use klamm_config::BrokerConfig;
+use klamm_metadata::record::LEVELS;
+use klamm_metadata::snapshot::{SnapshotHead, SnapshotId, SnapshotWriter};
+use klamm_metadata::{Image, MetadataRecord};
+use klamm_protocol::messages::kraft_version_record::KRaftVersionRecord;
+use klamm_protocol::messages::leader_change_message::{LeaderChangeMessage, Voter as LeaderVoter};
+use klamm_protocol::messages::voters_record::{Endpoint, KRaftVersionFeature, Voter, VotersRecord};
+use klamm_protocol::{Message, encode_to_bytes};
+use klamm_record::{BatchBuilder, Compression, ControlType};
+use klamm_storage::disk::replace_file;
+use klamm_storage::{AppendOrigin, Disk, Log, LogHome, LogOptions, METADATA_TOPIC, OpenHints, ReadError};
+use klamm_types::{LeaderEpoch, Offset, TopicName, TopicPartition, Uuid};
 
 use super::brokers::{NodeIdentity, feature_records};
 use super::error::ControllerError;

@@ -5,10 +5,10 @@
 
 use std::sync::Arc;
 
-use crate::metadata::Image;
-use crate::protocol::{ApiKey, ErrorCode};
-use crate::security::quotas::{Bucket, Limits, Quota, Refill, Settings, Shares};
-use crate::types::RateWindow;
+use klamm_metadata::Image;
+use klamm_protocol::{ApiKey, ErrorCode};
+use klamm_security::quotas::{Bucket, Limits, Quota, Refill, Settings, Shares};
+use klamm_types::RateWindow;
 
 use super::decision::{Context, Refusal};
 use super::envelope::Client;

@@ -8,14 +8,14 @@
 
 use std::collections::BTreeSet;
 
-use crate::config::BrokerConfig;
-use crate::metadata::record::{LEVEL_DIRECTORIES, LEVEL_ELIGIBLE_REPLICAS};
-use crate::metadata::{
+use klamm_config::BrokerConfig;
+use klamm_metadata::record::{LEVEL_DIRECTORIES, LEVEL_ELIGIBLE_REPLICAS};
+use klamm_metadata::{
     ConfigResource, Image, LeaderRecoveryState, METADATA_VERSION, MetadataRecord, PartitionRegistration,
     Topic,
 };
-use crate::protocol::messages::partition_change_record::PartitionChangeRecord;
-use crate::types::Uuid;
+use klamm_protocol::messages::partition_change_record::PartitionChangeRecord;
+use klamm_types::Uuid;
 
 use super::log_dirs::is_online;
 use super::placement::{default_directory, is_active};

@@ -10,9 +10,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::metadata::Image;
-use crate::protocol::ErrorCode;
-use crate::types::Uuid;
+use klamm_metadata::Image;
+use klamm_protocol::ErrorCode;
+use klamm_types::Uuid;
 
 use super::decision::Refusal;
 

@@ -1,10 +1,10 @@
 //! Producer ids, given out in blocks that are never given again (AllocateProducerIds).
 
-use crate::metadata::MetadataRecord;
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::allocate_producer_ids_request::AllocateProducerIdsRequest;
-use crate::protocol::messages::allocate_producer_ids_response::AllocateProducerIdsResponse;
-use crate::protocol::messages::producer_ids_record::ProducerIdsRecord;
+use klamm_metadata::MetadataRecord;
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::allocate_producer_ids_request::AllocateProducerIdsRequest;
+use klamm_protocol::messages::allocate_producer_ids_response::AllocateProducerIdsResponse;
+use klamm_protocol::messages::producer_ids_record::ProducerIdsRecord;
 
 use super::decision::{Answer, Context, Decision, Refusal};
 use super::heartbeats::check_epoch;

@@ -1,19 +1,19 @@
 //! What the active controller may be asked, as one type: for whoever has a log and a network of his own around the
 //! decisions, as the simulator does. A broker asks through [`super::Controller`].
 
-use crate::metadata::{ImageBuilder, MetadataRecord};
-use crate::protocol::messages::alter_partition_reassignments_request::AlterPartitionReassignmentsRequest;
-use crate::protocol::messages::alter_partition_request::AlterPartitionRequest;
-use crate::protocol::messages::alter_partition_response::AlterPartitionResponse;
-use crate::protocol::messages::broker_heartbeat_request::BrokerHeartbeatRequest;
-use crate::protocol::messages::broker_heartbeat_response::BrokerHeartbeatResponse;
-use crate::protocol::messages::broker_registration_request::BrokerRegistrationRequest;
-use crate::protocol::messages::broker_registration_response::BrokerRegistrationResponse;
-use crate::protocol::messages::create_topics_request::CreateTopicsRequest;
-use crate::protocol::messages::create_topics_response::CreateTopicsResponse;
-use crate::protocol::messages::delete_topics_request::DeleteTopicsRequest;
-use crate::protocol::messages::elect_leaders_request::ElectLeadersRequest;
-use crate::types::Uuid;
+use klamm_metadata::{ImageBuilder, MetadataRecord};
+use klamm_protocol::messages::alter_partition_reassignments_request::AlterPartitionReassignmentsRequest;
+use klamm_protocol::messages::alter_partition_request::AlterPartitionRequest;
+use klamm_protocol::messages::alter_partition_response::AlterPartitionResponse;
+use klamm_protocol::messages::broker_heartbeat_request::BrokerHeartbeatRequest;
+use klamm_protocol::messages::broker_heartbeat_response::BrokerHeartbeatResponse;
+use klamm_protocol::messages::broker_registration_request::BrokerRegistrationRequest;
+use klamm_protocol::messages::broker_registration_response::BrokerRegistrationResponse;
+use klamm_protocol::messages::create_topics_request::CreateTopicsRequest;
+use klamm_protocol::messages::create_topics_response::CreateTopicsResponse;
+use klamm_protocol::messages::delete_topics_request::DeleteTopicsRequest;
+use klamm_protocol::messages::elect_leaders_request::ElectLeadersRequest;
+use klamm_types::Uuid;
 
 use super::brokers::feature_records;
 use super::decision::{Answer, Context, Decision};

@@ -1,9 +1,8 @@
 //! `quorum-state`: who leads the quorum, in which epoch, and whom this node voted for. JSON, in two forms:
 //! data_version 0 lists static voters, data_version 1 (kraft.version 1) does not.
 
+use klamm_types::{LeaderEpoch, Uuid};
 use serde_json::Value;
-
-use crate::types::{LeaderEpoch, Uuid};
 
 use super::quorum::{ElectionState, ReplicaKey};
 

@@ -8,18 +8,18 @@
 //! A reassignment that is asked for while another is on its way takes its place: what the earlier one was adding and
 //! the later one does not want is removed again.
 
-use crate::metadata::{Image, MetadataRecord, PartitionRegistration, Topic};
-use crate::protocol::messages::alter_partition_reassignments_request::{
+use klamm_metadata::{Image, MetadataRecord, PartitionRegistration, Topic};
+use klamm_protocol::messages::alter_partition_reassignments_request::{
     AlterPartitionReassignmentsRequest, ReassignablePartition,
 };
-use crate::protocol::messages::alter_partition_reassignments_response::{
+use klamm_protocol::messages::alter_partition_reassignments_response::{
     AlterPartitionReassignmentsResponse, ReassignablePartitionResponse, ReassignableTopicResponse,
 };
-use crate::protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsRequest;
-use crate::protocol::messages::list_partition_reassignments_response::{
+use klamm_protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsRequest;
+use klamm_protocol::messages::list_partition_reassignments_response::{
     ListPartitionReassignmentsResponse, OngoingPartitionReassignment, OngoingTopicReassignment,
 };
-use crate::protocol::{ErrorCode, Str};
+use klamm_protocol::{ErrorCode, Str};
 
 use super::decision::{Answer, Context, Decision, Refusal};
 use super::partition_change::{Election, PartitionChange, may_elect_uncleanly, tracks_eligible};

@@ -7,27 +7,25 @@
 
 use std::collections::BTreeSet;
 
-use crate::metadata::record::{
+use klamm_metadata::record::{
     LEVEL_CONTROLLER_REGISTRATION, LEVEL_DIRECTORIES, LEVEL_ELIGIBLE_REPLICAS, LEVEL_UNREGISTER_CONTROLLER,
 };
-use crate::metadata::{METADATA_VERSION, MetadataRecord};
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::broker_registration_request::{BrokerRegistrationRequest, Feature};
-use crate::protocol::messages::broker_registration_response::BrokerRegistrationResponse;
-use crate::protocol::messages::controller_registration_request::ControllerRegistrationRequest;
-use crate::protocol::messages::controller_registration_response::ControllerRegistrationResponse;
-use crate::protocol::messages::register_broker_record::{
-    BrokerEndpoint, BrokerFeature, RegisterBrokerRecord,
-};
-use crate::protocol::messages::register_controller_record::{
+use klamm_metadata::{METADATA_VERSION, MetadataRecord};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::broker_registration_request::{BrokerRegistrationRequest, Feature};
+use klamm_protocol::messages::broker_registration_response::BrokerRegistrationResponse;
+use klamm_protocol::messages::controller_registration_request::ControllerRegistrationRequest;
+use klamm_protocol::messages::controller_registration_response::ControllerRegistrationResponse;
+use klamm_protocol::messages::register_broker_record::{BrokerEndpoint, BrokerFeature, RegisterBrokerRecord};
+use klamm_protocol::messages::register_controller_record::{
     ControllerEndpoint, ControllerFeature, RegisterControllerRecord,
 };
-use crate::protocol::messages::unregister_broker_record::UnregisterBrokerRecord;
-use crate::protocol::messages::unregister_broker_request::UnregisterBrokerRequest;
-use crate::protocol::messages::unregister_broker_response::UnregisterBrokerResponse;
-use crate::protocol::messages::unregister_controller_record::UnregisterControllerRecord;
-use crate::protocol::messages::unregister_controller_request::UnregisterControllerRequest;
-use crate::protocol::messages::unregister_controller_response::UnregisterControllerResponse;
+use klamm_protocol::messages::unregister_broker_record::UnregisterBrokerRecord;
+use klamm_protocol::messages::unregister_broker_request::UnregisterBrokerRequest;
+use klamm_protocol::messages::unregister_broker_response::UnregisterBrokerResponse;
+use klamm_protocol::messages::unregister_controller_record::UnregisterControllerRecord;
+use klamm_protocol::messages::unregister_controller_request::UnregisterControllerRequest;
+use klamm_protocol::messages::unregister_controller_response::UnregisterControllerResponse;
 
 use super::decision::{Answer, Context, Decision, Refusal};
 use super::elections::{leave, leave_where, stop_uncleanly};

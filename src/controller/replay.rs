@@ -2,14 +2,14 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::metadata::snapshot::{SnapshotId, SnapshotName};
-use crate::metadata::{Image, MetadataRecord, Replay, ReplayError, records_of_file};
-use crate::protocol::messages::voters_record::VotersRecord;
-use crate::record::{Batch, BatchError};
-use crate::storage::Disk;
-use crate::storage::disk::{Access, read_small};
-use crate::storage::place::{Suffix, file_name, parse_file_name};
-use crate::types::{LeaderEpoch, Offset};
+use klamm_metadata::snapshot::{SnapshotId, SnapshotName};
+use klamm_metadata::{Image, MetadataRecord, Replay, ReplayError, records_of_file};
+use klamm_protocol::messages::voters_record::VotersRecord;
+use klamm_record::{Batch, BatchError};
+use klamm_storage::Disk;
+use klamm_storage::disk::{Access, read_small};
+use klamm_storage::place::{Suffix, file_name, parse_file_name};
+use klamm_types::{LeaderEpoch, Offset};
 
 use super::error::ControllerError;
 

@@ -2,18 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use crate::metadata::{METADATA_VERSION, MetadataRecord};
-use crate::protocol::messages::alter_user_scram_credentials_request::{
+use klamm_metadata::{METADATA_VERSION, MetadataRecord};
+use klamm_protocol::messages::alter_user_scram_credentials_request::{
     AlterUserScramCredentialsRequest, ScramCredentialDeletion, ScramCredentialUpsertion,
 };
-use crate::protocol::messages::alter_user_scram_credentials_response::{
+use klamm_protocol::messages::alter_user_scram_credentials_response::{
     AlterUserScramCredentialsResponse, AlterUserScramCredentialsResult,
 };
-use crate::protocol::messages::remove_user_scram_credential_record::RemoveUserScramCredentialRecord;
-use crate::protocol::messages::user_scram_credential_record::UserScramCredentialRecord;
-use crate::protocol::{ErrorCode, Str};
-use crate::security::rights::Operation;
-use crate::security::scram::{Credential, Hash, ITERATIONS};
+use klamm_protocol::messages::remove_user_scram_credential_record::RemoveUserScramCredentialRecord;
+use klamm_protocol::messages::user_scram_credential_record::UserScramCredentialRecord;
+use klamm_protocol::{ErrorCode, Str};
+use klamm_security::rights::Operation;
+use klamm_security::scram::{Credential, Hash, ITERATIONS};
 
 use super::decision::{Answer, Context, Decision, Refusal, check_text};
 

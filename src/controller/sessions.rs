@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::metadata::Image;
+use klamm_metadata::Image;
 
 /// The soft state of the active controller.
 #[derive(Clone, Debug, Default)]
@@ -119,9 +119,10 @@ impl BrokerSessions {
 
 #[cfg(test)]
 mod tests {
+    use klamm_protocol::messages::register_broker_record::RegisterBrokerRecord;
+    use klamm_types::{LeaderEpoch, Offset};
+
     use super::*;
-    use crate::protocol::messages::register_broker_record::RegisterBrokerRecord;
-    use crate::types::{LeaderEpoch, Offset};
 
     fn image(brokers: &[(i32, bool)]) -> Image {
         let mut builder = Image::default().builder();

@@ -11,14 +11,14 @@ use std::io::IoSlice;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::config::BrokerConfig;
-use crate::metadata::Image;
-use crate::metadata::snapshot::{
+use klamm_config::BrokerConfig;
+use klamm_metadata::Image;
+use klamm_metadata::snapshot::{
     SnapshotHead, SnapshotId, SnapshotName, SnapshotWriter, last_contained_timestamp,
 };
-use crate::storage::Disk;
-use crate::storage::disk::Access;
-use crate::types::Offset;
+use klamm_storage::Disk;
+use klamm_storage::disk::Access;
+use klamm_types::Offset;
 
 use super::error::ControllerError;
 use super::replay::{io, names_in};
@@ -199,7 +199,7 @@ impl SnapshotJob {
 
 #[cfg(test)]
 mod tests {
-    use crate::types::LeaderEpoch;
+    use klamm_types::LeaderEpoch;
 
     use super::*;
 

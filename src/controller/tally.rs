@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use crate::metadata::MetadataRecord;
-use crate::net::outgoing::Traffic;
-use crate::types::Offset;
+use klamm_metadata::MetadataRecord;
+use klamm_net::outgoing::Traffic;
+use klamm_types::Offset;
 
 /// In PartitionChangeRecord: the leader is from outside the in-sync replicas.
 const RECOVERING: i8 = 1;

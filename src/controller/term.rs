@@ -8,10 +8,10 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use crate::config::BrokerConfig;
-use crate::metadata::{Image, ImageBuilder, MetadataRecord};
-use crate::protocol::messages::abort_transaction_record::AbortTransactionRecord;
-use crate::types::{LeaderEpoch, Offset};
+use klamm_config::BrokerConfig;
+use klamm_metadata::{Image, ImageBuilder, MetadataRecord};
+use klamm_protocol::messages::abort_transaction_record::AbortTransactionRecord;
+use klamm_types::{LeaderEpoch, Offset};
 
 use super::decision::Context;
 use super::driver::{Desk, bootstrap};

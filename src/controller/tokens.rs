@@ -1,20 +1,20 @@
 //! CreateDelegationToken, RenewDelegationToken and ExpireDelegationToken, decided; and the end of tokens that have expired.
 //! The metadata has no token's HMAC: every node computes it from the id and the key that they share.
 
-use crate::metadata::tokens::{is_expired, may_renew};
-use crate::metadata::{METADATA_VERSION, MetadataRecord};
-use crate::protocol::messages::create_delegation_token_request::CreateDelegationTokenRequest;
-use crate::protocol::messages::create_delegation_token_response::CreateDelegationTokenResponse;
-use crate::protocol::messages::delegation_token_record::DelegationTokenRecord;
-use crate::protocol::messages::expire_delegation_token_request::ExpireDelegationTokenRequest;
-use crate::protocol::messages::expire_delegation_token_response::ExpireDelegationTokenResponse;
-use crate::protocol::messages::remove_delegation_token_record::RemoveDelegationTokenRecord;
-use crate::protocol::messages::renew_delegation_token_request::RenewDelegationTokenRequest;
-use crate::protocol::messages::renew_delegation_token_response::RenewDelegationTokenResponse;
-use crate::protocol::{ErrorCode, Str};
-use crate::security::principal::USER;
-use crate::security::rights::Operation;
-use crate::security::{Principal, TokenKey};
+use klamm_metadata::tokens::{is_expired, may_renew};
+use klamm_metadata::{METADATA_VERSION, MetadataRecord};
+use klamm_protocol::messages::create_delegation_token_request::CreateDelegationTokenRequest;
+use klamm_protocol::messages::create_delegation_token_response::CreateDelegationTokenResponse;
+use klamm_protocol::messages::delegation_token_record::DelegationTokenRecord;
+use klamm_protocol::messages::expire_delegation_token_request::ExpireDelegationTokenRequest;
+use klamm_protocol::messages::expire_delegation_token_response::ExpireDelegationTokenResponse;
+use klamm_protocol::messages::remove_delegation_token_record::RemoveDelegationTokenRecord;
+use klamm_protocol::messages::renew_delegation_token_request::RenewDelegationTokenRequest;
+use klamm_protocol::messages::renew_delegation_token_response::RenewDelegationTokenResponse;
+use klamm_protocol::{ErrorCode, Str};
+use klamm_security::principal::USER;
+use klamm_security::rights::Operation;
+use klamm_security::{Principal, TokenKey};
 
 use super::decision::{Answer, Context, Decision, Refusal, SETTINGS_BYTES_MAX, check_text};
 

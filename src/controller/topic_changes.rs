@@ -2,17 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use crate::metadata::{Image, MetadataRecord, Topic};
-use crate::protocol::messages::create_partitions_request::{CreatePartitionsRequest, CreatePartitionsTopic};
-use crate::protocol::messages::create_partitions_response::{
+use klamm_metadata::{Image, MetadataRecord, Topic};
+use klamm_protocol::messages::create_partitions_request::{CreatePartitionsRequest, CreatePartitionsTopic};
+use klamm_protocol::messages::create_partitions_response::{
     CreatePartitionsResponse, CreatePartitionsTopicResult,
 };
-use crate::protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
-use crate::protocol::messages::delete_topics_response::{DeletableTopicResult, DeleteTopicsResponse};
-use crate::protocol::messages::remove_topic_record::RemoveTopicRecord;
-use crate::protocol::{ErrorCode, Str};
-use crate::security::rights::{Operation, ResourceType};
-use crate::types::Uuid;
+use klamm_protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
+use klamm_protocol::messages::delete_topics_response::{DeletableTopicResult, DeleteTopicsResponse};
+use klamm_protocol::messages::remove_topic_record::RemoveTopicRecord;
+use klamm_protocol::{ErrorCode, Str};
+use klamm_security::rights::{Operation, ResourceType};
+use klamm_types::Uuid;
 
 use super::decision::{Answer, Context, Decision, Refusal, repeated};
 use super::placement::{check_manual, place};

@@ -2,18 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::config::TopicConfig;
-use crate::metadata::{ConfigResourceType, Image, MetadataRecord};
-use crate::protocol::messages::config_record::ConfigRecord;
-use crate::protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
-use crate::protocol::messages::create_topics_response::{
+use klamm_config::TopicConfig;
+use klamm_metadata::{ConfigResourceType, Image, MetadataRecord};
+use klamm_protocol::messages::config_record::ConfigRecord;
+use klamm_protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
+use klamm_protocol::messages::create_topics_response::{
     CreatableTopicConfigs, CreatableTopicResult, CreateTopicsResponse,
 };
-use crate::protocol::messages::partition_record::PartitionRecord;
-use crate::protocol::messages::topic_record::TopicRecord;
-use crate::protocol::{ErrorCode, Str};
-use crate::security::rights::{Operation, ResourceType};
-use crate::types::{TopicName, Uuid};
+use klamm_protocol::messages::partition_record::PartitionRecord;
+use klamm_protocol::messages::topic_record::TopicRecord;
+use klamm_protocol::{ErrorCode, Str};
+use klamm_security::rights::{Operation, ResourceType};
+use klamm_types::{TopicName, Uuid};
 
 use super::decision::{Answer, Context, Decision, Refusal, SETTINGS_BYTES_MAX, check_text, repeated};
 use super::placement::{check_manual, default_directory, is_active, place};
@@ -265,7 +265,7 @@ pub(super) fn new_partition(image: &Image, topic_id: Uuid, number: i32, replicas
 }
 
 fn described(context: &Context<'_>, settings: &BTreeMap<String, String>) -> Vec<CreatableTopicConfigs> {
-    let describe = |config: crate::config::DescribedConfig| CreatableTopicConfigs {
+    let describe = |config: klamm_config::DescribedConfig| CreatableTopicConfigs {
         name: config.name.into(),
         value: config.value.map(Into::into),
         read_only: config.read_only,

@@ -1,10 +1,10 @@
 //! DescribeGroups, ListGroups, DeleteGroups.
 
-use crate::protocol::messages::delete_groups_response::DeletableGroupResult;
-use crate::protocol::messages::describe_groups_response::DescribedGroup;
-use crate::protocol::messages::group_metadata_key::GroupMetadataKey;
-use crate::protocol::messages::list_groups_response::ListedGroup;
-use crate::protocol::{ErrorCode, Str};
+use klamm_protocol::messages::delete_groups_response::DeletableGroupResult;
+use klamm_protocol::messages::describe_groups_response::DescribedGroup;
+use klamm_protocol::messages::group_metadata_key::GroupMetadataKey;
+use klamm_protocol::messages::list_groups_response::ListedGroup;
+use klamm_protocol::{ErrorCode, Str};
 
 use super::exchange::{Answer, Refusal, Token};
 use super::group::{ClassicState, Group};

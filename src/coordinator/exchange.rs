@@ -1,41 +1,41 @@
 //! What a shard is asked and what it answers. An answer may come much later than its request: the token says
 //! which request it belongs to.
 
-use crate::metadata::Rights;
-use crate::protocol::ErrorCode;
-use crate::protocol::Str;
-use crate::protocol::messages::alter_share_group_offsets_request::AlterShareGroupOffsetsRequest;
-use crate::protocol::messages::alter_share_group_offsets_response::AlterShareGroupOffsetsResponse;
-use crate::protocol::messages::consumer_group_describe_response::DescribedGroup as DescribedConsumerGroup;
-use crate::protocol::messages::consumer_group_heartbeat_request::ConsumerGroupHeartbeatRequest;
-use crate::protocol::messages::consumer_group_heartbeat_response::ConsumerGroupHeartbeatResponse;
-use crate::protocol::messages::delete_groups_response::DeletableGroupResult;
-use crate::protocol::messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequest;
-use crate::protocol::messages::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponse;
-use crate::protocol::messages::describe_groups_response::DescribedGroup;
-use crate::protocol::messages::heartbeat_request::HeartbeatRequest;
-use crate::protocol::messages::heartbeat_response::HeartbeatResponse;
-use crate::protocol::messages::join_group_request::JoinGroupRequest;
-use crate::protocol::messages::join_group_response::JoinGroupResponse;
-use crate::protocol::messages::leave_group_request::LeaveGroupRequest;
-use crate::protocol::messages::leave_group_response::LeaveGroupResponse;
-use crate::protocol::messages::list_groups_response::ListedGroup;
-use crate::protocol::messages::offset_commit_request::OffsetCommitRequest;
-use crate::protocol::messages::offset_commit_response::OffsetCommitResponse;
-use crate::protocol::messages::offset_delete_request::OffsetDeleteRequest;
-use crate::protocol::messages::offset_delete_response::OffsetDeleteResponse;
-use crate::protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
-use crate::protocol::messages::offset_fetch_response::OffsetFetchResponseGroup;
-use crate::protocol::messages::share_group_describe_response::DescribedGroup as DescribedShareGroup;
-use crate::protocol::messages::share_group_heartbeat_request::ShareGroupHeartbeatRequest;
-use crate::protocol::messages::share_group_heartbeat_response::ShareGroupHeartbeatResponse;
-use crate::protocol::messages::sync_group_request::SyncGroupRequest;
-use crate::protocol::messages::sync_group_response::SyncGroupResponse;
+use klamm_metadata::Rights;
+use klamm_protocol::ErrorCode;
+use klamm_protocol::Str;
+use klamm_protocol::messages::alter_share_group_offsets_request::AlterShareGroupOffsetsRequest;
+use klamm_protocol::messages::alter_share_group_offsets_response::AlterShareGroupOffsetsResponse;
+use klamm_protocol::messages::consumer_group_describe_response::DescribedGroup as DescribedConsumerGroup;
+use klamm_protocol::messages::consumer_group_heartbeat_request::ConsumerGroupHeartbeatRequest;
+use klamm_protocol::messages::consumer_group_heartbeat_response::ConsumerGroupHeartbeatResponse;
+use klamm_protocol::messages::delete_groups_response::DeletableGroupResult;
+use klamm_protocol::messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequest;
+use klamm_protocol::messages::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponse;
+use klamm_protocol::messages::describe_groups_response::DescribedGroup;
+use klamm_protocol::messages::heartbeat_request::HeartbeatRequest;
+use klamm_protocol::messages::heartbeat_response::HeartbeatResponse;
+use klamm_protocol::messages::join_group_request::JoinGroupRequest;
+use klamm_protocol::messages::join_group_response::JoinGroupResponse;
+use klamm_protocol::messages::leave_group_request::LeaveGroupRequest;
+use klamm_protocol::messages::leave_group_response::LeaveGroupResponse;
+use klamm_protocol::messages::list_groups_response::ListedGroup;
+use klamm_protocol::messages::offset_commit_request::OffsetCommitRequest;
+use klamm_protocol::messages::offset_commit_response::OffsetCommitResponse;
+use klamm_protocol::messages::offset_delete_request::OffsetDeleteRequest;
+use klamm_protocol::messages::offset_delete_response::OffsetDeleteResponse;
+use klamm_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
+use klamm_protocol::messages::offset_fetch_response::OffsetFetchResponseGroup;
+use klamm_protocol::messages::share_group_describe_response::DescribedGroup as DescribedShareGroup;
+use klamm_protocol::messages::share_group_heartbeat_request::ShareGroupHeartbeatRequest;
+use klamm_protocol::messages::share_group_heartbeat_response::ShareGroupHeartbeatResponse;
+use klamm_protocol::messages::sync_group_request::SyncGroupRequest;
+use klamm_protocol::messages::sync_group_response::SyncGroupResponse;
+use klamm_types::{ProducerEpoch, ProducerId};
 
 use super::assignor::Partitions;
 use super::group::StateErrand;
 use super::records::GroupRecord;
-use crate::types::{ProducerEpoch, ProducerId};
 
 /// A request that waits for its answer. Never used twice by whoever hands them out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

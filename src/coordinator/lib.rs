@@ -22,13 +22,6 @@
 //! | `transactions` | the coordinator of transactions, of the same shape |
 //! | `share` | what share groups know of records, and the coordinator that keeps it |
 
-use klamm_config as config;
-use klamm_metadata as metadata;
-use klamm_protocol as protocol;
-use klamm_record as record;
-use klamm_security as security;
-use klamm_types as types;
-
 mod admin;
 mod assignor;
 mod exchange;

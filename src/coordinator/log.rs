@@ -2,18 +2,18 @@
 //! `__consumer_offsets` mean to a shard.
 
 use bytes::Bytes;
+use klamm_protocol::EncodeError;
+use klamm_record::{
+    Batch, BatchBuilder, BatchError, BatchHeader, BatchRef, Compression, ControlKey, ControlType,
+    InflateLimits, ProducerState, Record,
+};
+use klamm_types::Offset;
 use thiserror::Error;
 use tracing::warn;
 
 use super::exchange::Effects;
 use super::records::GroupRecord;
 use super::shard::Shard;
-use crate::protocol::EncodeError;
-use crate::record::{
-    Batch, BatchBuilder, BatchError, BatchHeader, BatchRef, Compression, ControlKey, ControlType,
-    InflateLimits, ProducerState, Record,
-};
-use crate::types::Offset;
 
 /// Why records are no batch, or batches no records.
 #[derive(Debug, Error)]

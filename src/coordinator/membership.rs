@@ -1,13 +1,13 @@
 //! JoinGroup, SyncGroup, Heartbeat, LeaveGroup: which group is meant, and of which protocol it is.
 
-use crate::protocol::messages::group_metadata_key::GroupMetadataKey;
-use crate::protocol::messages::heartbeat_request::HeartbeatRequest;
-use crate::protocol::messages::heartbeat_response::HeartbeatResponse;
-use crate::protocol::messages::join_group_request::JoinGroupRequest;
-use crate::protocol::messages::leave_group_request::{LeaveGroupRequest, MemberIdentity};
-use crate::protocol::messages::leave_group_response::{LeaveGroupResponse, MemberResponse};
-use crate::protocol::messages::sync_group_request::SyncGroupRequest;
-use crate::protocol::{ErrorCode, Str};
+use klamm_protocol::messages::group_metadata_key::GroupMetadataKey;
+use klamm_protocol::messages::heartbeat_request::HeartbeatRequest;
+use klamm_protocol::messages::heartbeat_response::HeartbeatResponse;
+use klamm_protocol::messages::join_group_request::JoinGroupRequest;
+use klamm_protocol::messages::leave_group_request::{LeaveGroupRequest, MemberIdentity};
+use klamm_protocol::messages::leave_group_response::{LeaveGroupResponse, MemberResponse};
+use klamm_protocol::messages::sync_group_request::SyncGroupRequest;
+use klamm_protocol::{ErrorCode, Str};
 
 use super::exchange::{Answer, Client, Token};
 use super::group::{ClassicGroup, Group, Join, refused_join, refused_sync};

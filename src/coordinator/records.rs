@@ -6,40 +6,39 @@
 //! the group is one of theirs.
 
 use bytes::{BufMut, Bytes, BytesMut};
+use klamm_protocol::messages::consumer_group_current_member_assignment_key::ConsumerGroupCurrentMemberAssignmentKey;
+use klamm_protocol::messages::consumer_group_current_member_assignment_value::ConsumerGroupCurrentMemberAssignmentValue;
+use klamm_protocol::messages::consumer_group_member_metadata_key::ConsumerGroupMemberMetadataKey;
+use klamm_protocol::messages::consumer_group_member_metadata_value::ConsumerGroupMemberMetadataValue;
+use klamm_protocol::messages::consumer_group_metadata_key::ConsumerGroupMetadataKey;
+use klamm_protocol::messages::consumer_group_metadata_value::ConsumerGroupMetadataValue;
+use klamm_protocol::messages::consumer_group_partition_metadata_key::ConsumerGroupPartitionMetadataKey;
+use klamm_protocol::messages::consumer_group_partition_metadata_value::ConsumerGroupPartitionMetadataValue;
+use klamm_protocol::messages::consumer_group_regular_expression_key::ConsumerGroupRegularExpressionKey;
+use klamm_protocol::messages::consumer_group_regular_expression_value::ConsumerGroupRegularExpressionValue;
+use klamm_protocol::messages::consumer_group_target_assignment_member_key::ConsumerGroupTargetAssignmentMemberKey;
+use klamm_protocol::messages::consumer_group_target_assignment_member_value::ConsumerGroupTargetAssignmentMemberValue;
+use klamm_protocol::messages::consumer_group_target_assignment_metadata_key::ConsumerGroupTargetAssignmentMetadataKey;
+use klamm_protocol::messages::consumer_group_target_assignment_metadata_value::ConsumerGroupTargetAssignmentMetadataValue;
+use klamm_protocol::messages::group_metadata_key::GroupMetadataKey;
+use klamm_protocol::messages::group_metadata_value::GroupMetadataValue;
+use klamm_protocol::messages::offset_commit_key::OffsetCommitKey;
+use klamm_protocol::messages::offset_commit_value::OffsetCommitValue;
+use klamm_protocol::messages::share_group_current_member_assignment_key::ShareGroupCurrentMemberAssignmentKey;
+use klamm_protocol::messages::share_group_current_member_assignment_value::ShareGroupCurrentMemberAssignmentValue;
+use klamm_protocol::messages::share_group_member_metadata_key::ShareGroupMemberMetadataKey;
+use klamm_protocol::messages::share_group_member_metadata_value::ShareGroupMemberMetadataValue;
+use klamm_protocol::messages::share_group_metadata_key::ShareGroupMetadataKey;
+use klamm_protocol::messages::share_group_metadata_value::ShareGroupMetadataValue;
+use klamm_protocol::messages::share_group_state_partition_metadata_key::ShareGroupStatePartitionMetadataKey;
+use klamm_protocol::messages::share_group_state_partition_metadata_value::ShareGroupStatePartitionMetadataValue;
+use klamm_protocol::messages::share_group_target_assignment_member_key::ShareGroupTargetAssignmentMemberKey;
+use klamm_protocol::messages::share_group_target_assignment_member_value::ShareGroupTargetAssignmentMemberValue;
+use klamm_protocol::messages::share_group_target_assignment_metadata_key::ShareGroupTargetAssignmentMetadataKey;
+use klamm_protocol::messages::share_group_target_assignment_metadata_value::ShareGroupTargetAssignmentMetadataValue;
+use klamm_protocol::messages::streams_group_metadata_key::StreamsGroupMetadataKey;
+use klamm_protocol::{DecodeError, Decoder, EncodeError, Encoder, Message, Str};
 use thiserror::Error;
-
-use crate::protocol::messages::consumer_group_current_member_assignment_key::ConsumerGroupCurrentMemberAssignmentKey;
-use crate::protocol::messages::consumer_group_current_member_assignment_value::ConsumerGroupCurrentMemberAssignmentValue;
-use crate::protocol::messages::consumer_group_member_metadata_key::ConsumerGroupMemberMetadataKey;
-use crate::protocol::messages::consumer_group_member_metadata_value::ConsumerGroupMemberMetadataValue;
-use crate::protocol::messages::consumer_group_metadata_key::ConsumerGroupMetadataKey;
-use crate::protocol::messages::consumer_group_metadata_value::ConsumerGroupMetadataValue;
-use crate::protocol::messages::consumer_group_partition_metadata_key::ConsumerGroupPartitionMetadataKey;
-use crate::protocol::messages::consumer_group_partition_metadata_value::ConsumerGroupPartitionMetadataValue;
-use crate::protocol::messages::consumer_group_regular_expression_key::ConsumerGroupRegularExpressionKey;
-use crate::protocol::messages::consumer_group_regular_expression_value::ConsumerGroupRegularExpressionValue;
-use crate::protocol::messages::consumer_group_target_assignment_member_key::ConsumerGroupTargetAssignmentMemberKey;
-use crate::protocol::messages::consumer_group_target_assignment_member_value::ConsumerGroupTargetAssignmentMemberValue;
-use crate::protocol::messages::consumer_group_target_assignment_metadata_key::ConsumerGroupTargetAssignmentMetadataKey;
-use crate::protocol::messages::consumer_group_target_assignment_metadata_value::ConsumerGroupTargetAssignmentMetadataValue;
-use crate::protocol::messages::group_metadata_key::GroupMetadataKey;
-use crate::protocol::messages::group_metadata_value::GroupMetadataValue;
-use crate::protocol::messages::offset_commit_key::OffsetCommitKey;
-use crate::protocol::messages::offset_commit_value::OffsetCommitValue;
-use crate::protocol::messages::share_group_current_member_assignment_key::ShareGroupCurrentMemberAssignmentKey;
-use crate::protocol::messages::share_group_current_member_assignment_value::ShareGroupCurrentMemberAssignmentValue;
-use crate::protocol::messages::share_group_member_metadata_key::ShareGroupMemberMetadataKey;
-use crate::protocol::messages::share_group_member_metadata_value::ShareGroupMemberMetadataValue;
-use crate::protocol::messages::share_group_metadata_key::ShareGroupMetadataKey;
-use crate::protocol::messages::share_group_metadata_value::ShareGroupMetadataValue;
-use crate::protocol::messages::share_group_state_partition_metadata_key::ShareGroupStatePartitionMetadataKey;
-use crate::protocol::messages::share_group_state_partition_metadata_value::ShareGroupStatePartitionMetadataValue;
-use crate::protocol::messages::share_group_target_assignment_member_key::ShareGroupTargetAssignmentMemberKey;
-use crate::protocol::messages::share_group_target_assignment_member_value::ShareGroupTargetAssignmentMemberValue;
-use crate::protocol::messages::share_group_target_assignment_metadata_key::ShareGroupTargetAssignmentMetadataKey;
-use crate::protocol::messages::share_group_target_assignment_metadata_value::ShareGroupTargetAssignmentMetadataValue;
-use crate::protocol::messages::streams_group_metadata_key::StreamsGroupMetadataKey;
-use crate::protocol::{DecodeError, Decoder, EncodeError, Encoder, Message, Str};
 
 /// Bytes of `__consumer_offsets` that are none of its records.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]

@@ -4,10 +4,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::metadata::{Image, Rights, Topic};
-use crate::protocol::Str;
-use crate::protocol::messages::consumer_group_heartbeat_response::ConsumerGroupHeartbeatResponse;
-use crate::types::{Offset, ProducerId};
+use klamm_metadata::{Image, Rights, Topic};
+use klamm_protocol::Str;
+use klamm_protocol::messages::consumer_group_heartbeat_response::ConsumerGroupHeartbeatResponse;
+use klamm_types::{Offset, ProducerId};
 
 use super::assignor::Partitions;
 use super::exchange::{Answer, Asked, Effects, Refusal, Request};

@@ -4,10 +4,10 @@
 
 use std::collections::HashMap;
 
-use crate::protocol::Str;
-use crate::protocol::messages::offset_commit_key::OffsetCommitKey;
-use crate::protocol::messages::offset_commit_value::OffsetCommitValue;
-use crate::types::ProducerId;
+use klamm_protocol::Str;
+use klamm_protocol::messages::offset_commit_key::OffsetCommitKey;
+use klamm_protocol::messages::offset_commit_value::OffsetCommitValue;
+use klamm_types::ProducerId;
 
 use super::group::{ClassicGroup, ConsumerGroup, Group};
 use super::offsets::{NEWEST, Offsets};

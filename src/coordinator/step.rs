@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use crate::config::GroupSettings;
-use crate::metadata::{Image, Rights};
-use crate::types::Uuid;
+use klamm_config::GroupSettings;
+use klamm_metadata::{Image, Rights};
+use klamm_types::Uuid;
 
 use super::exchange::Effects;
 use super::timers::Timers;

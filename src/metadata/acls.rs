@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
-use crate::protocol::messages::access_control_entry_record::AccessControlEntryRecord;
-use crate::security::rights::AclIndex;
-use crate::security::rights::acl::{Acl, Operation, PatternType, Permission, ResourceType};
-use crate::types::Uuid;
+use klamm_protocol::messages::access_control_entry_record::AccessControlEntryRecord;
+use klamm_security::rights::AclIndex;
+use klamm_security::rights::acl::{Acl, Operation, PatternType, Permission, ResourceType};
+use klamm_types::Uuid;
 
 /// See the module.
 #[derive(Default, Debug)]

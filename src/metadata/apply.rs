@@ -3,15 +3,14 @@
 
 use std::sync::Arc;
 
+use klamm_protocol::messages::broker_registration_change_record::BrokerRegistrationChangeRecord;
+use klamm_protocol::messages::client_quota_record::ClientQuotaRecord;
+use klamm_protocol::messages::config_record::ConfigRecord;
+use klamm_protocol::messages::partition_change_record::PartitionChangeRecord;
+use klamm_protocol::messages::remove_topic_record::RemoveTopicRecord;
+use klamm_protocol::messages::topic_record::TopicRecord;
+use klamm_types::{LeaderEpoch, Offset, TopicName};
 use thiserror::Error;
-
-use crate::protocol::messages::broker_registration_change_record::BrokerRegistrationChangeRecord;
-use crate::protocol::messages::client_quota_record::ClientQuotaRecord;
-use crate::protocol::messages::config_record::ConfigRecord;
-use crate::protocol::messages::partition_change_record::PartitionChangeRecord;
-use crate::protocol::messages::remove_topic_record::RemoveTopicRecord;
-use crate::protocol::messages::topic_record::TopicRecord;
-use crate::types::{LeaderEpoch, Offset, TopicName};
 
 use super::cluster::BrokerRegistration;
 use super::image::{ConfigResource, ConfigResourceType, Image, QuotaEntity};

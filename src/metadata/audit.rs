@@ -5,11 +5,10 @@
 
 use std::sync::OnceLock;
 
+use klamm_protocol::ApiKey;
+use klamm_security::rights::acl::{Operation, ResourceType};
+use klamm_security::rights::{Asker, Rule};
 use tracing::{Level, event};
-
-use crate::protocol::ApiKey;
-use crate::security::rights::acl::{Operation, ResourceType};
-use crate::security::rights::{Asker, Rule};
 
 /// Where lines go.
 const LINES: &str = "klamm::audit";

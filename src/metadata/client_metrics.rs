@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use klamm_config::{ConfigError, Scope, Value, table};
 use regex::Regex;
 
 use super::image::{ConfigResource, ConfigResourceType, Image};
-use crate::config::{ConfigError, Scope, Value, table};
 
 const METRICS: &str = "metrics";
 const INTERVAL: &str = "interval.ms";

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use crate::protocol::Str;
-use crate::protocol::messages::broker_registration_change_record::BrokerRegistrationChangeRecord;
-use crate::protocol::messages::register_broker_record::{
+use klamm_protocol::Str;
+use klamm_protocol::messages::broker_registration_change_record::BrokerRegistrationChangeRecord;
+use klamm_protocol::messages::register_broker_record::{
     BrokerEndpoint as EndpointRecord, BrokerFeature, RegisterBrokerRecord,
 };
-use crate::types::Uuid;
+use klamm_types::Uuid;
 
 /// Where clients and other brokers reach a broker.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use crate::config::BrokerConfig;
-use crate::protocol::messages::delegation_token_record::DelegationTokenRecord;
-use crate::protocol::messages::producer_ids_record::ProducerIdsRecord;
-use crate::protocol::messages::register_controller_record::RegisterControllerRecord;
-use crate::protocol::messages::user_scram_credential_record::UserScramCredentialRecord;
-use crate::types::{LeaderEpoch, Offset, Uuid};
+use klamm_config::BrokerConfig;
+use klamm_protocol::messages::delegation_token_record::DelegationTokenRecord;
+use klamm_protocol::messages::producer_ids_record::ProducerIdsRecord;
+use klamm_protocol::messages::register_controller_record::RegisterControllerRecord;
+use klamm_protocol::messages::user_scram_credential_record::UserScramCredentialRecord;
+use klamm_types::{LeaderEpoch, Offset, Uuid};
 
 use super::acls::Acls;
 use super::apply::ImageBuilder;

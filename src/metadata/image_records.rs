@@ -1,11 +1,11 @@
 //! An image as the records that make it again, in Kafka's order: features, brokers, controllers, topics,
 //! configurations, quotas, producer ids, ACLs, SCRAM credentials, delegation tokens.
 
-use crate::protocol::messages::client_quota_record::{ClientQuotaRecord, EntityData};
-use crate::protocol::messages::config_record::ConfigRecord;
-use crate::protocol::messages::feature_level_record::FeatureLevelRecord;
-use crate::protocol::messages::topic_record::TopicRecord;
-use crate::protocol::messages::zk_migration_state_record::ZkMigrationStateRecord;
+use klamm_protocol::messages::client_quota_record::{ClientQuotaRecord, EntityData};
+use klamm_protocol::messages::config_record::ConfigRecord;
+use klamm_protocol::messages::feature_level_record::FeatureLevelRecord;
+use klamm_protocol::messages::topic_record::TopicRecord;
+use klamm_protocol::messages::zk_migration_state_record::ZkMigrationStateRecord;
 
 use super::METADATA_VERSION;
 use super::image::Image;
@@ -98,20 +98,20 @@ impl Image {
 
 #[cfg(test)]
 mod tests {
-    use crate::protocol::messages::abort_transaction_record::AbortTransactionRecord;
-    use crate::protocol::messages::access_control_entry_record::AccessControlEntryRecord;
-    use crate::protocol::messages::begin_transaction_record::BeginTransactionRecord;
-    use crate::protocol::messages::broker_registration_change_record::BrokerRegistrationChangeRecord;
-    use crate::protocol::messages::delegation_token_record::DelegationTokenRecord;
-    use crate::protocol::messages::end_transaction_record::EndTransactionRecord;
-    use crate::protocol::messages::partition_change_record::PartitionChangeRecord;
-    use crate::protocol::messages::partition_record::PartitionRecord;
-    use crate::protocol::messages::producer_ids_record::ProducerIdsRecord;
-    use crate::protocol::messages::register_broker_record::RegisterBrokerRecord;
-    use crate::protocol::messages::register_controller_record::RegisterControllerRecord;
-    use crate::protocol::messages::remove_topic_record::RemoveTopicRecord;
-    use crate::protocol::messages::user_scram_credential_record::UserScramCredentialRecord;
-    use crate::types::{LeaderEpoch, Offset, Uuid};
+    use klamm_protocol::messages::abort_transaction_record::AbortTransactionRecord;
+    use klamm_protocol::messages::access_control_entry_record::AccessControlEntryRecord;
+    use klamm_protocol::messages::begin_transaction_record::BeginTransactionRecord;
+    use klamm_protocol::messages::broker_registration_change_record::BrokerRegistrationChangeRecord;
+    use klamm_protocol::messages::delegation_token_record::DelegationTokenRecord;
+    use klamm_protocol::messages::end_transaction_record::EndTransactionRecord;
+    use klamm_protocol::messages::partition_change_record::PartitionChangeRecord;
+    use klamm_protocol::messages::partition_record::PartitionRecord;
+    use klamm_protocol::messages::producer_ids_record::ProducerIdsRecord;
+    use klamm_protocol::messages::register_broker_record::RegisterBrokerRecord;
+    use klamm_protocol::messages::register_controller_record::RegisterControllerRecord;
+    use klamm_protocol::messages::remove_topic_record::RemoveTopicRecord;
+    use klamm_protocol::messages::user_scram_credential_record::UserScramCredentialRecord;
+    use klamm_types::{LeaderEpoch, Offset, Uuid};
 
     use super::*;
 

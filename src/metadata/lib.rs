@@ -5,11 +5,6 @@
 //! that a snapshot of the image ([`Image::to_records`], [`snapshot`]) drops nothing. What is read back is read
 //! through [`Replay`].
 
-use klamm_config as config;
-use klamm_protocol as protocol;
-use klamm_security as security;
-use klamm_types as types;
-
 mod acls;
 mod apply;
 pub mod audit;

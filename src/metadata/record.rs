@@ -4,10 +4,9 @@
 //! the record (unsigned varint), then the message. Keys are not used.
 
 use bytes::Bytes;
+use klamm_protocol::messages;
+use klamm_protocol::{DecodeError, Decoder, EncodeError, Encoder, Message};
 use thiserror::Error;
-
-use crate::protocol::messages;
-use crate::protocol::{DecodeError, Decoder, EncodeError, Encoder, Message};
 
 const FRAME_VERSION: u32 = 1;
 
@@ -271,7 +270,7 @@ mod tests {
     #[test]
     fn a_level_without_directories_gets_records_without_them() {
         let record = MetadataRecord::from(messages::partition_record::PartitionRecord {
-            directories: vec![crate::types::Uuid::ONE],
+            directories: vec![klamm_types::Uuid::ONE],
             ..Default::default()
         });
         let written = MetadataRecord::decode(record.encode(LEVEL_DIRECTORIES - 1).unwrap()).unwrap();

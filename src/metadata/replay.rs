@@ -2,14 +2,13 @@
 //! offsets that go with it. Pure: batches in, facts out. Whoever reads a metadata log reads it through this.
 
 use bytes::Bytes;
-use thiserror::Error;
-
-use crate::protocol::messages::kraft_version_record::KRaftVersionRecord;
-use crate::protocol::messages::snapshot_header_record::SnapshotHeaderRecord;
-use crate::protocol::messages::voters_record::VotersRecord;
-use crate::protocol::{DecodeError, DecodeFault, Decoder, Message};
-use crate::types::{LeaderEpoch, Offset};
+use klamm_protocol::messages::kraft_version_record::KRaftVersionRecord;
+use klamm_protocol::messages::snapshot_header_record::SnapshotHeaderRecord;
+use klamm_protocol::messages::voters_record::VotersRecord;
+use klamm_protocol::{DecodeError, DecodeFault, Decoder, Message};
 use klamm_record::{Batch, BatchError, ControlKey, ControlType, InflateLimits};
+use klamm_types::{LeaderEpoch, Offset};
+use thiserror::Error;
 
 use super::apply::{ApplyError, ImageBuilder};
 use super::image::Image;

@@ -8,15 +8,15 @@ use std::marker::PhantomData;
 use std::ops::Deref;
 use std::sync::Arc;
 
+use klamm_config::AuthorizerConfig;
+use klamm_protocol::{ApiKey, ErrorCode};
+use klamm_security::Principal;
+use klamm_security::rights::acl::{CLUSTER_NAME, Operation, ResourceType};
+use klamm_security::rights::{AclIndex, Asker, Authorizer};
 use thiserror::Error;
 
 use super::audit::{self, Weight};
 use super::image::ConfigResourceType;
-use crate::config::AuthorizerConfig;
-use crate::protocol::{ApiKey, ErrorCode};
-use crate::security::Principal;
-use crate::security::rights::acl::{CLUSTER_NAME, Operation, ResourceType};
-use crate::security::rights::{AclIndex, Asker, Authorizer};
 
 /// Where a request comes from.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -302,9 +302,10 @@ impl Rights {
 
 #[cfg(test)]
 mod tests {
+    use klamm_security::rights::Acl;
+    use klamm_security::rights::acl::{ANY, PatternType, Permission};
+
     use super::*;
-    use crate::security::rights::Acl;
-    use crate::security::rights::acl::{ANY, PatternType, Permission};
 
     fn rights(entries: &[(ResourceType, &str, Operation)]) -> Rights {
         let entries = entries.iter().map(|&(resource_type, resource_name, operation)| Acl {

@@ -14,15 +14,14 @@
 //! `<snapshot>.checkpoint.deleted`.
 
 use bytes::Bytes;
-use thiserror::Error;
-
-use crate::protocol::messages::kraft_version_record::KRaftVersionRecord;
-use crate::protocol::messages::snapshot_footer_record::SnapshotFooterRecord;
-use crate::protocol::messages::snapshot_header_record::SnapshotHeaderRecord;
-use crate::protocol::messages::voters_record::VotersRecord;
-use crate::protocol::{Decoder, EncodeError, Message, encode_to_bytes};
-use crate::types::{LeaderEpoch, Offset};
+use klamm_protocol::messages::kraft_version_record::KRaftVersionRecord;
+use klamm_protocol::messages::snapshot_footer_record::SnapshotFooterRecord;
+use klamm_protocol::messages::snapshot_header_record::SnapshotHeaderRecord;
+use klamm_protocol::messages::voters_record::VotersRecord;
+use klamm_protocol::{Decoder, EncodeError, Message, encode_to_bytes};
 use klamm_record::{Batch, BatchBuilder, BatchError, Compression, ControlKey, ControlType, InflateLimits};
+use klamm_types::{LeaderEpoch, Offset};
+use thiserror::Error;
 
 use super::record::MetadataRecord;
 

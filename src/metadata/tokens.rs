@@ -1,6 +1,6 @@
 //! What the record of a delegation token says: until when the token is good, and who may keep it so.
 
-use crate::protocol::messages::delegation_token_record::DelegationTokenRecord;
+use klamm_protocol::messages::delegation_token_record::DelegationTokenRecord;
 
 /// Whether nobody can log in by the token any more. It is there until the active controller removes it.
 #[must_use]

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use crate::protocol::messages::partition_change_record::PartitionChangeRecord;
-use crate::protocol::messages::partition_record::PartitionRecord;
-use crate::types::{BrokerId, LeaderEpoch, TopicName, Uuid};
+use klamm_protocol::messages::partition_change_record::PartitionChangeRecord;
+use klamm_protocol::messages::partition_record::PartitionRecord;
+use klamm_types::{BrokerId, LeaderEpoch, TopicName, Uuid};
 
 /// Whether a leader may have lost records, having been elected out of sync.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use klamm_types::Clock;
 use thiserror::Error;
 
 use super::budget::{Budget, Share};
@@ -21,7 +22,6 @@ use super::outbox::Outbox;
 use super::socket::Socket;
 use super::tls::HandshakeError;
 use super::{Answer, Limits, Peer, Piece, Reply, Served, Service};
-use crate::types::Clock;
 
 /// Why a connection ended.
 #[derive(Debug, Error)]

@@ -6,9 +6,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use klamm_types::Clock;
 use nix::time::{ClockId, clock_gettime};
-
-use crate::types::Clock;
 
 /// A time for which a connection is not read.
 pub(super) struct Hold {

@@ -8,12 +8,12 @@ use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_types::{Clock, print_duration};
 use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 use super::tls::TlsClient;
-use crate::types::{Clock, print_duration};
 
 /// The most header fields that an answer may have.
 const FIELDS_MAX: usize = 100;
@@ -279,10 +279,10 @@ fn joined(mut body: &[u8], bytes_max: usize) -> Result<Option<Vec<u8>>, HttpErro
 
 #[cfg(test)]
 mod tests {
+    use klamm_types::SystemClock;
     use tokio::net::TcpListener;
 
     use super::*;
-    use crate::types::SystemClock;
 
     #[test]
     fn addresses_are_read_and_printed() {

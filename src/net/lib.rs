@@ -14,10 +14,6 @@
 
 #[cfg(test)]
 use crate as net;
-use klamm_config as config;
-use klamm_protocol as protocol;
-use klamm_security as security;
-use klamm_types as types;
 
 pub mod backlog;
 pub mod budget;
@@ -43,8 +39,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-
-use crate::security::Principal;
+use klamm_security::Principal;
 
 /// A stretch of an answer: bytes in memory, or a range of a file that is sent without being read here.
 #[derive(Clone)]

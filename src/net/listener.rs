@@ -7,6 +7,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_config::ListenAddress;
+use klamm_types::{Clock, task};
 use socket2::{Domain, Protocol, SockRef, Type};
 use thiserror::Error;
 use tokio::net::{TcpListener, TcpStream, UnixListener};
@@ -20,8 +22,6 @@ use super::repeats::Repeats;
 use super::socket::Socket;
 use super::tls::TlsServer;
 use super::{Limits, Peer, Service};
-use crate::config::ListenAddress;
-use crate::types::{Clock, task};
 
 /// How long to wait when the process has no file descriptor left for a connection.
 const NO_DESCRIPTORS_WAIT: Duration = Duration::from_millis(200);

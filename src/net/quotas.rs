@@ -10,11 +10,10 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_security::quotas::AddressRates;
+use klamm_types::{Clock, Rate, RateWindow, duration_of_ms};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
-
-use crate::security::quotas::AddressRates;
-use crate::types::{Clock, Rate, RateWindow, duration_of_ms};
 
 /// What holds for one listener, or for all together.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -293,8 +292,9 @@ mod tests {
     use std::pin::{Pin, pin};
     use std::task::{Context, Poll, Waker};
 
+    use klamm_types::ManualClock;
+
     use super::*;
-    use crate::types::ManualClock;
 
     const WINDOW: RateWindow = RateWindow { samples: 3, sample_ms: 1_000 };
 

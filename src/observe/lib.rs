@@ -6,8 +6,6 @@
 //!
 //! Lines that repeat are rate-limited here, by call site (`rate_limit`); no other module has to.
 
-use klamm_types as types;
-
 pub mod exporter;
 pub mod exposition;
 pub mod pages;
@@ -19,6 +17,7 @@ use std::fmt;
 use std::io::{IsTerminal as _, Write as _};
 use std::sync::{Arc, LazyLock};
 
+use klamm_types::SystemClock;
 use tracing::Subscriber;
 use tracing::field::Field;
 use tracing_subscriber::field::MakeExt as _;
@@ -29,7 +28,6 @@ use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
 use self::rate_limit::{Limited, Limiter};
-use crate::types::SystemClock;
 
 /// Limits the lines of this process.
 static LIMITER: LazyLock<Arc<Limiter>> = LazyLock::new(|| Arc::new(Limiter::new(SystemClock::new())));

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use klamm_types::Clock;
 use parking_lot::Mutex;
 use tracing::callsite::Identifier;
 use tracing::field::Field;
@@ -23,7 +24,6 @@ use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
 use tracing_subscriber::registry::LookupSpan;
 
 use crate::printable;
-use crate::types::Clock;
 
 const WINDOW: Duration = Duration::from_secs(60);
 const REPEATS_MAX: usize = 5;
@@ -188,8 +188,9 @@ fn comparable_text(event: &Event<'_>) -> String {
 mod tests {
     use std::fs::File;
 
+    use klamm_types::ManualClock;
+
     use super::*;
-    use crate::types::ManualClock;
 
     /// The lines that `act` has logged, and how many they say were suppressed.
     fn logged(act: impl FnOnce(&ManualClock, &Limiter)) -> (Vec<String>, u64) {

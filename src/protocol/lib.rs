@@ -6,8 +6,6 @@
 //! and bytes share the frame's buffer. Nothing here knows a socket or a file: record bytes that stand elsewhere
 //! are a gap in the encoded message ([`Records::Outside`], [`EncodedPiece::Gap`]), which the caller fills.
 
-use klamm_types as types;
-
 pub mod apis;
 pub mod codec;
 pub mod errors;

@@ -4,11 +4,12 @@
 //! Nothing here names a fault. What is not exactly such a request is left to the codec of the tables, which the tests hold this
 //! one against in every version.
 
+use klamm_types::Uuid;
+
 use crate::apis::ApiKey;
 use crate::codec::Message as _;
 use crate::frame::SIZE_PREFIX;
 use crate::messages::produce_request::ProduceRequest;
-use crate::types::Uuid;
 
 /// From this version on Produce names topics by id.
 pub const TOPIC_IDS_FROM: i16 = 13;

@@ -10,13 +10,8 @@ use jaq_core::load::{self, Arena, Error, File, Loader};
 use jaq_core::native::{self, Fun};
 use jaq_core::{Compiler, Ctx, Cv, DataT, Filter, Lut, Native, ValXs, Vars, unwrap_valr};
 use jaq_json::{Map, Val, read};
-
-use klamm_record as record;
-
-use crate::record::RecordRef;
-
+use klamm_record::RecordRef;
 pub use limits::DEPTH_MAX;
-
 use limits::{Budget, is_deeper, on_large_stack, within_budget};
 
 /// A query of at most this length cannot be nested deeply, and is compiled on the caller's stack.
@@ -227,8 +222,9 @@ impl Query {
 
 #[cfg(test)]
 mod tests {
+    use klamm_record::{BatchBuilder, BatchRef, Compression, HeaderRef, InflateLimits, Scratch};
+
     use super::*;
-    use crate::record::{BatchBuilder, BatchRef, Compression, HeaderRef, InflateLimits, Scratch};
 
     fn test(query: &str, value: &str) -> Result<bool, QueryError> {
         let mut builder = BatchBuilder::new(Compression::NONE);

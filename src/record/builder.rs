@@ -2,8 +2,7 @@
 //! batch after batch with its buffers and its codec.
 
 use bytes::Bytes;
-
-use crate::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
+use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
 use super::compression::{Codec, Compression, Compressor};
 use super::control::{ControlKey, ControlType, EndMarker};

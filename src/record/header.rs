@@ -1,7 +1,7 @@
 //! The fixed 61 bytes at the front of a batch: a typed view, the frame shared by all magics, and the two
 //! fields that a leader patches without touching the CRC.
 
-use crate::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
+use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
 use super::compression::Codec;
 use super::error::BatchError;

@@ -9,8 +9,7 @@
 //! magic 0 are absolute.
 
 use flate2::Crc;
-
-use crate::types::Offset;
+use klamm_types::Offset;
 
 use super::compression::{Codec, InflateLimits, Scratch, inflate_to_vec, mended_lz4};
 use super::error::BatchError;

@@ -32,8 +32,6 @@
 //!
 //! Where to begin: [`BatchHeader::parse`], [`batches`], [`BatchRef::records`], [`walk`], [`BatchBuilder`].
 
-use klamm_types as types;
-
 mod batch;
 mod builder;
 mod compression;

@@ -1,8 +1,7 @@
 //! Records out of a batch: lent one at a time from the batch's bytes or an inflating window, or owned.
 
 use bytes::Bytes;
-
-use crate::types::Offset;
+use klamm_types::Offset;
 
 use super::compression::{Codec, InflateLimits, Scratch, Window, inflate_to_bytes};
 use super::error::{BatchError, RecordFault};

@@ -105,9 +105,10 @@ pub fn empty_batch(header: &BatchHeader) -> [u8; BATCH_HEADER_SIZE] {
 
 #[cfg(test)]
 mod tests {
+    use klamm_types::{ProducerEpoch, ProducerId};
+
     use super::*;
     use crate::BatchBuilder;
-    use crate::types::{ProducerEpoch, ProducerId};
 
     #[test]
     fn a_batch_under_another_identity_is_the_same_batch() {

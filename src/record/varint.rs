@@ -98,8 +98,9 @@ pub(super) fn varlong_size(value: i64) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use proptest::prelude::*;
+
+    use super::*;
 
     #[test]
     fn varints_match_the_bytes_that_protobuf_documents() {

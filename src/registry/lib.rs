@@ -4,12 +4,6 @@
 //! ([`office`]), the users ([`users`]) and the connections ([`serve`]). A change is in the log, and read back from there, before
 //! anybody hears of it. Each process has all schemas in memory and answers questions itself; changes go to the one that writes.
 
-use klamm_client as client;
-use klamm_net as net;
-use klamm_protocol as protocol;
-use klamm_schemas as schemas;
-use klamm_types as types;
-
 mod deep_stacks;
 mod log;
 mod office;
@@ -20,20 +14,18 @@ mod users;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use klamm_client::{ClientConfig, ClientError, Cluster};
+use klamm_net::tls::TlsServer;
+use klamm_schemas::prefix;
+use klamm_schemas::registry::State;
 use klamm_types::Boxed;
+use log::Log;
+use office::{Identity, Office};
 use parking_lot::RwLock;
+use serve::Service;
 use thiserror::Error;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
-
-use client::{ClientConfig, ClientError, Cluster};
-use net::tls::TlsServer;
-use schemas::prefix;
-use schemas::registry::State;
-
-use log::Log;
-use office::{Identity, Office};
-use serve::Service;
 use users::Users;
 
 /// The topic where Confluent's registry keeps its schemas, too.

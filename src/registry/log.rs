@@ -5,16 +5,15 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::{RwLock, RwLockReadGuard};
-use tokio::sync::{Mutex, mpsc, watch};
-
-use crate::client::{
+use klamm_client::{
     AppendError, Assignment, Cluster, Consumer, ConsumerOptions, Delivery, DeliveryCause, IsolationLevel,
     NewRecord, Producer, ProducerOptions, Pulled, Reading, TopicHandle,
 };
-use crate::protocol::ErrorCode;
-use crate::schemas::registry::{Key, Record, State};
-use crate::types::{TopicName, TopicPartition, Uuid};
+use klamm_protocol::ErrorCode;
+use klamm_schemas::registry::{Key, Record, State};
+use klamm_types::{TopicName, TopicPartition, Uuid};
+use parking_lot::{RwLock, RwLockReadGuard};
+use tokio::sync::{Mutex, mpsc, watch};
 
 use super::{Obstacle, RegistryError, deep_stacks};
 

@@ -5,17 +5,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use klamm_client::{ClientError, Cluster, Coordinator, Url};
+use klamm_protocol::messages::heartbeat_request::HeartbeatRequest;
+use klamm_protocol::messages::join_group_request::{JoinGroupRequest, JoinGroupRequestProtocol};
+use klamm_protocol::messages::join_group_response::{JoinGroupResponse, JoinGroupResponseMember};
+use klamm_protocol::messages::leave_group_request::{LeaveGroupRequest, MemberIdentity};
+use klamm_protocol::messages::sync_group_request::{SyncGroupRequest, SyncGroupRequestAssignment};
+use klamm_protocol::{ErrorCode, Str};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::sync::watch;
-
-use crate::client::{ClientError, Cluster, Coordinator, Url};
-use crate::protocol::messages::heartbeat_request::HeartbeatRequest;
-use crate::protocol::messages::join_group_request::{JoinGroupRequest, JoinGroupRequestProtocol};
-use crate::protocol::messages::join_group_response::{JoinGroupResponse, JoinGroupResponseMember};
-use crate::protocol::messages::leave_group_request::{LeaveGroupRequest, MemberIdentity};
-use crate::protocol::messages::sync_group_request::{SyncGroupRequest, SyncGroupRequestAssignment};
-use crate::protocol::{ErrorCode, Str};
 
 const PROTOCOL_TYPE: &str = "sr";
 const PROTOCOL: &str = "v0";
@@ -224,7 +223,7 @@ impl Office {
                 ErrorCode::UnknownMemberId => *member = Str::empty(),
                 code => {
                     let about = format!("group {group}");
-                    return Err(crate::client::BrokerError { code, about, message: None }.into());
+                    return Err(klamm_client::BrokerError { code, about, message: None }.into());
                 }
             }
         }

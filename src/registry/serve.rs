@@ -12,15 +12,14 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request as HttpRequest, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
+use klamm_client::{Cluster, Question, Url};
+use klamm_net::tls::TlsServer;
+use klamm_schemas::registry::{Decision, Method, Refusal, Request};
 use serde_json::{Value, json};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Mutex, Semaphore};
 use tokio::task::JoinSet;
-
-use crate::client::{Cluster, Question, Url};
-use crate::net::tls::TlsServer;
-use crate::schemas::registry::{Decision, Method, Refusal, Request};
 
 use super::log::Log;
 use super::office::{Holder, Office};

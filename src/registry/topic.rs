@@ -1,11 +1,11 @@
 //! The topic that has the schemas: made where it is missing, and looked at where it is there.
 
-use crate::client::{Cluster, Topics};
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::create_topics_request::{
+use klamm_client::{Cluster, Topics};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::create_topics_request::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
 };
-use crate::protocol::messages::describe_configs_request::{DescribeConfigsRequest, DescribeConfigsResource};
+use klamm_protocol::messages::describe_configs_request::{DescribeConfigsRequest, DescribeConfigsResource};
 
 use super::{Obstacle, RegistryError};
 

@@ -6,11 +6,10 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use klamm_client::{Bootstrap, ClientConfig, ClientError, Cluster, ConnectionError};
+use klamm_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
 use parking_lot::Mutex;
 use ring::digest::{SHA256, digest};
-
-use crate::client::{Bootstrap, ClientConfig, ClientError, Cluster, ConnectionError};
-use crate::protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
 
 /// Passwords and rights are asked for anew after this.
 const REMEMBERED: Duration = Duration::from_secs(60);

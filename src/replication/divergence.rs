@@ -5,8 +5,8 @@
 //! The follower truncates its log to the point where both may agree, and fetches again. Each round leaves at least
 //! one epoch behind, so it ends. A high watermark never truncates a log.
 
-use crate::storage::EpochEnd;
-use crate::types::{LeaderEpoch, Offset};
+use klamm_storage::EpochEnd;
+use klamm_types::{LeaderEpoch, Offset};
 
 /// What a leader finds when it looks for the fetch offset of another log in its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -10,10 +10,9 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
+use klamm_protocol::{ErrorCode, Str};
+use klamm_types::Uuid;
 use parking_lot::Mutex;
-
-use crate::protocol::{ErrorCode, Str};
-use crate::types::Uuid;
 
 /// A session unused for this long may be pushed out by any other, one that is older than this by a larger one.
 pub const EVICTION_MS: i64 = 120_000;

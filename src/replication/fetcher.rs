@@ -11,6 +11,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use klamm_net::outgoing::{Connection, ConnectionError, ConnectionOptions};
+use klamm_protocol::messages::fetch_request::FetchRequest;
+use klamm_protocol::messages::fetch_response::PartitionData;
+use klamm_protocol::messages::list_offsets_request::{
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
+};
+use klamm_protocol::{ErrorCode, Records};
+use klamm_storage::EpochEnd;
+use klamm_types::{BrokerId, LeaderEpoch, Offset, duration_of_ms};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
@@ -23,15 +32,6 @@ use super::following::{Position, Sent, Taken};
 use super::leader::LogOffsets;
 use super::partition::{Partition, PartitionError};
 use super::throttle::Throttle;
-use crate::net::outgoing::{Connection, ConnectionError, ConnectionOptions};
-use crate::protocol::messages::fetch_request::FetchRequest;
-use crate::protocol::messages::fetch_response::PartitionData;
-use crate::protocol::messages::list_offsets_request::{
-    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
-};
-use crate::protocol::{ErrorCode, Records};
-use crate::storage::EpochEnd;
-use crate::types::{BrokerId, LeaderEpoch, Offset, duration_of_ms};
 
 /// The special times of ListOffsets.
 const LATEST: i64 = -1;

@@ -4,6 +4,9 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use klamm_config::BrokerConfig;
+use klamm_net::outgoing::{Address, ConnectionOptions};
+use klamm_types::{BrokerId, Clock, task};
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 
@@ -11,9 +14,6 @@ use super::fetcher::{Fetcher, Inbox, Order};
 use super::fetching::{Key, key_of};
 use super::partition::{Partition, PartitionError};
 use super::throttle::Throttle;
-use crate::config::BrokerConfig;
-use crate::net::outgoing::{Address, ConnectionOptions};
-use crate::types::{BrokerId, Clock, task};
 
 /// What fetchers need of the broker that they run in.
 pub trait Sources: Send + Sync + 'static {
@@ -128,24 +128,25 @@ mod tests {
     use std::path::{Path, PathBuf};
     use std::time::Duration;
 
-    use super::super::fetcher::EARLIEST;
-    use super::*;
-    use crate::config::{Layers, TopicConfig};
-    use crate::metadata::PartitionRegistration;
-    use crate::protocol::messages::fetch_request::FetchRequest;
-    use crate::protocol::messages::fetch_response::{
+    use klamm_config::{Layers, TopicConfig};
+    use klamm_metadata::PartitionRegistration;
+    use klamm_protocol::messages::fetch_request::FetchRequest;
+    use klamm_protocol::messages::fetch_response::{
         EpochEndOffset, FetchResponse, FetchableTopicResponse, PartitionData,
     };
-    use crate::protocol::messages::list_offsets_request::ListOffsetsRequest;
-    use crate::protocol::messages::list_offsets_response::{
+    use klamm_protocol::messages::list_offsets_request::ListOffsetsRequest;
+    use klamm_protocol::messages::list_offsets_response::{
         ListOffsetsPartitionResponse, ListOffsetsResponse, ListOffsetsTopicResponse,
     };
-    use crate::protocol::{ApiKey, ErrorCode, Records};
-    use crate::record::{BatchBuilder, Compression};
-    use crate::scripted::{Asked, Reply, listen};
-    use crate::storage::{Log, LogHome, LogOptions, RealDisk};
+    use klamm_protocol::{ApiKey, ErrorCode, Records};
+    use klamm_record::{BatchBuilder, Compression};
+    use klamm_storage::{Log, LogHome, LogOptions, RealDisk};
+    use klamm_test_support::mock_broker::{Asked, Reply, listen};
+    use klamm_types::{Offset, SystemClock, TopicPartition, Uuid};
+
+    use super::super::fetcher::EARLIEST;
+    use super::*;
     use crate::surroundings::Surroundings;
-    use crate::types::{Offset, SystemClock, TopicPartition, Uuid};
     use crate::{Acks, Isolation, ReadSpec, ReplicaFetch};
 
     const TOPIC: Uuid = Uuid([5; 16]);

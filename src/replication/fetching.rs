@@ -3,12 +3,13 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
+use klamm_protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic, ForgottenTopic};
+use klamm_protocol::messages::fetch_response::{FetchResponse, PartitionData};
+use klamm_protocol::{ErrorCode, Str};
+use klamm_types::{BrokerId, TopicPartition, Uuid};
+
 use super::following::Position;
 use super::partition::Partition;
-use crate::protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic, ForgottenTopic};
-use crate::protocol::messages::fetch_response::{FetchResponse, PartitionData};
-use crate::protocol::{ErrorCode, Str};
-use crate::types::{BrokerId, TopicPartition, Uuid};
 
 /// From this version on topics are named by id.
 const TOPIC_IDS_FROM: i16 = 13;
@@ -191,9 +192,10 @@ fn asking(partition: i32, at: &Position) -> FetchPartition {
 
 #[cfg(test)]
 mod tests {
+    use klamm_protocol::messages::fetch_response::FetchableTopicResponse;
+    use klamm_types::{LeaderEpoch, Offset, TopicName};
+
     use super::*;
-    use crate::protocol::messages::fetch_response::FetchableTopicResponse;
-    use crate::types::{LeaderEpoch, Offset, TopicName};
 
     const LEADER: BrokerId = BrokerId(2);
 

@@ -3,13 +3,14 @@
 //! It compares the leader's epoch under the lock, so that an answer that arrives after a change of roles does
 //! nothing. It stores whole batches with a valid CRC, at the end of the log only.
 
+use klamm_record::BatchRef;
+use klamm_storage::{AppendError, EpochEnd, Log};
+use klamm_types::{BrokerId, LeaderEpoch, Offset};
+
 use super::divergence::{Resume, resume, truncation_point};
 use super::leader::LogOffsets;
 use super::partition::{Partition, PartitionError};
 use super::role::{Following, Held, Role};
-use crate::record::BatchRef;
-use crate::storage::{AppendError, EpochEnd, Log};
-use crate::types::{BrokerId, LeaderEpoch, Offset};
 
 /// Where a follower stands: what it asks its leader for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

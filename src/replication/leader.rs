@@ -11,9 +11,9 @@
 //! controller decides (KIP-497). While fewer than `min.insync.replicas` are in sync, no record becomes committed
 //! (KIP-966): the replicas that left the ISR last then have every committed record.
 
-use crate::metadata::PartitionRegistration;
-use crate::protocol::ErrorCode;
-use crate::types::{LeaderEpoch, Offset};
+use klamm_metadata::PartitionRegistration;
+use klamm_protocol::ErrorCode;
+use klamm_types::{LeaderEpoch, Offset};
 
 /// The offsets of the leader's log at one moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

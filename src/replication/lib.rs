@@ -4,14 +4,6 @@
 //! `log_start_offset <= last_stable_offset <= high_watermark <= log_end_offset`, in every answer: all of an
 //! answer's offsets are read under one lock. Nobody is shown records at or above the high watermark.
 
-use klamm_config as config;
-use klamm_metadata as metadata;
-use klamm_net as net;
-use klamm_protocol as protocol;
-use klamm_record as record;
-use klamm_storage as storage;
-use klamm_types as types;
-
 pub mod divergence;
 pub mod fetch_session;
 mod fetcher;
@@ -26,10 +18,6 @@ mod recoveries;
 mod relocation;
 pub mod replicas;
 mod role;
-#[cfg(test)]
-#[path = "../net/outgoing/fake.rs"]
-#[allow(dead_code, reason = "not every crate scripts all that it can answer")]
-mod scripted;
 mod settings;
 pub mod surroundings;
 pub mod throttle;

@@ -9,6 +9,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
+use klamm_config::{BrokerConfig, TopicConfig};
+use klamm_metadata::{ConfigResource, Image, PartitionRegistration, ReplicaDirectory, Topic as TopicImage};
+use klamm_protocol::Str;
+use klamm_storage::{
+    Log, LogDirectories, LogDirectory, LogOptions, LogPoint, PlannedLog, Recovered, StorageError,
+};
+use klamm_types::{BrokerId, Clock, Offset, TopicName, TopicPartition, Uuid, random};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 use tracing::{error, info, warn};
@@ -18,13 +25,6 @@ use super::recoveries::Recoveries;
 use super::surroundings::Surroundings;
 use super::topic::{Slot, Topic};
 use super::traffic::DepartedCounts;
-use crate::config::{BrokerConfig, TopicConfig};
-use crate::metadata::{ConfigResource, Image, PartitionRegistration, ReplicaDirectory, Topic as TopicImage};
-use crate::protocol::Str;
-use crate::storage::{
-    Log, LogDirectories, LogDirectory, LogOptions, LogPoint, PlannedLog, Recovered, StorageError,
-};
-use crate::types::{BrokerId, Clock, Offset, TopicName, TopicPartition, Uuid, random};
 
 #[derive(Debug, Default)]
 struct Map {

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use crate::storage::Recovered;
-use crate::types::ByteSize;
+use klamm_storage::Recovered;
+use klamm_types::ByteSize;
 
 /// The sums of one log directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

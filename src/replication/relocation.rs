@@ -6,9 +6,10 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use klamm_storage::{Log, LogOptions, LogPoint, StorageError};
+use klamm_types::Offset;
+
 use super::partition::Partition;
-use crate::storage::{Log, LogOptions, LogPoint, StorageError};
-use crate::types::Offset;
 
 /// What one step of copying did.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

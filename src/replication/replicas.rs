@@ -4,15 +4,16 @@
 use std::future::Future;
 use std::pin::Pin;
 
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::alter_partition_request::AlterPartitionRequest;
+use klamm_protocol::messages::alter_partition_response::AlterPartitionResponse;
+use klamm_storage::Log;
+use klamm_types::Offset;
+
 use super::leader::{After, FetchRefused, Granted, LogOffsets, Proposal, ReplicaFetch};
 use super::partition::read::read_log;
 use super::partition::{Durability, Partition, PartitionError, ReadOutcome, ReadSpec};
 use super::role::{Held, Role, offsets_of};
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::alter_partition_request::AlterPartitionRequest;
-use crate::protocol::messages::alter_partition_response::AlterPartitionResponse;
-use crate::storage::Log;
-use crate::types::Offset;
 
 /// Whoever decides on ISRs: the active controller, here or elsewhere.
 pub trait AlterPartitions: Send + Sync {

@@ -3,12 +3,12 @@
 
 use std::ops::{Deref, DerefMut};
 
+use klamm_storage::Log;
+use klamm_types::{BrokerId, LeaderEpoch};
 use parking_lot::MutexGuard;
 
 use super::leader::{Leader, LogOffsets};
 use super::partition::Partition;
-use crate::storage::Log;
-use crate::types::{BrokerId, LeaderEpoch};
 
 /// Whom a follower follows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! `compression.type` in the terms of the walk over batches.
 
-use crate::config::CompressionSetting;
-use crate::record::{Codec, Compression};
+use klamm_config::CompressionSetting;
+use klamm_record::{Codec, Compression};
 
 pub(super) fn compression_of(setting: CompressionSetting) -> Option<Compression> {
     match setting {

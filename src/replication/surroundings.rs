@@ -7,14 +7,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU8, Ordering};
 
 use arc_swap::ArcSwap;
+use klamm_config::BrokerConfig;
+use klamm_metadata::Image;
+use klamm_storage::Checkpoint;
+use klamm_types::{BrokerId, Clock};
 
 use super::flushes::FlushQueue;
 use super::leader::{Standing, Terms};
 use super::traffic::{Departed, IsrChanges};
-use crate::config::BrokerConfig;
-use crate::metadata::Image;
-use crate::storage::Checkpoint;
-use crate::types::{BrokerId, Clock};
 
 /// See the module.
 pub struct Surroundings {
@@ -139,8 +139,9 @@ impl Surroundings {
 
 #[cfg(test)]
 mod tests {
+    use klamm_types::ManualClock;
+
     use super::*;
-    use crate::types::ManualClock;
 
     #[test]
     fn each_checkpoint_hears_once_that_a_log_was_touched() {

@@ -1,9 +1,8 @@
 //! The rate of throttled replication in the last seconds, compared with its limit. As in Kafka, klamm counts what
 //! it has sent, and throttled replicas wait while the rate is above the limit.
 
+use klamm_types::{Rate, RateWindow};
 use parking_lot::Mutex;
-
-use crate::types::{Rate, RateWindow};
 
 /// Bytes of throttled replication in one direction.
 #[derive(Debug)]

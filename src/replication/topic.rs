@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
+use klamm_protocol::Str;
+use klamm_types::{TopicName, Uuid};
+
 use super::partition::Partition;
-use crate::protocol::Str;
-use crate::types::{TopicName, Uuid};
 
 /// A topic as requests look it up.
 #[derive(Debug, Clone)]

@@ -4,11 +4,11 @@
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use klamm_storage::Appended;
+use klamm_types::Uuid;
 use parking_lot::Mutex;
 
 use super::partition::Partition;
-use crate::storage::Appended;
-use crate::types::Uuid;
 
 /// What is counted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -9,9 +9,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
 use std::task::{Context, Poll, Waker};
 
+use klamm_types::Offset;
 use parking_lot::Mutex;
-
-use crate::types::Offset;
 
 /// One waiting request. It may be registered with many partitions; dropping it ends its registrations.
 #[derive(Debug)]

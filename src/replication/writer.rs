@@ -1,9 +1,10 @@
 //! Who writes to a partition: producers, and the coordinators of groups and transactions, each with its own rules.
 
+use klamm_storage::{AppendError, AppendOrigin, Appended, Log, Opening, VerificationGuard};
+use klamm_types::{LeaderEpoch, ProducerEpoch, ProducerId};
+
 use super::partition::{Accepted, Acks, Partition, PartitionError};
 use super::role::{Held, Role};
-use crate::storage::{AppendError, AppendOrigin, Appended, Log, Opening, VerificationGuard};
-use crate::types::{LeaderEpoch, ProducerEpoch, ProducerId};
 
 /// Who appends a batch, and what it has to show for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -5,8 +5,6 @@
 //! depth, and one that types can lead to the same place many times has a budget. Reading and comparing schemas needs
 //! [`STACK_BYTES`].
 
-use klamm_types as types;
-
 pub mod avro;
 mod budget;
 pub mod difference;
@@ -18,10 +16,9 @@ pub mod registry;
 #[cfg(test)]
 mod verdicts;
 
+pub use parsed::{Parsed, Referenced};
 use serde_json::{Map, Value};
 use thiserror::Error;
-
-pub use parsed::{Parsed, Referenced};
 
 /// The stack that the deepest schemas within the limits need, in a build without optimisation too.
 pub const STACK_BYTES: usize = 128 << 20;

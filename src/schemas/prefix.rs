@@ -7,9 +7,7 @@
 //! indexes            Protobuf only: which message of the file; a count and the indexes as zigzag varints, 00 for the first
 //! ```
 
-use types::Uuid;
-
-use crate::types;
+use klamm_types::Uuid;
 
 /// The header with the schema of a record's key.
 pub const KEY_HEADER: &str = "__key_schema_id";

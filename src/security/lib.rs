@@ -5,8 +5,6 @@
 //! - secrets are compared in constant time, and no message, error or debug output has one;
 //! - whoever does not exist is asked the same questions, at the same cost, as whoever does.
 
-use klamm_types as types;
-
 pub mod certificate;
 pub mod client;
 pub mod jaas;
@@ -26,9 +24,8 @@ pub mod tokens;
 pub use mechanism::Mechanism;
 pub use principal::Principal;
 pub use secret::Secret;
-pub use tokens::TokenKey;
-
 use thiserror::Error;
+pub use tokens::TokenKey;
 
 /// Why somebody is not let in. The text is for the log of the one who refuses; whoever is refused hears less.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]

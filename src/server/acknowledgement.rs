@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use klamm_protocol::ErrorCode;
+use klamm_replication::{Durability, Partition, PartitionError, Waiter};
+
 use super::error_map::Failure;
 use super::node::Node;
-use crate::protocol::ErrorCode;
-use crate::replication::{Durability, Partition, PartitionError, Waiter};
 
 /// Waits until a part of the log is as safe as it has to be, and no longer than until `deadline`: `false` then.
 ///

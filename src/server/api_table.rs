@@ -4,6 +4,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use klamm_metadata::rights::Denied;
+use klamm_net::{Answer, Reply};
+use klamm_protocol::{Api, ApiKey, DecodeError};
+use klamm_security::rights::Operation;
 
 use super::call::{Call, Refusal};
 use super::handlers::api_versions;
@@ -11,10 +15,6 @@ use super::handlers::decided::{AsksController, Decided, decide};
 use super::login::Taken;
 use super::refusals::{Refusable, refuse};
 use super::session::Session;
-use crate::metadata::rights::Denied;
-use crate::net::{Answer, Reply};
-use crate::protocol::{Api, ApiKey, DecodeError};
-use crate::security::rights::Operation;
 
 /// Serves one API for `S`, which stands behind the listener.
 type Handler<S> = fn(&Arc<S>, &mut Session, Call) -> Result<Reply, DecodeError>;

@@ -16,16 +16,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
+use klamm_metadata::audit::{self, Journal, Wish};
+use klamm_protocol::ApiKey;
+use klamm_security::rights::{Operation, ResourceType, Rule};
+use klamm_types::{Clock, SystemClock, TopicName, task};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::sync::Notify;
 use tokio::task::{JoinHandle, spawn_blocking};
 use tracing::{info, warn};
-
-use crate::metadata::audit::{self, Journal, Wish};
-use crate::protocol::ApiKey;
-use crate::security::rights::{Operation, ResourceType, Rule};
-use crate::types::{Clock, SystemClock, TopicName, task};
 
 /// How much waits to be written.
 const BYTES_MAX: usize = 4 << 20;
@@ -292,9 +291,10 @@ fn time(clock: &dyn Clock) -> String {
 mod tests {
     use std::net::IpAddr;
 
+    use klamm_security::rights::Asker;
+    use klamm_types::ManualClock;
+
     use super::*;
-    use crate::security::rights::Asker;
-    use crate::types::ManualClock;
 
     fn listening(has_allowed: bool) -> Listening {
         let topic = Some(TopicName::new("audit").unwrap());

@@ -4,17 +4,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use klamm_controller::Controller;
+use klamm_controller::envelope::Client;
+use klamm_metadata::{BrokerEndpoint, BrokerRegistration, Image, Origin, Rights};
+use klamm_net::{Answer, Peer, Piece, Reply};
+use klamm_protocol::frame::{RequestHeader, encode_throttled};
+use klamm_protocol::{AnyMessage, ApiKey, DecodeError, Decoder, EncodedPiece, ErrorCode, Request, Str};
+use klamm_security::rights::Authorizer;
+use klamm_storage::Region;
 use thiserror::Error;
 
 use crate::client_quotas::Charge;
-use crate::controller::Controller;
-use crate::controller::envelope::Client;
-use crate::metadata::{BrokerEndpoint, BrokerRegistration, Image, Origin, Rights};
-use crate::net::{Answer, Peer, Piece, Reply};
-use crate::protocol::frame::{RequestHeader, encode_throttled};
-use crate::protocol::{AnyMessage, ApiKey, DecodeError, Decoder, EncodedPiece, ErrorCode, Request, Str};
-use crate::security::rights::Authorizer;
-use crate::storage::Region;
 
 /// Why a request cannot be served at all: its connection ends.
 #[derive(Debug, Error)]

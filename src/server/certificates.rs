@@ -10,15 +10,15 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_config::{BrokerConfig, ListenerTls};
+use klamm_net::outgoing::ConnectionOptions;
+use klamm_net::tls::{TlsClient, TlsError, TlsServer};
+use klamm_types::{Clock, SystemClock};
 use parking_lot::Mutex;
 use tracing::{info, warn};
 
 use super::login::{self, LoginError};
 use super::start::StartError;
-use crate::config::{BrokerConfig, ListenerTls};
-use crate::net::outgoing::ConnectionOptions;
-use crate::net::tls::{TlsClient, TlsError, TlsServer};
-use crate::types::{Clock, SystemClock};
 
 /// How often the files are looked at.
 const LOOK: Duration = Duration::from_secs(3);

@@ -10,13 +10,13 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use klamm_config::{ListenAddress, SecurityProtocol, properties};
+use klamm_metadata::BrokerEndpoint;
+use klamm_security::{Secret, jaas};
 use thiserror::Error;
 
 use super::own_tls::replace;
 use super::running_node::{Part, RunningNode};
-use crate::config::{ListenAddress, SecurityProtocol, properties};
-use crate::metadata::BrokerEndpoint;
-use crate::security::{Secret, jaas};
 
 /// The mechanism that the files name; the cluster's users have passwords for others, too.
 const MECHANISM: &str = "SCRAM-SHA-512";

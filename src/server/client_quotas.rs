@@ -9,14 +9,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
+use klamm_protocol::{ApiKey, Str};
+use klamm_security::Principal;
+use klamm_security::quotas::{Limits, Quota, Settings, Share, Shares};
+use klamm_types::{Clock, Rate, RateWindow};
 use parking_lot::Mutex;
 use tracing::debug;
 
 use crate::call::Call;
-use crate::protocol::{ApiKey, Str};
-use crate::security::Principal;
-use crate::security::quotas::{Limits, Quota, Settings, Share, Shares};
-use crate::types::{Clock, Rate, RateWindow};
 
 /// The quotas of users and clients at this broker.
 pub struct ClientQuotas {
@@ -193,8 +193,9 @@ impl Charge {
 mod tests {
     use std::collections::BTreeMap;
 
+    use klamm_types::ManualClock;
+
     use super::*;
-    use crate::types::ManualClock;
 
     const WINDOW: RateWindow = RateWindow { samples: 11, sample_ms: 1_000 };
 

@@ -4,10 +4,11 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use klamm_config::{BrokerConfig, SecurityProtocol};
+use klamm_net::Limits;
+use klamm_net::quotas::{ConnectionLimit, ConnectionLimits};
+
 use super::start::StartError;
-use crate::config::{self, BrokerConfig, SecurityProtocol};
-use crate::net::Limits;
-use crate::net::quotas::{ConnectionLimit, ConnectionLimits};
 
 /// A time that does not come, and can be added to another all the same.
 const NEVER_MS: u64 = i64::MAX as u64;
@@ -17,8 +18,10 @@ const NEVER_MS: u64 = i64::MAX as u64;
 /// # Errors
 /// [`StartError::Override`]: an address is none.
 pub(super) fn of(config: &BrokerConfig) -> Result<ConnectionLimits, StartError> {
-    let limit =
-        |limit: &config::ConnectionLimit| ConnectionLimit { max: limit.max, rate: limit.rate.map(f64::from) };
+    let limit = |limit: &klamm_config::ConnectionLimit| ConnectionLimit {
+        max: limit.max,
+        rate: limit.rate.map(f64::from),
+    };
     let listeners = &config.connections.listeners;
     Ok(ConnectionLimits {
         all: limit(&config.connections.all),
@@ -47,7 +50,7 @@ fn between_brokers(config: &BrokerConfig) -> Option<String> {
     if config.quorum.is_none() || config.client_listeners().count() < 2 {
         return None;
     }
-    let plain = |listener: &&config::AdvertisedListener| {
+    let plain = |listener: &&klamm_config::AdvertisedListener| {
         !listener.controller && listener.protocol == SecurityProtocol::Plaintext
     };
     let named = config.replication.inter_broker_listener.clone();
@@ -64,8 +67,9 @@ fn overrides(config: &BrokerConfig) -> Result<HashMap<IpAddr, u32>, StartError> 
 
 #[cfg(test)]
 mod tests {
+    use klamm_config::Layers;
+
     use super::*;
-    use crate::config::Layers;
 
     #[test]
     fn the_listener_between_brokers_is_protected_where_clients_have_another() {

@@ -6,16 +6,17 @@
 
 use std::sync::Arc;
 
+use klamm_metadata::rights::Allowed;
+use klamm_protocol::messages::write_txn_markers_request::WritableTxnMarker;
+use klamm_protocol::{ErrorCode, Str};
+use klamm_record::BatchBuilder;
+use klamm_replication::{Accepted, Acks, Partition, Writer};
+use klamm_types::{ProducerEpoch, ProducerId, duration_of_ms};
+
 use super::acknowledgement::until_safe;
 use super::coordinators::{EndOfTransaction, OFFSETS_TOPIC};
 use super::error_map;
 use super::node::Node;
-use crate::metadata::rights::Allowed;
-use crate::protocol::messages::write_txn_markers_request::WritableTxnMarker;
-use crate::protocol::{ErrorCode, Str};
-use crate::record::BatchBuilder;
-use crate::replication::{Accepted, Acks, Partition, Writer};
-use crate::types::{ProducerEpoch, ProducerId, duration_of_ms};
 
 /// What became of a marker in one partition.
 pub struct Written {

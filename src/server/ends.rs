@@ -4,16 +4,16 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_metadata::rights::Allowed;
+use klamm_protocol::messages::list_offsets_request::{
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
+};
+use klamm_protocol::messages::list_offsets_response::ListOffsetsResponse;
+use klamm_protocol::{ErrorCode, Str};
 use tokio::task::JoinSet;
 
 use crate::handlers::list_offsets::LATEST;
-use crate::metadata::rights::Allowed;
 use crate::node::Node;
-use crate::protocol::messages::list_offsets_request::{
-    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
-};
-use crate::protocol::messages::list_offsets_response::ListOffsetsResponse;
-use crate::protocol::{ErrorCode, Str};
 use crate::tasks::broker_lane::{BrokerLanes, Gathered};
 
 /// Nobody waits longer for another broker: what it does not say is left out.

@@ -2,11 +2,11 @@
 
 use std::fmt;
 
-use crate::metadata::rights::Denied;
-use crate::protocol::ErrorCode;
-use crate::record::{BatchError, RecordError, WalkError, WalkErrorKind};
-use crate::replication::PartitionError;
-use crate::storage::{AppendError, ReadError, StorageError};
+use klamm_metadata::rights::Denied;
+use klamm_protocol::ErrorCode;
+use klamm_record::{BatchError, RecordError, WalkError, WalkErrorKind};
+use klamm_replication::PartitionError;
+use klamm_storage::{AppendError, ReadError, StorageError};
 
 /// An error on its way to a client.
 #[derive(Debug, Clone, PartialEq, Eq)]

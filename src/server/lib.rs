@@ -11,19 +11,6 @@
 //! - [`quorum`]: the controller's listener
 //! - beside this file: a request on its way, and a node from its start to its end
 
-use klamm_config as config;
-use klamm_controller as controller;
-use klamm_coordinator as coordinator;
-use klamm_metadata as metadata;
-use klamm_net as net;
-use klamm_observe as observe;
-use klamm_protocol as protocol;
-use klamm_record as record;
-use klamm_replication as replication;
-use klamm_security as security;
-use klamm_storage as storage;
-use klamm_types as types;
-
 mod acknowledgement;
 mod api_table;
 mod audit_log;

@@ -6,20 +6,20 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_config::BrokerConfig;
+use klamm_controller::{Controller, supported_features};
+use klamm_metadata::BrokerEndpoint;
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::broker_heartbeat_request::BrokerHeartbeatRequest;
+use klamm_protocol::messages::broker_registration_request::{BrokerRegistrationRequest, Feature, Listener};
+use klamm_protocol::messages::controller_registration_request::{
+    ControllerRegistrationRequest, Feature as ControllerFeature, Listener as ControllerListener,
+};
+use klamm_types::{Clock, Uuid, duration_of_ms};
 use tracing::{info, warn};
 
 use super::node::Node;
 use super::start::StartError;
-use crate::config::BrokerConfig;
-use crate::controller::{Controller, supported_features};
-use crate::metadata::BrokerEndpoint;
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::broker_heartbeat_request::BrokerHeartbeatRequest;
-use crate::protocol::messages::broker_registration_request::{BrokerRegistrationRequest, Feature, Listener};
-use crate::protocol::messages::controller_registration_request::{
-    ControllerRegistrationRequest, Feature as ControllerFeature, Listener as ControllerListener,
-};
-use crate::types::{Clock, Uuid, duration_of_ms};
 
 /// The pause before a registration that was refused for now is tried again.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);

@@ -7,18 +7,18 @@
 use std::io::ErrorKind;
 use std::time::Duration;
 
+use klamm_controller::Controller;
+use klamm_metadata::BrokerRegistration;
+use klamm_net::Reply;
+use klamm_net::outgoing::{Address, knock};
+use klamm_protocol::messages::broker_heartbeat_request::BrokerHeartbeatRequest;
+use klamm_protocol::{DecodeError, ErrorCode};
+use klamm_types::{Clock as _, SystemClock, task};
 use tokio::runtime::Handle;
 use tracing::info;
 
 use super::call::Call;
 use super::session::Session;
-use crate::controller::Controller;
-use crate::metadata::BrokerRegistration;
-use crate::net::Reply;
-use crate::net::outgoing::{Address, knock};
-use crate::protocol::messages::broker_heartbeat_request::BrokerHeartbeatRequest;
-use crate::protocol::{DecodeError, ErrorCode};
-use crate::types::{Clock as _, SystemClock, task};
 
 /// How long a port may take to answer; one that takes longer refuses nothing.
 const PATIENCE: Duration = Duration::from_secs(2);

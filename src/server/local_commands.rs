@@ -4,6 +4,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_coordinator::transactions::{Answer, Request};
+use klamm_protocol::messages::list_transactions_request::ListTransactionsRequest;
+use klamm_protocol::{ErrorCode, Str};
+use klamm_security::Principal;
+use klamm_storage::StorageError;
+use klamm_types::{Boxed, task};
 use tokio::net::UnixStream;
 use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
@@ -11,12 +17,6 @@ use tokio::task::spawn_blocking;
 use super::node::Node;
 use super::running_node::{Part, RunningNode};
 use super::tasks::{cleaner, housekeeping};
-use crate::coordinator::transactions::{Answer, Request};
-use crate::protocol::messages::list_transactions_request::ListTransactionsRequest;
-use crate::protocol::{ErrorCode, Str};
-use crate::security::Principal;
-use crate::storage::StorageError;
-use crate::types::{Boxed, task};
 
 /// Configured listeners have names in upper case, so that none has this one and asks for a login.
 const LISTENER: &str = "directory";

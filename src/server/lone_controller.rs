@@ -4,6 +4,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_controller::Controller;
+use klamm_storage::LogDirectories;
+use klamm_types::{Boxed, Clock, task};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
@@ -16,9 +19,6 @@ use super::metrics::Watched;
 use super::quorum::door::Door;
 use super::running_node::{DRAIN_PATIENCE, StopError, mark_clean};
 use super::start::StartError;
-use crate::controller::Controller;
-use crate::storage::LogDirectories;
-use crate::types::{Boxed, Clock, task};
 
 /// How often the metadata log is looked at: its retention, snapshots by time, and whether its disk works.
 const METADATA_LOOK: Duration = Duration::from_secs(60);

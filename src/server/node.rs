@@ -5,6 +5,15 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use klamm_config::BrokerConfig;
+use klamm_controller::Controller;
+use klamm_metadata::rights::{AllowedTopic, Denied};
+use klamm_metadata::{Image, Rights};
+use klamm_protocol::ErrorCode;
+use klamm_replication::{Partition, PartitionError, Partitions, SessionCache, Throttle, Topic};
+use klamm_security::rights::{Authorizer, Operation};
+use klamm_storage::{AppendError, Checkpoint, LogDirectories, ReadError};
+use klamm_types::{BrokerId, Clock, Uuid};
 use tokio::sync::watch;
 use tracing::error;
 
@@ -22,17 +31,8 @@ use super::tasks::marker_sender::MarkerSender;
 use super::tasks::mover::Mover;
 use super::tasks::transaction_verifier::TransactionVerifier;
 use super::telemetry::Telemetry;
-use crate::config::BrokerConfig;
-use crate::controller::Controller;
 use crate::ends::Leaders;
-use crate::metadata::rights::{AllowedTopic, Denied};
-use crate::metadata::{Image, Rights};
-use crate::protocol::ErrorCode;
-use crate::replication::{Partition, PartitionError, Partitions, SessionCache, Throttle, Topic};
 use crate::schema_check::SchemaCheck;
-use crate::security::rights::{Authorizer, Operation};
-use crate::storage::{AppendError, Checkpoint, LogDirectories, ReadError};
-use crate::types::{BrokerId, Clock, Uuid};
 
 /// This node's parts as a broker. The process around them is [`super::RunningNode`].
 pub struct Node {

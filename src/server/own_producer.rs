@@ -3,20 +3,20 @@
 use std::collections::HashMap;
 
 use bytes::Bytes;
+use klamm_metadata::rights::Allowed;
+use klamm_protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
+use klamm_protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
+use klamm_protocol::messages::produce_response::ProduceResponse;
+use klamm_protocol::{ErrorCode, Records, Str};
+use klamm_record::{Rewrite, Scratch, rewrite, walk};
+use klamm_replication::Acks;
+use klamm_types::{Uuid, duration_of_ms};
 
 use crate::acknowledgement::until_safe;
 use crate::coordinators::setting;
 use crate::error_map::{self, Failure};
-use crate::metadata::rights::Allowed;
 use crate::node::Node;
-use crate::protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
-use crate::protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
-use crate::protocol::messages::produce_response::ProduceResponse;
-use crate::protocol::{ErrorCode, Records, Str};
-use crate::record::{Rewrite, Scratch, rewrite, walk};
-use crate::replication::Acks;
 use crate::tasks::broker_lane::{BrokerLanes, Gathered};
-use crate::types::{Uuid, duration_of_ms};
 
 /// See the module.
 #[derive(Default)]

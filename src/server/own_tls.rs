@@ -16,17 +16,17 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
+use klamm_config::{BrokerConfig, ClientAuth, ListenAddress, ListenerTls, NODES, OwnCertificates, Source};
+use klamm_net::tls::{Authority, TlsError};
+use klamm_security::Secret;
+use klamm_storage::disk::open_keeping_owner;
+use klamm_types::{Clock as _, SystemClock};
 use nix::ifaddrs::getifaddrs;
 use thiserror::Error;
 use tracing::warn;
 
 use super::client_files::{ClientCertificate, ClientTls};
 use super::start::host_name;
-use crate::config::{BrokerConfig, ClientAuth, ListenAddress, ListenerTls, NODES, OwnCertificates, Source};
-use crate::net::tls::{Authority, TlsError};
-use crate::security::Secret;
-use crate::storage::disk::open_keeping_owner;
-use crate::types::{Clock as _, SystemClock};
 
 /// Whom the certificate of clients names. Nobody gives it rights.
 const CLIENTS: &str = "klamm-client";
@@ -220,8 +220,9 @@ pub(super) fn replace(path: &Path, text: &str, mode: u32) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use klamm_config::Layers;
+
     use super::*;
-    use crate::config::Layers;
 
     #[test]
     fn a_certificate_has_the_machines_addresses_where_every_one_is_listened_on() {

@@ -8,18 +8,18 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_metadata::Image;
+use klamm_protocol::messages::create_topics_request::{
+    CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
+};
+use klamm_protocol::messages::create_topics_response::CreatableTopicResult;
+use klamm_protocol::{ErrorCode, Str};
+use klamm_types::{TopicName, plural, task};
 use thiserror::Error;
 use tracing::{info, warn};
 
 use super::node::Node;
 use super::running_node::{Part, RunningNode};
-use crate::metadata::Image;
-use crate::protocol::messages::create_topics_request::{
-    CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
-};
-use crate::protocol::messages::create_topics_response::CreatableTopicResult;
-use crate::protocol::{ErrorCode, Str};
-use crate::types::{TopicName, plural, task};
 
 /// The pause before the cluster is asked again.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);

@@ -6,20 +6,20 @@
 
 use std::path::Path;
 
+use klamm_config::NODES;
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::alter_user_scram_credentials_request::{
+    AlterUserScramCredentialsRequest, ScramCredentialUpsertion,
+};
+use klamm_security::Secret;
+use klamm_security::scram::{Credential, Hash, ITERATIONS, salted_password};
+use klamm_types::random;
 use thiserror::Error;
 use tracing::{info, warn};
 
 use super::client_files::{ClientFiles, ClientFilesError, ClientLogin, ClientTls, Reached};
 use super::handlers::decided::AsksController as _;
 use super::running_node::{Part, RunningNode};
-use crate::config::NODES;
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::alter_user_scram_credentials_request::{
-    AlterUserScramCredentialsRequest, ScramCredentialUpsertion,
-};
-use crate::security::Secret;
-use crate::security::scram::{Credential, Hash, ITERATIONS, salted_password};
-use crate::types::random;
 
 /// A user as the start names it.
 #[derive(Debug, Clone)]

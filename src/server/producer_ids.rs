@@ -2,13 +2,13 @@
 
 use std::ops::Range;
 
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::allocate_producer_ids_request::AllocateProducerIdsRequest;
+use klamm_storage::Log;
+use klamm_types::ProducerId;
 use parking_lot::Mutex;
 
 use super::node::Node;
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::allocate_producer_ids_request::AllocateProducerIdsRequest;
-use crate::storage::Log;
-use crate::types::ProducerId;
 
 /// Producer ids that the controller has given to this broker and no producer has yet.
 #[derive(Debug, Default)]

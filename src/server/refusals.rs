@@ -1,36 +1,37 @@
 //! Answers to whoever lacks the right to the cluster that an API needs, as Kafka gives them.
 
-use super::call::{Call, text};
-use crate::controller::quorum::wire::{begin, end, fetch, snapshot, vote};
-use crate::coordinator::share::state::{Refusal, StateApi};
-use crate::metadata::rights::Denied;
-use crate::net::Reply;
-use crate::protocol::messages::add_raft_voter_request::AddRaftVoterRequest;
-use crate::protocol::messages::alter_replica_log_dirs_request::AlterReplicaLogDirsRequest;
-use crate::protocol::messages::alter_replica_log_dirs_response::{
+use klamm_controller::quorum::wire::{begin, end, fetch, snapshot, vote};
+use klamm_coordinator::share::state::{Refusal, StateApi};
+use klamm_metadata::rights::Denied;
+use klamm_net::Reply;
+use klamm_protocol::messages::add_raft_voter_request::AddRaftVoterRequest;
+use klamm_protocol::messages::alter_replica_log_dirs_request::AlterReplicaLogDirsRequest;
+use klamm_protocol::messages::alter_replica_log_dirs_response::{
     AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult, AlterReplicaLogDirsResponse,
 };
-use crate::protocol::messages::begin_quorum_epoch_request::BeginQuorumEpochRequest;
-use crate::protocol::messages::delete_share_group_state_request::DeleteShareGroupStateRequest;
-use crate::protocol::messages::describe_acls_request::DescribeAclsRequest;
-use crate::protocol::messages::describe_client_quotas_request::DescribeClientQuotasRequest;
-use crate::protocol::messages::describe_cluster_request::DescribeClusterRequest;
-use crate::protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
-use crate::protocol::messages::describe_quorum_request::DescribeQuorumRequest;
-use crate::protocol::messages::describe_user_scram_credentials_request::DescribeUserScramCredentialsRequest;
-use crate::protocol::messages::end_quorum_epoch_request::EndQuorumEpochRequest;
-use crate::protocol::messages::envelope_request::EnvelopeRequest;
-use crate::protocol::messages::fetch_request::FetchRequest;
-use crate::protocol::messages::fetch_snapshot_request::FetchSnapshotRequest;
-use crate::protocol::messages::initialize_share_group_state_request::InitializeShareGroupStateRequest;
-use crate::protocol::messages::list_config_resources_request::ListConfigResourcesRequest;
-use crate::protocol::messages::read_share_group_state_request::ReadShareGroupStateRequest;
-use crate::protocol::messages::read_share_group_state_summary_request::ReadShareGroupStateSummaryRequest;
-use crate::protocol::messages::remove_raft_voter_request::RemoveRaftVoterRequest;
-use crate::protocol::messages::update_raft_voter_request::UpdateRaftVoterRequest;
-use crate::protocol::messages::vote_request::VoteRequest;
-use crate::protocol::messages::write_share_group_state_request::WriteShareGroupStateRequest;
-use crate::protocol::{DecodeError, ErrorCode, Request};
+use klamm_protocol::messages::begin_quorum_epoch_request::BeginQuorumEpochRequest;
+use klamm_protocol::messages::delete_share_group_state_request::DeleteShareGroupStateRequest;
+use klamm_protocol::messages::describe_acls_request::DescribeAclsRequest;
+use klamm_protocol::messages::describe_client_quotas_request::DescribeClientQuotasRequest;
+use klamm_protocol::messages::describe_cluster_request::DescribeClusterRequest;
+use klamm_protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
+use klamm_protocol::messages::describe_quorum_request::DescribeQuorumRequest;
+use klamm_protocol::messages::describe_user_scram_credentials_request::DescribeUserScramCredentialsRequest;
+use klamm_protocol::messages::end_quorum_epoch_request::EndQuorumEpochRequest;
+use klamm_protocol::messages::envelope_request::EnvelopeRequest;
+use klamm_protocol::messages::fetch_request::FetchRequest;
+use klamm_protocol::messages::fetch_snapshot_request::FetchSnapshotRequest;
+use klamm_protocol::messages::initialize_share_group_state_request::InitializeShareGroupStateRequest;
+use klamm_protocol::messages::list_config_resources_request::ListConfigResourcesRequest;
+use klamm_protocol::messages::read_share_group_state_request::ReadShareGroupStateRequest;
+use klamm_protocol::messages::read_share_group_state_summary_request::ReadShareGroupStateSummaryRequest;
+use klamm_protocol::messages::remove_raft_voter_request::RemoveRaftVoterRequest;
+use klamm_protocol::messages::update_raft_voter_request::UpdateRaftVoterRequest;
+use klamm_protocol::messages::vote_request::VoteRequest;
+use klamm_protocol::messages::write_share_group_state_request::WriteShareGroupStateRequest;
+use klamm_protocol::{DecodeError, ErrorCode, Request};
+
+use super::call::{Call, text};
 
 /// A request that can be refused as a whole.
 pub(crate) trait Refusable: Request {

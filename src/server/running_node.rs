@@ -4,6 +4,13 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_config::ListenAddress;
+use klamm_net::Peer;
+use klamm_net::listener::Gate;
+use klamm_net::socket::Socket;
+use klamm_security::Principal;
+use klamm_storage::{LogDirectories, LogPoint};
+use klamm_types::{Boxed, task};
 use thiserror::Error;
 use tokio::net::UnixStream;
 use tokio::task::{JoinHandle, spawn_blocking};
@@ -17,14 +24,7 @@ use super::node::Node;
 use super::quorum::door::Door;
 use super::tasks::audit_topic;
 use super::tasks::transaction_verifier::VerifyTransactions;
-use crate::config::ListenAddress;
-use crate::net::Peer;
-use crate::net::listener::Gate;
-use crate::net::socket::Socket;
 use crate::schema_check::KnowSchemas;
-use crate::security::Principal;
-use crate::storage::{LogDirectories, LogPoint};
-use crate::types::{Boxed, task};
 
 /// How long a stop waits for clients to take the answers they are owed.
 pub(super) const DRAIN_PATIENCE: Duration = Duration::from_secs(5);

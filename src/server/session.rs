@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use klamm_net::{Peer, Stranger};
 use tracing::debug;
 
 use super::call::Call;
@@ -11,7 +12,6 @@ use super::lifeline::Lifeline;
 use super::login::Login;
 use super::metrics::{Census, Counted};
 use super::share::ShareConnection;
-use crate::net::{Peer, Stranger};
 
 /// One connection, as its requests see it.
 #[derive(Debug)]

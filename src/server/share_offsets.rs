@@ -4,12 +4,12 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_coordinator::share::{ShareKey, Summary};
+use klamm_protocol::{ErrorCode, Str};
 use tokio::task::JoinSet;
 
-use crate::coordinator::share::{ShareKey, Summary};
 use crate::ends;
 use crate::node::Node;
-use crate::protocol::{ErrorCode, Str};
 use crate::share::persister;
 
 /// Where share groups stand in some partitions.

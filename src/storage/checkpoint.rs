@@ -7,9 +7,8 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+use klamm_types::{LeaderEpoch, Offset, TopicName, TopicPartition, Uuid};
 use thiserror::Error;
-
-use crate::types::{LeaderEpoch, Offset, TopicName, TopicPartition, Uuid};
 
 /// Where each log would be recovered from after a crash.
 pub const RECOVERY_POINT_FILE: &str = "recovery-point-offset-checkpoint";

@@ -4,9 +4,10 @@ use std::fmt;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
+use klamm_types::Offset;
+
 use super::disk::{Access, Disk};
 use super::error::StorageError;
-use crate::types::Offset;
 
 /// What is wrong with the files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

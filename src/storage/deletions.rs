@@ -5,12 +5,12 @@
 
 use std::path::PathBuf;
 
+use klamm_types::Offset;
 use parking_lot::Mutex;
 
 use super::disk::Disk;
 use super::error::StorageError;
 use super::place::{DELETED_SUFFIX, Place, Suffix, file_name};
-use crate::types::Offset;
 
 #[derive(Debug)]
 struct Doomed {

@@ -3,11 +3,11 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use klamm_record::BatchError;
+use klamm_types::{Offset, ProducerEpoch, ProducerId};
 use thiserror::Error;
 
 use crate::damage::Damage;
-use crate::record::BatchError;
-use crate::types::{Offset, ProducerEpoch, ProducerId};
 
 /// The directory was taken offline: a write or sync failed, and what reached the disk since is unknown.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]

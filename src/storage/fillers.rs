@@ -1,7 +1,7 @@
 //! Empty batches that hold offsets whose records are lost.
 
-use crate::record::{BATCH_HEADER_SIZE, BatchHeader, LOG_OVERHEAD, NO_SEQUENCE, NO_TIMESTAMP, empty_batch};
-use crate::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
+use klamm_record::{BATCH_HEADER_SIZE, BatchHeader, LOG_OVERHEAD, NO_SEQUENCE, NO_TIMESTAMP, empty_batch};
+use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
 /// Batches without records, as the cleaner leaves them, for `first` to `last`: one for each epoch.
 pub(crate) fn fillers(

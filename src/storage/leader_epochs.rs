@@ -4,11 +4,12 @@
 //!
 //! Both columns grow from entry to entry.
 
+use klamm_types::{LeaderEpoch, Offset};
+
 use super::checkpoint::{LEADER_EPOCH_FILE, parse_epochs, render_epochs};
 use super::disk::{read_small, replace_file};
 use super::error::StorageError;
 use super::place::Place;
-use crate::types::{LeaderEpoch, Offset};
 
 /// See the module.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]

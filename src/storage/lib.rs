@@ -9,10 +9,6 @@
 //! taken on that directory. What a crash leaves is mended at the next open, without asking; what no crash
 //! explains is logged, and costs no intact batch.
 
-use klamm_config as config;
-use klamm_record as record;
-use klamm_types as types;
-
 pub mod checkpoint;
 pub mod cleaner;
 mod damage;
@@ -24,7 +20,6 @@ mod disk_stats;
 mod error;
 mod fillers;
 mod guard;
-pub mod hostile;
 mod index_file;
 pub mod inspect;
 mod kept;

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use klamm_types::{Offset, TopicPartition};
 use parking_lot::Mutex;
 
 use super::checkpoint::{
@@ -18,7 +19,6 @@ use super::checkpoint::{
 use super::disk::{Disk, read_small, replace_file};
 use super::error::StorageError;
 use super::log::Log;
-use crate::types::{Offset, TopicPartition};
 
 /// The time between two cuts of a log. What was learned of the log in one of them says nothing of it in the next.
 #[derive(Debug, Clone, Default)]

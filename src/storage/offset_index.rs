@@ -8,9 +8,10 @@
 use std::io;
 use std::sync::Arc;
 
+use klamm_types::Offset;
+
 use super::disk::DiskFile;
 use super::index_file::IndexFile;
-use crate::types::Offset;
 
 pub(super) const ENTRY_SIZE: usize = 8;
 

@@ -1,7 +1,7 @@
 //! The settings a log acts on, in the units it needs them; a topic's configuration is turned into these.
 
-use crate::config::TopicConfig;
-use crate::types::random;
+use klamm_config::TopicConfig;
+use klamm_types::random;
 
 /// Settings of one log. `set_options` changes all of them on a live log, but `preallocate` and
 /// `segment_index_bytes`, which act from the next segment on.

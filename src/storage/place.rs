@@ -4,9 +4,10 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use klamm_types::Offset;
+
 use super::disk::Disk;
 use super::options::LogOptions;
-use crate::types::Offset;
 
 /// Marks a file that will be removed after `file.delete.delay.ms`.
 pub const DELETED_SUFFIX: &str = ".deleted";

@@ -6,7 +6,7 @@
 //!        | timestamp i64 | coordinator epoch i32 | first offset of the open transaction i64, or -1 |
 //! ```
 
-use crate::types::{Offset, ProducerEpoch, ProducerId};
+use klamm_types::{Offset, ProducerEpoch, ProducerId};
 
 const VERSION: i16 = 1;
 const HEADER_SIZE: usize = 10;
@@ -49,7 +49,7 @@ pub fn render(entries: impl ExactSizeIterator<Item = SnapshotEntry>) -> Vec<u8> 
         out.extend(entry.coordinator_epoch.to_be_bytes());
         out.extend(entry.transaction_first_offset.unwrap_or(Offset::UNKNOWN).0.to_be_bytes());
     }
-    let crc = crate::record::crc32c(&out[CRC_FROM..]);
+    let crc = klamm_record::crc32c(&out[CRC_FROM..]);
     out[2..CRC_FROM].copy_from_slice(&crc.to_be_bytes());
     out
 }
@@ -67,7 +67,7 @@ pub fn parse(bytes: &[u8]) -> Result<Vec<SnapshotEntry>, String> {
         return Err(format!("unknown version {version}; klamm supports {VERSION}"));
     }
     let stored = u32::from_be_bytes([header[2], header[3], header[4], header[5]]);
-    let computed = crate::record::crc32c(&bytes[CRC_FROM..]);
+    let computed = klamm_record::crc32c(&bytes[CRC_FROM..]);
     if stored != computed {
         return Err(format!("CRC-32C mismatch: the file says {stored}, its bytes give {computed}"));
     }

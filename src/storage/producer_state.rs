@@ -7,15 +7,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use klamm_record::{BatchHeader, BatchRef, ControlKey, ControlType, EndMarker, InflateLimits, Scratch};
+use klamm_record::{NO_SEQUENCE, NO_TIMESTAMP, advance_sequence};
+use klamm_types::{Offset, ProducerEpoch, ProducerId};
+
 use super::disk::{Access, read_small};
 use super::error::{AppendError, StorageError};
 use super::place::{Place, Suffix};
 use super::producer_snapshot::{self, SnapshotEntry};
 use super::transaction_index::AbortedTransaction;
 use super::verifications::{Opening, VerificationGuard, Verifications};
-use crate::record::{BatchHeader, BatchRef, ControlKey, ControlType, EndMarker, InflateLimits, Scratch};
-use crate::record::{NO_SEQUENCE, NO_TIMESTAMP, advance_sequence};
-use crate::types::{Offset, ProducerEpoch, ProducerId};
 
 /// Batches of a producer that a repeat is recognised among.
 pub(super) const BATCHES_MAX: usize = 5;

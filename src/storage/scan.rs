@@ -5,13 +5,14 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
+use klamm_record::{
+    BATCH_HEADER_SIZE, BatchFrame, BatchHeader, BatchRef, FRAME_SIZE, LegacyMessage, MAGIC, NO_TIMESTAMP,
+};
+use klamm_types::Offset;
+
 use super::disk::DiskFile;
 use super::error::StorageError;
 use super::verify::next_intact;
-use crate::record::{
-    BATCH_HEADER_SIZE, BatchFrame, BatchHeader, BatchRef, FRAME_SIZE, LegacyMessage, MAGIC, NO_TIMESTAMP,
-};
-use crate::types::Offset;
 
 /// A look-up scans about one index interval: a window of this size rarely has to be filled twice.
 pub(super) const LOOKUP_WINDOW: usize = 4_096;

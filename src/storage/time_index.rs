@@ -10,10 +10,11 @@
 use std::io;
 use std::sync::Arc;
 
+use klamm_record::NO_TIMESTAMP;
+use klamm_types::Offset;
+
 use super::disk::DiskFile;
 use super::index_file::IndexFile;
-use crate::record::NO_TIMESTAMP;
-use crate::types::Offset;
 
 pub(super) const ENTRY_SIZE: usize = 12;
 

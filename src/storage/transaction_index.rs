@@ -9,9 +9,10 @@
 use std::io;
 use std::io::IoSlice;
 
+use klamm_types::{Offset, ProducerId};
+
 use super::disk::{Access, read_small};
 use super::place::{Place, Suffix};
-use crate::types::{Offset, ProducerId};
 
 pub(super) const ENTRY_SIZE: usize = 34;
 const VERSION: i16 = 0;

@@ -8,8 +8,8 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::record::BatchHeader;
-use crate::types::{ProducerEpoch, ProducerId};
+use klamm_record::BatchHeader;
+use klamm_types::{ProducerEpoch, ProducerId};
 
 /// Drawn once in a process, so that a guard outlives no log that it was not made for.
 static NEXT_GUARD: AtomicU64 = AtomicU64::new(0);

@@ -3,7 +3,7 @@
 use std::io::Write as _;
 use std::process::Stdio;
 
-use klamm::config::STANDARD_AUTHORIZER;
+use klamm_config::STANDARD_AUTHORIZER;
 
 use crate::serving::{Said, Serving, klamm, run};
 

@@ -1,32 +1,32 @@
 //! Topics, configurations, offsets and the rest that tools ask of a broker, in every version.
 
-use klamm::protocol::messages::alter_configs_request as alter;
-use klamm::protocol::messages::api_versions_request::ApiVersionsRequest;
-use klamm::protocol::messages::api_versions_response::ApiVersionsResponse;
-use klamm::protocol::messages::create_partitions_request::{CreatePartitionsRequest, CreatePartitionsTopic};
-use klamm::protocol::messages::delete_records_request::{
+use klamm_protocol::messages::alter_configs_request as alter;
+use klamm_protocol::messages::api_versions_request::ApiVersionsRequest;
+use klamm_protocol::messages::api_versions_response::ApiVersionsResponse;
+use klamm_protocol::messages::create_partitions_request::{CreatePartitionsRequest, CreatePartitionsTopic};
+use klamm_protocol::messages::delete_records_request::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
 };
-use klamm::protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
-use klamm::protocol::messages::describe_cluster_request::DescribeClusterRequest;
-use klamm::protocol::messages::describe_configs_request::{DescribeConfigsRequest, DescribeConfigsResource};
-use klamm::protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
-use klamm::protocol::messages::describe_topic_partitions_request::{
+use klamm_protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
+use klamm_protocol::messages::describe_cluster_request::DescribeClusterRequest;
+use klamm_protocol::messages::describe_configs_request::{DescribeConfigsRequest, DescribeConfigsResource};
+use klamm_protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
+use klamm_protocol::messages::describe_topic_partitions_request::{
     Cursor, DescribeTopicPartitionsRequest, TopicRequest,
 };
-use klamm::protocol::messages::find_coordinator_request::FindCoordinatorRequest;
-use klamm::protocol::messages::incremental_alter_configs_request as incremental;
-use klamm::protocol::messages::list_config_resources_request::ListConfigResourcesRequest;
-use klamm::protocol::messages::list_offsets_request::{
+use klamm_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
+use klamm_protocol::messages::incremental_alter_configs_request as incremental;
+use klamm_protocol::messages::list_config_resources_request::ListConfigResourcesRequest;
+use klamm_protocol::messages::list_offsets_request::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
-use klamm::protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
-use klamm::protocol::messages::offset_for_leader_epoch_request::{
+use klamm_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
+use klamm_protocol::messages::offset_for_leader_epoch_request::{
     OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
-use klamm::protocol::messages::produce_request::ProduceRequest;
-use klamm::protocol::{ApiKey, Decoder, Message as _, Request, Str};
-use klamm::types::Uuid;
+use klamm_protocol::messages::produce_request::ProduceRequest;
+use klamm_protocol::{ApiKey, Decoder, Message as _, Request, Str};
+use klamm_types::Uuid;
 use tokio::io::AsyncWriteExt as _;
 
 use crate::harness::{Client, TestBroker, batch, batch_at, name_of, now_ms};

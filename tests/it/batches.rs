@@ -3,12 +3,12 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use klamm::record::{
+use klamm_record::{
     Batch, BatchBuilder, BatchRef, Codec, Compression, ControlKey, InflateLimits, ProducerState, Rewrite,
     Scratch, TimestampType, WalkErrorKind, WalkRules, assign_offsets, batches, compress, inflate_to_vec,
     walk,
 };
-use klamm::types::{LeaderEpoch, Offset};
+use klamm_types::{LeaderEpoch, Offset};
 
 const SOUND: [&str; 4] = ["clean", "static-voters", "killed", "cluster-node"];
 

@@ -3,7 +3,7 @@
 use std::net::TcpListener;
 use std::time::{Duration, Instant};
 
-use klamm::config::STANDARD_AUTHORIZER;
+use klamm_config::STANDARD_AUTHORIZER;
 
 use crate::ports::closed_port;
 use crate::serving::{Said, Serving, klamm, run};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use klamm::config::{BrokerConfig, DescribedConfig, Layers, properties};
+use klamm_config::{BrokerConfig, DescribedConfig, Layers, properties};
 
 /// Where our defaults differ on purpose, and with them what is said.
 const OURS: &[&str] = &[

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use klamm::config::table::{KEYS, find};
-use klamm::config::{Effect, Fallback, Importance, Scope, Update};
+use klamm_config::table::{KEYS, find};
+use klamm_config::{Effect, Fallback, Importance, Scope, Update};
 
 /// What Kafka's StandardAuthorizer reads by itself; Kafka's brokers have no such keys.
 const OF_AUTHORIZER: &[&str] = &["allow.everyone.if.no.acl.found", "super.users"];

@@ -1,11 +1,11 @@
 //! FindCoordinator: what each version of it says; and a coordinator that has just begun.
 
-use klamm::protocol::Str;
-use klamm::protocol::messages::find_coordinator_request::FindCoordinatorRequest;
-use klamm::protocol::messages::offset_commit_request::{
+use klamm_protocol::Str;
+use klamm_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
+use klamm_protocol::messages::offset_commit_request::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
-use klamm::protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestGroup};
+use klamm_protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestGroup};
 
 use crate::harness::{TestBroker, name_of};
 

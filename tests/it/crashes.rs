@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::Duration;
 
-use klamm::protocol::messages::init_producer_id_request::InitProducerIdRequest;
-use klamm::protocol::messages::produce_request::ProduceRequest;
-use klamm::storage::{Disk as _, FileKind};
+use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;
+use klamm_protocol::messages::produce_request::ProduceRequest;
+use klamm_storage::{Disk as _, FileKind};
 use nix::sys::signal::Signal;
 use tokio::net::UnixStream;
 

@@ -3,16 +3,16 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use klamm::protocol::Str;
-use klamm::protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
-use klamm::protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
-use klamm::protocol::messages::describe_topic_partitions_request::DescribeTopicPartitionsRequest;
-use klamm::protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
-use klamm::protocol::messages::metadata_request::MetadataRequest;
-use klamm::protocol::messages::produce_request::ProduceRequest;
-use klamm::storage::Disk;
-use klamm::storage::disk::DiskSpace;
-use klamm::storage::hostile::HostileDisk as MemoryDisk;
+use klamm_protocol::Str;
+use klamm_protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
+use klamm_protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
+use klamm_protocol::messages::describe_topic_partitions_request::DescribeTopicPartitionsRequest;
+use klamm_protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
+use klamm_protocol::messages::metadata_request::MetadataRequest;
+use klamm_protocol::messages::produce_request::ProduceRequest;
+use klamm_storage::Disk;
+use klamm_storage::disk::DiskSpace;
+use klamm_test_support::hostile_disk::HostileDisk as MemoryDisk;
 
 use crate::harness::{Client, TestBroker, batch, name_of, produce_request};
 use crate::storage::hostile::{Faults, HostileDisk};

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use klamm::protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic, ForgottenTopic};
-use klamm::protocol::messages::fetch_response::{FetchResponse, PartitionData};
-use klamm::protocol::messages::produce_request::ProduceRequest;
-use klamm::protocol::{Message, Records, Str};
-use klamm::record::batches;
-use klamm::types::Uuid;
+use klamm_protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic, ForgottenTopic};
+use klamm_protocol::messages::fetch_response::{FetchResponse, PartitionData};
+use klamm_protocol::messages::produce_request::ProduceRequest;
+use klamm_protocol::{Message, Records, Str};
+use klamm_record::batches;
+use klamm_types::Uuid;
 
 use crate::harness::{TestBroker, batch, name_of, produce_request};
 

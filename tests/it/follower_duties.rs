@@ -6,18 +6,18 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use klamm::config::TopicConfig;
-use klamm::metadata::PartitionRegistration;
-use klamm::protocol::messages::delete_records_request::{
+use klamm_config::TopicConfig;
+use klamm_metadata::PartitionRegistration;
+use klamm_protocol::messages::delete_records_request::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
 };
-use klamm::record::{BatchBuilder, Compression, assign_offsets};
-use klamm::replication::{
+use klamm_record::{BatchBuilder, Compression, assign_offsets};
+use klamm_replication::{
     Acks, Durability, LogOffsets, Partition, PartitionError, Position, Sent, Surroundings, Taken,
 };
-use klamm::storage::checkpoint::parse_offsets;
-use klamm::storage::{Checkpoint, Disk as _, FileKind, Log, LogHome, LogOptions, RealDisk};
-use klamm::types::{BrokerId, ManualClock, Offset, TopicPartition, Uuid};
+use klamm_storage::checkpoint::parse_offsets;
+use klamm_storage::{Checkpoint, Disk as _, FileKind, Log, LogHome, LogOptions, RealDisk};
+use klamm_types::{BrokerId, ManualClock, Offset, TopicPartition, Uuid};
 
 use crate::harness::{self, TestBroker, name_of};
 use crate::quorum_nodes::nodes::{Nodes, eventually};

@@ -3,7 +3,7 @@
 //! `testdata/golden/messages.tsv`: name, API key or record type, version, body in hex, Kafka's JSON of it.
 
 use bytes::Bytes;
-use klamm::protocol::Decoder;
+use klamm_protocol::Decoder;
 use serde_json::Value;
 
 use crate::every_message::{ALL, Entry};

@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 
-use klamm::config::GroupSettings;
-use klamm::coordinator::{Answer, Asked, Client, Now, Request, Shard, Surroundings, Token};
-use klamm::metadata::Image;
-use klamm::protocol::Str;
-use klamm::protocol::messages::consumer_group_heartbeat_request::ConsumerGroupHeartbeatRequest;
-use klamm::protocol::messages::join_group_request::{JoinGroupRequest, JoinGroupRequestProtocol};
-use klamm::protocol::messages::partition_record::PartitionRecord;
-use klamm::protocol::messages::sync_group_request::{SyncGroupRequest, SyncGroupRequestAssignment};
-use klamm::protocol::messages::topic_record::TopicRecord;
-use klamm::types::{LeaderEpoch, Offset, Uuid};
+use klamm_config::GroupSettings;
+use klamm_coordinator::{Answer, Asked, Client, Now, Request, Shard, Surroundings, Token};
+use klamm_metadata::Image;
+use klamm_protocol::Str;
+use klamm_protocol::messages::consumer_group_heartbeat_request::ConsumerGroupHeartbeatRequest;
+use klamm_protocol::messages::join_group_request::{JoinGroupRequest, JoinGroupRequestProtocol};
+use klamm_protocol::messages::partition_record::PartitionRecord;
+use klamm_protocol::messages::sync_group_request::{SyncGroupRequest, SyncGroupRequestAssignment};
+use klamm_protocol::messages::topic_record::TopicRecord;
+use klamm_types::{LeaderEpoch, Offset, Uuid};
 
 use crate::allocation::kept_by;
 

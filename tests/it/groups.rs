@@ -5,30 +5,30 @@ use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
-use klamm::coordinator::{ClassicState, Group, Shard, replay};
-use klamm::protocol::messages::consumer_group_describe_request::ConsumerGroupDescribeRequest;
-use klamm::protocol::messages::consumer_group_heartbeat_request::ConsumerGroupHeartbeatRequest;
-use klamm::protocol::messages::delete_groups_request::DeleteGroupsRequest;
-use klamm::protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
-use klamm::protocol::messages::describe_groups_request::DescribeGroupsRequest;
-use klamm::protocol::messages::find_coordinator_request::FindCoordinatorRequest;
-use klamm::protocol::messages::heartbeat_request::HeartbeatRequest;
-use klamm::protocol::messages::join_group_request::{JoinGroupRequest, JoinGroupRequestProtocol};
-use klamm::protocol::messages::join_group_response::JoinGroupResponse;
-use klamm::protocol::messages::leave_group_request::{LeaveGroupRequest, MemberIdentity};
-use klamm::protocol::messages::list_groups_request::ListGroupsRequest;
-use klamm::protocol::messages::offset_commit_request::{
+use klamm_coordinator::{ClassicState, Group, Shard, replay};
+use klamm_protocol::messages::consumer_group_describe_request::ConsumerGroupDescribeRequest;
+use klamm_protocol::messages::consumer_group_heartbeat_request::ConsumerGroupHeartbeatRequest;
+use klamm_protocol::messages::delete_groups_request::DeleteGroupsRequest;
+use klamm_protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
+use klamm_protocol::messages::describe_groups_request::DescribeGroupsRequest;
+use klamm_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
+use klamm_protocol::messages::heartbeat_request::HeartbeatRequest;
+use klamm_protocol::messages::join_group_request::{JoinGroupRequest, JoinGroupRequestProtocol};
+use klamm_protocol::messages::join_group_response::JoinGroupResponse;
+use klamm_protocol::messages::leave_group_request::{LeaveGroupRequest, MemberIdentity};
+use klamm_protocol::messages::list_groups_request::ListGroupsRequest;
+use klamm_protocol::messages::offset_commit_request::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
-use klamm::protocol::messages::offset_delete_request::{
+use klamm_protocol::messages::offset_delete_request::{
     OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
 };
-use klamm::protocol::messages::offset_fetch_request::{
+use klamm_protocol::messages::offset_fetch_request::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
 };
-use klamm::protocol::messages::sync_group_request::{SyncGroupRequest, SyncGroupRequestAssignment};
-use klamm::protocol::{Request, Str};
-use klamm::types::{Offset, Uuid};
+use klamm_protocol::messages::sync_group_request::{SyncGroupRequest, SyncGroupRequestAssignment};
+use klamm_protocol::{Request, Str};
+use klamm_types::{Offset, Uuid};
 
 use crate::harness::{Client, TestBroker, name_of};
 
@@ -592,7 +592,7 @@ async fn offsets_are_deleted_one_by_one_unless_somebody_reads_the_topic() {
     for partition in 0..2 {
         assert_eq!(try_commit(&mut client, &commit("g", partition, 5)).await, "NONE");
     }
-    let codes = |response: klamm::protocol::messages::offset_delete_response::OffsetDeleteResponse| {
+    let codes = |response: klamm_protocol::messages::offset_delete_response::OffsetDeleteResponse| {
         let partitions = &response.topics[0].partitions;
         partitions.iter().map(|partition| name_of(partition.error_code)).collect::<Vec<_>>()
     };

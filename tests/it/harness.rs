@@ -4,21 +4,21 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use klamm::config::{BrokerConfig, Layers};
-use klamm::protocol::codec::decode_whole;
-use klamm::protocol::frame::{ResponseHeader, encode_request, join};
-use klamm::protocol::messages::create_topics_request::{
+use klamm_config::{BrokerConfig, Layers};
+use klamm_protocol::codec::decode_whole;
+use klamm_protocol::frame::{ResponseHeader, encode_request, join};
+use klamm_protocol::messages::create_topics_request::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
 };
-use klamm::protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
-use klamm::protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
-use klamm::protocol::messages::produce_response::PartitionProduceResponse;
-use klamm::protocol::{Decoder, ErrorCode, Records, Request, Str};
-use klamm::record::{BatchBuilder, Compression, InflateLimits, ProducerState, Scratch, batches};
-use klamm::security::Principal;
-use klamm::server::{NodeOptions, RunningNode, StopError};
-use klamm::storage::{Disk, RealDisk};
-use klamm::types::{ProducerEpoch, ProducerId, Uuid};
+use klamm_protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
+use klamm_protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
+use klamm_protocol::messages::produce_response::PartitionProduceResponse;
+use klamm_protocol::{Decoder, ErrorCode, Records, Request, Str};
+use klamm_record::{BatchBuilder, Compression, InflateLimits, ProducerState, Scratch, batches};
+use klamm_security::Principal;
+use klamm_server::{NodeOptions, RunningNode, StopError};
+use klamm_storage::{Disk, RealDisk};
+use klamm_types::{ProducerEpoch, ProducerId, Uuid};
 use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};

@@ -2,17 +2,17 @@
 //! and nothing takes more memory than the frame's size allows.
 
 use bytes::Bytes;
-use klamm::protocol::frame::RequestHeader;
-use klamm::protocol::messages::api_versions_request::ApiVersionsRequest;
-use klamm::protocol::messages::create_topics_request::CreateTopicsRequest;
-use klamm::protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
-use klamm::protocol::messages::fetch_request::FetchRequest;
-use klamm::protocol::messages::metadata_request::MetadataRequest;
-use klamm::protocol::messages::metadata_response::MetadataResponse;
-use klamm::protocol::messages::produce_request::ProduceRequest;
-use klamm::protocol::messages::sasl_handshake_request::SaslHandshakeRequest;
-use klamm::protocol::schema::Kind;
-use klamm::protocol::{DecodeFault, Decoder, Encoder, Message, decode_whole};
+use klamm_protocol::frame::RequestHeader;
+use klamm_protocol::messages::api_versions_request::ApiVersionsRequest;
+use klamm_protocol::messages::create_topics_request::CreateTopicsRequest;
+use klamm_protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
+use klamm_protocol::messages::fetch_request::FetchRequest;
+use klamm_protocol::messages::metadata_request::MetadataRequest;
+use klamm_protocol::messages::metadata_response::MetadataResponse;
+use klamm_protocol::messages::produce_request::ProduceRequest;
+use klamm_protocol::messages::sasl_handshake_request::SaslHandshakeRequest;
+use klamm_protocol::schema::Kind;
+use klamm_protocol::{DecodeFault, Decoder, Encoder, Message, decode_whole};
 
 use crate::allocation::peak_of;
 use crate::every_message::{ALL, RecodeError};
@@ -353,6 +353,6 @@ fn mutated_messages_neither_panic_nor_take_more_memory_than_their_frame_allows()
 #[test]
 fn every_request_is_of_an_api_in_the_table() {
     for entry in ALL.iter().filter(|entry| entry.schema.kind == Kind::Request) {
-        assert!(klamm::protocol::apis::find(entry.schema.type_key).is_some(), "{}", entry.schema.name);
+        assert!(klamm_protocol::apis::find(entry.schema.type_key).is_some(), "{}", entry.schema.name);
     }
 }

@@ -6,11 +6,11 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use klamm::metadata::snapshot::{SnapshotHead, SnapshotId, SnapshotWriter};
-use klamm::metadata::{ConfigResource, MetadataRecord};
-use klamm::protocol::messages::config_record::ConfigRecord;
-use klamm::protocol::messages::feature_level_record::FeatureLevelRecord;
-use klamm::protocol::messages::user_scram_credential_record::UserScramCredentialRecord;
+use klamm_metadata::snapshot::{SnapshotHead, SnapshotId, SnapshotWriter};
+use klamm_metadata::{ConfigResource, MetadataRecord};
+use klamm_protocol::messages::config_record::ConfigRecord;
+use klamm_protocol::messages::feature_level_record::FeatureLevelRecord;
+use klamm_protocol::messages::user_scram_credential_record::UserScramCredentialRecord;
 use tempfile::TempDir;
 
 use crate::adoption::{LOG, copy_of, records, refused, start, state_of};

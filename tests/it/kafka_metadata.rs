@@ -7,14 +7,14 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klamm::config::BrokerConfig;
-use klamm::controller::{Controller, ControllerError, ControllerOptions};
-use klamm::metadata::{ConfigResource, Image, METADATA_VERSION, MetadataRecord};
-use klamm::protocol::messages::remove_access_control_entry_record::RemoveAccessControlEntryRecord;
-use klamm::record::{Batch, BatchBuilder, Compression, InflateLimits};
-use klamm::storage::checkpoint::MetaProperties;
-use klamm::storage::{LogHome, RealDisk};
-use klamm::types::{LeaderEpoch, ManualClock, Offset};
+use klamm_config::BrokerConfig;
+use klamm_controller::{Controller, ControllerError, ControllerOptions};
+use klamm_metadata::{ConfigResource, Image, METADATA_VERSION, MetadataRecord};
+use klamm_protocol::messages::remove_access_control_entry_record::RemoveAccessControlEntryRecord;
+use klamm_record::{Batch, BatchBuilder, Compression, InflateLimits};
+use klamm_storage::checkpoint::MetaProperties;
+use klamm_storage::{LogHome, RealDisk};
+use klamm_types::{LeaderEpoch, ManualClock, Offset};
 
 const LOG: &str = "__cluster_metadata-0/00000000000000000000.log";
 

@@ -6,15 +6,15 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use klamm::client::{
+use klamm_client::{
     Backoff, Bootstrap, ClientOptions, Cluster, Delivery, NewRecord, Producer, ProducerOptions, TopicHandle,
     Topics,
 };
-use klamm::protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
-use klamm::protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
-use klamm::protocol::{Records, Str};
-use klamm::record::{InflateLimits, Scratch, batches};
-use klamm::types::{TopicName, TopicPartition};
+use klamm_protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
+use klamm_protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
+use klamm_protocol::{Records, Str};
+use klamm_record::{InflateLimits, Scratch, batches};
+use klamm_types::{TopicName, TopicPartition};
 use tokio::sync::mpsc::UnboundedReceiver;
 
 use crate::history::{Op, Outcome, anomalies};

@@ -1,10 +1,10 @@
 //! Limits on names, and bytes around requests, as a client of a whole broker meets them.
 
 use bytes::Bytes;
-use klamm::protocol::Str;
-use klamm::protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
-use klamm::protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
-use klamm::types::Uuid;
+use klamm_protocol::Str;
+use klamm_protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
+use klamm_protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
+use klamm_types::Uuid;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use crate::harness::{TestBroker, batch, name_of, produce_request};

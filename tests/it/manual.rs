@@ -7,8 +7,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Command;
 use clap_complete::Shell;
-use klamm::cli;
-use klamm::config::{Scope, table};
+use klamm_config::{Scope, table};
 
 /// Files by name, as they should stand in one folder.
 type Files = BTreeMap<String, Vec<u8>>;
@@ -47,13 +46,13 @@ fn settle(folder: &str, expected: &Files) {
 
 #[test]
 fn manual_pages_are_fresh() {
-    settle("man/man1", &cli::manual::pages().unwrap().into_iter().collect());
-    settle("man/man5", &Files::from([("klamm.properties.5".to_owned(), cli::manual::settings_page())]));
+    settle("man/man1", &klamm_cli::manual::pages().unwrap().into_iter().collect());
+    settle("man/man5", &Files::from([("klamm.properties.5".to_owned(), klamm_cli::manual::settings_page())]));
 }
 
 #[test]
 fn examples_stand_in_manual_pages_as_they_are_typed() {
-    let pages: Files = cli::manual::pages().unwrap().into_iter().collect();
+    let pages: Files = klamm_cli::manual::pages().unwrap().into_iter().collect();
     let page = String::from_utf8(pages["klamm-groups-reset.1"].clone()).unwrap();
     let (_, examples) = page.split_once(".SH EXAMPLES\n.nf\n").unwrap();
     assert!(examples.starts_with("klamm groups reset billing orders \\-\\-to earliest "), "{examples}");
@@ -64,7 +63,7 @@ fn examples_stand_in_manual_pages_as_they_are_typed() {
 
 #[test]
 fn every_documented_configuration_key_stands_in_the_manual() {
-    let page = String::from_utf8(cli::manual::settings_page()).unwrap().replace("\\-", "-");
+    let page = String::from_utf8(klamm_cli::manual::settings_page()).unwrap().replace("\\-", "-");
     for scope in [Scope::Broker, Scope::Topic, Scope::Group, Scope::ClientMetrics] {
         for key in table::keys(scope).filter(|key| !key.internal) {
             assert!(
@@ -80,7 +79,7 @@ fn every_documented_configuration_key_stands_in_the_manual() {
 fn completions_are_fresh() {
     let mut expected = Files::new();
     for (shell, name) in [(Shell::Bash, "klamm.bash"), (Shell::Zsh, "_klamm"), (Shell::Fish, "klamm.fish")] {
-        expected.insert(name.to_owned(), cli::manual::completions(shell));
+        expected.insert(name.to_owned(), klamm_cli::manual::completions(shell));
     }
     settle("completions", &expected);
 }
@@ -97,11 +96,11 @@ fn every_help_ends_with_examples() {
         }
     }
     let mut missing = Vec::new();
-    check(&cli::command(), "klamm", &mut missing);
+    check(&klamm_cli::command(), "klamm", &mut missing);
     assert!(missing.is_empty(), "no \"Examples:\" at the end of the help of {missing:?}");
 }
 
 #[test]
 fn the_tree_is_sound() {
-    cli::command().debug_assert();
+    klamm_cli::command().debug_assert();
 }

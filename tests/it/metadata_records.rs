@@ -4,18 +4,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use klamm::metadata::record::LEVELS;
-use klamm::metadata::snapshot::{SnapshotHead, SnapshotId, SnapshotWriter};
-use klamm::metadata::{Image, MetadataRecord, Replay};
-use klamm::protocol::Str;
-use klamm::protocol::messages;
-use klamm::protocol::messages::config_record::ConfigRecord;
-use klamm::protocol::messages::partition_change_record::PartitionChangeRecord;
-use klamm::protocol::messages::partition_record::PartitionRecord;
-use klamm::protocol::messages::register_broker_record::RegisterBrokerRecord;
-use klamm::protocol::messages::topic_record::TopicRecord;
-use klamm::protocol::schema::Kind;
-use klamm::types::{LeaderEpoch, Offset};
+use klamm_metadata::record::LEVELS;
+use klamm_metadata::snapshot::{SnapshotHead, SnapshotId, SnapshotWriter};
+use klamm_metadata::{Image, MetadataRecord, Replay};
+use klamm_protocol::Str;
+use klamm_protocol::messages;
+use klamm_protocol::messages::config_record::ConfigRecord;
+use klamm_protocol::messages::partition_change_record::PartitionChangeRecord;
+use klamm_protocol::messages::partition_record::PartitionRecord;
+use klamm_protocol::messages::register_broker_record::RegisterBrokerRecord;
+use klamm_protocol::messages::topic_record::TopicRecord;
+use klamm_protocol::schema::Kind;
+use klamm_types::{LeaderEpoch, Offset};
 
 use crate::every_message::{ALL, Entry};
 use crate::random::Random;

@@ -3,19 +3,19 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use klamm::protocol::Str;
-use klamm::protocol::messages::alter_partition_reassignments_request::{
+use klamm_protocol::Str;
+use klamm_protocol::messages::alter_partition_reassignments_request::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
 };
-use klamm::protocol::messages::alter_replica_log_dirs_request::{
+use klamm_protocol::messages::alter_replica_log_dirs_request::{
     AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest,
 };
-use klamm::protocol::messages::delete_records_request::{
+use klamm_protocol::messages::delete_records_request::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
 };
-use klamm::protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
-use klamm::protocol::messages::describe_topic_partitions_request::DescribeTopicPartitionsRequest;
-use klamm::protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsRequest;
+use klamm_protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
+use klamm_protocol::messages::describe_topic_partitions_request::DescribeTopicPartitionsRequest;
+use klamm_protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsRequest;
 
 use crate::harness::{Client, TestBroker, batch, idempotent, name_of};
 
@@ -358,11 +358,11 @@ async fn a_deleted_topics_move_leaves_nothing_behind() {
     produce_small(&mut client, 1_100).await;
     assert_eq!(move_to(&mut client, "t", 0, &there).await, "NONE");
     assert_eq!(folders(&there, "-future").len(), 1);
-    let state = klamm::protocol::messages::delete_topics_request::DeleteTopicState {
+    let state = klamm_protocol::messages::delete_topics_request::DeleteTopicState {
         name: Some(Str::from("t")),
         ..Default::default()
     };
-    let request = klamm::protocol::messages::delete_topics_request::DeleteTopicsRequest {
+    let request = klamm_protocol::messages::delete_topics_request::DeleteTopicsRequest {
         topics: vec![state],
         ..Default::default()
     };

@@ -2,17 +2,17 @@
 
 use std::time::Duration;
 
-use klamm::config::{BrokerConfig, Layers, ListenAddress};
-use klamm::net::outgoing::{Address, Connection, ConnectionOptions};
-use klamm::protocol::messages::api_versions_request::ApiVersionsRequest;
-use klamm::protocol::messages::api_versions_response::ApiVersionsResponse;
-use klamm::protocol::messages::describe_quorum_request::{self, DescribeQuorumRequest};
-use klamm::protocol::messages::elect_leaders_request::{ElectLeadersRequest, TopicPartitions};
-use klamm::protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
-use klamm::protocol::messages::sasl_handshake_request::SaslHandshakeRequest;
-use klamm::protocol::{Records, Request};
-use klamm::record::{Codec, batches};
-use klamm::server::{NodeOptions, RunningNode};
+use klamm_config::{BrokerConfig, Layers, ListenAddress};
+use klamm_net::outgoing::{Address, Connection, ConnectionOptions};
+use klamm_protocol::messages::api_versions_request::ApiVersionsRequest;
+use klamm_protocol::messages::api_versions_response::ApiVersionsResponse;
+use klamm_protocol::messages::describe_quorum_request::{self, DescribeQuorumRequest};
+use klamm_protocol::messages::elect_leaders_request::{ElectLeadersRequest, TopicPartitions};
+use klamm_protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
+use klamm_protocol::messages::sasl_handshake_request::SaslHandshakeRequest;
+use klamm_protocol::{Records, Request};
+use klamm_record::{Codec, batches};
+use klamm_server::{NodeOptions, RunningNode};
 use tempfile::TempDir;
 
 use crate::harness::{TestBroker, batch, name_of};

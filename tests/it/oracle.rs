@@ -3,7 +3,7 @@
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages::{ApiKey as TheirKey, RequestKind, ResponseKind};
-use klamm::protocol::schema::Kind;
+use klamm_protocol::schema::Kind;
 
 use crate::every_message::{ALL, Entry};
 use crate::random::Random;

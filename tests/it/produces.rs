@@ -3,14 +3,14 @@
 use std::sync::atomic::Ordering;
 
 use bytes::{Bytes, BytesMut};
-use klamm::protocol::messages::describe_producers_request::{DescribeProducersRequest, TopicRequest};
-use klamm::protocol::messages::init_producer_id_request::InitProducerIdRequest;
-use klamm::protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
-use klamm::protocol::messages::produce_response::PartitionProduceResponse;
-use klamm::protocol::{Records, Str};
-use klamm::record::{BatchBuilder, Codec, Compression};
-use klamm::storage::{Disk as _, FileKind};
-use klamm::types::Uuid;
+use klamm_protocol::messages::describe_producers_request::{DescribeProducersRequest, TopicRequest};
+use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;
+use klamm_protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
+use klamm_protocol::messages::produce_response::PartitionProduceResponse;
+use klamm_protocol::{Records, Str};
+use klamm_record::{BatchBuilder, Codec, Compression};
+use klamm_storage::{Disk as _, FileKind};
+use klamm_types::Uuid;
 
 use crate::harness::{TestBroker, batch, batch_at, idempotent, name_of, now_ms, produce_request};
 

@@ -3,21 +3,21 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm::config::{BrokerConfig, Layers};
-use klamm::protocol::Str;
-use klamm::protocol::messages::alter_client_quotas_request as alter;
-use klamm::protocol::messages::alter_client_quotas_request::AlterClientQuotasRequest;
-use klamm::protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
-use klamm::protocol::messages::describe_client_quotas_request::{ComponentData, DescribeClientQuotasRequest};
-use klamm::protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
-use klamm::protocol::messages::fetch_response::FetchResponse;
-use klamm::protocol::messages::incremental_alter_configs_request::{
+use klamm_config::{BrokerConfig, Layers};
+use klamm_protocol::Str;
+use klamm_protocol::messages::alter_client_quotas_request as alter;
+use klamm_protocol::messages::alter_client_quotas_request::AlterClientQuotasRequest;
+use klamm_protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
+use klamm_protocol::messages::describe_client_quotas_request::{ComponentData, DescribeClientQuotasRequest};
+use klamm_protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
+use klamm_protocol::messages::fetch_response::FetchResponse;
+use klamm_protocol::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
-use klamm::protocol::messages::metadata_request::MetadataRequest;
-use klamm::protocol::messages::produce_request::ProduceRequest;
-use klamm::server::{NodeOptions, RunningNode};
-use klamm::types::{Clock as _, ManualClock};
+use klamm_protocol::messages::metadata_request::MetadataRequest;
+use klamm_protocol::messages::produce_request::ProduceRequest;
+use klamm_server::{NodeOptions, RunningNode};
+use klamm_types::{Clock as _, ManualClock};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream, UnixStream};
@@ -126,7 +126,7 @@ fn fetch(topic: &str, partition_max_bytes: i32) -> FetchRequest {
 }
 
 fn fetched_bytes(response: &FetchResponse) -> usize {
-    response.responses[0].partitions[0].records.as_ref().map_or(0, klamm::protocol::Records::len)
+    response.responses[0].partitions[0].records.as_ref().map_or(0, klamm_protocol::Records::len)
 }
 
 #[tokio::test]
@@ -291,7 +291,7 @@ fn describe(filter: &[(&str, i8, Option<&str>)], strict: bool) -> DescribeClient
 }
 
 fn parts_of(
-    entry: &klamm::protocol::messages::describe_client_quotas_response::EntryData,
+    entry: &klamm_protocol::messages::describe_client_quotas_response::EntryData,
 ) -> Vec<(String, Option<String>)> {
     let name = |name: &Option<Str>| name.as_ref().map(ToString::to_string);
     entry.entity.iter().map(|part| (part.entity_type.to_string(), name(&part.entity_name))).collect()

@@ -1,6 +1,6 @@
 //! Random but valid messages, written from their tables with nothing of the codec under test.
 
-use klamm::protocol::schema::{Field, Schema, Type};
+use klamm_protocol::schema::{Field, Schema, Type};
 
 use crate::random::Random;
 

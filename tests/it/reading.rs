@@ -5,8 +5,8 @@ use std::io::{BufRead, BufReader, Lines};
 use std::path::Path;
 use std::process::{Child, ChildStdout, Stdio};
 
-use klamm::client::{Bootstrap, ClientOptions, Cluster, Committed, Group, Identity};
-use klamm::types::{TopicName, TopicPartition};
+use klamm_client::{Bootstrap, ClientOptions, Cluster, Committed, Group, Identity};
+use klamm_types::{TopicName, TopicPartition};
 
 use crate::serving::{Serving, klamm, run};
 
@@ -146,7 +146,7 @@ fn commit(broker: &Serving, offset: i64) {
         let offsets = BTreeMap::from([(partition, committed)]);
         Group::new(&cluster, "g").commit(&Identity::default(), &offsets, &BTreeMap::new()).await.unwrap()
     });
-    assert!(outcomes.into_values().eq([klamm::protocol::ErrorCode::None]));
+    assert!(outcomes.into_values().eq([klamm_protocol::ErrorCode::None]));
 }
 
 #[test]

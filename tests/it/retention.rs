@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::fs;
 
-use klamm::protocol::Str;
-use klamm::protocol::messages::delete_records_request::{
+use klamm_protocol::Str;
+use klamm_protocol::messages::delete_records_request::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
 };
-use klamm::protocol::messages::incremental_alter_configs_request::{
+use klamm_protocol::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
 

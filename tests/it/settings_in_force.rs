@@ -5,10 +5,10 @@ use std::fs;
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 
-use klamm::config::Layers;
-use klamm::metadata::MetadataRecord;
-use klamm::protocol::messages::config_record::ConfigRecord;
-use klamm::protocol::messages::incremental_alter_configs_request::{
+use klamm_config::Layers;
+use klamm_metadata::MetadataRecord;
+use klamm_protocol::messages::config_record::ConfigRecord;
+use klamm_protocol::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
 

@@ -1,27 +1,27 @@
 //! Members and offsets of share groups, over sockets.
 
-use klamm::protocol::Str;
-use klamm::protocol::messages::alter_share_group_offsets_request::{
+use klamm_protocol::Str;
+use klamm_protocol::messages::alter_share_group_offsets_request::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
 };
-use klamm::protocol::messages::consumer_group_describe_request::ConsumerGroupDescribeRequest;
-use klamm::protocol::messages::delete_groups_request::DeleteGroupsRequest;
-use klamm::protocol::messages::delete_share_group_offsets_request::{
+use klamm_protocol::messages::consumer_group_describe_request::ConsumerGroupDescribeRequest;
+use klamm_protocol::messages::delete_groups_request::DeleteGroupsRequest;
+use klamm_protocol::messages::delete_share_group_offsets_request::{
     DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequestTopic,
 };
-use klamm::protocol::messages::describe_groups_request::DescribeGroupsRequest;
-use klamm::protocol::messages::describe_share_group_offsets_request::{
+use klamm_protocol::messages::describe_groups_request::DescribeGroupsRequest;
+use klamm_protocol::messages::describe_share_group_offsets_request::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
     DescribeShareGroupOffsetsRequestTopic,
 };
-use klamm::protocol::messages::describe_share_group_offsets_response::DescribeShareGroupOffsetsResponse;
-use klamm::protocol::messages::initialize_share_group_state_request::{
+use klamm_protocol::messages::describe_share_group_offsets_response::DescribeShareGroupOffsetsResponse;
+use klamm_protocol::messages::initialize_share_group_state_request::{
     InitializeShareGroupStateRequest, InitializeStateData, PartitionData,
 };
-use klamm::protocol::messages::list_groups_request::ListGroupsRequest;
-use klamm::protocol::messages::share_group_describe_request::ShareGroupDescribeRequest;
-use klamm::protocol::messages::share_group_heartbeat_request::ShareGroupHeartbeatRequest;
-use klamm::protocol::messages::update_features_request::{FeatureUpdateKey, UpdateFeaturesRequest};
+use klamm_protocol::messages::list_groups_request::ListGroupsRequest;
+use klamm_protocol::messages::share_group_describe_request::ShareGroupDescribeRequest;
+use klamm_protocol::messages::share_group_heartbeat_request::ShareGroupHeartbeatRequest;
+use klamm_protocol::messages::update_features_request::{FeatureUpdateKey, UpdateFeaturesRequest};
 use tokio::net::UnixStream;
 
 use crate::harness::{Client, TestBroker, batch, name_of};

@@ -1,18 +1,18 @@
 //! ShareFetch and ShareAcknowledge over sockets: locks, sessions, dead letters and delays.
 
 use bytes::Bytes;
-use klamm::protocol::Records;
-use klamm::protocol::messages::incremental_alter_configs_request as configs;
-use klamm::protocol::messages::initialize_share_group_state_request as state;
-use klamm::protocol::messages::share_fetch_request::{
+use klamm_protocol::Records;
+use klamm_protocol::messages::incremental_alter_configs_request as configs;
+use klamm_protocol::messages::initialize_share_group_state_request as state;
+use klamm_protocol::messages::share_fetch_request::{
     AcknowledgementBatch, FetchPartition, FetchTopic, ShareFetchRequest,
 };
-use klamm::protocol::messages::share_fetch_response::ShareFetchResponse;
-use klamm::protocol::messages::{find_coordinator_request as find, share_acknowledge_request as acknowledge};
-use klamm::record::{
+use klamm_protocol::messages::share_fetch_response::ShareFetchResponse;
+use klamm_protocol::messages::{find_coordinator_request as find, share_acknowledge_request as acknowledge};
+use klamm_record::{
     Batch, BatchBuilder, Codec, Compression, HeaderRef, InflateLimits, NOT_BEFORE_HEADER, Record, batches,
 };
-use klamm::types::Uuid;
+use klamm_types::Uuid;
 
 use crate::harness::{Client, TestBroker, batch, drop_from_page_cache, name_of, now_ms};
 use crate::transactional_partitions as transactions;

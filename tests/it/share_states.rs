@@ -1,20 +1,20 @@
 //! The share coordinator over a socket, as other brokers ask it.
 
-use klamm::coordinator::share::DeliveryState::{self, Acknowledged, Archived, Available};
-use klamm::coordinator::share::state::{Place, State, StateApi};
-use klamm::coordinator::share::{DelayMark, Progress, StateBatch};
-use klamm::protocol::ErrorCode;
-use klamm::protocol::messages::delete_share_group_state_request::DeleteShareGroupStateRequest as Delete;
-use klamm::protocol::messages::delete_topics_request::DeleteTopicsRequest;
-use klamm::protocol::messages::find_coordinator_request::FindCoordinatorRequest;
-use klamm::protocol::messages::initialize_share_group_state_request::InitializeShareGroupStateRequest as Initialize;
-use klamm::protocol::messages::list_offsets_request::{
+use klamm_coordinator::share::DeliveryState::{self, Acknowledged, Archived, Available};
+use klamm_coordinator::share::state::{Place, State, StateApi};
+use klamm_coordinator::share::{DelayMark, Progress, StateBatch};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::delete_share_group_state_request::DeleteShareGroupStateRequest as Delete;
+use klamm_protocol::messages::delete_topics_request::DeleteTopicsRequest;
+use klamm_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
+use klamm_protocol::messages::initialize_share_group_state_request::InitializeShareGroupStateRequest as Initialize;
+use klamm_protocol::messages::list_offsets_request::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
-use klamm::protocol::messages::metadata_request::MetadataRequest;
-use klamm::protocol::messages::read_share_group_state_request::ReadShareGroupStateRequest as Read;
-use klamm::protocol::messages::read_share_group_state_summary_request::ReadShareGroupStateSummaryRequest as Summarize;
-use klamm::protocol::messages::write_share_group_state_request::WriteShareGroupStateRequest as Write;
+use klamm_protocol::messages::metadata_request::MetadataRequest;
+use klamm_protocol::messages::read_share_group_state_request::ReadShareGroupStateRequest as Read;
+use klamm_protocol::messages::read_share_group_state_summary_request::ReadShareGroupStateSummaryRequest as Summarize;
+use klamm_protocol::messages::write_share_group_state_request::WriteShareGroupStateRequest as Write;
 use tokio::net::UnixStream;
 
 use crate::adoption::{LOG, copy_of, start};

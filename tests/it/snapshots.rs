@@ -6,16 +6,16 @@ use std::fs;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use klamm::config::{BrokerConfig, Layers};
-use klamm::controller::{Controller, ControllerError, ControllerOptions};
-use klamm::metadata::snapshot::{SnapshotId, SnapshotName};
-use klamm::metadata::{Image, MetadataRecord};
-use klamm::protocol::ErrorCode;
-use klamm::protocol::messages::create_topics_request::{
+use klamm_config::{BrokerConfig, Layers};
+use klamm_controller::{Controller, ControllerError, ControllerOptions};
+use klamm_metadata::snapshot::{SnapshotId, SnapshotName};
+use klamm_metadata::{Image, MetadataRecord};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::create_topics_request::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
 };
-use klamm::storage::{LogHome, RealDisk};
-use klamm::types::{ManualClock, Uuid};
+use klamm_storage::{LogHome, RealDisk};
+use klamm_types::{ManualClock, Uuid};
 
 const NOW_MS: i64 = 1_800_000_000_000;
 

@@ -9,10 +9,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use klamm::cli::output::Output;
-use klamm::cli::verify::{Checked, Pass};
-use klamm::record::BatchRef;
-use klamm::storage::verify::{Finding, Severity};
+use klamm_cli::output::Output;
+use klamm_cli::verify::{Checked, Pass};
+use klamm_record::BatchRef;
+use klamm_storage::verify::{Finding, Severity};
 
 use crate::harness::{TestBroker, batch_at as batch_at_time, idempotent, now_ms};
 use crate::random::Random;
@@ -611,7 +611,7 @@ fn a_repair_that_takes_a_logs_only_batch_leaves_no_entries_in_its_indexes() {
     let log = "binary-0/00000000000000000000.log";
     let (_, _, said, root, _folder) = repair_one(log, &|bytes| bytes[100] ^= 1);
     let left = fs::read(root.join(log)).unwrap();
-    let counts = klamm::record::batches(&left).map(|batch| batch.unwrap().header.record_count);
+    let counts = klamm_record::batches(&left).map(|batch| batch.unwrap().header.record_count);
     assert_eq!(Vec::from_iter(counts), [0], "{said}");
     assert_eq!(lines(&damage(&check(&root))), "", "{said}");
 }

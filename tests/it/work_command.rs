@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::process::{Child, Command, Stdio};
 
-use klamm::client::{Bootstrap, ClientOptions, Cluster, Group};
+use klamm_client::{Bootstrap, ClientOptions, Cluster, Group};
 use nix::sys::signal::Signal;
 use nix::sys::stat::Mode;
 use nix::unistd::mkfifo;

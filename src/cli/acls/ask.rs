@@ -3,23 +3,23 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context as _, anyhow};
+use klamm_client::{BrokerError, Cluster, Topics};
+use klamm_config::STANDARD_AUTHORIZER;
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::create_acls_request::{AclCreation, CreateAclsRequest};
+use klamm_protocol::messages::delete_acls_request::{DeleteAclsFilter, DeleteAclsRequest};
+use klamm_protocol::messages::describe_acls_request::DescribeAclsRequest;
+use klamm_protocol::messages::describe_acls_response::{AclDescription, DescribeAclsResource};
+use klamm_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use klamm_security::rights::acl::{PatternType, Permission};
+use klamm_security::rights::{AclFilter, Authorizer, Operation, ResourceType};
 
 use super::entry::Entry;
 use super::words::Resource;
 use crate::args::{Connection, Target};
-use crate::client::{BrokerError, Cluster, Topics};
-use crate::config::STANDARD_AUTHORIZER;
 use crate::directory::Directory;
 use crate::output::Output;
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::create_acls_request::{AclCreation, CreateAclsRequest};
-use crate::protocol::messages::delete_acls_request::{DeleteAclsFilter, DeleteAclsRequest};
-use crate::protocol::messages::describe_acls_request::DescribeAclsRequest;
-use crate::protocol::messages::describe_acls_response::{AclDescription, DescribeAclsResource};
-use crate::protocol::messages::describe_configs_request::DescribeConfigsResource;
 use crate::queries;
-use crate::security::rights::acl::{PatternType, Permission};
-use crate::security::rights::{AclFilter, Authorizer, Operation, ResourceType};
 
 /// As many entries as one request removes: brokers do it in one batch.
 const ENTRIES_PER_REQUEST: usize = 1_000;

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+use klamm_security::rights::acl::{ANYBODY, PatternFilter};
+use klamm_security::rights::{AclFilter, Operation};
 use serde_json::{Value, json};
 
 use super::ask::with_authorizer;
@@ -12,8 +14,6 @@ use super::words::{Resource, Who, Word, combine, word};
 use crate::args::Connection;
 use crate::exit::{Exit, block_on};
 use crate::output::{Output, Table};
-use crate::security::rights::acl::{ANYBODY, PatternFilter};
-use crate::security::rights::{AclFilter, Operation};
 
 /// Tell whether somebody may do something, and why. Exit 4 if not.
 #[derive(Debug, clap::Args)]

@@ -3,6 +3,9 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use klamm_security::rights::acl::{ANY, Permission};
+use klamm_security::rights::{AclFilter, Operation, ResourceType, check_range};
+
 use super::ask::{Entries, create, delete, of_cluster};
 use super::entry::Entry;
 use super::verdict::{Judge, Verdict};
@@ -11,8 +14,6 @@ use super::words::{Resource, Right, Who, Word, combine, word};
 use crate::args::{Connection, Target};
 use crate::exit::Exit;
 use crate::output::Output;
-use crate::security::rights::acl::{ANY, Permission};
-use crate::security::rights::{AclFilter, Operation, ResourceType, check_range};
 
 /// Give somebody rights, in force at once.
 #[derive(Debug, clap::Args)]

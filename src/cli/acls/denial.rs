@@ -1,7 +1,7 @@
 //! What a command says when a broker denies it something: who lacks which right, and the line that grants it.
 
-use crate::client::{ClientError, ClientOptions};
-use crate::protocol::ErrorCode;
+use klamm_client::{ClientError, ClientOptions};
+use klamm_protocol::ErrorCode;
 
 /// The name that a broker gives to clients that neither log in nor show a certificate.
 const ANONYMOUS: &str = "ANONYMOUS";

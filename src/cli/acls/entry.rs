@@ -2,11 +2,11 @@
 
 use std::fmt;
 
+use klamm_security::rights::acl::{ANY, Permission};
+use klamm_security::rights::{Acl, Operation};
 use serde_json::{Value, json};
 
 use super::words::{Resource, word};
-use crate::security::rights::acl::{ANY, Permission};
-use crate::security::rights::{Acl, Operation};
 
 /// See the module. The order is that of lists.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -3,11 +3,12 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
+use klamm_security::rights::acl::{ANY, ANYBODY, PatternFilter, Permission};
+use klamm_security::rights::{AclFilter, AclIndex, Asker, Authorizer, Operation, Rule};
+
 use super::ask::Entries;
 use super::entry::Entry;
 use super::words::{Resource, word};
-use crate::security::rights::acl::{ANY, ANYBODY, PatternFilter, Permission};
-use crate::security::rights::{AclFilter, AclIndex, Asker, Authorizer, Operation, Rule};
 
 /// Decides by entries, which must have all that could matter.
 pub(super) struct Judge<'e> {

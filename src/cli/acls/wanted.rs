@@ -1,10 +1,11 @@
 //! Which entries a command is about: `anna`, `topic:orders`, `anna read,write topic:orders`.
 
+use klamm_security::rights::acl::ANYBODY;
+use klamm_security::rights::{AclFilter, ResourceType};
+
 use super::entry::Entry;
 use super::words::{Resource, Right, Who, Word, unknown};
 use crate::exit::usage;
-use crate::security::rights::acl::ANYBODY;
-use crate::security::rights::{AclFilter, ResourceType};
 
 /// What is left out is open.
 #[derive(Debug, Default)]
@@ -82,9 +83,10 @@ impl Wanted {
 
 #[cfg(test)]
 mod tests {
+    use klamm_security::rights::acl::{ANY, PatternType, Permission};
+    use klamm_security::rights::{Acl, Operation};
+
     use super::*;
-    use crate::security::rights::acl::{ANY, PatternType, Permission};
-    use crate::security::rights::{Acl, Operation};
 
     fn wanted(line: &str) -> anyhow::Result<Wanted> {
         Wanted::read(&line.split_terminator(' ').map(str::to_owned).collect::<Vec<_>>())

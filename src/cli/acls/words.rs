@@ -3,13 +3,13 @@
 use std::fmt;
 use std::str::FromStr;
 
-use crate::config::suggest;
-use crate::exit::usage;
-use crate::security::principal::USER;
-use crate::security::rights::acl::{ANY, CLUSTER_NAME, PatternType};
-use crate::security::rights::{Operation, ResourceType};
-
 use Operation::{Create, Describe, Read, Write};
+use klamm_config::suggest;
+use klamm_security::principal::USER;
+use klamm_security::rights::acl::{ANY, CLUSTER_NAME, PatternType};
+use klamm_security::rights::{Operation, ResourceType};
+
+use crate::exit::usage;
 
 /// A principal, `User:anna`.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -5,16 +5,16 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use klamm_client::{ClientOptions, Cluster, Delivery, NewRecord, Producer, ProducerOptions, TopicHandle};
+use klamm_types::{TopicName, random};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::args::{Connection, Target};
 use crate::audit::tally::{Count, Counted, Side, Tally, VERSION};
-use crate::client::{ClientOptions, Cluster, Delivery, NewRecord, Producer, ProducerOptions, TopicHandle};
 use crate::directory::require_log_directory;
 use crate::exit::usage;
 use crate::runtime::Runtime;
-use crate::types::{TopicName, random};
 
 /// How often counts are written.
 const REPORT: Duration = Duration::from_secs(10);

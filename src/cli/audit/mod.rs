@@ -11,22 +11,20 @@ mod tally;
 use std::ops::ControlFlow;
 use std::time::Duration;
 
+pub use auditor::{AuditArgs, Auditor};
 use jiff::Timestamp;
+use judge::{Book, Row, Verdict};
+use klamm_client::{Fetched, Pulled, Reading};
+use klamm_record::BatchError;
+use klamm_types::{Clock as _, SystemClock, TopicName, parse_duration, parse_time};
 use serde_json::json;
+use tally::{Count, VERSION};
+pub use tally::{Side, Tally};
 
 use crate::args::Connection;
-use crate::client::{Fetched, Pulled, Reading};
 use crate::consume::read_to_end;
 use crate::exit::{Exit, block_on, usage};
 use crate::output::{Output, Table};
-use crate::record::BatchError;
-use crate::types::{Clock as _, SystemClock, TopicName, parse_duration, parse_time};
-
-pub use auditor::{AuditArgs, Auditor};
-pub use tally::{Side, Tally};
-
-use judge::{Book, Row, Verdict};
-use tally::{Count, VERSION};
 
 /// Compare what was consumed with what was produced.
 ///

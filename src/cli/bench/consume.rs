@@ -5,6 +5,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use bytes::{Bytes, BytesMut};
+use klamm_client::{Address, BrokerError};
+use klamm_protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
+use klamm_protocol::{Records, frame};
+use klamm_record::{BATCH_HEADER_SIZE, BatchHeader, BatchRef};
+use klamm_types::{ByteSize, parse_duration};
 
 use super::Shared;
 use super::report::{Report, histogram};
@@ -12,12 +17,7 @@ use super::run::{Lane, Meter, Plan, Taken, drive};
 use super::setup::{COMMITTED, EARLIEST, LATEST, Place, UNCOMMITTED, offset_at, places};
 use super::template::set_correlation_id;
 use super::wire::{Wire, decode, encode};
-use crate::client::{Address, BrokerError};
 use crate::output::Output;
-use crate::protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
-use crate::protocol::{Records, frame};
-use crate::record::{BATCH_HEADER_SIZE, BatchHeader, BatchRef};
-use crate::types::{ByteSize, parse_duration};
 
 /// The highest version of Fetch that names topics instead of counting on their ids.
 const FETCH_VERSION_MAX: i16 = 12;

@@ -8,6 +8,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
+use klamm_record::{BATCH_HEADER_SIZE, BatchHeader, Codec};
+use klamm_types::ByteSize;
 
 use super::consume::{FetchTemplate, Limits};
 use super::produce::{Prepared, Shape, parse_acks};
@@ -18,8 +20,6 @@ use super::template::{next_sequence, seal, set_correlation_id};
 use super::wire::Wire;
 use super::{Shared, at_least_one};
 use crate::output::Output;
-use crate::record::{BATCH_HEADER_SIZE, BatchHeader, Codec};
-use crate::types::ByteSize;
 
 /// Stamps are looked for in the encoded batch, so that they can be patched there.
 const STAMP_BYTES: usize = 8;

@@ -22,14 +22,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Subcommand;
+use klamm_types::{ByteSize, parse_duration};
+use report::Report;
 
 use crate::args::{ClientProperties, Connection, Target, Timeout, WHERE_TO};
 use crate::embedded::Embedded;
 use crate::exit::Exit;
 use crate::output::Output;
-use crate::types::{ByteSize, parse_duration};
-
-use report::Report;
 
 /// How long a run takes that nothing else ends.
 const DURATION_DEFAULT: Duration = Duration::from_secs(10);

@@ -4,6 +4,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 use bytes::Bytes;
+use klamm_client::BrokerError;
+use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;
+use klamm_protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
+use klamm_protocol::{EncodedPiece, ErrorCode, Records};
+use klamm_record::{BatchBuilder, Codec, Compression, ProducerState};
+use klamm_types::{ByteSize, Clock, ProducerEpoch, ProducerId, SystemClock};
 
 use super::report::{Report, histogram};
 use super::run::{Lane, Meter, Plan, Taken, drive};
@@ -11,13 +17,7 @@ use super::setup::{Place, RETRY_PAUSE, pause, places};
 use super::template::{ProducerPatch, Template, next_sequence, set_correlation_id};
 use super::wire::{Wire, decode, encode, frame_size};
 use super::{Shared, at_least_one};
-use crate::client::BrokerError;
 use crate::output::Output;
-use crate::protocol::messages::init_producer_id_request::InitProducerIdRequest;
-use crate::protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
-use crate::protocol::{EncodedPiece, ErrorCode, Records};
-use crate::record::{BatchBuilder, Codec, Compression, ProducerState};
-use crate::types::{ByteSize, Clock, ProducerEpoch, ProducerId, SystemClock};
 
 /// The highest version of Produce that names topics instead of counting on their ids.
 const PRODUCE_VERSION_MAX: i16 = 12;

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
+use klamm_types::{ByteSize, print_duration};
 use serde::Serialize;
 
 use super::process::{self, Sample};
 use crate::output::Output;
-use crate::types::{ByteSize, print_duration};
 
 /// Latencies in nanoseconds, three digits, up to a quarter of an hour.
 pub fn histogram() -> anyhow::Result<Histogram<u64>> {

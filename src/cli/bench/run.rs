@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 
 use hdrhistogram::Histogram;
 use indicatif::ProgressBar;
+use klamm_types::ByteSize;
 
 use super::Shared;
 use super::report::{Latencies, Report, Watch, histogram};
 use crate::output::Output;
-use crate::types::ByteSize;
 
 /// How often the progress bar is looked after.
 const TICK: Duration = Duration::from_millis(100);

@@ -4,19 +4,19 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
+use klamm_client::{Address, Bootstrap, BrokerError};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::list_offsets_request::{
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
+};
+use klamm_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
+use klamm_protocol::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
 use nix::poll::PollTimeout;
 
 use super::wire::{Security, Wire};
 use crate::args::{Connection, Target};
-use crate::client::{Address, Bootstrap, BrokerError};
 use crate::exit::usage;
 use crate::output::Output;
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::list_offsets_request::{
-    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
-};
-use crate::protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
-use crate::protocol::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
 
 /// Between attempts at what may soon succeed.
 pub const RETRY_PAUSE: Duration = Duration::from_millis(100);

@@ -5,6 +5,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{bail, ensure};
+use klamm_client::{
+    Acknowledge, AcquireMode, Acquired, BrokerError, ConsumerOptions, Group, ShareConsumer, ShareEvent,
+};
+use klamm_types::{ByteSize, TopicName, TopicPartition, random};
 use tokio::sync::watch;
 
 use super::latency::stamping_senders;
@@ -12,13 +16,9 @@ use super::report::{Report, histogram};
 use super::run::{Lane, Meter, Plan, Taken, drive};
 use super::setup::{EARLIEST, LATEST, Place, RETRY_PAUSE, UNCOMMITTED, offset_at, pause, places};
 use super::{DURATION_DEFAULT, Shared, at_least_one};
-use crate::client::{
-    Acknowledge, AcquireMode, Acquired, BrokerError, ConsumerOptions, Group, ShareConsumer, ShareEvent,
-};
 use crate::groups::delete_group;
 use crate::output::Output;
 use crate::runtime::Runtime;
-use crate::types::{ByteSize, TopicName, TopicPartition, random};
 
 /// How long the members may take to get their partitions.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(60);

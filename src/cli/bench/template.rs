@@ -5,8 +5,7 @@
 //! bits that depends on `b` and the batch's length alone. These sets are computed at the start.
 
 use bytes::Bytes;
-
-use crate::record::{BATCH_HEADER_SIZE, ProducerState, advance_sequence};
+use klamm_record::{BATCH_HEADER_SIZE, ProducerState, advance_sequence};
 
 /// Where the correlation id stands: behind size, API key and version.
 const CORRELATION_ID_AT: usize = 4 + 2 + 2;
@@ -48,10 +47,10 @@ impl Template {
     pub fn producer_patch(&self) -> ProducerPatch {
         let mut covered = vec![0; self.batch_bytes - CRC_COVERS_FROM];
         let at = PRODUCER_AT - CRC_COVERS_FROM;
-        let of_zeros = crate::record::crc32c(&covered);
+        let of_zeros = klamm_record::crc32c(&covered);
         let flips = std::array::from_fn(|bit| {
             put_producer(&mut covered[at..], 1 << bit);
-            crate::record::crc32c(&covered) ^ of_zeros
+            klamm_record::crc32c(&covered) ^ of_zeros
         });
         ProducerPatch { flips }
     }
@@ -95,7 +94,7 @@ fn put_producer(fields: &mut [u8], value: u128) {
 
 /// Computes the CRC of a batch anew, after its records were changed.
 pub fn seal(batch: &mut [u8]) {
-    let crc = crate::record::crc32c(&batch[CRC_COVERS_FROM..]);
+    let crc = klamm_record::crc32c(&batch[CRC_COVERS_FROM..]);
     batch[CRC_AT..CRC_AT + 4].copy_from_slice(&crc.to_be_bytes());
 }
 
@@ -111,8 +110,9 @@ fn word(bytes: &[u8], at: usize) -> u32 {
 
 #[cfg(test)]
 mod tests {
+    use klamm_types::{ProducerEpoch, ProducerId};
+
     use super::*;
-    use crate::types::{ProducerEpoch, ProducerId};
 
     #[test]
     fn a_patched_producer_leaves_a_valid_crc() {
@@ -130,7 +130,7 @@ mod tests {
             );
             let fields = [&id.0.to_be_bytes()[..], &epoch.0.to_be_bytes(), &sequence.to_be_bytes()].concat();
             assert_eq!(batch[PRODUCER_AT..PRODUCER_AT + PRODUCER_BYTES], fields);
-            assert_eq!(word(&batch, CRC_AT), crate::record::crc32c(&batch[CRC_COVERS_FROM..]), "{sequence}");
+            assert_eq!(word(&batch, CRC_AT), klamm_record::crc32c(&batch[CRC_COVERS_FROM..]), "{sequence}");
         }
     }
 }

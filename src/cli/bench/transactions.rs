@@ -8,6 +8,17 @@
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
+use klamm_client::transaction_versions::{ADD_PARTITIONS_MAX, END_EXPLICIT_MAX, FEATURE, IMPLICIT_FROM};
+use klamm_client::{Address, BrokerError};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::add_partitions_to_txn_request::{
+    AddPartitionsToTxnRequest, AddPartitionsToTxnTopic,
+};
+use klamm_protocol::messages::api_versions_request::ApiVersionsRequest;
+use klamm_protocol::messages::end_txn_request::EndTxnRequest;
+use klamm_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
+use klamm_record::Codec;
+use klamm_types::{ByteSize, ProducerEpoch, ProducerId};
 
 use super::produce::{Prepared, Shape, producer_state};
 use super::report::{Report, histogram};
@@ -16,18 +27,7 @@ use super::setup::{Place, RETRY_PAUSE, pause, places};
 use super::template::{next_sequence, set_correlation_id};
 use super::wire::Wire;
 use super::{Shared, at_least_one};
-use crate::client::transaction_versions::{ADD_PARTITIONS_MAX, END_EXPLICIT_MAX, FEATURE, IMPLICIT_FROM};
-use crate::client::{Address, BrokerError};
 use crate::output::Output;
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::add_partitions_to_txn_request::{
-    AddPartitionsToTxnRequest, AddPartitionsToTxnTopic,
-};
-use crate::protocol::messages::api_versions_request::ApiVersionsRequest;
-use crate::protocol::messages::end_txn_request::EndTxnRequest;
-use crate::protocol::messages::find_coordinator_request::FindCoordinatorRequest;
-use crate::record::Codec;
-use crate::types::{ByteSize, ProducerEpoch, ProducerId};
 
 /// The last FindCoordinator for one key.
 const FIND_ONE_MAX: i16 = 3;

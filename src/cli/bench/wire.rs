@@ -10,13 +10,12 @@ use std::time::Duration;
 
 use anyhow::{Context, Error, bail};
 use bytes::Bytes;
+use klamm_client::{Address, BlockingTlsStream, BrokerError, Entered, Entry, Login, TlsClient};
+use klamm_protocol::messages::api_versions_request::ApiVersionsRequest;
+use klamm_protocol::{Decoder, EncodedPiece, Request, Str, decode_whole, frame};
+use klamm_types::{Clock, SystemClock};
 use nix::poll::{PollFd, PollFlags};
 use socket2::{Domain, SockAddr, Socket, Type};
-
-use crate::client::{Address, BlockingTlsStream, BrokerError, Entered, Entry, Login, TlsClient};
-use crate::protocol::messages::api_versions_request::ApiVersionsRequest;
-use crate::protocol::{Decoder, EncodedPiece, Request, Str, decode_whole, frame};
-use crate::types::{Clock, SystemClock};
 
 /// The largest answer taken: one fetch may be as large as the user asked for.
 const ANSWER_BYTES_MAX: usize = 1 << 30;

@@ -4,9 +4,10 @@ mod report;
 mod way;
 mod work;
 
+use klamm_client::Bootstrap;
+
 use self::report::Report;
 use crate::args::{Connection, Target};
-use crate::client::Bootstrap;
 use crate::exit::{Exit, block_on, usage};
 use crate::output::Output;
 

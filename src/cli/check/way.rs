@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use klamm_client::{
+    Address, Approach, Arrival, BrokerMetadata, ClientOptions, ClusterMetadata, Connection, Obstacle, Step,
+};
+use klamm_types::BrokerId;
 use tokio::task::JoinSet;
 
 use super::report::{Finding, Report};
-use crate::client::{
-    Address, Approach, Arrival, BrokerMetadata, ClientOptions, ClusterMetadata, Connection, Obstacle, Step,
-};
-use crate::types::BrokerId;
 
 /// Brokers that a client comes to from here.
 pub(super) type Reached = BTreeMap<BrokerId, Connection>;

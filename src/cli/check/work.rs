@@ -2,17 +2,18 @@
 
 use std::collections::BTreeSet;
 
+use klamm_client::{BrokerError, ClientError, ClientOptions, Connection};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::describe_groups_request::DescribeGroupsRequest;
+use klamm_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
+use klamm_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
+use klamm_protocol::messages::metadata_response::MetadataResponseTopic;
+use klamm_security::rights::Operation;
+use klamm_types::BrokerId;
+
 use super::report::{Finding, Report};
 use super::way::Reached;
 use crate::acls::denial::grant;
-use crate::client::{BrokerError, ClientError, ClientOptions, Connection};
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::describe_groups_request::DescribeGroupsRequest;
-use crate::protocol::messages::find_coordinator_request::FindCoordinatorRequest;
-use crate::protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
-use crate::protocol::messages::metadata_response::MetadataResponseTopic;
-use crate::security::rights::Operation;
-use crate::types::BrokerId;
 
 /// The last DescribeGroups that tells the rights to a group that is not there yet.
 const DESCRIBES_ABSENT: i16 = 5;
@@ -199,8 +200,9 @@ fn has(operations: i32, operation: Operation) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use klamm_protocol::messages::metadata_response::MetadataResponsePartition;
+
     use super::*;
-    use crate::protocol::messages::metadata_response::MetadataResponsePartition;
 
     #[test]
     fn a_topic_needs_leaders_that_can_be_reached() {

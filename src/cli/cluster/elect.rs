@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use klamm_client::{BrokerError, Topics};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::elect_leaders_request::{ElectLeadersRequest, TopicPartitions};
+use klamm_types::{TopicName, TopicPartition, plural};
 use serde_json::json;
 
 use crate::args::Connection;
-use crate::client::{BrokerError, Topics};
 use crate::exit::{Exit, block_on, usage};
 use crate::output::Output;
 use crate::partitions::{Partitions, expand};
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::elect_leaders_request::{ElectLeadersRequest, TopicPartitions};
-use crate::types::{TopicName, TopicPartition, plural};
 
 /// How long the controller may take.
 const TIMEOUT_MS: i32 = 30_000;

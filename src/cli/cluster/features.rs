@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use klamm_client::{BrokerError, ClientError, Cluster};
+use klamm_protocol::messages::api_versions_request::ApiVersionsRequest;
+use klamm_protocol::messages::update_features_request::{FeatureUpdateKey, UpdateFeaturesRequest};
+use klamm_types::BrokerId;
 use serde_json::json;
 
 use crate::args::Connection;
-use crate::client::{BrokerError, ClientError, Cluster};
 use crate::exit::{Exit, block_on, usage};
 use crate::output::{Output, Table};
-use crate::protocol::messages::api_versions_request::ApiVersionsRequest;
-use crate::protocol::messages::update_features_request::{FeatureUpdateKey, UpdateFeaturesRequest};
-use crate::types::BrokerId;
 
 /// How long the controller may take.
 const TIMEOUT_MS: i32 = 30_000;

@@ -1,15 +1,14 @@
 //! `cluster nodes`, `cluster id` and `cluster unregister`.
 
+use klamm_client::{BrokerError, Topics};
+use klamm_protocol::messages::unregister_broker_request::UnregisterBrokerRequest;
 use serde_json::json;
 
+use super::quorum;
 use crate::args::Connection;
 use crate::brokers;
-use crate::client::{BrokerError, Topics};
 use crate::exit::{Exit, block_on};
 use crate::output::{Output, Table};
-use crate::protocol::messages::unregister_broker_request::UnregisterBrokerRequest;
-
-use super::quorum;
 
 /// Show the nodes of the cluster: address, rack, state and role.
 #[derive(Debug, clap::Args)]
@@ -91,7 +90,7 @@ pub(super) fn show(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         let partitions = || metadata.topics.values().flat_map(|topic| &topic.partitions);
         let mut table = Table::new([">NODE", "ADDRESS", "RACK", "STATE", "QUORUM", ">REPLICAS", ">LEADERS"]);
         for broker in registered.values() {
-            let is_it = |id: &crate::types::BrokerId| id.0 == broker.id;
+            let is_it = |id: &klamm_types::BrokerId| id.0 == broker.id;
             let replicas = partitions().filter(|one| one.replicas.iter().any(is_it)).count();
             let leaders = partitions().filter(|one| one.leader.as_ref().is_some_and(is_it)).count();
             let role = quorum.as_ref().and_then(|quorum| quorum.role(broker.id));

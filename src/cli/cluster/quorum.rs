@@ -4,18 +4,18 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::time::Duration;
 
+use klamm_client::{BrokerError, ClientError, Cluster};
+use klamm_protocol::messages::add_raft_voter_request::{AddRaftVoterRequest, Listener};
+use klamm_protocol::messages::describe_quorum_request::{DescribeQuorumRequest, PartitionData, TopicData};
+use klamm_protocol::messages::describe_quorum_response::ReplicaState;
+use klamm_protocol::messages::remove_raft_voter_request::RemoveRaftVoterRequest;
+use klamm_types::{Uuid, print_duration};
 use serde_json::json;
 
 use crate::args::Connection;
 use crate::brokers;
-use crate::client::{BrokerError, ClientError, Cluster};
 use crate::exit::{Exit, block_on};
 use crate::output::{Output, Table};
-use crate::protocol::messages::add_raft_voter_request::{AddRaftVoterRequest, Listener};
-use crate::protocol::messages::describe_quorum_request::{DescribeQuorumRequest, PartitionData, TopicData};
-use crate::protocol::messages::describe_quorum_response::ReplicaState;
-use crate::protocol::messages::remove_raft_voter_request::RemoveRaftVoterRequest;
-use crate::types::{Uuid, print_duration};
 
 const METADATA_TOPIC: &str = "__cluster_metadata";
 /// How long the quorum may take to agree on another voter.

@@ -3,8 +3,9 @@
 use std::fmt;
 use std::str::FromStr;
 
+use klamm_types::{BrokerId, TopicName};
+
 use crate::quotas::Holder;
-use crate::types::{BrokerId, TopicName};
 
 /// The kinds, in the order in which a mistake lists them. Those without one have quotas: see [`Holder`].
 const KINDS: &[(&str, Option<Kind>)] = &[

@@ -9,28 +9,27 @@ pub(crate) mod needed;
 use std::collections::BTreeMap;
 
 use clap::Subcommand;
+pub use entity::{Entity, Home};
+use klamm_client::{BrokerError, Cluster};
+use klamm_config::table::KEYS;
+use klamm_config::{suggest, without_unit};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use klamm_protocol::messages::describe_configs_response::DescribeConfigsResult;
+use klamm_protocol::messages::incremental_alter_configs_request::{
+    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
+};
+use klamm_types::plural;
 use serde::Serialize;
 
 use crate::acls::denial::explain;
 use crate::args::{Connection, Target};
-use crate::client::{BrokerError, Cluster};
-use crate::config::table::KEYS;
-use crate::config::{suggest, without_unit};
 use crate::directory::Directory;
 use crate::exit::{Exit, block_on, usage};
 use crate::output::{Output, Table};
 use crate::partitions::no_such_topic;
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::describe_configs_request::DescribeConfigsResource;
-use crate::protocol::messages::describe_configs_response::DescribeConfigsResult;
-use crate::protocol::messages::incremental_alter_configs_request::{
-    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
-};
 use crate::queries;
 use crate::quotas::{self, Quotas};
-use crate::types::plural;
-
-pub use entity::{Entity, Home};
 
 /// Read and change configurations.
 #[derive(Debug, clap::Args)]

@@ -2,17 +2,17 @@
 
 use std::time::Duration;
 
-use crate::client::{BrokerError, ClientError, Cluster};
-use crate::metadata::ConfigResourceType;
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::create_topics_request::{
+use klamm_client::{BrokerError, ClientError, Cluster};
+use klamm_metadata::ConfigResourceType;
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::create_topics_request::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
 };
-use crate::protocol::messages::describe_configs_request::DescribeConfigsResource;
-use crate::queries;
-use crate::types::BrokerId;
+use klamm_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use klamm_types::BrokerId;
 
 use super::{Change, ConfigView, Entity, Operation, alter, views_of};
+use crate::queries;
 
 /// Brokers hear of a change within moments; so often they are asked whether they have.
 const SPREAD_PAUSE: Duration = Duration::from_millis(20);

@@ -4,12 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::args::Target;
-use crate::client::{Assignment, ClientConfig, Consumer, Fetched, Pulled};
-use crate::exit::Exit;
-use crate::output::Output;
-use crate::runtime::Runtime;
-use crate::types::{Clock, SystemClock, TopicName, TopicPartition, Uuid};
+use klamm_client::{Assignment, ClientConfig, Consumer, Fetched, Pulled};
+use klamm_types::{Clock, SystemClock, TopicName, TopicPartition, Uuid};
 
 use super::filter::Filter;
 use super::print::{Faulty, Printer};
@@ -17,6 +13,10 @@ use super::range::Range;
 use super::source::{Source, Span, is_among};
 use super::tail::Tail;
 use super::{Args, Interrupt, Notices, Wish, wish};
+use crate::args::Target;
+use crate::exit::Exit;
+use crate::output::Output;
+use crate::runtime::Runtime;
 
 /// How often a following reader asks whether its topics have other partitions, and how long it waits for the answer.
 const LOOK_AT_TOPICS: Duration = Duration::from_secs(5);

@@ -1,9 +1,10 @@
 //! `--where`: the conditions, and how many records they could not be applied to.
 
+use klamm_query::{Query, QueryError};
+use klamm_record::RecordRef;
+
 use crate::exit::usage;
 use crate::output::Output;
-use crate::query::{Query, QueryError};
-use crate::record::RecordRef;
 
 /// Conditions that must all hold.
 #[derive(Debug, Default)]

@@ -11,11 +11,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_client::{Assignment, Consumer, Position, Pulled, Unread};
+use klamm_types::{Clock, TopicPartition, Uuid, task};
 use tokio::sync::mpsc;
 
-use crate::client::{Assignment, Consumer, Position, Pulled, Unread};
 use crate::directory::{Directory, PartitionReader, added_readers, note_whole_topics};
-use crate::types::{Clock, TopicPartition, Uuid, task};
 
 /// So much is read at once, and so much where one record is wanted.
 const READ_BYTES: usize = 1 << 20;
@@ -41,7 +41,7 @@ pub(super) fn start(
     Ok(Consumer::of(pulled, count))
 }
 
-/// What somebody at `position` has still to read, by the rules of [`crate::client::Cluster::unread`].
+/// What somebody at `position` has still to read, by the rules of [`klamm_client::Cluster::unread`].
 pub(crate) fn unread(directory: &Arc<Directory>, position: &Position) -> Unread {
     let first = || first_unread(directory, &position.partition, (position.offset(), position.end));
     position.unread().unwrap_or_else(|| first().unwrap_or_else(|error| Unread::Unknown(format!("{error:#}"))))

@@ -2,9 +2,8 @@
 
 use std::ops::Range;
 
+use klamm_record::RecordRef;
 use regex::bytes::Regex;
-
-use crate::record::RecordRef;
 
 /// One condition on a record. Several must all hold.
 #[derive(Debug)]
@@ -76,8 +75,9 @@ impl Filter {
 
 #[cfg(test)]
 mod tests {
+    use klamm_record::{BatchBuilder, BatchRef, Compression, HeaderRef, InflateLimits, Scratch};
+
     use super::*;
-    use crate::record::{BatchBuilder, BatchRef, Compression, HeaderRef, InflateLimits, Scratch};
 
     fn holds(text: &str) -> bool {
         let mut builder = BatchBuilder::new(Compression::NONE);

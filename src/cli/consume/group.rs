@@ -10,22 +10,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::bail;
-
-use crate::client::{
+use klamm_client::{
     Bootstrap, ClientConfig, ClientError, Cluster, Committed, ConsumeError, Consumer, Fetched, Group,
     IsolationLevel, Membership, MembershipEvent, OffsetReset, Pulled, Subscription, Topics,
 };
-use crate::exit::{Exit, StdoutClosed};
-use crate::output::Output;
-use crate::protocol::ErrorCode;
-use crate::queries::{EARLIEST, LATEST, offsets_at};
-use crate::runtime::Runtime;
-use crate::types::{Clock, TopicName, TopicPartition, random};
+use klamm_protocol::ErrorCode;
+use klamm_types::{Clock, TopicName, TopicPartition, random};
 
 use super::positions::Positions;
 use super::print::{Pause, PrintError, Printer};
 use super::subscription::{partitions_of, subscription};
 use super::{Args, CommitWhen, Interrupt, Joining, Notices, membership_failure};
+use crate::exit::{Exit, StdoutClosed};
+use crate::output::Output;
+use crate::queries::{EARLIEST, LATEST, offsets_at};
+use crate::runtime::Runtime;
 
 /// How long the last commit may take, at least.
 const LAST_COMMIT_TIMEOUT: Duration = Duration::from_secs(10);

@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use klamm_client::{ClientConfig, Cluster, Group, GroupOptions, MembershipError, Subscription};
+use klamm_protocol::ErrorCode;
+
 use crate::acls::denial;
 use crate::args::{Connection, Target};
-use crate::client::{ClientConfig, Cluster, Group, GroupOptions, MembershipError, Subscription};
 use crate::directory::require_log_directory;
 use crate::embedded::Embedded;
 use crate::groups::report_unread_damage;
-use crate::protocol::ErrorCode;
 
 /// No network delays the heartbeats of a member on a directory, and after one was killed the next run waits this long.
 const DIRECTORY_SESSION_TIMEOUT: Duration = Duration::from_secs(10);

@@ -20,9 +20,22 @@ mod tail;
 
 use std::time::Duration;
 
+pub(crate) use conditions::Conditions;
+pub(crate) use directory::unread;
+use filter::Filter;
+pub(crate) use interrupt::Interrupt;
+pub(crate) use joining::{Joining, membership_failure};
+use klamm_client::IsolationLevel;
+use klamm_types::{TopicName, parse_duration};
+pub(crate) use notices::Notices;
+pub(crate) use print::Look;
+use print::{Printer, Selection};
+use range::Range;
+pub(crate) use source::read_to_end;
+pub(crate) use subscription::{partitions_of, subscription};
+
 use crate::args::Connection;
 use crate::audit::{AuditArgs, Auditor, Side};
-use crate::client::IsolationLevel;
 use crate::exit::{Exit, usage};
 use crate::format::escape::unescape;
 use crate::format::output::OutputFormat;
@@ -31,20 +44,6 @@ use crate::output::Output;
 use crate::partitions::parse_ranges;
 use crate::runtime::Runtime;
 use crate::schemas::{Decoder, RegistryArgs};
-use crate::types::{TopicName, parse_duration};
-
-pub(crate) use conditions::Conditions;
-pub(crate) use directory::unread;
-pub(crate) use interrupt::Interrupt;
-pub(crate) use joining::{Joining, membership_failure};
-pub(crate) use notices::Notices;
-pub(crate) use print::Look;
-pub(crate) use source::read_to_end;
-pub(crate) use subscription::{partitions_of, subscription};
-
-use filter::Filter;
-use print::{Printer, Selection};
-use range::Range;
 
 /// Print the records of topics.
 #[derive(Debug, clap::Args)]
@@ -286,8 +285,9 @@ enum CommitWhen {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use clap::Parser;
+
+    use super::*;
 
     #[derive(Parser)]
     struct Command {

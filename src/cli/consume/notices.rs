@@ -2,16 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use crate::acls::denial::no_right;
-use crate::client::{ClientError, ClientOptions, ConsumeError, Fetched, Pulled};
-use crate::exit::Exit;
-use crate::output::Output;
-use crate::protocol::ErrorCode;
-use crate::queries::trouble_with;
-use crate::record::batches;
-use crate::types::{TopicName, TopicPartition, Uuid};
+use klamm_client::{ClientError, ClientOptions, ConsumeError, Fetched, Pulled};
+use klamm_protocol::ErrorCode;
+use klamm_record::batches;
+use klamm_types::{TopicName, TopicPartition, Uuid};
 
 use super::print::PrintError;
+use crate::acls::denial::no_right;
+use crate::exit::Exit;
+use crate::output::Output;
+use crate::queries::trouble_with;
 
 /// Says each thing once, though every partition reports it, and keeps the exit code that follows from it.
 pub(crate) struct Notices {

@@ -6,8 +6,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::client::{Assignment, Committed};
-use crate::types::{TopicName, TopicPartition, Uuid};
+use klamm_client::{Assignment, Committed};
+use klamm_types::{TopicName, TopicPartition, Uuid};
 
 /// Where a partition of ours stands. Offsets are those of the next record.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -5,22 +5,21 @@ use std::io::{self, Write as _};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
+use klamm_client::{Fetched, Reading};
+use klamm_query::QueryError;
+use klamm_record::{BatchError, BatchHeader, RecordRef};
+use klamm_types::{Clock as _, SystemClock};
 use parking_lot::Mutex;
-
-use crate::audit::Tally;
-use crate::client::{Fetched, Reading};
-use crate::format::output::{FormatError, OutputFormat};
-use crate::format::terminal::{escape_from, escape_json};
-use crate::format::{BatchFacts, LogFacts, RecordView, json};
-use crate::output::Output;
-use crate::query::QueryError;
-use crate::record::{BatchError, BatchHeader, RecordRef};
-use crate::schemas::{Decoded, Decoder};
-use crate::types::{Clock as _, SystemClock};
 
 use super::conditions::Conditions;
 use super::filter::Filter;
 use super::tail::Tail;
+use crate::audit::Tally;
+use crate::format::output::{FormatError, OutputFormat};
+use crate::format::terminal::{escape_from, escape_json};
+use crate::format::{BatchFacts, LogFacts, RecordView, json};
+use crate::output::Output;
+use crate::schemas::{Decoded, Decoder};
 
 /// So much is collected before it is written.
 const WRITE_BYTES: usize = 128 << 10;

@@ -8,7 +8,7 @@
 //! Records may come late: one that is stamped before an END that is a time can stand anywhere up to the log's end. So
 //! everything up to there is read, and what is stamped outside is left out ([`Range::window`]).
 
-use crate::types::{UnitError, parse_time};
+use klamm_types::{UnitError, parse_time};
 
 /// Where reading begins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

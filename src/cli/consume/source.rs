@@ -5,23 +5,22 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context as _, anyhow};
-
-use crate::acls::denial;
-use crate::args::{Connection, Target};
-use crate::client::{
+use klamm_client::{
     Assignment, Bootstrap, ClientConfig, ClientError, Cluster, Consumer, ConsumerOptions, IsolationLevel,
     Topics,
 };
+use klamm_protocol::ErrorCode;
+use klamm_types::{Clock, SystemClock, TopicName, TopicPartition, Uuid};
+
+use super::directory;
+use super::range::Range;
+use crate::acls::denial;
+use crate::args::{Connection, Target};
 use crate::directory::Directory;
 use crate::exit::usage;
 use crate::output::Output;
 use crate::partitions::no_such_topic;
-use crate::protocol::ErrorCode;
 use crate::queries::{EARLIEST, LATEST, offsets_at, trouble_with};
-use crate::types::{Clock, SystemClock, TopicName, TopicPartition, Uuid};
-
-use super::directory;
-use super::range::Range;
 
 /// What is read.
 pub(super) enum Source {

@@ -1,10 +1,10 @@
 //! Which topics a group's member reads.
 
+use klamm_client::{ClientError, Cluster, Subscription, Topics};
+use klamm_types::{TopicName, TopicPartition};
 use regex::Regex;
 
-use crate::client::{ClientError, Cluster, Subscription, Topics};
 use crate::exit::usage;
-use crate::types::{TopicName, TopicPartition};
 
 /// Names, and patterns: what begins with `^`, as librdkafka has it.
 pub(crate) fn subscription(topics: &[String], excludes_internal: bool) -> anyhow::Result<Subscription> {

@@ -9,10 +9,9 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use bytes::Bytes;
-
-use crate::client::{Assignment, Fetched, Reading};
-use crate::record::{BatchBuilder, BatchError, BatchHeader, Compression, ProducerState, RecordRef};
-use crate::types::TopicPartition;
+use klamm_client::{Assignment, Fetched, Reading};
+use klamm_record::{BatchBuilder, BatchError, BatchHeader, Compression, ProducerState, RecordRef};
+use klamm_types::TopicPartition;
 
 /// What a record is ordered by: time, then place.
 type Order = (i64, Arc<str>, i32, i64);

@@ -3,14 +3,14 @@
 use std::path::Path;
 
 use anyhow::bail;
+use klamm_storage::checkpoint::{HIGH_WATERMARK_FILE, META_PROPERTIES_FILE};
+use klamm_storage::reader::{DirectoryReader, LogReader, PartitionFolder};
+use klamm_storage::{Damage, DamageKind, RealDisk};
+use klamm_types::{Offset, TopicName, TopicPartition, plural};
 
 use super::Directory;
 use super::findings::{Finding, Severity};
 use crate::queries::{EARLIEST, LATEST};
-use crate::storage::checkpoint::{HIGH_WATERMARK_FILE, META_PROPERTIES_FILE};
-use crate::storage::reader::{DirectoryReader, LogReader, PartitionFolder};
-use crate::storage::{Damage, DamageKind, RealDisk};
-use crate::types::{Offset, TopicName, TopicPartition, plural};
 
 /// Refuses a partition's folder in the place of a log directory, and names the one that it is in.
 ///

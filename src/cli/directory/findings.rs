@@ -5,11 +5,11 @@
 
 use std::collections::BTreeMap;
 
+use klamm_storage::{Damage, DamageKind};
 use parking_lot::Mutex;
 
 use crate::exit::Exit;
 use crate::output::Output;
-use crate::storage::{Damage, DamageKind};
 
 static SAID: Mutex<BTreeMap<String, Severity>> = Mutex::new(BTreeMap::new());
 

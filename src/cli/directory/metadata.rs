@@ -3,14 +3,13 @@
 use std::path::Path;
 
 use anyhow::Context as _;
-
-use crate::metadata::snapshot::{SnapshotId, SnapshotName};
-use crate::metadata::{Image, Replay};
-use crate::record::Batch;
-use crate::storage::Disk;
-use crate::storage::disk::read_small;
-use crate::storage::reader::LogReader;
-use crate::types::Offset;
+use klamm_metadata::snapshot::{SnapshotId, SnapshotName};
+use klamm_metadata::{Image, Replay};
+use klamm_record::Batch;
+use klamm_storage::Disk;
+use klamm_storage::disk::read_small;
+use klamm_storage::reader::LogReader;
+use klamm_types::Offset;
 
 /// How much of the metadata log is read at once.
 const METADATA_READ_BYTES: usize = 1 << 20;

@@ -17,25 +17,24 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use anyhow::{Context, bail};
+pub(crate) use checks::{refuse_partition_folder, require_log_directory};
+pub(crate) use findings::{Finding, Severity, with_findings};
+use klamm_config::{BrokerConfig, DescribedConfig, TopicConfig};
+use klamm_metadata::{ConfigResource, ConfigResourceType, Image, PartitionRegistration};
+use klamm_record::{BatchError, BatchHeader};
+use klamm_storage::checkpoint::{HIGH_WATERMARK_FILE, LOG_START_OFFSET_FILE, MetaProperties};
+use klamm_storage::reader::{CleanupPolicy, DirectoryReader, FolderKind, LogReader, PartitionFolder};
+use klamm_storage::{Damage, DamageKind, Disk, METADATA_TOPIC, RealDisk, StorageError};
+use klamm_types::{BrokerId, LeaderEpoch, Offset, TopicName, TopicPartition};
+pub(crate) use metadata::read_image;
+pub(crate) use records::{PartitionReader, added_readers, note_whole_topics};
 
-use crate::config::{BrokerConfig, DescribedConfig, TopicConfig};
 use crate::configs::{ConfigView, Entity, Home, SynonymView, views_of_quotas};
-use crate::metadata::{ConfigResource, ConfigResourceType, Image, PartitionRegistration};
 use crate::output::Output;
 use crate::partitions::no_such_topic;
 use crate::queries::{EARLIEST, FoundOffset, LATEST, LogDir, MAX_TIMESTAMP, ReplicaSize};
 use crate::quotas::{Holder, Quotas};
-use crate::record::{BatchError, BatchHeader};
-use crate::storage::checkpoint::{HIGH_WATERMARK_FILE, LOG_START_OFFSET_FILE, MetaProperties};
-use crate::storage::reader::{CleanupPolicy, DirectoryReader, FolderKind, LogReader, PartitionFolder};
-use crate::storage::{Damage, DamageKind, Disk, METADATA_TOPIC, RealDisk, StorageError};
 use crate::topics::{PartitionView, TopicView};
-use crate::types::{BrokerId, LeaderEpoch, Offset, TopicName, TopicPartition};
-
-pub(crate) use checks::{refuse_partition_folder, require_log_directory};
-pub(crate) use findings::{Finding, Severity, with_findings};
-pub(crate) use metadata::read_image;
-pub(crate) use records::{PartitionReader, added_readers, note_whole_topics};
 
 /// An opened log directory.
 #[derive(Debug)]
@@ -448,7 +447,7 @@ impl Directory {
             }
             Some(ConfigResourceType::Broker) => self.broker_config(image, Some(name))?.describe(),
             Some(ConfigResourceType::Group) => self.broker_config(image, None)?.describe_group(&own),
-            Some(ConfigResourceType::ClientMetrics) => crate::config::describe_client_metrics(&own),
+            Some(ConfigResourceType::ClientMetrics) => klamm_config::describe_client_metrics(&own),
             _ => bail!("only a running broker has {entity}: ask it with -b HOST:PORT"),
         };
         Ok(described.into_iter().map(view_of).collect())

@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use bytes::Bytes;
+use klamm_client::{Assignment, ConsumeError, Fetched, Pulled, in_batches};
+use klamm_record::{BatchHeader, batches};
+use klamm_storage::reader::{LogCursor, LogReader};
+use klamm_storage::{Damage, DamageKind, RealDisk, StorageError};
+use klamm_types::{Offset, TopicName, TopicPartition, Uuid};
 
 use super::transactions::{Fate, Fates};
 use super::{Directory, Finding, Severity};
-use crate::client::{Assignment, ConsumeError, Fetched, Pulled, in_batches};
-use crate::record::{BatchHeader, batches};
-use crate::storage::reader::{LogCursor, LogReader};
-use crate::storage::{Damage, DamageKind, RealDisk, StorageError};
-use crate::types::{Offset, TopicName, TopicPartition, Uuid};
 
 /// One partition being read.
 pub(crate) struct PartitionReader {

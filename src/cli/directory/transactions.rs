@@ -2,12 +2,13 @@
 
 use std::collections::{HashMap, VecDeque};
 
+use klamm_client::in_batches;
+use klamm_record::{BatchHeader, batches};
+use klamm_storage::reader::LogReader;
+use klamm_storage::{DamageKind, StorageError};
+use klamm_types::{Offset, ProducerId};
+
 use super::{Finding, Severity};
-use crate::client::in_batches;
-use crate::record::{BatchHeader, batches};
-use crate::storage::reader::LogReader;
-use crate::storage::{DamageKind, StorageError};
-use crate::types::{Offset, ProducerId};
 
 /// So much is read at once.
 const READ_BYTES: usize = 1 << 20;

@@ -2,16 +2,17 @@
 
 use std::sync::Arc;
 
+use klamm_record::{BatchError, BatchRef, LegacyMessage, MAGIC, RecordRef, Scratch};
+use klamm_storage::disk::DiskFile;
+use klamm_storage::inspect::{LogWalk, OffsetIndexFile, RawBatch, Step};
+use klamm_types::Offset;
+
 use crate::dump_segment::coverage::{Coverage, Seen};
 use crate::dump_segment::files::{Dump, Fault, LIMITS};
 use crate::dump_segment::lines::{BatchLine, Target};
 use crate::dump_segment::restore::Omission;
 use crate::output::Output;
-use crate::record::{BatchError, BatchRef, LegacyMessage, MAGIC, RecordRef, Scratch};
 use crate::schemas::Decoded;
-use crate::storage::disk::DiskFile;
-use crate::storage::inspect::{LogWalk, OffsetIndexFile, RawBatch, Step};
-use crate::types::Offset;
 
 /// Dumps `target`. The files that are `following` it may have the markers of its transactions.
 pub(super) fn log(

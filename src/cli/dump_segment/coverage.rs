@@ -7,17 +7,18 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use klamm_record::BatchHeader;
+use klamm_storage::disk::{Access, Disk};
+use klamm_storage::inspect::{Content, OffsetIndexFile};
+use klamm_storage::place::{Suffix, file_name};
+use klamm_storage::reader::{FolderKind, LogReader, PartitionFolder};
+use klamm_storage::verify::{Compaction, Facts, Known, Severity, State, is_log_directory, state_of};
+use klamm_types::{Offset, TopicPartition};
+
 use crate::dump_segment::lines::Target;
 use crate::dump_segment::runs::Runs;
 use crate::dump_segment::targets::first_intact;
 use crate::output::Output;
-use crate::record::BatchHeader;
-use crate::storage::disk::{Access, Disk};
-use crate::storage::inspect::{Content, OffsetIndexFile};
-use crate::storage::place::{Suffix, file_name};
-use crate::storage::reader::{FolderKind, LogReader, PartitionFolder};
-use crate::storage::verify::{Compaction, Facts, Known, Severity, State, is_log_directory, state_of};
-use crate::types::{Offset, TopicPartition};
 use crate::verify::known;
 
 const RESTORE: &str = "restore them from a backup or another replica";

@@ -4,22 +4,22 @@
 use std::borrow::Cow;
 
 use bytes::Bytes;
+use klamm_coordinator::transactions::Status;
+use klamm_protocol::messages;
+use klamm_protocol::messages::consumer_protocol_assignment::ConsumerProtocolAssignment;
+use klamm_protocol::messages::consumer_protocol_subscription::ConsumerProtocolSubscription;
+use klamm_protocol::messages::kraft_version_record::KRaftVersionRecord;
+use klamm_protocol::messages::leader_change_message::LeaderChangeMessage;
+use klamm_protocol::messages::snapshot_footer_record::SnapshotFooterRecord;
+use klamm_protocol::messages::snapshot_header_record::SnapshotHeaderRecord;
+use klamm_protocol::messages::voters_record::VotersRecord;
+use klamm_protocol::schema::{Kind, Schema};
+use klamm_protocol::{DecodeError, Decoder, Message};
+use klamm_record::{ControlType, EndMarker};
+use klamm_types::Offset;
 use serde_json::{Map, Value, json};
 
-use crate::coordinator::transactions::Status;
 use crate::dump_segment::java_text::java_text;
-use crate::protocol::messages;
-use crate::protocol::messages::consumer_protocol_assignment::ConsumerProtocolAssignment;
-use crate::protocol::messages::consumer_protocol_subscription::ConsumerProtocolSubscription;
-use crate::protocol::messages::kraft_version_record::KRaftVersionRecord;
-use crate::protocol::messages::leader_change_message::LeaderChangeMessage;
-use crate::protocol::messages::snapshot_footer_record::SnapshotFooterRecord;
-use crate::protocol::messages::snapshot_header_record::SnapshotHeaderRecord;
-use crate::protocol::messages::voters_record::VotersRecord;
-use crate::protocol::schema::{Kind, Schema};
-use crate::protocol::{DecodeError, Decoder, Message};
-use crate::record::{ControlType, EndMarker};
-use crate::types::Offset;
 
 /// The frame version that stands before a metadata record.
 const METADATA_FRAME_VERSION: u32 = 1;

@@ -6,6 +6,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use indicatif::ProgressBar;
+use klamm_record::{InflateLimits, Scratch, advance_sequence};
+use klamm_storage::checkpoint;
+use klamm_storage::disk::Disk;
+use klamm_storage::inspect::{Content, TransactionIndexFile};
+use klamm_storage::producer_snapshot;
+use klamm_storage::verify::RegularFiles;
+use klamm_types::Offset;
 
 use crate::consume::Conditions;
 use crate::dump_segment::KafkaOptions;
@@ -19,14 +26,7 @@ use crate::dump_segment::text::KafkaLines;
 use crate::dump_segment::{batches, indexes};
 use crate::exit::Exit;
 use crate::output::Output;
-use crate::record::{InflateLimits, Scratch, advance_sequence};
 use crate::schemas::Decoder;
-use crate::storage::checkpoint;
-use crate::storage::disk::Disk;
-use crate::storage::inspect::{Content, TransactionIndexFile};
-use crate::storage::producer_snapshot;
-use crate::storage::verify::RegularFiles;
-use crate::types::Offset;
 
 /// A batch that a broker took may inflate far: memory is taken for one record at a time.
 pub(super) const LIMITS: InflateLimits = InflateLimits { floor_bytes: 4 << 30, ratio: 1_000 };

@@ -1,13 +1,14 @@
 //! Offset and time indexes, dumped and held against their logs as Kafka's tool does.
 
-use crate::dump_segment::files::{Dump, Fault, LIMITS};
-use crate::dump_segment::lines::{Field, Target};
-use crate::record::{BatchError, LegacyMessage, NO_TIMESTAMP, Scratch};
-use crate::storage::inspect::{
+use klamm_record::{BatchError, LegacyMessage, NO_TIMESTAMP, Scratch};
+use klamm_storage::inspect::{
     BatchScan, OFFSET_ENTRY_SIZE, OffsetIndexFile, RawBatch, ScanFault, TIME_ENTRY_SIZE, TimeIndexFile,
 };
-use crate::storage::place::{Suffix, file_name};
-use crate::types::Offset;
+use klamm_storage::place::{Suffix, file_name};
+use klamm_types::Offset;
+
+use crate::dump_segment::files::{Dump, Fault, LIMITS};
+use crate::dump_segment::lines::{Field, Target};
 
 const PASSED: &str = "passed sanity check";
 

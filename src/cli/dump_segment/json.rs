@@ -5,6 +5,8 @@ use std::io::{self, Write};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use klamm_record::{Codec, ControlKey, ControlType, Headers, LegacyMessage, RecordRef, TimestampType};
+use klamm_types::Offset;
 use serde_json::{Map, Value, json};
 
 use crate::dump_segment::decode::{Control, RecordDecoder, Shown, control};
@@ -12,8 +14,6 @@ use crate::dump_segment::lines::{BatchLine, Entry, Field, Lines, RecordOptions, 
 use crate::format::json::write_string;
 use crate::format::terminal::escape_json;
 use crate::output::Output;
-use crate::record::{Codec, ControlKey, ControlType, Headers, LegacyMessage, RecordRef, TimestampType};
-use crate::types::Offset;
 
 /// JSON lines.
 pub(super) struct JsonLines {

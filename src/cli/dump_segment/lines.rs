@@ -6,12 +6,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use klamm_record::{BatchRef, LegacyMessage, RecordRef};
+use klamm_storage::disk::{Access, Disk, DiskFile};
+use klamm_storage::inspect::Content;
+use klamm_types::{Offset, TopicPartition};
+
 use crate::dump_segment::decode::RecordDecoder;
 use crate::output::Output;
-use crate::record::{BatchRef, LegacyMessage, RecordRef};
-use crate::storage::disk::{Access, Disk, DiskFile};
-use crate::storage::inspect::Content;
-use crate::types::{Offset, TopicPartition};
 
 /// The file that is being dumped.
 #[derive(Debug, Clone)]

@@ -23,7 +23,10 @@ mod transactions;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::client::ClientConfig;
+use klamm_client::ClientConfig;
+use klamm_storage::{Disk, RealDisk};
+use klamm_types::{Clock, SystemClock};
+
 use crate::consume::Conditions;
 pub use crate::dump_segment::decode::DecoderClass;
 use crate::dump_segment::decode::RecordDecoder;
@@ -34,8 +37,6 @@ use crate::exit::{Exit, usage};
 use crate::output::Output;
 use crate::runtime::Runtime;
 use crate::schemas::{Decoder, RegistryArgs};
-use crate::storage::{Disk, RealDisk};
-use crate::types::{Clock, SystemClock};
 use crate::verify::paths;
 
 /// Show the content of the files of a log directory.

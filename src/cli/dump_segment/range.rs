@@ -1,7 +1,7 @@
 //! From where to where a log is dumped: by offset or by time, the end left out.
 
-use crate::record::BatchHeader;
-use crate::types::{Offset, parse_time};
+use klamm_record::BatchHeader;
+use klamm_types::{Offset, parse_time};
 
 /// One end of a range.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -3,12 +3,13 @@
 
 use std::collections::BTreeMap;
 
+use klamm_record::BatchHeader;
+use klamm_storage::Disk;
+
 use crate::dump_segment::coverage::Coverage;
 use crate::dump_segment::lines::Target;
 use crate::dump_segment::transactions::{Outcome, Outcomes};
 use crate::output::Output;
-use crate::record::BatchHeader;
-use crate::storage::Disk;
 
 /// Why something is left out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

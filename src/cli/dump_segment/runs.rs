@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use crate::types::Offset;
+use klamm_types::Offset;
 
 /// From the first offset of each run to the one behind its last. No two runs touch.
 #[derive(Debug, Clone, Default)]

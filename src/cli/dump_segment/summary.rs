@@ -6,6 +6,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use jiff::Timestamp;
+use klamm_record::{BatchError, BatchRef, Codec, LegacyMessage, MAGIC, NO_TIMESTAMP};
+use klamm_storage::disk::{Disk, RealDisk};
+use klamm_storage::inspect::{LogWalk, RawBatch, Step};
+use klamm_storage::verify::RegularFiles;
+use klamm_types::{ByteSize, Offset};
 use serde_json::json;
 
 use crate::dump_segment::coverage::{Coverage, Seen};
@@ -15,11 +20,6 @@ use crate::dump_segment::range::Range;
 use crate::dump_segment::targets::Found;
 use crate::exit::Exit;
 use crate::output::{Output, Table};
-use crate::record::{BatchError, BatchRef, Codec, LegacyMessage, MAGIC, NO_TIMESTAMP};
-use crate::storage::disk::{Disk, RealDisk};
-use crate::storage::inspect::{LogWalk, RawBatch, Step};
-use crate::storage::verify::RegularFiles;
-use crate::types::{ByteSize, Offset};
 
 /// What is counted of one log.
 #[derive(Debug, Default)]

@@ -7,13 +7,14 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use klamm_record::{BatchFrame, FRAME_SIZE, MAGIC};
+use klamm_storage::disk::{Access, Disk, DiskFile};
+use klamm_storage::inspect::{Content, LogWalk, Step};
+use klamm_storage::{checkpoint, producer_snapshot};
+use klamm_types::{Offset, TopicPartition, random};
+
 use crate::dump_segment::lines::Target;
 use crate::output::Output;
-use crate::record::{BatchFrame, FRAME_SIZE, MAGIC};
-use crate::storage::disk::{Access, Disk, DiskFile};
-use crate::storage::inspect::{Content, LogWalk, Step};
-use crate::storage::{checkpoint, producer_snapshot};
-use crate::types::{Offset, TopicPartition, random};
 
 /// A pipe that has no batch in so many bytes is given up: it may never end.
 const PIPE_PROBE_BYTES: u64 = 128 << 20;

@@ -2,6 +2,9 @@
 
 use std::io::{self, Write};
 
+use klamm_record::{Codec, ControlKey, ControlType, LegacyMessage, RecordRef, TimestampType};
+use klamm_storage::inspect::Content;
+use klamm_types::Offset;
 use serde_json::Value;
 
 use crate::dump_segment::decode::{Control, Shown, control};
@@ -10,9 +13,6 @@ use crate::dump_segment::java_text::java_text;
 use crate::dump_segment::lines::{BatchLine, Entry, Field, Lines, RecordOptions, Target};
 use crate::format::terminal::{escape_json, escape_text};
 use crate::output::Output;
-use crate::record::{Codec, ControlKey, ControlType, LegacyMessage, RecordRef, TimestampType};
-use crate::storage::inspect::Content;
-use crate::types::Offset;
 
 /// Kafka's own lines.
 pub(super) struct KafkaLines {

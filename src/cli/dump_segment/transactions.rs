@@ -7,15 +7,16 @@ use std::collections::{BTreeSet, HashMap};
 use std::io;
 use std::path::PathBuf;
 
+use klamm_record::{BatchHeader, Scratch};
+use klamm_storage::disk::Disk;
+use klamm_storage::inspect::{Content, LogWalk, RawBatch, Step, TransactionIndexFile};
+use klamm_storage::place::{Suffix, file_name};
+use klamm_storage::verify::{Compaction, read_marker};
+use klamm_types::{Offset, ProducerId};
+
 use crate::dump_segment::lines::Target;
 use crate::dump_segment::runs::Runs;
 use crate::dump_segment::targets::first_intact;
-use crate::record::{BatchHeader, Scratch};
-use crate::storage::disk::Disk;
-use crate::storage::inspect::{Content, LogWalk, RawBatch, Step, TransactionIndexFile};
-use crate::storage::place::{Suffix, file_name};
-use crate::storage::verify::{Compaction, read_marker};
-use crate::types::{Offset, ProducerId};
 
 /// A batch with one marker: the header, and a record with a key of 4 bytes and a value of 6.
 const MARKER_BYTES: usize = 78;

@@ -8,16 +8,16 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use anyhow::{anyhow, bail};
+use klamm_config::{BrokerConfig, Layers, STANDARD_AUTHORIZER};
+use klamm_server::{NodeOptions, RunningNode, StartError, Work};
+use klamm_storage::disk::{LockFile, LockState};
 use nix::unistd::geteuid;
 use tokio::net::UnixStream;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::watch;
 
 use super::holder::Holder;
-use crate::config::{BrokerConfig, Layers, STANDARD_AUTHORIZER};
 use crate::runtime::Runtime;
-use crate::server::{NodeOptions, RunningNode, StartError, Work};
-use crate::storage::disk::{LockFile, LockState};
 
 /// A broker in this process, from its start to its end. Dropping it stops it in order.
 pub(super) struct Broker {

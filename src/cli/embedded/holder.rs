@@ -7,6 +7,11 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_config::BrokerConfig;
+use klamm_server::{NodeOptions, RunningNode, StartError};
+use klamm_storage::disk::{LockError, Reservation};
+use klamm_storage::{DirectoryError, RealDisk};
+use klamm_types::{Clock, SystemClock, task};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -15,11 +20,6 @@ use tracing::{debug, warn};
 
 use super::holder_client::HolderClient;
 use super::socket::{Request, Role, SocketDirectory, write_line};
-use crate::config::BrokerConfig;
-use crate::server::{NodeOptions, RunningNode, StartError};
-use crate::storage::disk::{LockError, Reservation};
-use crate::storage::{DirectoryError, RealDisk};
-use crate::types::{Clock, SystemClock, task};
 
 /// How long a connection may take to make its request.
 const REQUEST_WAIT: Duration = Duration::from_secs(10);

@@ -9,14 +9,14 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anyhow::{anyhow, bail};
+use klamm_storage::disk::{LockFile, LockState, Reservation};
+use klamm_types::{Boxed, Clock, SystemClock, print_duration, task};
 use tokio::net::UnixStream;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use super::socket::{Request, Role, SocketDirectory, read_line};
 use crate::directory::Directory;
-use crate::storage::disk::{LockFile, LockState, Reservation};
-use crate::types::{Boxed, Clock, SystemClock, print_duration, task};
 
 /// The pause between two looks at a directory whose holder is not to be reached.
 const STEP: Duration = Duration::from_millis(20);

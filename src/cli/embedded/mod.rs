@@ -17,19 +17,18 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::bail;
-use tokio::sync::Mutex;
-
-use crate::client::{Bootstrap, Dial, Dialed};
-use crate::directory::require_log_directory;
-use crate::observe;
-use crate::storage::disk::DiskSpace;
-use crate::storage::{Disk as _, RealDisk};
-use crate::types::Boxed;
 use broker::{Broker, Ending};
 pub(crate) use holder::Holder;
 use holder_client::HolderClient;
+use klamm_client::{Bootstrap, Dial, Dialed};
+use klamm_storage::disk::DiskSpace;
+use klamm_storage::{Disk as _, RealDisk};
+use klamm_types::Boxed;
 pub(crate) use preflight::{check_place, unwritable_partition};
 use socket::Request;
+use tokio::sync::Mutex;
+
+use crate::directory::require_log_directory;
 
 /// The broker of a log directory, in this process or in another.
 pub struct Embedded {
@@ -159,7 +158,7 @@ impl Dial for Access {
 
 fn prepare(dir: &Path) -> anyhow::Result<()> {
     // A command says by itself that the disk is full.
-    observe::log_to_stderr("warn,klamm_storage::room=off");
+    klamm_observe::log_to_stderr("warn,klamm_storage::room=off");
     check_place(dir)
 }
 

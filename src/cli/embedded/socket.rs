@@ -20,6 +20,8 @@ use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _, lchown};
 use std::os::unix::net::UnixListener;
 use std::path::{Path, PathBuf};
 
+use klamm_storage::checkpoint::{LOCK_FILE, SOCKET_FILE};
+use klamm_storage::disk::LockFile;
 use nix::fcntl::{AtFlags, FcntlArg, OFlag, fcntl};
 use nix::sys::stat::{FchmodatFlags, Mode, fchmodat, fstat, fstatat};
 use nix::unistd::{UnlinkatFlags, geteuid, unlinkat};
@@ -29,9 +31,6 @@ use rustix::net::{
 };
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, Interest};
 use tokio::net::UnixStream;
-
-use crate::storage::checkpoint::{LOCK_FILE, SOCKET_FILE};
-use crate::storage::disk::LockFile;
 
 /// How every request begins: the version of this protocol.
 const PREFIX: &str = "klamm 1 ";

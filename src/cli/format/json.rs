@@ -9,9 +9,8 @@ use std::borrow::Cow;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use klamm_record::HeaderRef;
 use serde_json::{Map, Value};
-
-use crate::record::HeaderRef;
 
 use super::output::{timestamp_type_name, write_decimal};
 use super::{InputHeader, InputRecord, RecordView};
@@ -285,9 +284,10 @@ fn flat_headers(list: Vec<Value>) -> Result<Vec<InputHeader<'static>>, String> {
 
 #[cfg(test)]
 mod tests {
+    use klamm_record::TimestampType;
+
     use super::super::{BatchFacts, LogFacts};
     use super::*;
-    use crate::record::TimestampType;
 
     fn view<'a>(key: Option<&'a [u8]>, value: Option<&'a [u8]>) -> RecordView<'a> {
         RecordView {

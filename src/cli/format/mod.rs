@@ -12,7 +12,7 @@ mod verbs;
 
 use std::borrow::Cow;
 
-use crate::record::{HeaderRef, TimestampType};
+use klamm_record::{HeaderRef, TimestampType};
 
 /// The one format that has a name instead of verbs.
 pub const JSON: &str = "json";

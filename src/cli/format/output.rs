@@ -9,13 +9,12 @@
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
-
-use crate::record::{HeaderRef, TimestampType};
+use klamm_query::{Query, QueryError};
+use klamm_record::{HeaderRef, TimestampType};
 
 use super::RecordView;
 use super::terminal::{escape_from, escape_json, escape_text};
 use super::verbs::{NumberForm, Piece, TextForm, decimal, pieces};
-use crate::query::{Query, QueryError};
 
 /// Why a record cannot be printed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -2,12 +2,12 @@
 
 use std::borrow::Cow;
 
+use klamm_record::{HeaderRef, TimestampType};
 use proptest::prelude::*;
 
 use super::input::{Delimited, InputFormat, Splitter, Take};
 use super::output::OutputFormat;
 use super::{BatchFacts, InputHeader, InputRecord, LogFacts, RecordView, json};
-use crate::record::{HeaderRef, TimestampType};
 
 type Owned = (Option<Vec<u8>>, Option<Vec<u8>>, Vec<(Vec<u8>, Option<Vec<u8>>)>, i64);
 

@@ -2,20 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use tokio::task::JoinSet;
-
-use crate::client::{
+use klamm_client::{
     BrokerError, ClientError, Cluster, ConnectionError, Group, read_assignment, read_subscribed_topics,
 };
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::consumer_group_describe_request::ConsumerGroupDescribeRequest;
-use crate::protocol::messages::consumer_group_describe_response as consumer;
-use crate::protocol::messages::describe_groups_request::DescribeGroupsRequest;
-use crate::protocol::messages::describe_groups_response as classic;
-use crate::protocol::messages::list_groups_request::ListGroupsRequest;
-use crate::protocol::messages::share_group_describe_request::ShareGroupDescribeRequest;
-use crate::protocol::messages::share_group_describe_response as share;
-use crate::types::BrokerId;
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::consumer_group_describe_request::ConsumerGroupDescribeRequest;
+use klamm_protocol::messages::consumer_group_describe_response as consumer;
+use klamm_protocol::messages::describe_groups_request::DescribeGroupsRequest;
+use klamm_protocol::messages::describe_groups_response as classic;
+use klamm_protocol::messages::list_groups_request::ListGroupsRequest;
+use klamm_protocol::messages::share_group_describe_request::ShareGroupDescribeRequest;
+use klamm_protocol::messages::share_group_describe_response as share;
+use klamm_types::BrokerId;
+use tokio::task::JoinSet;
 
 use super::view::{GroupView, Listed, MemberView};
 
@@ -259,12 +258,13 @@ fn unanswered(group: &Group) -> ClientError {
 
 #[cfg(test)]
 mod tests {
+    use klamm_client::{Bootstrap, ClientOptions};
+    use klamm_protocol::ApiKey;
+    use klamm_protocol::messages::find_coordinator_response::FindCoordinatorResponse;
+    use klamm_protocol::messages::list_groups_response::{ListGroupsResponse, ListedGroup};
+    use klamm_test_support::mock_broker::{Asked, kafka_2_4};
+
     use super::*;
-    use crate::client::{Bootstrap, ClientOptions};
-    use crate::protocol::ApiKey;
-    use crate::protocol::messages::find_coordinator_response::FindCoordinatorResponse;
-    use crate::protocol::messages::list_groups_response::{ListGroupsResponse, ListedGroup};
-    use crate::scripted::{Asked, kafka_2_4};
 
     #[tokio::test]
     async fn groups_of_a_cluster_that_lists_no_states_have_theirs() {

@@ -12,9 +12,10 @@
 use std::borrow::Cow;
 use std::io::{self, Write as _};
 
-use crate::observe::acts;
+use klamm_observe::acts;
+use klamm_types::TopicName;
+
 use crate::output::Output;
-use crate::types::TopicName;
 
 /// What a formula begins with.
 const FORMULA_STARTS: [char; 6] = ['=', '+', '-', '@', '\t', '\r'];

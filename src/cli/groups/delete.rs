@@ -3,25 +3,24 @@
 use std::collections::BTreeMap;
 
 use anyhow::bail;
-use serde_json::json;
-
-use crate::args::Connection;
-use crate::client::{BrokerError, Cluster, Committed, Group};
-use crate::exit::{Exit, block_on};
-use crate::output::Output;
-use crate::partitions::Partitions;
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::delete_groups_request::DeleteGroupsRequest;
-use crate::protocol::messages::delete_groups_response::DeleteGroupsResponse;
-use crate::protocol::messages::offset_delete_request::{
+use klamm_client::{BrokerError, Cluster, Committed, Group};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::delete_groups_request::DeleteGroupsRequest;
+use klamm_protocol::messages::delete_groups_response::DeleteGroupsResponse;
+use klamm_protocol::messages::offset_delete_request::{
     OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
 };
-use crate::protocol::messages::offset_delete_response::OffsetDeleteResponse;
-use crate::types::TopicPartition;
+use klamm_protocol::messages::offset_delete_response::OffsetDeleteResponse;
+use klamm_types::TopicPartition;
+use serde_json::json;
 
 use super::show::views;
 use super::source::Source;
 use super::view::GroupView;
+use crate::args::Connection;
+use crate::exit::{Exit, block_on};
+use crate::output::Output;
+use crate::partitions::Partitions;
 
 /// Delete groups and their committed offsets.
 #[derive(Debug, clap::Args)]

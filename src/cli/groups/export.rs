@@ -2,14 +2,13 @@
 
 use serde_json::json;
 
+use super::csv::Row;
+use super::show::{Which, views};
+use super::source::Source;
 use crate::args::Connection;
 use crate::exit::{Exit, block_on};
 use crate::output::Output;
 use crate::partitions::Partitions;
-
-use super::csv::Row;
-use super::show::{Which, views};
-use super::source::Source;
 
 /// Print the committed offsets of groups, to save them or to copy them to another cluster.
 #[derive(Debug, clap::Args)]

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use crate::client::Cluster;
-use crate::queries::{LATEST, offsets_at};
-use crate::transactions::ask::{Active, Described, Wanted, describe, list, producers};
-use crate::types::{TopicName, TopicPartition, print_duration};
+use klamm_client::Cluster;
+use klamm_types::{TopicName, TopicPartition, print_duration};
 
 use super::view::Progress;
+use crate::queries::{LATEST, offsets_at};
+use crate::transactions::ask::{Active, Described, Wanted, describe, list, producers};
 
 /// What has been open for less time is no trouble: transactions of applications come and go.
 const YOUNG_MS: i64 = 1_000;

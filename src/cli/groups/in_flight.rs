@@ -2,13 +2,12 @@
 
 use std::time::Duration;
 
+use klamm_protocol::in_flight::{InFlight, Unfinished};
+use klamm_types::print_duration;
 use serde_json::{Value, json};
 
-use crate::output::{Output, Table};
-use crate::protocol::in_flight::{InFlight, Unfinished};
-use crate::types::print_duration;
-
 use super::view::GroupView;
+use crate::output::{Output, Table};
 
 /// One object a partition.
 pub(super) fn to_json(all: &[InFlight]) -> Value {

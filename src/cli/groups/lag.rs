@@ -3,18 +3,17 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use klamm_types::{Clock, SystemClock, parse_duration, print_duration};
 use serde_json::json;
-
-use crate::args::Connection;
-use crate::exit::{Exit, StdoutClosed, block_on};
-use crate::output::{Output, Table};
-use crate::partitions::Partitions;
-use crate::types::{Clock, SystemClock, parse_duration, print_duration};
 
 use super::held::name_transactions;
 use super::show::views;
 use super::source::Source;
 use super::view::Progress;
+use crate::args::Connection;
+use crate::exit::{Exit, StdoutClosed, block_on};
+use crate::output::{Output, Table};
+use crate::partitions::Partitions;
 
 /// Show how far groups are behind the ends of the logs.
 #[derive(Debug, clap::Args)]

@@ -16,9 +16,8 @@ mod stored;
 mod stored_shares;
 mod view;
 
-use clap::Subcommand;
-
 pub(crate) use ask::describe;
+use clap::Subcommand;
 pub(crate) use delete::delete_group;
 pub use offsets_file::parse_file as read_offsets;
 pub(crate) use stored::{report_unread_damage, report_unread_damage_of};

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use klamm_client::Committed;
+use klamm_observe::printable;
+use klamm_types::{TopicName, TopicPartition};
 use serde::Deserialize;
 
 use super::csv::{Row, SEPARATORS, named_separator, unescaped};
-use crate::client::Committed;
-use crate::observe::printable;
-use crate::types::{TopicName, TopicPartition};
 
 /// A line of `groups export`, or of `groups lag --json`.
 #[derive(Debug, Deserialize)]

@@ -1,8 +1,7 @@
 //! Where a group's offsets are to be moved: what was asked for, partition by partition, within what is there.
 
+use klamm_types::{TopicPartition, parse_time};
 use serde::Serialize;
-
-use crate::types::{TopicPartition, parse_time};
 
 /// Where offsets are moved.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -81,8 +80,9 @@ impl Change {
 
 #[cfg(test)]
 mod tests {
+    use klamm_types::TopicName;
+
     use super::*;
-    use crate::types::TopicName;
 
     fn partition(topic: &str, number: i32) -> TopicPartition {
         TopicPartition::new(TopicName::new(topic).unwrap(), number)

@@ -4,21 +4,20 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use anyhow::bail;
-
-use crate::args::Connection;
-use crate::client::{Committed, Group, Identity};
-use crate::exit::{Exit, bad_file, block_on, usage};
-use crate::output::{Output, Table};
-use crate::partitions::{Partitions, expand};
-use crate::protocol::ErrorCode;
-use crate::saved;
-use crate::types::{Clock, SystemClock, TopicName, TopicPartition, parse_duration, parse_time};
+use klamm_client::{Committed, Group, Identity};
+use klamm_protocol::ErrorCode;
+use klamm_types::{Clock, SystemClock, TopicName, TopicPartition, parse_duration, parse_time};
 
 use super::csv::Row;
 use super::offsets_file::{FileOffsets, parse_file};
 use super::plan::{Change, Target};
 use super::source::Source;
 use super::view::GroupView;
+use crate::args::Connection;
+use crate::exit::{Exit, bad_file, block_on, usage};
+use crate::output::{Output, Table};
+use crate::partitions::{Partitions, expand};
+use crate::saved;
 
 /// Move a group's committed offsets.
 #[derive(Debug, clap::Args)]

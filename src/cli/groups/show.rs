@@ -1,14 +1,13 @@
 //! `groups list`, `groups describe` and `groups members`.
 
-use crate::args::Connection;
-use crate::exit::{Exit, block_on, usage};
-use crate::output::{Output, Table};
-use crate::partitions::in_words;
-
 use super::in_flight;
 use super::lag::progress_table;
 use super::source::Source;
 use super::view::{GroupView, Listed, MemberView};
+use crate::args::Connection;
+use crate::exit::{Exit, block_on, usage};
+use crate::output::{Output, Table};
+use crate::partitions::in_words;
 
 /// Kafka's types of groups, and what it calls offsets that nobody's member committed.
 const TYPES: [&str; 5] = ["classic", "consumer", "share", "streams", "simple"];

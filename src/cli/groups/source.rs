@@ -3,21 +3,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::args::{Connection, Target};
-use crate::client::{
+use klamm_client::{
     ClientError, Cluster, Committed, CommittedOffsets, Group, Position, ShareOffsets, Topics,
 };
-use crate::consume::unread;
-use crate::directory::Directory;
-use crate::output::Output;
-use crate::protocol::ErrorCode;
-use crate::protocol::in_flight::InFlight;
-use crate::queries::{EARLIEST, LATEST, Offsets, offsets_at, trouble_with};
-use crate::types::{TopicName, TopicPartition};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::in_flight::InFlight;
+use klamm_types::{TopicName, TopicPartition};
 
 use super::ask;
 use super::stored::Stored;
 use super::view::{GroupView, Listed, Progress};
+use crate::args::{Connection, Target};
+use crate::consume::unread;
+use crate::directory::Directory;
+use crate::output::Output;
+use crate::queries::{EARLIEST, LATEST, Offsets, offsets_at, trouble_with};
 
 /// For so long a new leader may show less than is committed: its followers' next fetches tell it.
 const END_LAGS_MAX: Duration = Duration::from_millis(500);

@@ -9,16 +9,15 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use bytes::Bytes;
-
-use crate::client::{Committed, ShareOffsets, Subscription, read_assignment, read_subscribed_topics};
-use crate::coordinator::{ForeignKind, GroupRecord};
-use crate::directory::{Directory, Finding};
-use crate::protocol::in_flight::InFlight;
-use crate::protocol::messages::group_metadata_value::{GroupMetadataValue, MemberMetadata};
-use crate::record::{ControlKey, ControlType, InflateLimits, Scratch, batches};
-use crate::types::{Offset, TopicName, TopicPartition, Uuid};
+use klamm_client::{Committed, ShareOffsets, Subscription, read_assignment, read_subscribed_topics};
+use klamm_coordinator::{ForeignKind, GroupRecord};
+use klamm_protocol::in_flight::InFlight;
+use klamm_protocol::messages::group_metadata_value::{GroupMetadataValue, MemberMetadata};
+use klamm_record::{ControlKey, ControlType, InflateLimits, Scratch, batches};
+use klamm_types::{Offset, TopicName, TopicPartition, Uuid};
 
 use super::view::{GroupView, Listed, MemberView};
+use crate::directory::{Directory, Finding};
 
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 /// So much is read at once.

@@ -1,16 +1,15 @@
 //! How far share groups are, as a directory's `__share_group_state` has it. Locks are not written down.
 
 use anyhow::Context as _;
-
-use crate::client::ShareOffset;
-use crate::coordinator::share::state::{Shard, replay};
-use crate::coordinator::share::{Progress, ShareKey};
-use crate::directory::{Directory, Finding};
-use crate::protocol::in_flight::{InFlight, Unfinished};
-use crate::queries::LATEST;
-use crate::types::TopicPartition;
+use klamm_client::ShareOffset;
+use klamm_coordinator::share::state::{Shard, replay};
+use klamm_coordinator::share::{Progress, ShareKey};
+use klamm_protocol::in_flight::{InFlight, Unfinished};
+use klamm_types::TopicPartition;
 
 use super::stored::{READ_BYTES, Stored};
+use crate::directory::{Directory, Finding};
+use crate::queries::LATEST;
 
 const STATE_TOPIC: &str = "__share_group_state";
 

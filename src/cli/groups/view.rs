@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use klamm_types::TopicPartition;
 use serde::{Serialize, Serializer};
-
-use crate::types::TopicPartition;
 
 /// One group in a list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]

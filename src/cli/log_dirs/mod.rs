@@ -5,16 +5,16 @@ mod relocate;
 
 use std::collections::BTreeMap;
 
+use klamm_client::Topics;
+use klamm_types::{BrokerId, ByteSize};
 use serde_json::json;
 
 use crate::args::{Connection, Target};
-use crate::client::Topics;
 use crate::directory::Directory;
 use crate::exit::{Exit, block_on};
 use crate::output::{Output, Table};
 use crate::partitions::no_such_topic;
 use crate::queries::{self, LogDir};
-use crate::types::{BrokerId, ByteSize};
 
 /// Show log directories: sizes, free space, lag; and move partitions between them.
 #[derive(Debug, clap::Args)]
@@ -224,9 +224,10 @@ fn as_json(dir: &LogDir) -> serde_json::Value {
 
 #[cfg(test)]
 mod tests {
+    use klamm_types::TopicPartition;
+
     use super::*;
     use crate::queries::ReplicaSize;
-    use crate::types::TopicPartition;
 
     #[test]
     fn a_directory_is_a_row_with_its_totals() {

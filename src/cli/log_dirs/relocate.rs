@@ -6,19 +6,19 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use klamm_client::{BrokerError, Cluster, ClusterMetadata, Topics};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::alter_replica_log_dirs_request::{
+    AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest,
+};
+use klamm_types::{BrokerId, Clock, SystemClock, TopicPartition};
 use serde_json::json;
 
 use crate::args::{Connection, Target};
-use crate::client::{BrokerError, Cluster, ClusterMetadata, Topics};
 use crate::exit::{Exit, block_on, usage};
 use crate::output::Output;
 use crate::partitions::{Partitions, expand};
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::alter_replica_log_dirs_request::{
-    AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest,
-};
 use crate::queries::{self, LogDir, ReplicaSize};
-use crate::types::{BrokerId, Clock, SystemClock, TopicPartition};
 
 /// How often the broker is asked how far it is.
 const LOOK: Duration = Duration::from_millis(100);

@@ -6,16 +6,15 @@ mod survey;
 
 use std::time::Duration;
 
+use klamm_client::{Bootstrap, ClientOptions, Cluster};
 use regex::Regex;
+use scrapes::Scrapes;
+use survey::Survey;
 
 use crate::args::{Connection, Target};
-use crate::client::{Bootstrap, ClientOptions, Cluster};
 use crate::exit::{Exit, block_on, usage};
 use crate::format::terminal::escape_text;
 use crate::output::Output;
-
-use scrapes::Scrapes;
-use survey::Survey;
 
 /// Print or serve metrics of any Kafka cluster for Prometheus, by the names of kafka_exporter.
 #[derive(Debug, clap::Args)]

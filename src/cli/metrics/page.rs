@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::time::Duration;
 
-use crate::client::{PartitionMetadata, TopicMetadata};
-use crate::observe::exporter;
-use crate::observe::exposition::{Exposition, Kind, Metric};
-use crate::types::{TopicName, TopicPartition};
+use klamm_client::{PartitionMetadata, TopicMetadata};
+use klamm_observe::exporter;
+use klamm_observe::exposition::{Exposition, Kind, Metric};
+use klamm_types::{TopicName, TopicPartition};
 
 use super::survey::Survey;
 
@@ -194,10 +194,11 @@ fn progress(survey: &Survey) -> Vec<Progress<'_>> {
 mod tests {
     use std::sync::Arc;
 
+    use klamm_client::CoordinatedGroup;
+    use klamm_protocol::ErrorCode;
+    use klamm_types::{BrokerId, LeaderEpoch, Uuid};
+
     use super::*;
-    use crate::client::CoordinatedGroup;
-    use crate::protocol::ErrorCode;
-    use crate::types::{BrokerId, LeaderEpoch, Uuid};
 
     fn partition(
         partition: i32,

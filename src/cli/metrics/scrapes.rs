@@ -4,20 +4,18 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use anyhow::Context as _;
+use klamm_client::{Bootstrap, ClientError, ClientOptions, Cluster};
+use klamm_observe::exposition::CONTENT_TYPE;
+use klamm_observe::pages::{self, Page, Pages};
+use klamm_observe::shared::Shared;
 use parking_lot::Mutex;
 use tokio::net::TcpListener;
 use tokio::sync::OnceCell;
 
-use crate::client::{Bootstrap, ClientError, ClientOptions, Cluster};
-use crate::exit::{Exit, Signals, block_on};
-use crate::observe;
-use crate::observe::exposition::CONTENT_TYPE;
-use crate::observe::pages::{self, Page, Pages};
-use crate::observe::shared::Shared;
-use crate::output::Output;
-
 use super::survey::Survey;
 use super::{Chosen, page};
+use crate::exit::{Exit, Signals, block_on};
+use crate::output::Output;
 
 /// Where the metrics are.
 const METRICS: &str = "/metrics";
@@ -88,7 +86,7 @@ impl Pages for Scrapes {
 
 /// Serves until a signal comes.
 pub(super) fn serve(address: &str, scrapes: Scrapes, output: &mut Output) -> anyhow::Result<Exit> {
-    observe::log_to_stderr("info");
+    klamm_observe::log_to_stderr("info");
     block_on(0, async {
         let mut signals = Signals::all()?;
         let listener = listen(address).await.with_context(|| format!("cannot listen on {address}"))?;
@@ -124,11 +122,12 @@ async fn listen(address: &str) -> std::io::Result<TcpListener> {
 mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
 
+    use klamm_protocol::ApiKey;
+    use klamm_protocol::messages::list_groups_response::ListGroupsResponse;
+    use klamm_protocol::messages::list_offsets_response::ListOffsetsResponse;
+    use klamm_test_support::mock_broker::{Asked, Reply, kafka_2_4};
+
     use super::*;
-    use crate::protocol::ApiKey;
-    use crate::protocol::messages::list_groups_response::ListGroupsResponse;
-    use crate::protocol::messages::list_offsets_response::ListOffsetsResponse;
-    use crate::scripted::{Asked, Reply, kafka_2_4};
 
     #[tokio::test]
     async fn scrapes_at_the_same_time_share_one_round_and_later_ones_ask_anew() {

@@ -8,18 +8,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::task::JoinSet;
-
-use crate::client::{
+use klamm_client::{
     ClientError, Cluster, ClusterMetadata, CoordinatedGroup, Position, TopicMetadata, Topics, Unread,
 };
-use crate::metadata::ConfigResourceType;
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::describe_configs_request::DescribeConfigsResource;
-use crate::queries::{EARLIEST, LATEST, Offsets, configs, offsets_within};
-use crate::types::{BrokerId, TopicName, TopicPartition};
+use klamm_metadata::ConfigResourceType;
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use klamm_types::{BrokerId, TopicName, TopicPartition};
+use tokio::task::JoinSet;
 
 use super::Chosen;
+use crate::queries::{EARLIEST, LATEST, Offsets, configs, offsets_within};
 
 /// The settings of so many topics are in one request.
 const TOPICS_MAX: usize = 500;
@@ -149,7 +148,7 @@ impl Survey {
             };
             for topic in described {
                 let name = topic.resource_name.to_string();
-                if let Err(error) = crate::client::BrokerError::check(
+                if let Err(error) = klamm_client::BrokerError::check(
                     topic.error_code,
                     || format!("the settings of topic {name}"),
                     topic.error_message.as_deref(),

@@ -11,11 +11,10 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
+use klamm_types::Clock;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use tokio::sync::mpsc;
-
-use crate::types::Clock;
 
 /// So much is read at once, and so many pieces wait.
 const PIECE_BYTES: usize = 64 << 10;
@@ -142,8 +141,9 @@ pub(crate) fn complaint(status: ExitStatus) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use klamm_types::SystemClock;
+
     use super::*;
-    use crate::types::SystemClock;
 
     async fn run(script: &str, input: &[u8]) -> (Vec<u8>, Option<String>) {
         let words = ["sh", "-c", script].map(OsString::from);

@@ -9,9 +9,14 @@ use std::ffi::OsString;
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_client::{ClientConfig, Cluster, Membership, Producer, ProducerOptions, TopicHandle};
+use klamm_record::Codec;
+use klamm_types::{TopicName, parse_duration, random};
+use shares::Pace;
+use work::{OnError, Plan, State, Work};
+
 use crate::acls::denial;
 use crate::args::Connection;
-use crate::client::{ClientConfig, Cluster, Membership, Producer, ProducerOptions, TopicHandle};
 use crate::configs::needed::has_topic;
 use crate::consume::{Interrupt, Joining, Look, Notices, subscription};
 use crate::exit::{Exit, usage};
@@ -20,13 +25,8 @@ use crate::format::input::{Delimited, InputFormat, Splitter};
 use crate::format::output::OutputFormat;
 use crate::format::{JSON, has_no_verb};
 use crate::output::Output;
-use crate::record::Codec;
 use crate::runtime::Runtime;
 use crate::topics::single_replica_warning;
-use crate::types::{TopicName, parse_duration, random};
-
-use shares::Pace;
-use work::{OnError, Plan, State, Work};
 
 /// Run a program between two topics, exactly once: what it prints for a batch of records counts together with the batch.
 ///
@@ -330,8 +330,9 @@ fn delimiters(delimiter: &str, key_delimiter: Option<&str>) -> anyhow::Result<(V
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use clap::Parser;
+
+    use super::*;
 
     #[derive(Parser)]
     struct Command {

@@ -7,10 +7,11 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::ControlFlow;
 use std::time::Duration;
 
-use crate::client::{Assignment, Committed, Fetched, Reading};
+use klamm_client::{Assignment, Committed, Fetched, Reading};
+use klamm_record::BatchError;
+use klamm_types::{TopicName, TopicPartition, Uuid};
+
 use crate::consume::Look;
-use crate::record::BatchError;
-use crate::types::{TopicName, TopicPartition, Uuid};
 
 /// So much input a command gets at most, but for a single record that is larger.
 const BATCH_BYTES_MAX: usize = 32 << 20;

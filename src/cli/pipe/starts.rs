@@ -3,14 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, bail};
-
-use crate::client::{Cluster, ConsumerOptions, Group, IsolationLevel, OffsetReset, Subscription, Topics};
-use crate::consume::partitions_of;
-use crate::protocol::ErrorCode;
-use crate::queries::{EARLIEST, LATEST, offsets_at};
-use crate::types::TopicPartition;
+use klamm_client::{Cluster, ConsumerOptions, Group, IsolationLevel, OffsetReset, Subscription, Topics};
+use klamm_protocol::ErrorCode;
+use klamm_types::TopicPartition;
 
 use super::shares::Start;
+use crate::consume::partitions_of;
+use crate::queries::{EARLIEST, LATEST, offsets_at};
 
 /// Finds the starts, and with `ends` the ends as they are now. An offset that a transaction is about to commit is waited
 /// for: whoever began it may have been killed, and then it ends with its time.

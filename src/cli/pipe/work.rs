@@ -10,21 +10,21 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::client::{
+use klamm_client::{
     Backoff, ClientConfig, ClientError, Cluster, Committed, Consumer, Group, Membership, MembershipEvent,
     NewRecord, Producer, Pulled, Subscription, TopicHandle, TransactionError,
 };
+use klamm_record::HeaderRef;
+use klamm_types::{Clock, TopicPartition, print_duration};
+
+use super::command::{Running, Said, complaint};
+use super::shares::{Batch, Pace, Shares, Start};
+use super::starts;
 use crate::consume::{Interrupt, Look, Notices, membership_failure};
 use crate::exit::Exit;
 use crate::format::input::{Splitter, Take};
 use crate::format::seconds_warning;
 use crate::output::Output;
-use crate::record::HeaderRef;
-use crate::types::{Clock, TopicPartition, print_duration};
-
-use super::command::{Running, Said, complaint};
-use super::shares::{Batch, Pace, Shares, Start};
-use super::starts;
 
 /// So much of a command's output is held back before a transaction is opened for it.
 const HELD_BYTES_MAX: usize = 16 << 20;

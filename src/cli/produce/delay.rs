@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use anyhow::bail;
+use klamm_client::Cluster;
+use klamm_config::DELAY_ENABLE;
+use klamm_metadata::ConfigResourceType;
+use klamm_protocol::ErrorCode;
+use klamm_types::print_duration;
 
-use crate::client::Cluster;
-use crate::config::DELAY_ENABLE;
 use crate::configs::needed::{Settings, create_topic_with, has_topic, is_unknown_key};
-use crate::metadata::ConfigResourceType;
 use crate::output::Output;
-use crate::protocol::ErrorCode;
-use crate::types::print_duration;
 
 const NOT_KLAMM: &str = "this cluster would deliver the records at once: only klamm's brokers delay records. Send them \
     when they are due, without '--delay' and '--at'";

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use crate::client::Delivery;
+use klamm_client::Delivery;
 
 use super::report::Places;
 

@@ -11,22 +11,11 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use indicatif::ProgressBar;
+use klamm_client::{AppendError, Cluster, Delivery, NewRecord, Producer, ProducerOptions, TopicHandle};
+use klamm_record::{HeaderRef, NOT_BEFORE_HEADER};
+use klamm_types::Clock;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc};
-
-use crate::audit::Tally;
-use crate::client::{AppendError, Cluster, Delivery, NewRecord, Producer, ProducerOptions, TopicHandle};
-use crate::exit::{Exit, Signals};
-use crate::format::InputRecord;
-use crate::format::input::{Splitter, Take};
-use crate::format::seconds_warning;
-use crate::format::terminal::escape_text;
-use crate::output::{Output, warn_directly};
-use crate::record::{HeaderRef, NOT_BEFORE_HEADER};
-use crate::runtime::Runtime;
-use crate::saved::Mark;
-use crate::schemas::Encoder;
-use crate::types::Clock;
 
 use super::bell::Bell;
 use super::delay::Due;
@@ -35,6 +24,16 @@ use super::oversize::SizeLimit;
 use super::report::Reporter;
 use super::source::{Source, Wake};
 use super::transaction::{Commits, Open};
+use crate::audit::Tally;
+use crate::exit::{Exit, Signals};
+use crate::format::InputRecord;
+use crate::format::input::{Splitter, Take};
+use crate::format::seconds_warning;
+use crate::format::terminal::escape_text;
+use crate::output::{Output, warn_directly};
+use crate::runtime::Runtime;
+use crate::saved::Mark;
+use crate::schemas::Encoder;
 
 /// How long `--json` waits for its first line before it creates the topic all the same, for readers that start early.
 const FIRST_LINE_PATIENCE: Duration = Duration::from_secs(2);

@@ -18,23 +18,22 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use delay::Due;
+use feed::{Feed, Fixed};
+use klamm_client::{Acks, ClientConfig, Partitioner};
+use klamm_record::Codec;
+use klamm_types::{Clock, SystemClock, TopicName, parse_duration, parse_time};
+use transaction::{Commits, Every};
 
 use crate::args::{Connection, Target};
 use crate::audit::{AuditArgs, Auditor, Side};
-use crate::client::{Acks, ClientConfig, Partitioner};
 use crate::exit::{Exit, usage};
 use crate::format::escape::unescape;
 use crate::format::input::{Delimited, InputFormat, Splitter};
 use crate::format::{JSON, has_no_verb};
 use crate::output::Output;
-use crate::record::Codec;
 use crate::runtime::Runtime;
 use crate::schemas::{Encoder, RegistryArgs};
-use crate::types::{Clock, SystemClock, TopicName, parse_duration, parse_time};
-
-use delay::Due;
-use feed::{Feed, Fixed};
-use transaction::{Commits, Every};
 
 /// How long the input may take that is one transaction: the most that brokers allow unless they are told otherwise.
 const INPUT_TIMEOUT: Duration = Duration::from_secs(15 * 60);
@@ -391,8 +390,9 @@ fn header(text: &str) -> anyhow::Result<(Vec<u8>, Option<Vec<u8>>)> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use clap::Parser;
+
+    use super::*;
 
     #[derive(Parser)]
     struct Command {

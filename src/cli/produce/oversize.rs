@@ -1,13 +1,13 @@
 //! Records that are too large: how much input one record may take, how a longer one is stepped over, and which settings
 //! would let it through.
 
-use crate::client::ProducerOptions;
-use crate::configs::needed::Settings;
-use crate::format::input::{Resume, Splitter};
-use crate::metadata::ConfigResourceType;
+use klamm_client::ProducerOptions;
+use klamm_metadata::ConfigResourceType;
 
 use super::feed::{Feed, Run};
 use super::source::Source;
+use crate::configs::needed::Settings;
+use crate::format::input::{Resume, Splitter};
 
 /// What the input of a record may take beside key and value: delimiters, numbers, names of fields.
 const OVERHEAD_BYTES: usize = 64 << 10;

@@ -5,19 +5,18 @@ use std::collections::HashSet;
 use std::io::{self, Write as _};
 use std::sync::Arc;
 
+use klamm_client::{ClientOptions, Delivery, DeliveryCause, DeliveryError};
+use klamm_protocol::ErrorCode;
+use klamm_record::{BatchRef, InflateLimits, Scratch};
 use parking_lot::Mutex;
-
-use crate::acls::denial::no_right;
-use crate::audit::Tally;
-use crate::client::{ClientOptions, Delivery, DeliveryCause, DeliveryError};
-use crate::format::json::write_string;
-use crate::format::output::write_decimal;
-use crate::output::Output;
-use crate::protocol::ErrorCode;
-use crate::record::{BatchRef, InflateLimits, Scratch};
 
 use super::extent::Extent;
 use super::feed::Feed;
+use crate::acls::denial::no_right;
+use crate::audit::Tally;
+use crate::format::json::write_string;
+use crate::format::output::write_decimal;
+use crate::output::Output;
 
 /// So many complaints are printed; the rest is counted.
 const COMPLAINTS_MAX: u64 = 20;

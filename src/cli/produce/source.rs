@@ -159,8 +159,9 @@ pub(super) enum Wake {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use std::io::Write;
+
+    use super::*;
 
     #[test]
     fn a_file_is_read_to_its_end_in_blocks_that_grow_up_to_the_limit() {

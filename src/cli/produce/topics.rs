@@ -1,12 +1,12 @@
 //! Opening the topics that records go to, which creates those that are missing.
 
-use crate::acls::denial::{explain, is_denial};
-use crate::client::{ClientError, TopicHandle};
-use crate::configs::needed::has_topic;
-use crate::topics::single_replica_warning;
+use klamm_client::{ClientError, TopicHandle};
 
 use super::delay::prepare_topic;
 use super::feed::Run;
+use crate::acls::denial::{explain, is_denial};
+use crate::configs::needed::has_topic;
+use crate::topics::single_replica_warning;
 
 impl Run<'_> {
     /// Opens the topic that the command line names, if it names one.

@@ -5,15 +5,14 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use anyhow::anyhow;
-
-use crate::acls::denial::explain;
-use crate::client::{Bootstrap, Cluster, TransactionError};
-use crate::protocol::ErrorCode;
-use crate::queries::{LogDir, log_dirs};
-use crate::storage::disk::DiskSpace;
-use crate::types::{parse_duration, print_duration};
+use klamm_client::{Bootstrap, Cluster, TransactionError};
+use klamm_protocol::ErrorCode;
+use klamm_storage::disk::DiskSpace;
+use klamm_types::{parse_duration, print_duration};
 
 use super::feed::Run;
+use crate::acls::denial::explain;
+use crate::queries::{LogDir, log_dirs};
 
 /// How long an abort is waited for after a fatal error, which the coordinator is likely to meet too.
 const ABORT_PATIENCE: Duration = Duration::from_secs(1);

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use klamm_client::{BrokerError, Cluster};
+use klamm_protocol::messages::alter_client_quotas_request as alter;
+use klamm_protocol::messages::describe_client_quotas_request::{ComponentData, DescribeClientQuotasRequest};
+use klamm_protocol::messages::describe_client_quotas_response::EntityData;
+
 use super::Holder;
-use crate::client::{BrokerError, Cluster};
-use crate::protocol::messages::alter_client_quotas_request as alter;
-use crate::protocol::messages::describe_client_quotas_request::{ComponentData, DescribeClientQuotasRequest};
-use crate::protocol::messages::describe_client_quotas_response::EntityData;
 
 /// How a name is matched: exactly, or the default of its type.
 const MATCH_EXACT: i8 = 0;

@@ -5,19 +5,18 @@ mod holder;
 
 use std::str::FromStr;
 
+pub use ask::{Quotas, change, list, of};
 use clap::Subcommand;
+pub use holder::Holder;
+use klamm_config::suggest;
+use klamm_security::quotas::Quota;
+use klamm_types::{ByteSize, plural};
 use serde_json::json;
 
 use crate::args::{Connection, Target};
-use crate::config::suggest;
 use crate::directory::Directory;
 use crate::exit::{Exit, block_on, usage};
 use crate::output::{Output, Table};
-use crate::security::quotas::Quota;
-use crate::types::{ByteSize, plural};
-
-pub use ask::{Quotas, change, list, of};
-pub use holder::Holder;
 
 /// Limit how much users, clients and addresses may use.
 #[derive(Debug, clap::Args)]

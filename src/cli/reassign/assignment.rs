@@ -8,14 +8,14 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::str::FromStr;
 
+use klamm_client::ClusterMetadata;
+use klamm_types::{TopicName, TopicPartition};
 use serde::{Deserialize, Serialize};
 
-use crate::client::ClusterMetadata;
 use crate::exit::{bad_file, usage};
 use crate::output::Output;
 use crate::partitions::{Partitions, expand, no_such_topic};
 use crate::saved;
-use crate::types::{TopicName, TopicPartition};
 
 /// The replicas that partitions shall have, the preferred leader first.
 pub(super) type Targets = BTreeMap<TopicPartition, Vec<i32>>;

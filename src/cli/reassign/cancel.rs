@@ -2,18 +2,17 @@
 
 use std::collections::BTreeMap;
 
+use klamm_types::TopicPartition;
 use serde_json::json;
-
-use crate::args::Connection;
-use crate::exit::{Exit, block_on, usage};
-use crate::output::Output;
-use crate::partitions::Partitions;
-use crate::types::TopicPartition;
 
 use super::assignment::Targets;
 use super::facts::{Ongoing, ongoing};
 use super::ids;
 use super::run::{alter, remove_throttle};
+use crate::args::Connection;
+use crate::exit::{Exit, block_on, usage};
+use crate::output::Output;
+use crate::partitions::Partitions;
 
 /// Cancel reassignments: partitions stay on their previous brokers.
 ///

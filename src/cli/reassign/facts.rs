@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::client::{BrokerError, ClientError, Cluster, ClusterMetadata, PartitionMetadata, Topics};
-use crate::protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsRequest;
+use klamm_client::{BrokerError, ClientError, Cluster, ClusterMetadata, PartitionMetadata, Topics};
+use klamm_protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsRequest;
+use klamm_types::{BrokerId, TopicName, TopicPartition};
+
 use crate::queries;
-use crate::types::{BrokerId, TopicName, TopicPartition};
 
 /// How long the controller may take over one request.
 pub(super) const TIMEOUT_MS: i32 = 30_000;

@@ -16,9 +16,8 @@ mod throttle;
 mod watch;
 mod why;
 
-use clap::Subcommand;
-
 pub use assignment::parse as read_assignment;
+use clap::Subcommand;
 
 use crate::exit::Exit;
 use crate::output::Output;

@@ -2,18 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::args::Connection;
-use crate::brokers::{self, RegisteredBroker};
-use crate::client::{Cluster, ClusterMetadata, Topics};
-use crate::exit::{Exit, block_on, usage};
-use crate::output::{Output, Table};
-use crate::partitions::{Partitions, expand};
-use crate::types::{BrokerId, ByteSize, TopicPartition};
+use klamm_client::{Cluster, ClusterMetadata, Topics};
+use klamm_types::{BrokerId, ByteSize, TopicPartition};
 
 use super::assignment::to_json;
 use super::facts::Sizes;
 use super::ids;
 use super::planner::{self, Broker, Change, Placed, Role, Wishes};
+use crate::args::Connection;
+use crate::brokers::{self, RegisteredBroker};
+use crate::exit::{Exit, block_on, usage};
+use crate::output::{Output, Table};
+use crate::partitions::{Partitions, expand};
 
 /// Lines of the table before the rest is only counted.
 const ROWS_MAX: usize = 100;
@@ -137,7 +137,7 @@ async fn placed(
     let meant: BTreeSet<TopicPartition> = meant.into_iter().collect();
     let mut placed = Vec::new();
     for topic in metadata.topics.values() {
-        let Ok(name) = crate::types::TopicName::new(&topic.name) else { continue };
+        let Ok(name) = klamm_types::TopicName::new(&topic.name) else { continue };
         for one in &topic.partitions {
             let partition = TopicPartition::new(name.clone(), one.partition);
             placed.push(Placed {

@@ -5,9 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use klamm_types::TopicPartition;
 use thiserror::Error;
-
-use crate::types::TopicPartition;
 
 use super::balance;
 

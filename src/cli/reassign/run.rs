@@ -4,21 +4,21 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::args::Connection;
-use crate::brokers;
-use crate::client::{BrokerError, ClientError, Cluster};
-use crate::exit::{Exit, block_on};
-use crate::output::Output;
-use crate::protocol::messages::alter_partition_reassignments_request::{
+use klamm_client::{BrokerError, ClientError, Cluster};
+use klamm_protocol::messages::alter_partition_reassignments_request::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
 };
-use crate::types::{TopicPartition, parse_duration, plural};
+use klamm_types::{TopicPartition, parse_duration, plural};
 
 use super::assignment::{Source, Targets, Wanted};
 use super::facts::{Look, TIMEOUT_MS, ongoing};
 use super::ids;
 use super::throttle::{self, Cleared, Moving, Rate};
 use super::watch::Watch;
+use crate::args::Connection;
+use crate::brokers;
+use crate::exit::{Exit, block_on};
+use crate::output::Output;
 
 /// Reassign partitions to other brokers, and wait until it is done.
 ///

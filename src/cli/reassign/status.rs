@@ -2,13 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use klamm_client::Topics;
+use klamm_types::{BrokerId, ByteSize, TopicPartition};
 use serde_json::json;
-
-use crate::args::Connection;
-use crate::client::Topics;
-use crate::exit::{Exit, block_on};
-use crate::output::{Output, Table};
-use crate::types::{BrokerId, ByteSize, TopicPartition};
 
 use super::assignment::{Source, Targets, Wanted};
 use super::facts::{Copied, Look, ongoing};
@@ -16,6 +12,9 @@ use super::ids;
 use super::run::Stand;
 use super::throttle::Throttles;
 use super::why::{self, Wait};
+use crate::args::Connection;
+use crate::exit::{Exit, block_on};
+use crate::output::{Output, Table};
 
 /// Show which partitions are being reassigned, how much is left, and what they wait for.
 #[derive(Debug, clap::Args)]

@@ -7,15 +7,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
 
-use crate::client::{BrokerError, ClientError, Cluster};
-use crate::output::Output;
-use crate::protocol::messages::describe_configs_request::DescribeConfigsResource;
-use crate::protocol::messages::describe_configs_response::DescribeConfigsResult;
-use crate::protocol::messages::incremental_alter_configs_request::{
+use klamm_client::{BrokerError, ClientError, Cluster};
+use klamm_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use klamm_protocol::messages::describe_configs_response::DescribeConfigsResult;
+use klamm_protocol::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
+use klamm_types::{BrokerId, ByteSize, TopicPartition};
+
+use crate::output::Output;
 use crate::queries;
-use crate::types::{BrokerId, ByteSize, TopicPartition};
 
 const TOPIC_RESOURCE: i8 = 2;
 const BROKER_RESOURCE: i8 = 4;

@@ -5,18 +5,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use indicatif::{MultiProgress, ProgressBar};
+use klamm_client::Cluster;
+use klamm_types::{BrokerId, ByteSize, Clock, TopicPartition};
 use serde_json::json;
-
-use crate::client::Cluster;
-use crate::exit::Exit;
-use crate::output::Output;
-use crate::types::{BrokerId, ByteSize, Clock, TopicPartition};
 
 use super::assignment::Targets;
 use super::facts::{Copied, Look};
 use super::ids;
 use super::throttle::Throttles;
 use super::why;
+use crate::exit::Exit;
+use crate::output::Output;
 
 /// Between two looks, at first and at most.
 const LOOK_MIN: Duration = Duration::from_millis(100);

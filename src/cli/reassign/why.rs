@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::types::{ByteSize, TopicPartition};
+use klamm_types::{ByteSize, TopicPartition};
 
 use super::facts::Look;
 use super::throttle::Throttles;

@@ -5,16 +5,16 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use klamm_client::{Answered, ClientConfig, Cluster, Question, TlsClient, Url};
+use klamm_config::REGISTRY_URL;
+use klamm_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use klamm_types::Clock;
 use serde_json::Value;
 
 use crate::args::{Connection, Target};
-use crate::client::{Answered, ClientConfig, Cluster, Question, TlsClient, Url};
-use crate::config::REGISTRY_URL;
 use crate::exit::usage;
 use crate::output::Output;
-use crate::protocol::messages::describe_configs_request::DescribeConfigsResource;
 use crate::queries::configs;
-use crate::types::Clock;
 
 /// Where a registry is looked for that nothing names.
 pub(crate) const DEFAULT_REGISTRY: &str = "http://localhost:8081";

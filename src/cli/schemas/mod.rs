@@ -6,18 +6,17 @@ mod records;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
+pub(crate) use ask::{Registry, RegistryArgs, coded};
 use clap::Subcommand;
+use klamm_client::ClientConfig;
+use klamm_schemas::Kind;
+pub(crate) use records::{Decoded, Decoder, Encoder};
 use serde_json::{Value, json};
 
 use crate::args::ClientProperties;
-use crate::client::ClientConfig;
 use crate::exit::{Exit, block_on, usage};
 use crate::output::{Output, Table};
 use crate::saved;
-use crate::schema::Kind;
-
-pub(crate) use ask::{Registry, RegistryArgs, coded};
-pub(crate) use records::{Decoded, Decoder, Encoder};
 
 /// List, register, check and delete schemas, on any registry that Confluent's clients know.
 #[derive(Debug, clap::Args)]

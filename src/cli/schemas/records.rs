@@ -4,13 +4,12 @@ use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 
 use anyhow::{Context as _, ensure};
+use klamm_record::RecordRef;
+use klamm_schemas::prefix::{self, KEY_HEADER, SchemaId, VALUE_HEADER};
+use klamm_schemas::registry::Subject;
+use klamm_schemas::{Kind, Parsed, REFERENCES_MAX, Referenced, STACK_BYTES, avro, json, protobuf};
 use serde_json::Value;
 use tokio::runtime::Handle;
-
-use crate::record::RecordRef;
-use crate::schema::prefix::{self, KEY_HEADER, SchemaId, VALUE_HEADER};
-use crate::schema::registry::Subject;
-use crate::schema::{Kind, Parsed, REFERENCES_MAX, Referenced, STACK_BYTES, avro, json, protobuf};
 
 use super::ask::{Refused, Registry, coded};
 

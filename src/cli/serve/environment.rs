@@ -10,9 +10,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
+use klamm_config::{Layers, ListenAddress, properties};
 
 use super::{AskedTopic, Ready, topics};
-use crate::config::{Layers, ListenAddress, properties};
 use crate::exit::usage;
 use crate::output::Output;
 

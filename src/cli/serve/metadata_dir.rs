@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::config::Layers;
-use crate::storage::METADATA_TOPIC;
+use klamm_config::Layers;
+use klamm_storage::METADATA_TOPIC;
 
 const KEY: &str = "metadata.log.dir";
 

@@ -1,6 +1,6 @@
 //! `klamm serve --metrics`: where whoever watches the node finds its metrics.
 
-use crate::config::{BrokerConfig, METRICS_LISTENER};
+use klamm_config::{BrokerConfig, METRICS_LISTENER};
 
 #[derive(Debug, Default, clap::Args)]
 #[group(skip)]

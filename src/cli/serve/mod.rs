@@ -23,26 +23,25 @@ use std::thread::available_parallelism;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow};
-
-use crate::args::parse_property;
-use crate::config::{
+use environment::EnvironmentArgs;
+use klamm_config::{
     BrokerConfig, ClientAuth, ConfigError, Layers, Listener, ListenerTls, REGISTRY_URL, SecurityProtocol,
     properties,
 };
-use crate::embedded::{Holder, check_place, unwritable_partition};
-use crate::exit::{Exit, Signals, bad_file, usage};
-use crate::observe;
-use crate::output::Output;
-use crate::saved;
-use crate::server::{
+use klamm_registry::RunningRegistry;
+use klamm_server::{
     AskedTopic, AskedUser, AuditFile, AuditLog, AuditTarget, ClientCertificate, ClientFiles, KnowSchemas,
     NamedSchema, NodeOptions, OwnTls, OwnUsers, Reached, Ready, RunningNode, StopError,
 };
-use crate::storage::disk::return_large_allocations;
-use crate::types::{TopicName, parse_duration};
-use environment::EnvironmentArgs;
-use klamm_registry::RunningRegistry;
+use klamm_storage::disk::return_large_allocations;
+use klamm_types::{TopicName, parse_duration};
 use topics::TopicArgs;
+
+use crate::args::parse_property;
+use crate::embedded::{Holder, check_place, unwritable_partition};
+use crate::exit::{Exit, Signals, bad_file, usage};
+use crate::output::Output;
+use crate::saved;
 
 /// Run a broker until SIGTERM or SIGINT
 ///
@@ -164,7 +163,7 @@ struct Own {
 /// A usage mistake, or why the broker cannot start.
 pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     let tls = args.tls.take();
-    observe::log_to_stderr("info");
+    klamm_observe::log_to_stderr("info");
     return_large_allocations();
     let (audit, audit_allowed) = (args.audit_log.take(), args.audit_allowed);
     let mut topics = std::mem::take(&mut args.topics.topics);
@@ -419,7 +418,7 @@ impl Own {
             usage("'--registry' needs a listener that it can use itself: one without TLS and login, or those of --tls and --user")
         })?;
         let beside = registry::Beside {
-            broker: crate::types::BrokerId(broker.ready().node),
+            broker: klamm_types::BrokerId(broker.ready().node),
             bootstrap: &reached.bootstrap,
             properties,
             tls: self.listeners.get(&reached.listener).filter(|_| has_tls),

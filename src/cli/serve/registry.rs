@@ -4,15 +4,15 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::Context as _;
+use klamm_client::{Bootstrap, ClientConfig, Cluster};
+use klamm_config::{ListenerTls, properties};
+use klamm_net::tls::TlsServer;
 use klamm_registry::{GROUP, RegistryOptions, RunningRegistry, TOPIC};
+use klamm_types::BrokerId;
 use tokio::net::TcpListener;
 
-use crate::client::{Bootstrap, ClientConfig, Cluster};
-use crate::config::{ListenerTls, properties};
-use crate::net::tls::TlsServer;
 use crate::output::Output;
 use crate::saved;
-use crate::types::BrokerId;
 
 #[derive(Debug, Default, clap::Args)]
 #[group(skip)]

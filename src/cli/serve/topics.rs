@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use klamm_config::{BrokerConfig, TopicConfig};
+use klamm_types::TopicName;
+
 use super::AskedTopic;
-use crate::config::{BrokerConfig, TopicConfig};
 use crate::exit::usage;
-use crate::types::TopicName;
 
 /// The key that `--durable` sets.
 const FLUSH: &str = "log.flush.interval.messages";
@@ -130,7 +131,7 @@ fn add_policy(topic: &mut AskedTopic, word: &str) -> bool {
 }
 
 fn add_setting(topic: &mut AskedTopic, key: &str, value: &str) -> Result<(), String> {
-    match topic.settings.insert(key.to_owned(), crate::config::without_unit(key, value)) {
+    match topic.settings.insert(key.to_owned(), klamm_config::without_unit(key, value)) {
         Some(_) => Err(format!("topic {} has {key} twice", topic.name)),
         None => Ok(()),
     }

@@ -3,8 +3,8 @@
 
 use std::borrow::Cow;
 
-use crate::client::PartitionMetadata;
-use crate::types::BrokerId;
+use klamm_client::PartitionMetadata;
+use klamm_types::BrokerId;
 
 use super::figures::Cell;
 use super::model::{Broker, Model, is_unsynced, lag_in, missing};

@@ -19,12 +19,12 @@ mod watch;
 
 use std::time::Duration;
 
+use klamm_types::parse_duration;
+use watch::Watch;
+
 use crate::args::Connection;
 use crate::exit::{Exit, block_on};
 use crate::output::Output;
-use crate::types::parse_duration;
-
-use watch::Watch;
 
 /// How long a broker may be silent before another one is asked.
 const PATIENCE: Duration = Duration::from_secs(2);

@@ -5,15 +5,15 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::client::{ClusterMetadata, PartitionMetadata, Position, ShareOffsets, TopicMetadata};
-use crate::groups::MemberView;
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::list_groups_response::ListedGroup;
-use crate::protocol::messages::list_offsets_response::ListOffsetsResponse;
-use crate::queries::LogDir;
-use crate::types::{BrokerId, TopicPartition};
+use klamm_client::{ClusterMetadata, PartitionMetadata, Position, ShareOffsets, TopicMetadata};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::list_groups_response::ListedGroup;
+use klamm_protocol::messages::list_offsets_response::ListOffsetsResponse;
+use klamm_types::{BrokerId, TopicPartition};
 
 use super::page::Page;
+use crate::groups::MemberView;
+use crate::queries::LogDir;
 
 /// So many sums are remembered, the last one behind the others.
 const HISTORY: usize = 120;

@@ -1,14 +1,13 @@
 //! What is known, for programs and for paper: one JSON object a round, or plain tables.
 
+use klamm_types::BrokerId;
 use serde_json::{Value, json};
-
-use crate::output::{Output, Table};
-use crate::types::BrokerId;
 
 use super::figures::Cell;
 use super::lists::{Column, List, Page};
 use super::model::{Model, Sums, is_unsynced, missing};
 use super::view::View;
+use crate::output::{Output, Table};
 
 /// The whole cluster as one object.
 #[must_use]

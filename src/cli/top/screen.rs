@@ -19,14 +19,13 @@ use ratatui_core::style::{Modifier, Style};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc;
 
-use crate::exit::{Exit, Signals};
-
 use super::draw::{TROUBLE, draw, is_roomy};
 use super::keys::{self, Key};
 use super::lists::List;
 use super::model::Model;
 use super::view::{Asked, View};
 use super::watch::Watch;
+use crate::exit::{Exit, Signals};
 
 /// Shows the cluster until somebody quits.
 ///

@@ -3,6 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_client::{BrokerMetadata, ClusterMetadata, PartitionMetadata, TopicMetadata};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::list_groups_response::ListedGroup;
+use klamm_protocol::messages::list_offsets_response::{
+    ListOffsetsPartitionResponse, ListOffsetsResponse, ListOffsetsTopicResponse,
+};
+use klamm_types::{BrokerId, LeaderEpoch, TopicName, TopicPartition, Uuid};
 use ratatui_core::buffer::Buffer;
 use ratatui_core::layout::Rect;
 use ratatui_core::style::{Color, Modifier};
@@ -14,15 +21,8 @@ use super::lists::{Kind, Page};
 use super::model::{Growing, Model, Silence};
 use super::report::as_json;
 use super::view::{Asked, View};
-use crate::client::{BrokerMetadata, ClusterMetadata, PartitionMetadata, TopicMetadata};
 use crate::groups::MemberView;
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::list_groups_response::ListedGroup;
-use crate::protocol::messages::list_offsets_response::{
-    ListOffsetsPartitionResponse, ListOffsetsResponse, ListOffsetsTopicResponse,
-};
 use crate::queries::{LogDir, ReplicaSize};
-use crate::types::{BrokerId, LeaderEpoch, TopicName, TopicPartition, Uuid};
 
 const TOPICS: [(&str, i32); 3] = [("clicks", 6), ("orders", 3), ("payments.retries", 1)];
 

@@ -9,26 +9,25 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_client::{ClientError, Cluster, Position, Topics, Url};
+use klamm_config::METRICS_LISTENER;
+use klamm_metadata::ConfigResourceType;
+use klamm_protocol::Str;
+use klamm_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use klamm_protocol::messages::describe_quorum_request::{DescribeQuorumRequest, PartitionData, TopicData};
+use klamm_protocol::messages::list_groups_request::ListGroupsRequest;
+use klamm_protocol::messages::list_offsets_request::{
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
+};
+use klamm_types::{BrokerId, Clock};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 
-use crate::client::{ClientError, Cluster, Position, Topics, Url};
-use crate::config::METRICS_LISTENER;
-use crate::groups;
-use crate::metadata::ConfigResourceType;
-use crate::protocol::Str;
-use crate::protocol::messages::describe_configs_request::DescribeConfigsResource;
-use crate::protocol::messages::describe_quorum_request::{DescribeQuorumRequest, PartitionData, TopicData};
-use crate::protocol::messages::list_groups_request::ListGroupsRequest;
-use crate::protocol::messages::list_offsets_request::{
-    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
-};
-use crate::queries::{self, EARLIEST, LATEST};
-use crate::types::{BrokerId, Clock};
-
 use super::model::{Model, Silence};
 use super::page::Page;
+use crate::groups;
+use crate::queries::{self, EARLIEST, LATEST};
 
 const METADATA_LOG: &str = "__cluster_metadata";
 /// The first answer of a round is late after this, or so many times what the one before it took: the others are asked

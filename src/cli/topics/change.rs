@@ -2,28 +2,28 @@
 //! not keep the others from being done, and the exit code says that something was refused.
 
 use anyhow::bail;
+use klamm_client::{BrokerError, Cluster, Topics};
+use klamm_config::without_unit;
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::create_partitions_request::{
+    CreatePartitionsAssignment, CreatePartitionsRequest, CreatePartitionsTopic,
+};
+use klamm_protocol::messages::create_partitions_response::CreatePartitionsTopicResult;
+use klamm_protocol::messages::create_topics_request::{
+    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
+};
+use klamm_protocol::messages::create_topics_response::CreatableTopicResult;
+use klamm_protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
+use klamm_types::{ByteSize, TopicName, plural};
 use serde_json::json;
 
 use super::view::{self, TopicView};
 use super::{Chosen, Selection, keep, single_replica_warning};
 use crate::acls::denial::explain;
 use crate::args::{Connection, Target, parse_property};
-use crate::client::{BrokerError, Cluster, Topics};
-use crate::config::without_unit;
 use crate::directory::Directory;
 use crate::exit::{Exit, block_on, usage};
 use crate::output::Output;
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::create_partitions_request::{
-    CreatePartitionsAssignment, CreatePartitionsRequest, CreatePartitionsTopic,
-};
-use crate::protocol::messages::create_partitions_response::CreatePartitionsTopicResult;
-use crate::protocol::messages::create_topics_request::{
-    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
-};
-use crate::protocol::messages::create_topics_response::CreatableTopicResult;
-use crate::protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
-use crate::types::{ByteSize, TopicName, plural};
 
 /// How long the controller may take over one request.
 const TIMEOUT_MS: i32 = 30_000;
@@ -138,7 +138,7 @@ pub struct DeleteArgs {
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Assignment(Vec<Vec<i32>>);
 
-fn parse_topic(text: &str) -> Result<TopicName, crate::types::InvalidTopicName> {
+fn parse_topic(text: &str) -> Result<TopicName, klamm_types::InvalidTopicName> {
     TopicName::new(text)
 }
 
@@ -494,8 +494,9 @@ fn judge(
 
 #[cfg(test)]
 mod tests {
+    use klamm_protocol::{Decoder, Message as _, Request as _, encode_to_bytes};
+
     use super::*;
-    use crate::protocol::{Decoder, Message as _, Request as _, encode_to_bytes};
 
     #[test]
     fn topics_are_deleted_by_name_in_every_version() {

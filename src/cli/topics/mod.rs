@@ -8,15 +8,14 @@ mod show;
 mod view;
 
 use clap::Subcommand;
+use klamm_client::{Cluster, Topics};
+use klamm_protocol::ErrorCode;
 use regex::Regex;
+pub use view::{PartitionView, TopicView};
 
-use crate::client::{Cluster, Topics};
 use crate::exit::Exit;
 use crate::output::Output;
 use crate::partitions::{hidden_topic, no_such_topic};
-use crate::protocol::ErrorCode;
-
-pub use view::{PartitionView, TopicView};
 
 /// List, describe, create, alter and delete topics.
 #[derive(Debug, clap::Args)]

@@ -1,13 +1,14 @@
 //! `topics list` and `topics describe`.
 
+use klamm_client::Topics;
+use klamm_types::{ByteSize, TopicName, TopicPartition};
+
 use super::view::{self, PartitionView, TopicView};
 use super::{Chosen, Selection, keep};
 use crate::args::{Connection, Target};
-use crate::client::Topics;
 use crate::directory::Directory;
 use crate::exit::{Exit, block_on};
 use crate::output::{Output, Table};
-use crate::types::{ByteSize, TopicName, TopicPartition};
 
 /// List topics, one a line.
 #[derive(Debug, clap::Args)]

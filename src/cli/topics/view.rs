@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use serde::Serialize;
-
-use crate::client::{ClientError, Cluster, ClusterMetadata, TopicMetadata};
-use crate::protocol::messages::describe_configs_request::DescribeConfigsResource;
-use crate::protocol::messages::describe_topic_partitions_request::{
+use klamm_client::{ClientError, Cluster, ClusterMetadata, TopicMetadata};
+use klamm_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use klamm_protocol::messages::describe_topic_partitions_request::{
     DescribeTopicPartitionsRequest, TopicRequest,
 };
+use klamm_types::{TopicName, TopicPartition};
+use serde::Serialize;
+
 use crate::queries::{self, EARLIEST, LATEST};
-use crate::types::{TopicName, TopicPartition};
 
 /// `DescribeConfigs`' type of a topic.
 const TOPIC_RESOURCE: i8 = 2;
@@ -83,7 +83,7 @@ pub fn outline(metadata: &ClusterMetadata) -> Vec<TopicView> {
 }
 
 fn outline_topic(topic: &TopicMetadata) -> TopicView {
-    let ids = |brokers: &[crate::types::BrokerId]| brokers.iter().map(|broker| broker.0).collect();
+    let ids = |brokers: &[klamm_types::BrokerId]| brokers.iter().map(|broker| broker.0).collect();
     let partitions = topic.partitions.iter().map(|partition| PartitionView {
         partition: partition.partition,
         leader: partition.leader.map(|broker| broker.0),
@@ -216,7 +216,7 @@ async fn add_eligible_leaders(cluster: &Cluster, topics: &mut [TopicView]) {
             }
         }
         let Some(next) = answer.next_cursor else { return };
-        let cursor = crate::protocol::messages::describe_topic_partitions_request::Cursor {
+        let cursor = klamm_protocol::messages::describe_topic_partitions_request::Cursor {
             topic_name: next.topic_name,
             partition_index: next.partition_index,
             ..Default::default()

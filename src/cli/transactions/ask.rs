@@ -2,16 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use klamm_client::{BrokerError, ClientError, Cluster, Coordinator};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::describe_producers_request::{DescribeProducersRequest, TopicRequest};
+use klamm_protocol::messages::describe_producers_response::{PartitionResponse, ProducerState};
+use klamm_protocol::messages::describe_transactions_request::DescribeTransactionsRequest;
+use klamm_protocol::messages::describe_transactions_response::DescribeTransactionsResponse;
+use klamm_protocol::messages::list_transactions_request::ListTransactionsRequest;
+use klamm_types::{BrokerId, TopicName, TopicPartition};
 use serde::Serialize;
-
-use crate::client::{BrokerError, ClientError, Cluster, Coordinator};
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::describe_producers_request::{DescribeProducersRequest, TopicRequest};
-use crate::protocol::messages::describe_producers_response::{PartitionResponse, ProducerState};
-use crate::protocol::messages::describe_transactions_request::DescribeTransactionsRequest;
-use crate::protocol::messages::describe_transactions_response::DescribeTransactionsResponse;
-use crate::protocol::messages::list_transactions_request::ListTransactionsRequest;
-use crate::types::{BrokerId, TopicName, TopicPartition};
 
 /// So many partitions are asked about in one request.
 const AT_ONCE: usize = 500;

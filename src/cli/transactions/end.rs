@@ -3,22 +3,21 @@
 use std::str::FromStr;
 
 use anyhow::bail;
-
-use crate::args::Connection;
-use crate::client::{BrokerError, Cluster, Coordinator};
-use crate::exit::{Exit, block_on};
-use crate::output::Output;
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::init_producer_id_request::InitProducerIdRequest;
-use crate::protocol::messages::init_producer_id_response::InitProducerIdResponse;
-use crate::protocol::messages::write_txn_markers_request::{
+use klamm_client::{BrokerError, Cluster, Coordinator};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;
+use klamm_protocol::messages::init_producer_id_response::InitProducerIdResponse;
+use klamm_protocol::messages::write_txn_markers_request::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
-use crate::types::{TopicName, TopicPartition};
+use klamm_types::{TopicName, TopicPartition};
 
 use super::ask::{self, Active};
 use super::hanging::{is_expected, known};
 use super::show::{active_table, described_table, no_such_id};
+use crate::args::Connection;
+use crate::exit::{Exit, block_on};
+use crate::output::Output;
 
 /// Take back the open transactions of transactional ids, and shut their producers out.
 ///

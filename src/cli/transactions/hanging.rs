@@ -6,15 +6,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::args::Connection;
-use crate::client::{ClientError, Cluster, Topics};
-use crate::exit::{Exit, block_on};
-use crate::output::Output;
-use crate::partitions::{Partitions, expand_in_cluster};
-use crate::types::{BrokerId, Clock, SystemClock, TopicName, TopicPartition, parse_duration};
+use klamm_client::{ClientError, Cluster, Topics};
+use klamm_types::{BrokerId, Clock, SystemClock, TopicName, TopicPartition, parse_duration};
 
 use super::ask::{self, Active, Described, Wanted};
 use super::show::active_table;
+use crate::args::Connection;
+use crate::exit::{Exit, block_on};
+use crate::output::Output;
+use crate::partitions::{Partitions, expand_in_cluster};
 
 /// Find open transactions that nobody will end.
 ///

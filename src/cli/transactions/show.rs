@@ -2,15 +2,14 @@
 
 use std::time::Duration;
 
+use klamm_types::{BrokerId, Clock, SystemClock, duration_of_ms, parse_duration, print_duration};
 use regex::Regex;
 
+use super::ask::{self, Active, Described, Wanted};
 use crate::args::Connection;
 use crate::exit::{Exit, block_on};
 use crate::output::{Output, Table};
 use crate::partitions::{Partitions, expand_in_cluster, in_words};
-use crate::types::{BrokerId, Clock, SystemClock, duration_of_ms, parse_duration, print_duration};
-
-use super::ask::{self, Active, Described, Wanted};
 
 /// Kafka's states of transactional ids.
 const STATES: [&str; 8] = [

@@ -1,20 +1,20 @@
 //! `users add`, `users passwd` and `users delete`.
 
 use anyhow::bail;
+use klamm_client::{BrokerError, Cluster};
+use klamm_protocol::messages::alter_user_scram_credentials_request::{
+    AlterUserScramCredentialsRequest, ScramCredentialDeletion, ScramCredentialUpsertion,
+};
+use klamm_security::Secret;
+use klamm_security::scram::{Hash, ITERATIONS, salted_password};
+use klamm_types::random;
 use serde_json::json;
 
 use super::password::Source;
 use super::{ScramMechanism, name, of_cluster, of_target};
 use crate::args::Connection;
-use crate::client::{BrokerError, Cluster};
 use crate::exit::{Exit, block_on};
 use crate::output::Output;
-use crate::protocol::messages::alter_user_scram_credentials_request::{
-    AlterUserScramCredentialsRequest, ScramCredentialDeletion, ScramCredentialUpsertion,
-};
-use crate::security::Secret;
-use crate::security::scram::{Hash, ITERATIONS, salted_password};
-use crate::types::random;
 
 /// Add a user. The password is typed, or comes from a file.
 ///

@@ -8,16 +8,16 @@ use std::collections::BTreeMap;
 
 use clap::Subcommand;
 use clap::builder::PossibleValue;
+use klamm_client::{BrokerError, Cluster};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::describe_user_scram_credentials_request::DescribeUserScramCredentialsRequest;
+use klamm_security::Mechanism;
+use klamm_security::scram::Hash;
 
 use crate::args::{Connection, Target};
-use crate::client::{BrokerError, Cluster};
 use crate::directory::Directory;
 use crate::exit::Exit;
 use crate::output::Output;
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::describe_user_scram_credentials_request::DescribeUserScramCredentialsRequest;
-use crate::security::Mechanism;
-use crate::security::scram::Hash;
 
 /// Add users who log in by password (SCRAM), change their passwords, and remove them.
 #[derive(Debug, clap::Args)]

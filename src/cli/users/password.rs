@@ -5,12 +5,12 @@ use std::io::{self, BufRead as _, IsTerminal as _, Write as _};
 use std::path::PathBuf;
 
 use anyhow::{Context as _, bail};
+use klamm_security::Secret;
 use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcsetattr};
 
 use crate::exit::usage;
 use crate::output::Output;
 use crate::saved;
-use crate::security::Secret;
 
 /// `#[command(flatten)] password: Source`
 #[derive(Debug, Clone, clap::Args)]

@@ -3,18 +3,19 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use klamm_metadata::snapshot::SnapshotName;
+use klamm_metadata::{ConfigResource, Image, PartitionRegistration, Replay};
+use klamm_protocol::messages::leader_change_message::LeaderChangeMessage;
+use klamm_protocol::messages::voters_record::VotersRecord;
+use klamm_protocol::{Decoder, Message};
+use klamm_record::{Batch, ControlKey, ControlType, InflateLimits};
+use klamm_storage::disk::read_small;
+use klamm_storage::reader::LogReader;
+use klamm_storage::verify::{Finding, Known, KnownBroker, KnownPartition, KnownQuorum, KnownTopic, Remedy};
+use klamm_storage::{Disk, METADATA_TOPIC};
+use klamm_types::{Offset, Uuid};
+
 use crate::directory::read_image;
-use crate::metadata::snapshot::SnapshotName;
-use crate::metadata::{ConfigResource, Image, PartitionRegistration, Replay};
-use crate::protocol::messages::leader_change_message::LeaderChangeMessage;
-use crate::protocol::messages::voters_record::VotersRecord;
-use crate::protocol::{Decoder, Message};
-use crate::record::{Batch, ControlKey, ControlType, InflateLimits};
-use crate::storage::disk::read_small;
-use crate::storage::reader::LogReader;
-use crate::storage::verify::{Finding, Known, KnownBroker, KnownPartition, KnownQuorum, KnownTopic, Remedy};
-use crate::storage::{Disk, METADATA_TOPIC};
-use crate::types::{Offset, Uuid};
 
 /// How much of the metadata log is read at once.
 const READ_BYTES: usize = 1 << 20;

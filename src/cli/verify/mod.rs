@@ -16,11 +16,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_storage::{Disk, RealDisk};
+use klamm_types::{TopicName, parse_duration};
+
 use crate::args::ClientProperties;
 use crate::exit::{Exit, usage};
 use crate::output::Output;
-use crate::storage::{Disk, RealDisk};
-use crate::types::{TopicName, parse_duration};
 pub use crate::verify::pass::{Checked, Pass};
 
 /// Check every byte of log directories, or compare the replicas in a cluster.

@@ -6,14 +6,15 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::output::Output;
-use crate::storage::inspect::Content;
-use crate::storage::reader::PartitionFolder;
-use crate::storage::verify::{
+use klamm_storage::inspect::Content;
+use klamm_storage::reader::PartitionFolder;
+use klamm_storage::verify::{
     Counts, Finding, Findings, Known, LogCheck, LogOutcome, Node, Plan, RegularFiles, Remedy, Severity,
     State, Surveyed, folder_of, is_log_directory, state_of,
 };
-use crate::storage::{Disk, RealDisk};
+use klamm_storage::{Disk, RealDisk};
+
+use crate::output::Output;
 use crate::verify::{known, workers};
 
 /// How often damage in a directory that is in use must be found again before it is believed.

@@ -2,9 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::storage::reader::{FolderKind, PartitionFolder};
-use crate::storage::verify::is_log_directory;
-use crate::storage::{Disk, RealDisk};
+use klamm_storage::reader::{FolderKind, PartitionFolder};
+use klamm_storage::verify::is_log_directory;
+use klamm_storage::{Disk, RealDisk};
 
 /// The directory that the environment names.
 fn directory_of_environment() -> Option<PathBuf> {

@@ -5,18 +5,18 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context, bail};
+use klamm_storage::Disk;
+use klamm_storage::checkpoint::{
+    CLEAN_SHUTDOWN_FILE, LOCK_FILE, parse_clean_shutdown, render_clean_shutdown,
+};
+use klamm_storage::disk::{DiskLock, LockError, read_small, replace_file};
+use klamm_storage::verify::{
+    Done, Facts, Finding, RegularFiles, Remedy, State, mend_checkpoints, mend_folder, mend_own, state_of,
+};
+use klamm_types::{Clock, SystemClock};
 
 use crate::exit::{Exit, usage};
 use crate::output::Output;
-use crate::storage::Disk;
-use crate::storage::checkpoint::{
-    CLEAN_SHUTDOWN_FILE, LOCK_FILE, parse_clean_shutdown, render_clean_shutdown,
-};
-use crate::storage::disk::{DiskLock, LockError, read_small, replace_file};
-use crate::storage::verify::{
-    Done, Facts, Finding, RegularFiles, Remedy, State, mend_checkpoints, mend_folder, mend_own, state_of,
-};
-use crate::types::{Clock, SystemClock};
 use crate::verify::pass::{Checked, Pass, Target};
 use crate::verify::report;
 

@@ -2,12 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
+use klamm_storage::verify::{Done, Finding, Severity};
+use klamm_types::ByteSize;
 use serde_json::json;
 
 use crate::exit::Exit;
 use crate::output::{Output, Table};
-use crate::storage::verify::{Done, Finding, Severity};
-use crate::types::ByteSize;
 use crate::verify::pass::{Checked, Pass};
 
 /// How it is printed.

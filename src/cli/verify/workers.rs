@@ -2,9 +2,8 @@
 
 use std::io;
 
+use klamm_storage::verify::{LogCheck, Tools};
 use parking_lot::{Condvar, Mutex};
-
-use crate::storage::verify::{LogCheck, Tools};
 
 /// Units of one log that may be read before those in front of them are joined, for each thread: what they found waits
 /// in memory.

@@ -6,9 +6,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::client::{ClientError, Group, ShareOffset};
-use crate::protocol::in_flight::InFlight;
-use crate::types::TopicPartition;
+use klamm_client::{ClientError, Group, ShareOffset};
+use klamm_protocol::in_flight::InFlight;
+use klamm_types::TopicPartition;
 
 /// Between two looks at the offsets.
 const PAUSE: Duration = Duration::from_millis(200);

@@ -8,9 +8,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::Context as _;
-
-use crate::client::{Acknowledge, BrokerError, Group, Span};
-use crate::types::{TopicName, TopicPartition, plural};
+use klamm_client::{Acknowledge, BrokerError, Group, Span};
+use klamm_types::{TopicName, TopicPartition, plural};
 
 /// A queue of so many jobs may fail as a whole.
 const SMALL_QUEUE_JOBS: u64 = 2;

@@ -10,13 +10,12 @@ use std::path::{Path, PathBuf};
 use anyhow::bail;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use klamm_client::Span;
+use klamm_record::RecordRef;
 use nix::unistd::{AccessFlags, access};
 
-use crate::client::Span;
-use crate::pipe::command::{Running, command};
-use crate::record::RecordRef;
-
 use super::Args;
+use crate::pipe::command::{Running, command};
 
 /// Key and headers get so much of an environment. Linux starts no program that has a variable above 128 KiB.
 const ENVIRONMENT_BYTES_MAX: usize = 64 << 10;

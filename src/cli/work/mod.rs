@@ -13,8 +13,11 @@ mod worker;
 use std::ffi::OsString;
 use std::time::Duration;
 
+use klamm_client::{ClientConfig, Cluster, Group};
+use klamm_types::{TopicName, parse_duration};
+use worker::Worker;
+
 use crate::args::{Connection, Target};
-use crate::client::{ClientConfig, Cluster, Group};
 use crate::consume::Look;
 use crate::exit::{Exit, Signals, usage};
 use crate::format::JSON;
@@ -22,9 +25,6 @@ use crate::groups::report_unread_damage_of;
 use crate::output::Output;
 use crate::pipe::look_of;
 use crate::runtime::Runtime;
-use crate::types::{TopicName, parse_duration};
-
-use worker::Worker;
 
 /// Run a program for each record of a topic: a job queue with retries and dead letters.
 ///

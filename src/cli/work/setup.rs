@@ -3,19 +3,18 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context as _, bail};
-
-use crate::client::{Cluster, Group};
-use crate::config::{DEAD_LETTER_TOPIC, DEAD_LETTERS_ENABLE};
-use crate::configs::needed::{Settings, create_topic_with, has_topic, set_for_group};
-use crate::groups::describe;
-use crate::metadata::ConfigResourceType;
-use crate::output::Output;
-use crate::protocol::messages::share_fetch_request::ShareFetchRequest;
-use crate::queries::bounds_of;
-use crate::topics::single_replica_warning;
-use crate::types::{TopicName, TopicPartition};
+use klamm_client::{Cluster, Group};
+use klamm_config::{DEAD_LETTER_TOPIC, DEAD_LETTERS_ENABLE};
+use klamm_metadata::ConfigResourceType;
+use klamm_protocol::messages::share_fetch_request::ShareFetchRequest;
+use klamm_types::{TopicName, TopicPartition};
 
 use super::Args;
+use crate::configs::needed::{Settings, create_topic_with, has_topic, set_for_group};
+use crate::groups::describe;
+use crate::output::Output;
+use crate::queries::bounds_of;
+use crate::topics::single_replica_warning;
 
 const OFFSET_RESET: &str = "share.auto.offset.reset";
 /// With Kafka's defaults a new group would skip the jobs that wait, and run those that a transaction took back.

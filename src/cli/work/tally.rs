@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use crate::client::{Acknowledge, Span};
-use crate::types::plural;
+use klamm_client::{Acknowledge, Span};
+use klamm_types::plural;
 
 /// What has become of the jobs that this worker was given.
 #[derive(Default)]

@@ -7,17 +7,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{anyhow, bail};
-use tokio::sync::watch;
-use tokio::task::JoinSet;
-
-use crate::client::{
+use klamm_client::{
     Acknowledge, AcquireMode, Acquired, ClientError, ConsumerOptions, ShareConsumer, ShareEvent, Span,
 };
-use crate::consume::Look;
-use crate::exit::{Exit, Signals};
-use crate::output::Output;
-use crate::pipe::command::{Said, complaint};
-use crate::types::{Clock, plural, print_duration};
+use klamm_types::{Clock, plural, print_duration};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
 
 use super::Args;
 use super::end::{self, Open};
@@ -25,6 +20,10 @@ use super::guard::{Decision, Guard, Verdict};
 use super::job::{self, Delivery};
 use super::setup::Queue;
 use super::tally::Tally;
+use crate::consume::Look;
+use crate::exit::{Exit, Signals};
+use crate::output::Output;
+use crate::pipe::command::{Said, complaint};
 
 /// The exit code that rejects.
 const REJECT: i32 = 2;

@@ -5,8 +5,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use bytes::Bytes;
-
-use crate::record::{BatchError, BatchHeader, InflateLimits, RecordRef, Scratch, batches};
+use klamm_record::{BatchError, BatchHeader, InflateLimits, RecordRef, Scratch, batches};
 
 /// Whole batches of one partition, their CRC checked.
 #[derive(Debug, Clone)]
@@ -109,9 +108,10 @@ impl Fetched {
 
 #[cfg(test)]
 mod tests {
+    use klamm_record::{BatchBuilder, Compression, ProducerState};
+    use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
+
     use super::*;
-    use crate::record::{BatchBuilder, Compression, ProducerState};
-    use crate::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
     fn batch(offset: i64, producer: Option<i64>, values: &[&str]) -> Bytes {
         let mut builder = BatchBuilder::new(Compression::NONE).at(Offset(offset), LeaderEpoch(0));
@@ -128,7 +128,7 @@ mod tests {
     fn marker(offset: i64, producer: i64, commit: bool) -> Bytes {
         let marker = BatchBuilder::end_marker(ProducerId(producer), ProducerEpoch(0), 1, commit, 0).unwrap();
         let mut marker = marker.to_vec();
-        crate::record::assign_offsets(&mut marker, Offset(offset), LeaderEpoch(0));
+        klamm_record::assign_offsets(&mut marker, Offset(offset), LeaderEpoch(0));
         marker.into()
     }
 

@@ -57,12 +57,13 @@ impl From<&Assignment> for History {
 
 #[cfg(test)]
 mod tests {
+    use klamm_types::{TopicName, TopicPartition};
+
     use super::*;
-    use crate::types::{TopicName, TopicPartition};
 
     fn history(start: i64, start_epoch: Option<i32>) -> History {
         let partition = TopicPartition::new(TopicName::new("t").unwrap(), 0);
-        let topic_id = crate::types::Uuid::ZERO;
+        let topic_id = klamm_types::Uuid::ZERO;
         History::from(&Assignment { partition, topic_id, start, start_epoch, end: None })
     }
 

@@ -2,12 +2,11 @@
 //! readers know one format.
 
 use bytes::Bytes;
-
-use crate::record::{
+use klamm_record::{
     BatchBuilder, BatchError, BatchFrame, Compression, InflateLimits, LegacyMessage, MAGIC, Scratch,
     TimestampType,
 };
-use crate::types::LeaderEpoch;
+use klamm_types::LeaderEpoch;
 
 /// `bytes` as they are, where nothing in them is older than format 2; else all that is whole in them, each older message
 /// as a batch of its own with its offset, timestamp, key and value.
@@ -67,8 +66,9 @@ fn put_first(bytes: &[u8], scratch: &mut Scratch, out: &mut Vec<u8>) -> Result<u
 
 #[cfg(test)]
 mod tests {
+    use klamm_record::{Codec, batches};
+
     use super::*;
-    use crate::record::{Codec, batches};
 
     /// Offset, timestamp, key and value of every record.
     type Seen = (i64, i64, Option<Vec<u8>>, Option<Vec<u8>>);
@@ -122,7 +122,7 @@ mod tests {
 
     #[test]
     fn what_follows_an_old_message_is_read_on_and_a_cut_one_is_left_for_the_next_answer() {
-        let mut new = BatchBuilder::new(Compression::NONE).at(crate::types::Offset(2), LeaderEpoch(3));
+        let mut new = BatchBuilder::new(Compression::NONE).at(klamm_types::Offset(2), LeaderEpoch(3));
         new.append(9, None, Some(b"c"), []);
         let new = new.build().unwrap();
         let old = [message(0, 0, Codec::None, b"a"), message(1, 1, Codec::None, b"b")].concat();
@@ -147,7 +147,7 @@ mod tests {
     #[test]
     fn lz4_of_format_0_is_read_in_spite_of_its_header_checksum() {
         let inner = message(0, 5, Codec::None, b"a");
-        let packed = crate::record::compress(Codec::Lz4.into(), &inner).unwrap();
+        let packed = klamm_record::compress(Codec::Lz4.into(), &inner).unwrap();
         let mut wrong = packed.to_vec();
         wrong[6] ^= 0x55;
         assert_eq!(read(&message(0, 5, Codec::Lz4, &wrong).into())[0].0, 5);

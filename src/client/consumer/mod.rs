@@ -24,20 +24,18 @@ mod tests;
 
 use std::time::Duration;
 
+pub use fetched::{Fetched, Reading};
+use klamm_protocol::ErrorCode;
+use klamm_record::BatchError;
+use klamm_types::{TopicPartition, Uuid, print_duration, task};
+pub use legacy::in_batches;
+pub(super) use silence::is_remote;
 use thiserror::Error;
 use tokio::sync::mpsc;
-
-use crate::protocol::ErrorCode;
-use crate::record::BatchError;
-use crate::types::{TopicPartition, Uuid, print_duration, task};
 
 use super::cluster::Cluster;
 use super::config::ConsumerOptions;
 use super::error::ClientError;
-
-pub use fetched::{Fetched, Reading};
-pub use legacy::in_batches;
-pub(super) use silence::is_remote;
 
 /// So many answers may wait for the caller; each is at most `fetch.max.bytes`, typically
 /// `max.partition.fetch.bytes`.

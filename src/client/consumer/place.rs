@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::types::{BrokerId, Uuid};
+use klamm_types::{BrokerId, Uuid};
 
 use super::super::error::ClientError;
 use super::Assignment;
@@ -131,8 +131,9 @@ impl Place {
 
 #[cfg(test)]
 mod tests {
+    use klamm_types::{TopicName, TopicPartition};
+
     use super::*;
-    use crate::types::{TopicName, TopicPartition};
 
     const OLD: Uuid = Uuid([1; 16]);
     const NEW: Uuid = Uuid([2; 16]);

@@ -5,17 +5,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::sync::mpsc;
-
-use crate::net::outgoing::{Connection, Pending};
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
-use crate::protocol::messages::fetch_response::{FetchResponse, PartitionData};
-use crate::protocol::messages::list_offsets_request::{
+use klamm_net::outgoing::{Connection, Pending};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
+use klamm_protocol::messages::fetch_response::{FetchResponse, PartitionData};
+use klamm_protocol::messages::list_offsets_request::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
-use crate::record::BatchError;
-use crate::types::{BrokerId, TopicPartition};
+use klamm_record::BatchError;
+use klamm_types::{BrokerId, TopicPartition};
+use tokio::sync::mpsc;
 
 use super::super::cluster::Cluster;
 use super::super::config::{ConsumerOptions, IsolationLevel, OffsetReset};

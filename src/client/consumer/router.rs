@@ -4,10 +4,9 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_protocol::ErrorCode;
+use klamm_types::{BrokerId, task};
 use tokio::sync::mpsc;
-
-use crate::protocol::ErrorCode;
-use crate::types::{BrokerId, task};
 
 use super::super::cluster::{Cluster, Lane};
 use super::super::config::ConsumerOptions;

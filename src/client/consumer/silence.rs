@@ -7,8 +7,8 @@
 
 use std::time::Duration;
 
-use crate::protocol::messages::list_offsets_request::ListOffsetsRequest;
-use crate::types::TopicPartition;
+use klamm_protocol::messages::list_offsets_request::ListOffsetsRequest;
+use klamm_types::TopicPartition;
 
 use super::super::cluster::{Cluster, Lane};
 use super::super::error::ClientError;

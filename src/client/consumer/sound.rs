@@ -2,7 +2,7 @@
 //!
 //! A batch's CRC covers neither its base offset nor its length, so these are checked against its neighbours.
 
-use crate::record::{BatchError, BatchRef, batches};
+use klamm_record::{BatchError, BatchRef, batches};
 
 use super::ConsumeError;
 use super::place::Place;

@@ -5,24 +5,24 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
+use klamm_protocol::messages::fetch_request::FetchRequest;
+use klamm_protocol::messages::fetch_response::{FetchResponse, FetchableTopicResponse, PartitionData};
+use klamm_protocol::messages::list_offsets_request::ListOffsetsRequest;
+use klamm_protocol::messages::list_offsets_response::{
+    ListOffsetsPartitionResponse, ListOffsetsResponse, ListOffsetsTopicResponse,
+};
+use klamm_protocol::messages::metadata_request::MetadataRequest;
+use klamm_protocol::messages::metadata_response::{
+    MetadataResponse, MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
+};
+use klamm_protocol::{ApiKey, Records};
+use klamm_record::{BatchBuilder, Compression};
+use klamm_types::{LeaderEpoch, Offset, TopicName, Uuid};
 use parking_lot::Mutex;
 
 use super::super::fake::{Asked, Fake, Reply};
 use super::super::{Bootstrap, ClientOptions, Cluster, OffsetReset};
 use super::*;
-use crate::protocol::messages::fetch_request::FetchRequest;
-use crate::protocol::messages::fetch_response::{FetchResponse, FetchableTopicResponse, PartitionData};
-use crate::protocol::messages::list_offsets_request::ListOffsetsRequest;
-use crate::protocol::messages::list_offsets_response::{
-    ListOffsetsPartitionResponse, ListOffsetsResponse, ListOffsetsTopicResponse,
-};
-use crate::protocol::messages::metadata_request::MetadataRequest;
-use crate::protocol::messages::metadata_response::{
-    MetadataResponse, MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
-};
-use crate::protocol::{ApiKey, Records};
-use crate::record::{BatchBuilder, Compression};
-use crate::types::{LeaderEpoch, Offset, TopicName, Uuid};
 
 const TOPIC_ID: Uuid = Uuid([7; 16]);
 
@@ -252,7 +252,7 @@ async fn kip_320_records_that_were_taken_back_are_noticed_and_reading_goes_on_wh
                     3 => (partition.diverging_epoch.epoch, partition.diverging_epoch.end_offset) = (0, 2),
                     _ => {
                         let mut records = batch(2, &["x", "y"]).to_vec();
-                        crate::record::assign_offsets(&mut records, Offset(2), LeaderEpoch(1));
+                        klamm_record::assign_offsets(&mut records, Offset(2), LeaderEpoch(1));
                         partition.records = Some(Records::Inline(records.into()));
                     }
                 }

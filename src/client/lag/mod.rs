@@ -11,14 +11,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use klamm_net::outgoing::{Connection, Pending};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
+use klamm_protocol::messages::fetch_response::{FetchResponse, PartitionData};
+use klamm_record::{BatchError, batches};
+use klamm_types::{BrokerId, TopicPartition, duration_of_ms};
 use tokio::task::JoinSet;
-
-use crate::net::outgoing::{Connection, Pending};
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
-use crate::protocol::messages::fetch_response::{FetchResponse, PartitionData};
-use crate::record::{BatchError, batches};
-use crate::types::{BrokerId, TopicPartition, duration_of_ms};
 
 use super::cluster::{Cluster, Lane};
 use super::consumer::{Fetched, in_batches, is_remote};

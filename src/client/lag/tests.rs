@@ -1,20 +1,20 @@
 //! What is unread, against a broker that answers from a log in memory by Kafka's rules.
 
 use bytes::Bytes;
+use klamm_protocol::messages::fetch_response::{AbortedTransaction, FetchableTopicResponse};
+use klamm_protocol::messages::list_offsets_response::{
+    ListOffsetsPartitionResponse, ListOffsetsResponse, ListOffsetsTopicResponse,
+};
+use klamm_protocol::messages::metadata_response::{
+    MetadataResponse, MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
+};
+use klamm_protocol::{ApiKey, Records};
+use klamm_record::{BatchBuilder, Compression, ProducerState};
+use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicName};
 
 use super::super::ClientOptions;
 use super::super::fake::{Asked, Fake, Reply};
 use super::*;
-use crate::protocol::messages::fetch_response::{AbortedTransaction, FetchableTopicResponse};
-use crate::protocol::messages::list_offsets_response::{
-    ListOffsetsPartitionResponse, ListOffsetsResponse, ListOffsetsTopicResponse,
-};
-use crate::protocol::messages::metadata_response::{
-    MetadataResponse, MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
-};
-use crate::protocol::{ApiKey, Records};
-use crate::record::{BatchBuilder, Compression, ProducerState};
-use crate::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicName};
 
 /// One partition.
 #[derive(Clone, Default)]
@@ -51,7 +51,7 @@ impl Log {
     fn marker(mut self, producer: i64, commits: bool) -> Self {
         let marker = BatchBuilder::end_marker(ProducerId(producer), ProducerEpoch(0), 1, commits, 0);
         let (mut marker, at) = (marker.unwrap().to_vec(), self.end());
-        crate::record::assign_offsets(&mut marker, Offset(at), LeaderEpoch(0));
+        klamm_record::assign_offsets(&mut marker, Offset(at), LeaderEpoch(0));
         self.batches.push((at + 1, marker.into()));
         self
     }

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use crate::net::outgoing::Connection;
-use crate::protocol::messages::consumer_group_describe_request::ConsumerGroupDescribeRequest;
-use crate::protocol::messages::describe_groups_request::DescribeGroupsRequest;
-use crate::protocol::messages::list_groups_request::ListGroupsRequest;
-use crate::protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestGroup};
-use crate::protocol::messages::offset_fetch_response::OffsetFetchResponse;
-use crate::protocol::messages::share_group_describe_request::ShareGroupDescribeRequest;
-use crate::protocol::{ErrorCode, Str};
-use crate::types::{BrokerId, TopicPartition};
+use klamm_net::outgoing::Connection;
+use klamm_protocol::messages::consumer_group_describe_request::ConsumerGroupDescribeRequest;
+use klamm_protocol::messages::describe_groups_request::DescribeGroupsRequest;
+use klamm_protocol::messages::list_groups_request::ListGroupsRequest;
+use klamm_protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestGroup};
+use klamm_protocol::messages::offset_fetch_response::OffsetFetchResponse;
+use klamm_protocol::messages::share_group_describe_request::ShareGroupDescribeRequest;
+use klamm_protocol::{ErrorCode, Str};
+use klamm_types::{BrokerId, TopicPartition};
 
 use super::super::cluster::{Cluster, Lane};
 use super::super::error::{BrokerError, ClientError};

@@ -6,13 +6,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use klamm_protocol::messages::leave_group_request::LeaveGroupRequest;
+use klamm_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
+use klamm_protocol::{ErrorCode, Request, Str};
+use klamm_types::{Clock, TopicName, TopicPartition, Uuid};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
-
-use crate::protocol::messages::leave_group_request::LeaveGroupRequest;
-use crate::protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
-use crate::protocol::{ErrorCode, Request, Str};
-use crate::types::{Clock, TopicName, TopicPartition, Uuid};
 
 use super::super::cluster::Lane;
 use super::super::error::ClientError;

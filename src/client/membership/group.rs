@@ -5,16 +5,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::net::outgoing::{Connection, Pending};
-use crate::protocol::messages::offset_commit_request::{
+use klamm_net::outgoing::{Connection, Pending};
+use klamm_protocol::messages::offset_commit_request::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
-use crate::protocol::messages::offset_fetch_request::{
+use klamm_protocol::messages::offset_fetch_request::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
 };
-use crate::protocol::messages::offset_fetch_response::OffsetFetchResponse;
-use crate::protocol::{ErrorCode, Request, Str};
-use crate::types::{BrokerId, TopicName, TopicPartition, Uuid};
+use klamm_protocol::messages::offset_fetch_response::OffsetFetchResponse;
+use klamm_protocol::{ErrorCode, Request, Str};
+use klamm_types::{BrokerId, TopicName, TopicPartition, Uuid};
 
 use super::super::cluster::{Cluster, Lane};
 use super::super::coordinator::{Coordinator, Kind};
@@ -268,7 +268,7 @@ impl Group {
             topics: topics.collect(),
             ..Default::default()
         };
-        let code = |response: &crate::protocol::messages::offset_commit_response::OffsetCommitResponse| {
+        let code = |response: &klamm_protocol::messages::offset_commit_response::OffsetCommitResponse| {
             let mut codes = response.topics.iter().flat_map(|topic| &topic.partitions);
             codes.next().map_or(0, |partition| partition.error_code)
         };

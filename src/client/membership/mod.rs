@@ -25,22 +25,20 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+pub use assignor::Assignor;
+pub use coordinated::{Coordinated, CoordinatedGroup};
+pub use group::{Committed, CommittedOffsets, Group};
+use klamm_protocol::Str;
+use klamm_types::{TopicPartition, task};
 use parking_lot::Mutex;
 use regex::Regex;
+pub use subscription::{read_assignment, read_subscribed_topics};
 use thiserror::Error;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-use crate::protocol::Str;
-use crate::types::{TopicPartition, task};
-
 use super::config::{GroupOptions, GroupProtocol};
 use super::error::ClientError;
-
-pub use assignor::Assignor;
-pub use coordinated::{Coordinated, CoordinatedGroup};
-pub use group::{Committed, CommittedOffsets, Group};
-pub use subscription::{read_assignment, read_subscribed_topics};
 
 /// How long leaving may take, whatever the driver waits for.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);

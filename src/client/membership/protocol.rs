@@ -5,16 +5,16 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::protocol::messages::consumer_group_heartbeat_request::ConsumerGroupHeartbeatRequest;
-use crate::protocol::messages::consumer_group_heartbeat_response::ConsumerGroupHeartbeatResponse;
-use crate::protocol::messages::heartbeat_request::HeartbeatRequest;
-use crate::protocol::messages::heartbeat_response::HeartbeatResponse;
-use crate::protocol::messages::join_group_request::JoinGroupRequest;
-use crate::protocol::messages::join_group_response::JoinGroupResponse;
-use crate::protocol::messages::leave_group_request::LeaveGroupRequest;
-use crate::protocol::messages::sync_group_request::SyncGroupRequest;
-use crate::protocol::messages::sync_group_response::SyncGroupResponse;
-use crate::types::Uuid;
+use klamm_protocol::messages::consumer_group_heartbeat_request::ConsumerGroupHeartbeatRequest;
+use klamm_protocol::messages::consumer_group_heartbeat_response::ConsumerGroupHeartbeatResponse;
+use klamm_protocol::messages::heartbeat_request::HeartbeatRequest;
+use klamm_protocol::messages::heartbeat_response::HeartbeatResponse;
+use klamm_protocol::messages::join_group_request::JoinGroupRequest;
+use klamm_protocol::messages::join_group_response::JoinGroupResponse;
+use klamm_protocol::messages::leave_group_request::LeaveGroupRequest;
+use klamm_protocol::messages::sync_group_request::SyncGroupRequest;
+use klamm_protocol::messages::sync_group_response::SyncGroupResponse;
+use klamm_types::Uuid;
 
 use super::super::error::ClientError;
 use super::super::options::Backoff;

@@ -11,14 +11,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-
-use crate::protocol::messages::consumer_protocol_assignment::{
+use klamm_protocol::messages::consumer_protocol_assignment::{
     ConsumerProtocolAssignment, TopicPartition as Assigned,
 };
-use crate::protocol::messages::consumer_protocol_subscription::{
+use klamm_protocol::messages::consumer_protocol_subscription::{
     ConsumerProtocolSubscription, TopicPartition as Owned,
 };
-use crate::protocol::{Decoder, Message, encode_to_bytes};
+use klamm_protocol::{Decoder, Message, encode_to_bytes};
 
 use super::assignor::{Assignor, Part, Subscriber};
 

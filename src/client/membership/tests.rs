@@ -3,28 +3,29 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use klamm_protocol::messages::find_coordinator_response::{Coordinator, FindCoordinatorResponse};
+use klamm_protocol::messages::heartbeat_response::HeartbeatResponse;
+use klamm_protocol::messages::join_group_request::JoinGroupRequest;
+use klamm_protocol::messages::join_group_response::{JoinGroupResponse, JoinGroupResponseMember};
+use klamm_protocol::messages::leave_group_response::LeaveGroupResponse;
+use klamm_protocol::messages::metadata_response::{
+    MetadataResponse, MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
+};
+use klamm_protocol::messages::offset_commit_request::OffsetCommitRequest;
+use klamm_protocol::messages::offset_commit_response::{
+    OffsetCommitResponse, OffsetCommitResponsePartition, OffsetCommitResponseTopic,
+};
+use klamm_protocol::messages::offset_fetch_response::{
+    OffsetFetchResponse, OffsetFetchResponseGroup, OffsetFetchResponsePartitions, OffsetFetchResponseTopics,
+};
+use klamm_protocol::messages::sync_group_request::SyncGroupRequest;
+use klamm_protocol::messages::sync_group_response::SyncGroupResponse;
+use klamm_protocol::{ApiKey, ErrorCode};
+use klamm_types::TopicName;
+
 use super::super::fake::{Asked, Fake, Reply};
 use super::super::{ClientOptions, Cluster};
 use super::*;
-use crate::protocol::messages::find_coordinator_response::{Coordinator, FindCoordinatorResponse};
-use crate::protocol::messages::heartbeat_response::HeartbeatResponse;
-use crate::protocol::messages::join_group_request::JoinGroupRequest;
-use crate::protocol::messages::join_group_response::{JoinGroupResponse, JoinGroupResponseMember};
-use crate::protocol::messages::leave_group_response::LeaveGroupResponse;
-use crate::protocol::messages::metadata_response::{
-    MetadataResponse, MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
-};
-use crate::protocol::messages::offset_commit_request::OffsetCommitRequest;
-use crate::protocol::messages::offset_commit_response::{
-    OffsetCommitResponse, OffsetCommitResponsePartition, OffsetCommitResponseTopic,
-};
-use crate::protocol::messages::offset_fetch_response::{
-    OffsetFetchResponse, OffsetFetchResponseGroup, OffsetFetchResponsePartitions, OffsetFetchResponseTopics,
-};
-use crate::protocol::messages::sync_group_request::SyncGroupRequest;
-use crate::protocol::messages::sync_group_response::SyncGroupResponse;
-use crate::protocol::{ApiKey, ErrorCode};
-use crate::types::TopicName;
 
 /// A group of one: whoever joins leads, in a new generation each time.
 #[derive(Default)]

@@ -6,9 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-
-use crate::protocol::ErrorCode;
-use crate::types::print_duration;
+use klamm_protocol::ErrorCode;
+use klamm_types::print_duration;
 
 use super::super::error::ClientError;
 

@@ -1,6 +1,6 @@
 //! What the code of a broker's answer means for a batch and for where its partition leads.
 
-use crate::protocol::ErrorCode;
+use klamm_protocol::ErrorCode;
 
 use super::queue::Outcome;
 

@@ -20,26 +20,23 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use budget::Budget;
+pub use delivery::{Delivered, Delivery, DeliveryCause, DeliveryError, Tags};
+use klamm_record::{BATCH_HEADER_SIZE, BatchBuilder, HeaderRef};
+use klamm_types::{random, task};
+use pool::Pool;
+use queue::{Batch, Content, Rules};
+use sender::{Event, Sender, Settled};
 use thiserror::Error;
 use tokio::sync::{mpsc, oneshot, watch};
-
-use crate::record::{BATCH_HEADER_SIZE, BatchBuilder, HeaderRef};
-use crate::types::{random, task};
+pub use transactions::TransactionError;
+use transactions::Transactions;
 
 use super::cluster::Cluster;
 use super::config::{Acks, ConfigError, ProducerOptions};
 use super::error::ClientError;
 use super::metadata::TopicMetadata;
 use super::partitioner::Draw;
-
-use budget::Budget;
-use pool::Pool;
-use queue::{Batch, Content, Rules};
-use sender::{Event, Sender, Settled};
-use transactions::Transactions;
-
-pub use delivery::{Delivered, Delivery, DeliveryCause, DeliveryError, Tags};
-pub use transactions::TransactionError;
 
 /// A producer. Dropping it forgets what was not flushed.
 pub struct Producer {

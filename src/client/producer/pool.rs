@@ -7,9 +7,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use klamm_record::{BatchBuilder, Compression};
 use parking_lot::Mutex;
-
-use crate::record::{BatchBuilder, Compression};
 
 /// The most buffers that are kept.
 const KEPT_MAX: usize = 64;

@@ -20,12 +20,11 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::Bytes;
-
-use crate::record::{
+use klamm_record::{
     BatchBuilder, BatchError, BatchRef, Compression, InflateLimits, ProducerState, Scratch, advance_sequence,
     assign_producer,
 };
-use crate::types::{ProducerEpoch, ProducerId};
+use klamm_types::{ProducerEpoch, ProducerId};
 
 use super::super::options::Backoff;
 use super::delivery::Tags;

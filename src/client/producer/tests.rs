@@ -5,26 +5,26 @@ use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_protocol::messages::describe_configs_response::{
+    DescribeConfigsResourceResult, DescribeConfigsResponse, DescribeConfigsResult,
+};
+use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;
+use klamm_protocol::messages::init_producer_id_response::InitProducerIdResponse;
+use klamm_protocol::messages::metadata_response::{
+    MetadataResponse, MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
+};
+use klamm_protocol::messages::produce_request::ProduceRequest;
+use klamm_protocol::messages::produce_response::{
+    PartitionProduceResponse, ProduceResponse, TopicProduceResponse,
+};
+use klamm_protocol::{ApiKey, ErrorCode, Records};
+use klamm_record::{BatchRef, InflateLimits, Scratch, advance_sequence};
+use klamm_types::Uuid;
 use parking_lot::Mutex;
 
 use super::super::fake::{Asked, Fake, Reply};
 use super::super::{Backoff, ClientOptions};
 use super::*;
-use crate::protocol::messages::describe_configs_response::{
-    DescribeConfigsResourceResult, DescribeConfigsResponse, DescribeConfigsResult,
-};
-use crate::protocol::messages::init_producer_id_request::InitProducerIdRequest;
-use crate::protocol::messages::init_producer_id_response::InitProducerIdResponse;
-use crate::protocol::messages::metadata_response::{
-    MetadataResponse, MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
-};
-use crate::protocol::messages::produce_request::ProduceRequest;
-use crate::protocol::messages::produce_response::{
-    PartitionProduceResponse, ProduceResponse, TopicProduceResponse,
-};
-use crate::protocol::{ApiKey, ErrorCode, Records};
-use crate::record::{BatchRef, InflateLimits, Scratch, advance_sequence};
-use crate::types::Uuid;
 
 const TOPIC_ID: Uuid = Uuid([7; 16]);
 
@@ -320,7 +320,7 @@ async fn without_faults_everything_is_delivered_with_its_offset() {
 async fn a_batch_that_is_too_large_for_the_topic_is_split_and_delivered() {
     let model = Model::new(1, 0, 1);
     model.lock().largest_batch = 300;
-    for codec in [crate::record::Codec::None, crate::record::Codec::Zstd] {
+    for codec in [klamm_record::Codec::None, klamm_record::Codec::Zstd] {
         let options = ProducerOptions { batch_bytes: 60_000, codec, ..Default::default() };
         let reported = produce(&model, options, 1_000).await;
         assert!(reported.values().all(|(_, end)| end.is_ok()), "{codec}");

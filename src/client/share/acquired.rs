@@ -6,11 +6,11 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use crate::protocol::messages::share_fetch_response::PartitionData;
-use crate::record::{BatchError, BatchHeader, RecordRef, batches};
-use crate::{Fetched, Reading};
+use klamm_protocol::messages::share_fetch_response::PartitionData;
+use klamm_record::{BatchError, BatchHeader, RecordRef, batches};
 
 use super::locks::{Acknowledge, PartitionId, Span};
+use crate::{Fetched, Reading};
 
 /// Batches, and the offsets in them that are locked for this member.
 #[derive(Debug)]
@@ -99,11 +99,12 @@ impl Acquired {
 
 #[cfg(test)]
 mod tests {
+    use klamm_protocol::Records;
+    use klamm_protocol::messages::share_fetch_response::AcquiredRecords;
+    use klamm_record::{BatchBuilder, Compression};
+    use klamm_types::{LeaderEpoch, Offset};
+
     use super::*;
-    use crate::protocol::Records;
-    use crate::protocol::messages::share_fetch_response::AcquiredRecords;
-    use crate::record::{BatchBuilder, Compression};
-    use crate::types::{LeaderEpoch, Offset};
 
     #[test]
     fn only_locked_records_are_read_and_only_offsets_that_have_none_are_gaps() {

@@ -4,14 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::protocol::messages::share_acknowledge_request::{self as acknowledge, ShareAcknowledgeRequest};
-use crate::protocol::messages::share_fetch_request::{self as fetch, ShareFetchRequest};
-use crate::protocol::messages::share_fetch_response::PartitionData;
-use crate::protocol::{Str, uncounted};
-use crate::types::BrokerId;
-use crate::{BrokerError, ClientError, Cluster, Lane};
+use klamm_protocol::messages::share_acknowledge_request::{self as acknowledge, ShareAcknowledgeRequest};
+use klamm_protocol::messages::share_fetch_request::{self as fetch, ShareFetchRequest};
+use klamm_protocol::messages::share_fetch_response::PartitionData;
+use klamm_protocol::{Str, uncounted};
+use klamm_types::BrokerId;
 
 use super::locks::{Acknowledge, PartitionId, Span};
+use crate::{BrokerError, ClientError, Cluster, Lane};
 
 /// The first version that renews locks and limits records exactly.
 const RENEWS_FROM: i16 = 2;

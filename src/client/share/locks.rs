@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::types::{BrokerId, Uuid};
+use klamm_types::{BrokerId, Uuid};
 
 /// A topic's id and a partition's number.
 pub type PartitionId = (Uuid, i32);

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::protocol::messages::share_group_heartbeat_request::ShareGroupHeartbeatRequest;
-use crate::protocol::messages::share_group_heartbeat_response::ShareGroupHeartbeatResponse;
-use crate::protocol::{ErrorCode, Str};
-use crate::{BrokerError, ClientError, Group};
+use klamm_protocol::messages::share_group_heartbeat_request::ShareGroupHeartbeatRequest;
+use klamm_protocol::messages::share_group_heartbeat_response::ShareGroupHeartbeatResponse;
+use klamm_protocol::{ErrorCode, Str};
 
 use super::locks::PartitionId;
+use crate::{BrokerError, ClientError, Group};
 
 /// The epochs with which a member joins and leaves.
 pub(super) const JOIN: i32 = 0;

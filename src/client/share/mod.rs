@@ -16,22 +16,20 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::task::JoinSet;
-
-use crate::protocol::ErrorCode;
-use crate::record::BatchError;
-use crate::types::{BrokerId, Clock, Uuid, random};
-use crate::{ClientError, ClusterMetadata, ConsumerOptions, Group, Reading, Topics};
-
 pub use acquired::Acquired;
-pub use locks::{Acknowledge, Span};
-pub use offsets::{ShareOffset, ShareOffsets};
-
 use acquired::Each;
 use exchange::{Answer, CLOSE, Exchange, OPEN};
+use klamm_protocol::ErrorCode;
+use klamm_record::BatchError;
+use klamm_types::{BrokerId, Clock, Uuid, random};
+pub use locks::{Acknowledge, Span};
 use locks::{Locks, Unconfirmed};
 use member::{JOIN, LEAVE, Member};
+pub use offsets::{ShareOffset, ShareOffsets};
 use sessions::Session;
+use tokio::task::JoinSet;
+
+use crate::{ClientError, ClusterMetadata, ConsumerOptions, Group, Reading, Topics};
 
 /// The consumer looks at its deadlines so often, and no fetch holds an acknowledgement up for longer.
 const TICK: Duration = Duration::from_millis(100);

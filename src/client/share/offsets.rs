@@ -2,21 +2,22 @@
 
 use std::collections::BTreeMap;
 
-use crate::protocol::in_flight::{self, InFlight};
-use crate::protocol::messages::alter_share_group_offsets_request::{
+use klamm_protocol::in_flight::{self, InFlight};
+use klamm_protocol::messages::alter_share_group_offsets_request::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
 };
-use crate::protocol::messages::delete_share_group_offsets_request::{
+use klamm_protocol::messages::delete_share_group_offsets_request::{
     DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequestTopic,
 };
-use crate::protocol::messages::describe_share_group_offsets_request::{
+use klamm_protocol::messages::describe_share_group_offsets_request::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
 };
-use crate::protocol::messages::describe_share_group_offsets_response::{
+use klamm_protocol::messages::describe_share_group_offsets_response::{
     DescribeShareGroupOffsetsResponse, DescribeShareGroupOffsetsResponseGroup,
 };
-use crate::protocol::{ErrorCode, Str};
-use crate::types::{BrokerId, TopicName, TopicPartition};
+use klamm_protocol::{ErrorCode, Str};
+use klamm_types::{BrokerId, TopicName, TopicPartition};
+
 use crate::{BrokerError, ClientError, Cluster, Group};
 
 /// A share group in one partition. Nothing is known before the leader has first written the group's state.

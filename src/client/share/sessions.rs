@@ -7,13 +7,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::protocol::ErrorCode;
-use crate::types::BrokerId;
-use crate::{BrokerError, ClientError};
+use klamm_protocol::ErrorCode;
+use klamm_types::BrokerId;
 
 use super::exchange::{Answer, CLOSE, Exchange, Fetch, OPEN};
 use super::locks::{Acknowledge, PartitionId, Span};
 use super::{AcquireMode, Acquired, Done, ShareConsumer, ShareEvent, TICK, has_moved};
+use crate::{BrokerError, ClientError};
 
 /// A lock is renewed so often within its duration.
 const RENEWALS: u32 = 3;

@@ -1,6 +1,6 @@
 //! How the quorum is, for those who ask (DescribeQuorum).
 
-use crate::types::Offset;
+use klamm_types::Offset;
 
 use super::super::quorum::{Quorum, QuorumLog, ReplicaProgress, RoleName, Voter};
 use super::log::ReplicaLog;

@@ -10,14 +10,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-
-use crate::metadata::snapshot::SnapshotId as Snapshot;
-use crate::metadata::{Image, MetadataRecord, Replay};
-use crate::protocol::messages::voters_record::VotersRecord;
-use crate::record::batches;
-use crate::storage::disk::{Access, read_small, replace_file};
-use crate::storage::{AppendError, Disk, DiskFile};
-use crate::types::{Clock, LeaderEpoch, Offset};
+use klamm_metadata::snapshot::SnapshotId as Snapshot;
+use klamm_metadata::{Image, MetadataRecord, Replay};
+use klamm_protocol::messages::voters_record::VotersRecord;
+use klamm_record::batches;
+use klamm_storage::disk::{Access, read_small, replace_file};
+use klamm_storage::{AppendError, Disk, DiskFile};
+use klamm_types::{Clock, LeaderEpoch, Offset};
 
 use super::super::brokers::feature_records;
 use super::super::error::ControllerError;
@@ -259,7 +258,7 @@ impl QuorumLog for ReplicaLog {
             let batch = match batch {
                 Ok(batch) => batch,
                 // Cut off where the fetch was full.
-                Err(crate::record::BatchError::Truncated { .. }) => break,
+                Err(klamm_record::BatchError::Truncated { .. }) => break,
                 Err(error) => return Err(AppendRefused::Damaged(error.to_string())),
             };
             batch.check_crc().map_err(|error| AppendRefused::Damaged(error.to_string()))?;

@@ -18,15 +18,20 @@ use std::sync::{Arc, Weak};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+pub use describe::QuorumDescription;
+use klamm_config::BrokerConfig;
+use klamm_metadata::snapshot::SnapshotId;
+use klamm_metadata::{Image, MetadataRecord, Replay};
+use klamm_protocol::ErrorCode;
+use klamm_record::{Batch, BatchError};
+use klamm_types::{Clock, Offset};
+use log::ReplicaLog;
+use office::Office;
 use parking_lot::Mutex;
+pub use peers::describe_cluster;
+use peers::{Outgoing, Peers};
+pub use start::MemberOptions;
 use tokio::sync::oneshot;
-
-use crate::config::BrokerConfig;
-use crate::metadata::snapshot::SnapshotId;
-use crate::metadata::{Image, MetadataRecord, Replay};
-use crate::protocol::ErrorCode;
-use crate::record::{Batch, BatchError};
-use crate::types::{Clock, Offset};
 
 use super::decision::Refusal;
 use super::driver::{Command, Job, Shared, due, level_of, write_snapshot};
@@ -37,14 +42,6 @@ use super::quorum::{
 };
 use super::snapshots::SnapshotFacts;
 use super::tally::Uncommitted;
-
-pub use describe::QuorumDescription;
-pub use peers::describe_cluster;
-pub use start::MemberOptions;
-
-use log::ReplicaLog;
-use office::Office;
-use peers::{Outgoing, Peers};
 
 /// How many requests are taken before the log is written.
 const GROUP_MAX: usize = 1_000;

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use crate::protocol::ErrorCode;
-use crate::types::LeaderEpoch;
+use klamm_protocol::ErrorCode;
+use klamm_types::LeaderEpoch;
 
 use super::super::decision::{Answer, Context, Decision, Refusal};
 use super::super::driver::{self, Job, Pending, level_of};

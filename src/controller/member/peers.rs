@@ -9,17 +9,16 @@ use std::sync::{Arc, Weak};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use klamm_net::outgoing::{Address, Connection, ConnectionError, ConnectionOptions};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::add_raft_voter_request::AddRaftVoterRequest;
+use klamm_protocol::messages::api_versions_request::ApiVersionsRequest;
+use klamm_protocol::messages::describe_cluster_request::DescribeClusterRequest;
+use klamm_protocol::messages::describe_cluster_response::DescribeClusterResponse;
+use klamm_protocol::messages::fetch_request::FetchRequest;
+use klamm_types::Clock;
 use tokio::sync::{Mutex, mpsc};
 use tokio::task::JoinSet;
-
-use crate::net::outgoing::{Address, Connection, ConnectionError, ConnectionOptions};
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::add_raft_voter_request::AddRaftVoterRequest;
-use crate::protocol::messages::api_versions_request::ApiVersionsRequest;
-use crate::protocol::messages::describe_cluster_request::DescribeClusterRequest;
-use crate::protocol::messages::describe_cluster_response::DescribeClusterResponse;
-use crate::protocol::messages::fetch_request::FetchRequest;
-use crate::types::Clock;
 
 use super::super::driver::Command;
 use super::super::error::ControllerError;

@@ -4,11 +4,10 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_net::outgoing::ConnectionOptions;
+use klamm_types::{Uuid, random};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
-
-use crate::net::outgoing::ConnectionOptions;
-use crate::types::{Uuid, random};
 
 use super::super::brokers::NodeIdentity;
 use super::super::driver::{self, Command, Shared};

@@ -2,9 +2,9 @@
 //! directory, updated when it listens elsewhere. Two sets that follow each other differ by one voter at most, so that
 //! every majority of the one meets every majority of the other.
 
-use crate::protocol::ErrorCode;
-use crate::record::{BatchBuilder, Compression, ControlType};
-use crate::types::Offset;
+use klamm_protocol::ErrorCode;
+use klamm_record::{BatchBuilder, Compression, ControlType};
+use klamm_types::Offset;
 
 use super::leader::encoded;
 use super::log::{LogFailure, QuorumLog};

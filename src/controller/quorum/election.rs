@@ -1,7 +1,7 @@
 //! Elections: who may ask for votes, who gets one, and how a node moves between the roles that lead to office.
 
-use crate::protocol::ErrorCode;
-use crate::types::{LeaderEpoch, Offset};
+use klamm_protocol::ErrorCode;
+use klamm_types::{LeaderEpoch, Offset};
 
 use super::log::{ElectionState, LogFailure, QuorumLog};
 use super::message::{BeginEpoch, EndEpoch, EpochEnd, Leadership, Request, Response, Vote};

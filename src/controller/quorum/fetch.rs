@@ -1,7 +1,7 @@
 //! Fetches of the metadata log, as the leader answers them: records, where the logs part, or a snapshot.
 
-use crate::protocol::ErrorCode;
-use crate::types::{LeaderEpoch, Offset};
+use klamm_protocol::ErrorCode;
+use klamm_types::{LeaderEpoch, Offset};
 
 use super::Quorum;
 use super::leader::Parked;

@@ -2,9 +2,8 @@
 //! later than its own ends.
 
 use bytes::Bytes;
-
-use crate::protocol::ErrorCode;
-use crate::types::Offset;
+use klamm_protocol::ErrorCode;
+use klamm_types::Offset;
 
 use super::Quorum;
 use super::log::{AppendRefused, LogFailure, QuorumLog};

@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::protocol::messages::kraft_version_record::KRaftVersionRecord;
-use crate::protocol::messages::leader_change_message::{LeaderChangeMessage, Voter as LeaderVoter};
-use crate::protocol::{ErrorCode, Message, encode_to_bytes};
-use crate::record::{BatchBuilder, Compression, ControlType};
-use crate::types::Offset;
+use klamm_protocol::messages::kraft_version_record::KRaftVersionRecord;
+use klamm_protocol::messages::leader_change_message::{LeaderChangeMessage, Voter as LeaderVoter};
+use klamm_protocol::{ErrorCode, Message, encode_to_bytes};
+use klamm_record::{BatchBuilder, Compression, ControlType};
+use klamm_types::Offset;
 
 use super::Quorum;
 use super::change::Change;

@@ -2,8 +2,7 @@
 //! simulator puts a log in memory there that forgets what was not synced.
 
 use bytes::Bytes;
-
-use crate::types::{LeaderEpoch, Offset};
+use klamm_types::{LeaderEpoch, Offset};
 
 use super::message::{EpochEnd, SnapshotId};
 use super::voters::{Membership, ReplicaKey};

@@ -2,9 +2,8 @@
 //! them into Kafka's messages and back.
 
 use bytes::Bytes;
-
-use crate::protocol::ErrorCode;
-use crate::types::{LeaderEpoch, Offset, Uuid};
+use klamm_protocol::ErrorCode;
+use klamm_types::{LeaderEpoch, Offset, Uuid};
 
 use super::voters::{Endpoint, ReplicaKey, Voter};
 

@@ -21,19 +21,17 @@ mod role;
 mod voters;
 pub mod wire;
 
-use crate::protocol::ErrorCode;
-use crate::types::{LeaderEpoch, Offset};
-
 pub use change::VoterChangeRequest;
+use klamm_protocol::ErrorCode;
+use klamm_types::{LeaderEpoch, Offset};
 pub use leader::ReplicaProgress;
 pub use log::{AppendRefused, ElectionState, LogFailure, QuorumLog, SnapshotPart};
 pub use message::{
     AddVoter, BeginEpoch, Content, EndEpoch, EpochEnd, Fetch, FetchSnapshot, Fetched, Leadership, Request,
     Response, SnapshotId, UpdateVoter, Vote,
 };
-pub use voters::{Endpoint, Membership, ReplicaKey, Voter, VoterSet};
-
 use role::{Calls, Draw, Role};
+pub use voters::{Endpoint, Membership, ReplicaKey, Voter, VoterSet};
 
 /// How long things may take, in milliseconds, and what else a node of the quorum is told, by the names of Kafka's
 /// configuration.

@@ -10,7 +10,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::types::Offset;
+use klamm_types::Offset;
 
 use super::leader::Office;
 use super::message::SnapshotId;

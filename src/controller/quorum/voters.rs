@@ -5,13 +5,12 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-
-use crate::protocol::messages::kraft_version_record::KRaftVersionRecord;
-use crate::protocol::messages::voters_record;
-use crate::protocol::messages::voters_record::VotersRecord;
-use crate::protocol::{Decoder, Message};
-use crate::record::{BatchRef, ControlKey, ControlType, InflateLimits, Scratch, batches};
-use crate::types::{Offset, Uuid};
+use klamm_protocol::messages::kraft_version_record::KRaftVersionRecord;
+use klamm_protocol::messages::voters_record;
+use klamm_protocol::messages::voters_record::VotersRecord;
+use klamm_protocol::{Decoder, Message};
+use klamm_record::{BatchRef, ControlKey, ControlType, InflateLimits, Scratch, batches};
+use klamm_types::{Offset, Uuid};
 
 use super::message::NO_DIRECTORY;
 

@@ -1,12 +1,13 @@
 //! Access control entries as they are made, kept and removed, and what rights change about decisions on names.
 
+use klamm_config::STANDARD_AUTHORIZER;
+use klamm_protocol::messages::create_acls_request::{AclCreation, CreateAclsRequest};
+use klamm_protocol::messages::delete_acls_request::{DeleteAclsFilter, DeleteAclsRequest};
+use klamm_protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
+use klamm_security::rights::{Operation, ResourceType};
+
 use super::*;
 use crate::acls::{create as create_acls, delete as delete_acls};
-use crate::config::STANDARD_AUTHORIZER;
-use crate::protocol::messages::create_acls_request::{AclCreation, CreateAclsRequest};
-use crate::protocol::messages::delete_acls_request::{DeleteAclsFilter, DeleteAclsRequest};
-use crate::protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
-use crate::security::rights::{Operation, ResourceType};
 
 /// A cluster with one broker and an authorizer; User:root is a super user.
 fn guarded(level: i16) -> Cluster {

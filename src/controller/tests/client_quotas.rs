@@ -1,10 +1,11 @@
 //! Quotas of users, clients and addresses.
 
-use super::*;
-use crate::client_quotas::alter;
-use crate::protocol::messages::alter_client_quotas_request::{
+use klamm_protocol::messages::alter_client_quotas_request::{
     AlterClientQuotasRequest, EntityData, EntryData, OpData,
 };
+
+use super::*;
+use crate::client_quotas::alter;
 
 type Parts<'a> = &'a [(&'a str, Option<&'a str>)];
 

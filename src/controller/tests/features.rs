@@ -1,8 +1,9 @@
 //! Levels of features.
 
+use klamm_protocol::messages::update_features_request::{FeatureUpdateKey, UpdateFeaturesRequest};
+
 use super::*;
 use crate::features::update;
-use crate::protocol::messages::update_features_request::{FeatureUpdateKey, UpdateFeaturesRequest};
 
 /// The voters stand in the log.
 const KRAFT_VERSION: i16 = 1;

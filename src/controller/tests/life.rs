@@ -1,10 +1,11 @@
 //! Brokers that register, beat, stop, crash and come back.
 
+use klamm_protocol::messages::controller_registration_request::ControllerRegistrationRequest;
+use klamm_protocol::messages::register_controller_record::RegisterControllerRecord;
+use klamm_protocol::messages::unregister_broker_request::UnregisterBrokerRequest;
+use klamm_protocol::messages::unregister_controller_request::UnregisterControllerRequest;
+
 use super::*;
-use crate::protocol::messages::controller_registration_request::ControllerRegistrationRequest;
-use crate::protocol::messages::register_controller_record::RegisterControllerRecord;
-use crate::protocol::messages::unregister_broker_request::UnregisterBrokerRequest;
-use crate::protocol::messages::unregister_controller_request::UnregisterControllerRequest;
 use crate::registrations::{register_controller, unregister_broker, unregister_controller};
 
 fn code(response: &BrokerRegistrationResponse) -> ErrorCode {
@@ -180,11 +181,8 @@ fn failed_directories_cost_their_replicas_alone() {
     cluster.create("t", &[&[1, 2], &[1, 2]], &[]);
     for (index, directory) in [(0, 0x51), (1, 0x52)] {
         let topic_id = cluster.image.topic("t").unwrap().id;
-        let replica = crate::metadata::ReplicaDirectory {
-            topic_id,
-            partition: index,
-            directory: Uuid([directory; 16]),
-        };
+        let replica =
+            klamm_metadata::ReplicaDirectory { topic_id, partition: index, directory: Uuid([directory; 16]) };
         let request = crate::log_dirs::request(1, cluster.epoch_of(1), &[replica]);
         let answer = cluster.decide(|context| crate::log_dirs::assign(context, &request));
         assert_eq!(answer.directories[0].topics[0].partitions[0].error_code, 0);
@@ -202,7 +200,7 @@ fn failed_directories_cost_their_replicas_alone() {
     assert_eq!(cluster.partition("t", 1).isr, [2]);
     // One that lies in a failed directory by the time it is told is in sync no more.
     let topic_id = cluster.image.topic("t").unwrap().id;
-    let late = crate::metadata::ReplicaDirectory { topic_id, partition: 0, directory: Uuid([0x52; 16]) };
+    let late = klamm_metadata::ReplicaDirectory { topic_id, partition: 0, directory: Uuid([0x52; 16]) };
     let request = crate::log_dirs::request(1, cluster.epoch_of(1), &[late]);
     cluster.decide(|context| crate::log_dirs::assign(context, &request));
     assert_eq!(cluster.standing("t"), (2, vec![2], vec![]));

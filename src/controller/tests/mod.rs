@@ -14,6 +14,25 @@ mod tokens;
 
 use std::sync::Arc;
 
+use klamm_config::{BrokerConfig, Layers};
+use klamm_metadata::{Image, MetadataRecord, Origin, PartitionRegistration, Rights};
+use klamm_protocol::messages::alter_partition_request::{
+    AlterPartitionRequest, BrokerState, PartitionData, TopicData,
+};
+use klamm_protocol::messages::alter_partition_response::AlterPartitionResponse;
+use klamm_protocol::messages::broker_heartbeat_request::BrokerHeartbeatRequest;
+use klamm_protocol::messages::broker_heartbeat_response::BrokerHeartbeatResponse;
+use klamm_protocol::messages::broker_registration_request::{BrokerRegistrationRequest, Feature, Listener};
+use klamm_protocol::messages::broker_registration_response::BrokerRegistrationResponse;
+use klamm_protocol::messages::config_record::ConfigRecord;
+use klamm_protocol::messages::create_topics_request::{
+    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
+};
+use klamm_protocol::messages::feature_level_record::FeatureLevelRecord;
+use klamm_protocol::{ErrorCode, Request};
+use klamm_security::Principal;
+use klamm_types::{LeaderEpoch, Offset, Uuid};
+
 use super::brokers::{FEATURES, NodeIdentity, register_broker as broker_record};
 use super::decision::{Answer, Context, Decision, Needs, on_behalf_of};
 use super::envelope::Client;
@@ -22,24 +41,6 @@ use super::mutations::Mutations;
 use super::registrations::register_broker;
 use super::sessions::BrokerSessions;
 use super::topics::create;
-use crate::config::{BrokerConfig, Layers};
-use crate::metadata::{Image, MetadataRecord, Origin, PartitionRegistration, Rights};
-use crate::protocol::messages::alter_partition_request::{
-    AlterPartitionRequest, BrokerState, PartitionData, TopicData,
-};
-use crate::protocol::messages::alter_partition_response::AlterPartitionResponse;
-use crate::protocol::messages::broker_heartbeat_request::BrokerHeartbeatRequest;
-use crate::protocol::messages::broker_heartbeat_response::BrokerHeartbeatResponse;
-use crate::protocol::messages::broker_registration_request::{BrokerRegistrationRequest, Feature, Listener};
-use crate::protocol::messages::broker_registration_response::BrokerRegistrationResponse;
-use crate::protocol::messages::config_record::ConfigRecord;
-use crate::protocol::messages::create_topics_request::{
-    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
-};
-use crate::protocol::messages::feature_level_record::FeatureLevelRecord;
-use crate::protocol::{ErrorCode, Request};
-use crate::security::Principal;
-use crate::types::{LeaderEpoch, Offset, Uuid};
 
 const CLUSTER_ID: &str = "the-cluster";
 const SESSION_MS: i64 = 9_000;
@@ -296,7 +297,7 @@ impl Cluster {
             ..Default::default()
         };
         self.write(vec![record.into()]);
-        let settings = self.image.configs(&crate::metadata::ConfigResource::cluster_default());
+        let settings = self.image.configs(&klamm_metadata::ConfigResource::cluster_default());
         self.config = Arc::new(self.config.with_dynamic(&settings, &Default::default()));
     }
 }
@@ -413,7 +414,7 @@ fn a_registration_on_the_wire_says_what_a_lone_node_writes_of_itself() {
     let identity = NodeIdentity {
         node_id: 1,
         incarnation_id: Uuid([1; 16]),
-        endpoints: vec![crate::metadata::BrokerEndpoint {
+        endpoints: vec![klamm_metadata::BrokerEndpoint {
             name: "PLAINTEXT".to_owned(),
             host: "localhost".to_owned(),
             port: 9092,

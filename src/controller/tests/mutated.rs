@@ -1,13 +1,14 @@
 //! `controller_mutation_rate`: what is created and deleted beyond it waits.
 
-use super::*;
-use crate::client_quotas::alter;
-use crate::protocol::messages::alter_client_quotas_request::{
+use klamm_protocol::messages::alter_client_quotas_request::{
     AlterClientQuotasRequest, EntityData, EntryData, OpData,
 };
-use crate::protocol::messages::create_partitions_request::{CreatePartitionsRequest, CreatePartitionsTopic};
-use crate::protocol::messages::create_topics_response::CreateTopicsResponse;
-use crate::protocol::messages::delete_topics_request::DeleteTopicsRequest;
+use klamm_protocol::messages::create_partitions_request::{CreatePartitionsRequest, CreatePartitionsTopic};
+use klamm_protocol::messages::create_topics_response::CreateTopicsResponse;
+use klamm_protocol::messages::delete_topics_request::DeleteTopicsRequest;
+
+use super::*;
+use crate::client_quotas::alter;
 use crate::topic_changes::{create_partitions, delete};
 
 /// A cluster in which anna may create and delete one partition a second, and so eleven at once.

@@ -1,10 +1,11 @@
 //! Who leads and who is in sync, through everything that happens to brokers.
 
+use klamm_metadata::LeaderRecoveryState;
+use klamm_protocol::messages::elect_leaders_request::{ElectLeadersRequest, TopicPartitions};
+use klamm_protocol::messages::elect_leaders_response::ElectLeadersResponse;
+
 use super::*;
 use crate::elect_leaders::elect_leaders;
-use crate::metadata::LeaderRecoveryState;
-use crate::protocol::messages::elect_leaders_request::{ElectLeadersRequest, TopicPartitions};
-use crate::protocol::messages::elect_leaders_response::ElectLeadersResponse;
 
 const MIN_TWO: &[(&str, &str)] = &[("min.insync.replicas", "2")];
 

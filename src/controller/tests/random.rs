@@ -2,13 +2,14 @@
 //!
 //! `KLAMM_SEEDS=100000 cargo test --release --lib controller::tests::random` is the long run.
 
-use super::*;
-use crate::protocol::messages::alter_partition_reassignments_request::{
+use klamm_protocol::messages::alter_partition_reassignments_request::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
 };
-use crate::protocol::messages::delete_topics_request::DeleteTopicsRequest;
-use crate::protocol::messages::elect_leaders_request::ElectLeadersRequest;
-use crate::protocol::messages::unregister_broker_request::UnregisterBrokerRequest;
+use klamm_protocol::messages::delete_topics_request::DeleteTopicsRequest;
+use klamm_protocol::messages::elect_leaders_request::ElectLeadersRequest;
+use klamm_protocol::messages::unregister_broker_request::UnregisterBrokerRequest;
+
+use super::*;
 use crate::{elect_leaders, reassignments, registrations, topic_changes};
 
 const BROKERS: i32 = 5;

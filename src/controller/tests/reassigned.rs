@@ -1,10 +1,11 @@
 //! Replicas that move to other brokers.
 
-use super::*;
-use crate::protocol::messages::alter_partition_reassignments_request::{
+use klamm_protocol::messages::alter_partition_reassignments_request::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
 };
-use crate::protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsRequest;
+use klamm_protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsRequest;
+
+use super::*;
 use crate::reassignments;
 
 fn reassign_with(cluster: &mut Cluster, replicas: Option<&[i32]>, may_change_factor: bool) -> ErrorCode {

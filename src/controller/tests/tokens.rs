@@ -1,18 +1,19 @@
 //! Delegation tokens: who may make, renew and end them, and how long they live.
 
-use super::*;
-use crate::config::STANDARD_AUTHORIZER;
-use crate::decision::Refusal;
-use crate::metadata::Origin;
-use crate::metadata::rights::authorizer_of;
-use crate::protocol::ApiKey;
-use crate::protocol::messages::create_delegation_token_request::{
+use klamm_config::STANDARD_AUTHORIZER;
+use klamm_metadata::Origin;
+use klamm_metadata::rights::authorizer_of;
+use klamm_protocol::ApiKey;
+use klamm_protocol::messages::create_delegation_token_request::{
     CreatableRenewers, CreateDelegationTokenRequest,
 };
-use crate::protocol::messages::create_delegation_token_response::CreateDelegationTokenResponse;
-use crate::protocol::messages::expire_delegation_token_request::ExpireDelegationTokenRequest;
-use crate::protocol::messages::renew_delegation_token_request::RenewDelegationTokenRequest;
-use crate::security::Principal;
+use klamm_protocol::messages::create_delegation_token_response::CreateDelegationTokenResponse;
+use klamm_protocol::messages::expire_delegation_token_request::ExpireDelegationTokenRequest;
+use klamm_protocol::messages::renew_delegation_token_request::RenewDelegationTokenRequest;
+use klamm_security::Principal;
+
+use super::*;
+use crate::decision::Refusal;
 use crate::tokens::{self, Asker};
 
 const NOW: i64 = 1_700_000_000_000;

@@ -14,11 +14,9 @@ mod uniform;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use thiserror::Error;
-
-use crate::types::Uuid;
-
+use klamm_types::Uuid;
 pub use partitions::Partitions;
+use thiserror::Error;
 
 /// A server-side assignor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::types::Uuid;
+use klamm_types::Uuid;
 
 /// Partitions by topic id. No topic is without a partition; topics and partitions are in ascending order.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -5,7 +5,7 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
-use crate::types::Uuid;
+use klamm_types::Uuid;
 
 use super::{GroupSpec, Partitions, Subscriber};
 

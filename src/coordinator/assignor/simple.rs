@@ -6,8 +6,9 @@
 
 use std::collections::BTreeMap;
 
+use klamm_types::Uuid;
+
 use super::{Partitions, Subscriber};
-use crate::types::Uuid;
 
 /// Kafka's name.
 pub(crate) const NAME: &str = "simple";

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::types::Uuid;
+use klamm_types::Uuid;
 
 use super::{AssignorError, GroupSpec, Partitions};
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::protocol::Str;
+use klamm_protocol::Str;
 
 /// How many have each of these.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

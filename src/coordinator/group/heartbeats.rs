@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::config::MemberTimes;
+use klamm_config::MemberTimes;
+use klamm_metadata::{ConfigResource, ConfigResourceType};
+use klamm_protocol::{ErrorCode, Str};
+
 use crate::exchange::Refusal;
-use crate::metadata::{ConfigResource, ConfigResourceType};
-use crate::protocol::{ErrorCode, Str};
 use crate::step::Step;
 
 /// In a heartbeat: the member leaves.

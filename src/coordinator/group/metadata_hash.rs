@@ -9,10 +9,9 @@
 //! group: XXH3-64 of the topics' numbers:i64, by ascending name; 0 where there is none
 //! ```
 
+use klamm_metadata::{Image, Topic};
+use klamm_protocol::Str;
 use twox_hash::XxHash3_64;
-
-use crate::metadata::{Image, Topic};
-use crate::protocol::Str;
 
 /// The number of a group that reads nothing.
 pub(super) const OF_NOTHING: i64 = 0;
@@ -58,8 +57,8 @@ fn put_length(bytes: &mut Vec<u8>, length: usize) {
 mod tests {
     use std::collections::BTreeMap;
 
-    use crate::metadata::PartitionRegistration;
-    use crate::types::{TopicName, Uuid};
+    use klamm_metadata::PartitionRegistration;
+    use klamm_types::{TopicName, Uuid};
 
     use super::*;
 

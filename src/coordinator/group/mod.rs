@@ -7,14 +7,13 @@ mod heartbeats;
 mod metadata_hash;
 mod share;
 
-use crate::protocol::Str;
-
-use super::records::ForeignKind;
-
 pub use classic::{ClassicGroup, ClassicMember, ClassicProtocol, ClassicState, InitialDelay};
 pub(super) use classic::{Join, refused_join, refused_sync};
 pub use consumer::ConsumerGroup;
+use klamm_protocol::Str;
 pub use share::{ShareGroup, StateChange, StateErrand, StateReport};
+
+use super::records::ForeignKind;
 
 /// A group. Boxed: one that merely commits should stay small.
 #[derive(Debug)]

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use crate::group::{ClassicGroup, ClassicState, Group};
-use crate::protocol::Str;
-use crate::state::State;
-use crate::step::Step;
+use klamm_protocol::Str;
 
 use super::Committed;
+use crate::group::{ClassicGroup, ClassicState, Group};
+use crate::state::State;
+use crate::step::Step;
 
 /// From when on an offset's time of retention runs.
 #[derive(Debug, Clone, Copy)]
@@ -99,14 +99,14 @@ mod tests {
     use std::sync::Arc;
 
     use bytes::Bytes;
+    use klamm_config::GroupSettings;
+    use klamm_metadata::Image;
+    use klamm_protocol::messages::group_metadata_key::GroupMetadataKey;
+    use klamm_protocol::messages::group_metadata_value::{GroupMetadataValue, MemberMetadata};
+    use klamm_protocol::messages::offset_commit_key::OffsetCommitKey;
+    use klamm_protocol::messages::offset_commit_value::OffsetCommitValue;
+    use klamm_types::{Offset, ProducerId, Uuid};
 
-    use crate::config::GroupSettings;
-    use crate::metadata::Image;
-    use crate::protocol::messages::group_metadata_key::GroupMetadataKey;
-    use crate::protocol::messages::group_metadata_value::{GroupMetadataValue, MemberMetadata};
-    use crate::protocol::messages::offset_commit_key::OffsetCommitKey;
-    use crate::protocol::messages::offset_commit_value::OffsetCommitValue;
-    use crate::types::{Offset, ProducerId, Uuid};
     use crate::{GroupRecord, Now, Shard, Surroundings};
 
     const DAY_MS: i64 = 24 * 3600 * 1000;

@@ -6,10 +6,10 @@ mod transactional;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use crate::protocol::Str;
-use crate::protocol::messages::offset_commit_key::OffsetCommitKey;
-use crate::protocol::messages::offset_commit_value::OffsetCommitValue;
-use crate::types::Uuid;
+use klamm_protocol::Str;
+use klamm_protocol::messages::offset_commit_key::OffsetCommitKey;
+use klamm_protocol::messages::offset_commit_value::OffsetCommitValue;
+use klamm_types::Uuid;
 
 use super::records::GroupRecord;
 

@@ -1,32 +1,32 @@
 //! OffsetCommit, OffsetFetch, OffsetDelete. That topics exist was checked by whoever asks.
 
-use crate::exchange::Refusal;
-use crate::group::{ClassicState, Group};
-use crate::metadata::Image;
-use crate::partition::is_group_id;
-use crate::protocol::messages::offset_commit_key::OffsetCommitKey;
-use crate::protocol::messages::offset_commit_request::{
+use klamm_metadata::Image;
+use klamm_protocol::messages::offset_commit_key::OffsetCommitKey;
+use klamm_protocol::messages::offset_commit_request::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
-use crate::protocol::messages::offset_commit_response::{
+use klamm_protocol::messages::offset_commit_response::{
     OffsetCommitResponse, OffsetCommitResponsePartition, OffsetCommitResponseTopic,
 };
-use crate::protocol::messages::offset_commit_value::OffsetCommitValue;
-use crate::protocol::messages::offset_delete_request::OffsetDeleteRequest;
-use crate::protocol::messages::offset_delete_response::{
+use klamm_protocol::messages::offset_commit_value::OffsetCommitValue;
+use klamm_protocol::messages::offset_delete_request::OffsetDeleteRequest;
+use klamm_protocol::messages::offset_delete_response::{
     OffsetDeleteResponse, OffsetDeleteResponsePartition, OffsetDeleteResponseTopic,
 };
-use crate::protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
-use crate::protocol::messages::offset_fetch_response::{
+use klamm_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
+use klamm_protocol::messages::offset_fetch_response::{
     OffsetFetchResponseGroup, OffsetFetchResponsePartitions, OffsetFetchResponseTopics,
 };
-use crate::protocol::{ErrorCode, Str};
+use klamm_protocol::{ErrorCode, Str};
+use klamm_types::Uuid;
+
+use super::Committed;
+use crate::exchange::Refusal;
+use crate::group::{ClassicState, Group};
+use crate::partition::is_group_id;
 use crate::records::GroupRecord;
 use crate::state::State;
 use crate::step::Step;
-use crate::types::Uuid;
-
-use super::Committed;
 
 /// From this version of OffsetCommit on a group that is not there is told from a generation that is not.
 const GROUP_NOT_FOUND_FROM: i16 = 9;

@@ -1,15 +1,15 @@
 //! Offsets that are committed with a transaction: pending until its marker comes.
 
-use crate::exchange::TransactionalCommit;
-use crate::group::{ClassicState, Group};
-use crate::metadata::Image;
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::offset_commit_request::OffsetCommitRequest;
-use crate::protocol::messages::offset_commit_response::OffsetCommitResponse;
-use crate::state::State;
-use crate::step::Step;
+use klamm_metadata::Image;
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::offset_commit_request::OffsetCommitRequest;
+use klamm_protocol::messages::offset_commit_response::OffsetCommitResponse;
 
 use super::requests::{answer_commit, commit_size, offset_record};
+use crate::exchange::TransactionalCommit;
+use crate::group::{ClassicState, Group};
+use crate::state::State;
+use crate::step::Step;
 
 /// From this version of TxnOffsetCommit on a group or an epoch that is not there is told from a generation that is not.
 const ERRORS_OF_THEIR_OWN_FROM: i16 = 6;
@@ -84,26 +84,25 @@ impl State {
 mod tests {
     use std::sync::Arc;
 
-    use crate::config::GroupSettings;
-    use crate::metadata::Image;
-    use crate::protocol::messages::consumer_group_member_metadata_key::ConsumerGroupMemberMetadataKey;
-    use crate::protocol::messages::consumer_group_member_metadata_value::ConsumerGroupMemberMetadataValue;
-    use crate::protocol::messages::consumer_group_metadata_key::ConsumerGroupMetadataKey;
-    use crate::protocol::messages::consumer_group_metadata_value::ConsumerGroupMetadataValue;
-    use crate::protocol::messages::group_metadata_key::GroupMetadataKey;
-    use crate::protocol::messages::group_metadata_value::{GroupMetadataValue, MemberMetadata};
-    use crate::protocol::messages::offset_commit_request::{
+    use klamm_config::GroupSettings;
+    use klamm_metadata::Image;
+    use klamm_protocol::messages::consumer_group_member_metadata_key::ConsumerGroupMemberMetadataKey;
+    use klamm_protocol::messages::consumer_group_member_metadata_value::ConsumerGroupMemberMetadataValue;
+    use klamm_protocol::messages::consumer_group_metadata_key::ConsumerGroupMetadataKey;
+    use klamm_protocol::messages::consumer_group_metadata_value::ConsumerGroupMetadataValue;
+    use klamm_protocol::messages::group_metadata_key::GroupMetadataKey;
+    use klamm_protocol::messages::group_metadata_value::{GroupMetadataValue, MemberMetadata};
+    use klamm_protocol::messages::offset_commit_request::{
         OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
     };
-    use crate::protocol::messages::offset_delete_request::{
+    use klamm_protocol::messages::offset_delete_request::{
         OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
     };
-    use crate::protocol::messages::offset_fetch_request::{
-        OffsetFetchRequestGroup, OffsetFetchRequestTopics,
-    };
-    use crate::protocol::{ErrorCode, Str};
-    use crate::record::Compression;
-    use crate::types::{Offset, ProducerEpoch, ProducerId, Uuid};
+    use klamm_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
+    use klamm_protocol::{ErrorCode, Str};
+    use klamm_record::Compression;
+    use klamm_types::{Offset, ProducerEpoch, ProducerId, Uuid};
+
     use crate::{
         Answer, Asked, Client, Effects, GroupRecord, Now, Request, Shard, Surroundings, Token,
         TransactionalCommit, replay,

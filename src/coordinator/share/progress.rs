@@ -3,8 +3,8 @@
 use std::fmt;
 use std::sync::Arc;
 
-use crate::metadata::Image;
-use crate::types::Uuid;
+use klamm_metadata::Image;
+use klamm_types::Uuid;
 
 /// The start offset of a share partition whose leader has not chosen one yet.
 pub const NO_OFFSET: i64 = -1;

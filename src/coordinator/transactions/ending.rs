@@ -2,11 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use klamm_protocol::messages::end_txn_request::EndTxnRequest;
+use klamm_protocol::messages::end_txn_response::EndTxnResponse;
+use klamm_protocol::{ErrorCode, Str};
 use tracing::{info, warn};
-
-use crate::protocol::messages::end_txn_request::EndTxnRequest;
-use crate::protocol::messages::end_txn_response::EndTxnResponse;
-use crate::protocol::{ErrorCode, Str};
 
 use super::state::{NoProducerId, State, Step};
 use super::transaction::{EPOCH_BUMPS, LAST_EPOCH, NO_ID, Status, Transaction};

@@ -2,25 +2,25 @@
 
 use std::sync::Arc;
 
-use crate::config::TransactionSettings;
-use crate::exchange::{Client, Token};
-use crate::metadata::Image;
-use crate::protocol::messages::add_offsets_to_txn_request::AddOffsetsToTxnRequest;
-use crate::protocol::messages::add_offsets_to_txn_response::AddOffsetsToTxnResponse;
-use crate::protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTransaction;
-use crate::protocol::messages::add_partitions_to_txn_response::AddPartitionsToTxnResult;
-use crate::protocol::messages::describe_transactions_response::TransactionState;
-use crate::protocol::messages::end_txn_request::EndTxnRequest;
-use crate::protocol::messages::end_txn_response::EndTxnResponse;
-use crate::protocol::messages::init_producer_id_request::InitProducerIdRequest;
-use crate::protocol::messages::init_producer_id_response::InitProducerIdResponse;
-use crate::protocol::messages::list_transactions_request::ListTransactionsRequest;
-use crate::protocol::messages::list_transactions_response::ListTransactionsResponse;
-use crate::protocol::{ErrorCode, Str};
-use crate::step::Now;
-use crate::types::{ProducerEpoch, ProducerId};
+use klamm_config::TransactionSettings;
+use klamm_metadata::Image;
+use klamm_protocol::messages::add_offsets_to_txn_request::AddOffsetsToTxnRequest;
+use klamm_protocol::messages::add_offsets_to_txn_response::AddOffsetsToTxnResponse;
+use klamm_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTransaction;
+use klamm_protocol::messages::add_partitions_to_txn_response::AddPartitionsToTxnResult;
+use klamm_protocol::messages::describe_transactions_response::TransactionState;
+use klamm_protocol::messages::end_txn_request::EndTxnRequest;
+use klamm_protocol::messages::end_txn_response::EndTxnResponse;
+use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;
+use klamm_protocol::messages::init_producer_id_response::InitProducerIdResponse;
+use klamm_protocol::messages::list_transactions_request::ListTransactionsRequest;
+use klamm_protocol::messages::list_transactions_response::ListTransactionsResponse;
+use klamm_protocol::{ErrorCode, Str};
+use klamm_types::{ProducerEpoch, ProducerId};
 
 use super::records::TransactionRecord;
+use crate::exchange::{Client, Token};
+use crate::step::Now;
 
 /// A partition by its topic's name.
 pub type Partition = (Str, i32);

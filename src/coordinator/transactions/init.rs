@@ -2,15 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;
+use klamm_protocol::messages::init_producer_id_response::InitProducerIdResponse;
+use klamm_protocol::{ErrorCode, Str};
 use tracing::info;
-
-use crate::exchange::Client;
-use crate::protocol::messages::init_producer_id_request::InitProducerIdRequest;
-use crate::protocol::messages::init_producer_id_response::InitProducerIdResponse;
-use crate::protocol::{ErrorCode, Str};
 
 use super::state::{NoProducerId, State, Step};
 use super::transaction::{NO_ID, Status, Transaction};
+use crate::exchange::Client;
 
 /// How a producer's id and epoch go on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -2,14 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use regex::{Regex, RegexBuilder};
-
-use crate::protocol::messages::describe_transactions_response::{TopicData, TransactionState};
-use crate::protocol::messages::list_transactions_request::ListTransactionsRequest;
-use crate::protocol::messages::list_transactions_response::{
+use klamm_protocol::messages::describe_transactions_response::{TopicData, TransactionState};
+use klamm_protocol::messages::list_transactions_request::ListTransactionsRequest;
+use klamm_protocol::messages::list_transactions_response::{
     ListTransactionsResponse, TransactionState as ListedTransaction,
 };
-use crate::protocol::{ErrorCode, Str};
+use klamm_protocol::{ErrorCode, Str};
+use regex::{Regex, RegexBuilder};
 
 use super::state::{State, Step};
 use super::transaction::Status;

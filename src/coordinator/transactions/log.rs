@@ -1,14 +1,13 @@
 //! What the records of `__transaction_state` mean to a shard, and the batches that they are written in.
 
 use bytes::Bytes;
+use klamm_record::{Compression, ProducerState};
+use klamm_types::Offset;
 use tracing::warn;
-
-use crate::log::{LogError, build_batches, read_batches};
-use crate::record::{Compression, ProducerState};
-use crate::types::Offset;
 
 use super::records::TransactionRecord;
 use super::shard::Shard;
+use crate::log::{LogError, build_batches, read_batches};
 
 /// Records as batches, each of at most `batch_bytes_max`, or of the one record that is larger. They are never
 /// compressed.

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::protocol::Str;
-use crate::types::{ProducerEpoch, ProducerId};
+use klamm_protocol::Str;
+use klamm_types::{ProducerEpoch, ProducerId};
 
 use super::exchange::{Marked, Marker, MarkerId, MarkerResult, Partition};
 use super::state::{Marking, State, Step};

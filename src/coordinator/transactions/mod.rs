@@ -45,10 +45,10 @@ mod transaction;
 #[cfg(test)]
 mod tests;
 
-pub use crate::config::TransactionSettings;
 pub use exchange::{
     Answer, Asked, Effects, Marked, Marker, MarkerId, MarkerResult, Partition, Request, Surroundings,
 };
+pub use klamm_config::TransactionSettings;
 pub use log::{batches_of, replay};
 pub use partitions::{join_results, split_request};
 pub use records::{RecordError, TransactionRecord};

@@ -3,16 +3,16 @@
 
 use std::collections::BTreeSet;
 
-use crate::protocol::messages::add_offsets_to_txn_request::AddOffsetsToTxnRequest;
-use crate::protocol::messages::add_offsets_to_txn_response::AddOffsetsToTxnResponse;
-use crate::protocol::messages::add_partitions_to_txn_request::{
+use klamm_protocol::messages::add_offsets_to_txn_request::AddOffsetsToTxnRequest;
+use klamm_protocol::messages::add_offsets_to_txn_response::AddOffsetsToTxnResponse;
+use klamm_protocol::messages::add_partitions_to_txn_request::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnTransaction,
 };
-use crate::protocol::messages::add_partitions_to_txn_response::{
+use klamm_protocol::messages::add_partitions_to_txn_response::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnResponse, AddPartitionsToTxnResult,
     AddPartitionsToTxnTopicResult,
 };
-use crate::protocol::{ErrorCode, Str};
+use klamm_protocol::{ErrorCode, Str};
 
 use super::exchange::Partition;
 use super::state::{State, Step};

@@ -2,11 +2,10 @@
 //! is forgotten. Keys and values start with their version, two bytes, and are Kafka's to the letter.
 
 use bytes::{BufMut, Bytes, BytesMut};
+use klamm_protocol::messages::transaction_log_key::TransactionLogKey;
+use klamm_protocol::messages::transaction_log_value::TransactionLogValue;
+use klamm_protocol::{DecodeError, Decoder, EncodeError, Encoder, Message, Str};
 use thiserror::Error;
-
-use crate::protocol::messages::transaction_log_key::TransactionLogKey;
-use crate::protocol::messages::transaction_log_value::TransactionLogValue;
-use crate::protocol::{DecodeError, Decoder, EncodeError, Encoder, Message, Str};
 
 use super::transaction::{NO_ID, Transaction};
 

@@ -1,11 +1,11 @@
 //! Answers that say no, and what error codes become for clients that do not know them.
 
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::add_offsets_to_txn_response::AddOffsetsToTxnResponse;
-use crate::protocol::messages::describe_transactions_response::TransactionState;
-use crate::protocol::messages::end_txn_response::EndTxnResponse;
-use crate::protocol::messages::init_producer_id_response::InitProducerIdResponse;
-use crate::protocol::messages::list_transactions_response::ListTransactionsResponse;
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::add_offsets_to_txn_response::AddOffsetsToTxnResponse;
+use klamm_protocol::messages::describe_transactions_response::TransactionState;
+use klamm_protocol::messages::end_txn_response::EndTxnResponse;
+use klamm_protocol::messages::init_producer_id_response::InitProducerIdResponse;
+use klamm_protocol::messages::list_transactions_response::ListTransactionsResponse;
 
 use super::exchange::{Answer, Request};
 use super::partitions::result_of;

@@ -1,13 +1,12 @@
 //! One partition of `__transaction_state`, coordinated: requests, time and the cluster's changes in; records, answers
 //! and markers out.
 
-use crate::shard::TopicChanges;
-use crate::step::Now;
-
 use super::exchange::{Answer, Asked, Effects, Marked, Request, Surroundings};
 use super::records::TransactionRecord;
 use super::state::{NoProducerId, State, Step};
 use super::transaction::Transaction;
+use crate::shard::TopicChanges;
+use crate::step::Now;
 
 /// While the pool of producer ids is empty, transactions that took too long are looked at this often.
 const NO_IDS_PAUSE_MS: i64 = 1_000;

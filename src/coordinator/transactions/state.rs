@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use crate::protocol::Str;
+use klamm_protocol::Str;
 
 use super::exchange::{Effects, MarkerId, Partition, Surroundings};
 use super::records::TransactionRecord;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::protocol::messages::transaction_log_value::{PartitionsSchema, TransactionLogValue};
+use klamm_protocol::messages::transaction_log_value::{PartitionsSchema, TransactionLogValue};
 
 use super::exchange::Partition;
 

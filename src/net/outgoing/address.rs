@@ -4,9 +4,8 @@ use std::fmt;
 use std::path::PathBuf;
 use std::str::FromStr;
 
+use klamm_config::SecurityProtocol;
 use thiserror::Error;
-
-use crate::config::SecurityProtocol;
 
 /// The port of `HOST` without one.
 const DEFAULT_PORT: u16 = 9092;

@@ -4,10 +4,9 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_protocol::{ApiKey, DecodeError, EncodeError, ErrorCode};
+use klamm_types::print_duration;
 use thiserror::Error;
-
-use crate::protocol::{ApiKey, DecodeError, EncodeError, ErrorCode};
-use crate::types::print_duration;
 
 /// Why a call over one connection failed. Cheap to clone: one broken connection fails every call on it.
 #[derive(Debug, Clone, Error)]

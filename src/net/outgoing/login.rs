@@ -5,16 +5,17 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_protocol::messages::sasl_authenticate_request::SaslAuthenticateRequest;
+use klamm_protocol::messages::sasl_authenticate_response::SaslAuthenticateResponse;
+use klamm_protocol::messages::sasl_handshake_request::SaslHandshakeRequest;
+use klamm_protocol::messages::sasl_handshake_response::SaslHandshakeResponse;
+use klamm_protocol::{ErrorCode, Request};
+use klamm_security::client::{Exchange, Proof};
+use klamm_security::{Mechanism, Secret, jwt};
+use klamm_types::random;
+
 use super::connection::Connection;
 use super::error::ConnectionError;
-use crate::protocol::messages::sasl_authenticate_request::SaslAuthenticateRequest;
-use crate::protocol::messages::sasl_authenticate_response::SaslAuthenticateResponse;
-use crate::protocol::messages::sasl_handshake_request::SaslHandshakeRequest;
-use crate::protocol::messages::sasl_handshake_response::SaslHandshakeResponse;
-use crate::protocol::{ErrorCode, Request};
-use crate::security::client::{Exchange, Proof};
-use crate::security::{Mechanism, Secret, jwt};
-use crate::types::random;
 
 /// What the other end is shown.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -7,9 +7,6 @@
 mod address;
 mod connection;
 mod error;
-#[cfg(test)]
-#[allow(dead_code, reason = "the crates above script more than this one")]
-mod fake;
 mod frames;
 mod login;
 mod options;

@@ -4,10 +4,11 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_types::{Clock, SystemClock};
+
 use super::login::Login;
 use super::traffic::Traffic;
 use crate::tls::TlsClient;
-use crate::types::{Clock, SystemClock};
 
 /// What a connection needs to know.
 #[derive(Clone)]

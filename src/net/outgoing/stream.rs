@@ -6,12 +6,12 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use klamm_types::Boxed;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
 
 use super::address::Address;
 use crate::tls::TlsClient;
-use crate::types::Boxed;
 
 /// Makes connections to the broker of a log directory, which has no address.
 pub trait Dial: Send + Sync {

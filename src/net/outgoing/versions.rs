@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use crate::protocol::ApiKey;
-use crate::protocol::messages::api_versions_response::ApiVersionsResponse;
+use klamm_protocol::ApiKey;
+use klamm_protocol::messages::api_versions_response::ApiVersionsResponse;
 
 use super::error::ConnectionError;
 

@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use klamm_security::certificate::Holder;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
     KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, SignatureAlgorithm, date_time_ymd,
@@ -9,7 +10,6 @@ use rcgen::{
 
 use super::TlsError;
 use super::pem;
-use crate::security::certificate::Holder;
 
 /// A broker signs once for each connection: with a key on P-384 that takes a millisecond, with this one a fortieth of it.
 static KEYS: &SignatureAlgorithm = &PKCS_ECDSA_P256_SHA256;

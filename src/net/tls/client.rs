@@ -4,6 +4,7 @@ use std::io::{self, BufRead as _, Read, Write};
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use klamm_config::{ServerCheck, TlsSettings};
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
 use tokio::net::TcpStream;
@@ -14,7 +15,6 @@ use super::stores::{self, Identity};
 use super::stream::{Failure, TlsStream};
 use super::trust::{ServerTrust, Trust};
 use super::{ReadFile, TlsError, provider, versions};
-use crate::config::{ServerCheck, TlsSettings};
 
 /// Connects, checks whom it has reached, and shows a certificate where it has one and is asked.
 #[derive(Debug)]

@@ -21,21 +21,19 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+pub use authority::Authority;
+pub use client::{BlockingTlsStream, TlsClient};
+pub use explained::HandshakeError;
+use klamm_config::{TlsSettings, TlsVersion};
+use klamm_security::mapping::InvalidRules;
 use rustls::SupportedProtocolVersion;
 use rustls::crypto::ring::kx_group;
 use rustls::crypto::{CryptoProvider, SupportedKxGroup};
 use rustls::version::{TLS12, TLS13};
-use thiserror::Error;
-use tracing::warn;
-
-pub use authority::Authority;
-pub use client::{BlockingTlsStream, TlsClient};
-pub use explained::HandshakeError;
 pub use server::TlsServer;
 pub use stream::TlsStream;
-
-use crate::config::{TlsSettings, TlsVersion};
-use crate::security::mapping::InvalidRules;
+use thiserror::Error;
+use tracing::warn;
 
 /// How the files that settings name are read.
 pub type ReadFile<'a> = dyn Fn(&Path) -> io::Result<Vec<u8>> + 'a;

@@ -3,6 +3,10 @@
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use klamm_config::{ClientAuth, ListenerTls};
+use klamm_security::Principal;
+use klamm_security::certificate::Holder;
+use klamm_security::mapping::MappingRules;
 use rustls::{InconsistentKeys, ServerConfig, ServerConnection};
 use tokio::net::TcpStream;
 
@@ -11,10 +15,6 @@ use super::stores::{self, Identity};
 use super::stream::{Failure, TlsStream};
 use super::trust::{ClientTrust, Trust, holder};
 use super::{ReadFile, TlsError, provider, versions};
-use crate::config::{ClientAuth, ListenerTls};
-use crate::security::Principal;
-use crate::security::certificate::Holder;
-use crate::security::mapping::MappingRules;
 
 /// Greets clients: shows a certificate, and asks for theirs where the listener does.
 #[derive(Debug)]

@@ -1,13 +1,13 @@
 //! Keystores and truststores: PEM and PKCS12, told apart by what is in them.
 
+use klamm_config::{KeyStore, Password, Source, TrustStore};
+use klamm_security::certificate::Holder;
 use p12_keystore::{KeyStore as Pkcs12, Pkcs12Archive, Pkcs12ImportPolicy};
 use pkcs8::EncryptedPrivateKeyInfoRef;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 
 use super::pem::{self, Section};
 use super::{ReadFile, TlsError};
-use crate::config::{KeyStore, Password, Source, TrustStore};
-use crate::security::certificate::Holder;
 
 /// How a keystore of Java's own format begins.
 const JKS: &[u8] = b"\xfe\xed\xfe\xed";

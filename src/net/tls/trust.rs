@@ -4,6 +4,8 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
+use klamm_config::{ClientAuth, ServerCheck};
+use klamm_security::certificate::Holder;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::{
@@ -17,8 +19,6 @@ use rustls::{
 };
 
 use super::TlsError;
-use crate::config::{ClientAuth, ServerCheck};
-use crate::security::certificate::Holder;
 
 /// What a truststore has.
 #[derive(Debug)]

@@ -5,12 +5,12 @@
 //! nothing, so no loop runs on. Never panics.
 
 use bytes::Bytes;
+use klamm_types::Uuid;
 use thiserror::Error;
 
 use super::Records;
 use super::tags::{Tags, UnknownTags};
 use crate::text::Str;
-use crate::types::Uuid;
 
 /// What is wrong with the bytes.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]

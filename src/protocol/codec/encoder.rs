@@ -4,13 +4,13 @@
 //! pieces of their own.
 
 use bytes::Bytes;
+use klamm_types::Uuid;
 use thiserror::Error;
 
 use super::Records;
 use super::decoder::STRING_LENGTH_MAX;
 use super::tags::UnknownTags;
 use crate::text::Str;
-use crate::types::Uuid;
 
 /// Why a message cannot be written in a version.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]

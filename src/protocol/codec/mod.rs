@@ -11,12 +11,11 @@ mod tags;
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
-use thiserror::Error;
-
 pub use decoder::{DecodeFault, Decoder};
 pub(crate) use encoder::put_unsigned_varint;
 pub use encoder::{EncodeFault, EncodedPiece, Encoder};
 pub use tags::{Tags, UnknownTags};
+use thiserror::Error;
 
 use super::apis::ApiKey;
 use super::schema::{self, Schema};
@@ -211,6 +210,8 @@ pub fn decode_whole<M: Message>(decoder: &mut Decoder, version: i16) -> Result<M
 
 #[cfg(test)]
 mod tests {
+    use klamm_types::Uuid;
+
     use super::*;
     use crate::messages::alter_partition_request::AlterPartitionRequest;
     use crate::messages::api_versions_request::ApiVersionsRequest;
@@ -221,7 +222,6 @@ mod tests {
     use crate::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
     use crate::messages::partition_change_record::PartitionChangeRecord;
     use crate::messages::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
-    use crate::types::Uuid;
 
     fn produce(records: Records) -> ProduceRequest {
         let partition = PartitionProduceData { index: 3, records: Some(records), ..Default::default() };

@@ -13,12 +13,12 @@ mod prelude {
     pub(super) use std::ops::RangeInclusive;
 
     pub(super) use bytes::Bytes;
+    pub(super) use klamm_types::Uuid;
 
     pub(super) use crate::apis::ApiKey;
     pub(super) use crate::codec::{Decoder, Encoder, Message, Records, Request, UnknownTags};
     pub(super) use crate::schema::{Field, Kind, Schema, Type};
     pub(super) use crate::text::Str;
-    pub(super) use crate::types::Uuid;
 }
 
 /// What does something with the type of each message.

@@ -12,13 +12,12 @@ mod window;
 mod zstandard;
 
 use bytes::Bytes;
-use thiserror::Error;
-
-use super::error::BatchError;
-
 pub use compressor::{Compressor, compress};
 pub(super) use lz4::mended as mended_lz4;
+use thiserror::Error;
 pub(super) use window::Window;
+
+use super::error::BatchError;
 
 /// How the records of a batch are compressed; the id stands in the low three attribute bits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]

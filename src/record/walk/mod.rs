@@ -6,7 +6,7 @@
 
 use std::fmt;
 
-use crate::types::{Offset, plural};
+use klamm_types::{Offset, plural};
 
 use super::batch::BatchRef;
 use super::compression::{Codec, Compression, InflateLimits, Scratch, Window};

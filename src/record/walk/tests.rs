@@ -1,5 +1,6 @@
 //! What Kafka answers to good and bad Produce batches, each case named after its row where it has one.
 
+use klamm_types::{LeaderEpoch, ProducerEpoch, ProducerId};
 use proptest::prelude::*;
 
 use super::super::header::{ATTRIBUTES_AT, BATCH_HEADER_SIZE, MAX_TIMESTAMP_AT, seal};
@@ -7,7 +8,6 @@ use super::super::reader::HeaderRef;
 use super::super::rewrite::{rewrite, stamp};
 use super::super::{BatchBuilder, ProducerState, batches};
 use super::*;
-use crate::types::{LeaderEpoch, ProducerEpoch, ProducerId};
 
 const NOW_MS: i64 = 1_700_000_000_000;
 

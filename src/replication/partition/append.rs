@@ -2,10 +2,11 @@
 
 use std::borrow::Cow;
 
+use klamm_storage::Appended;
+use klamm_types::LeaderEpoch;
+
 use super::{Accepted, Acks, Durability, Partition, PartitionError};
 use crate::role::{Held, Locked, Role};
-use crate::storage::Appended;
-use crate::types::LeaderEpoch;
 use crate::writer::Writer;
 
 /// A leader's consent to an append.

@@ -13,6 +13,11 @@ use std::sync::atomic::{AtomicI32, AtomicU8, Ordering};
 use std::sync::{Arc, Weak};
 
 use arc_swap::ArcSwap;
+use klamm_config::{MessageTimestampType, TopicConfig};
+use klamm_metadata::PartitionRegistration;
+use klamm_record::{TimestampType, WalkRules};
+use klamm_storage::{AppendError, Log, LogOptions, ReadError, Region, StorageError};
+use klamm_types::{BrokerId, LeaderEpoch, Offset, ProducerId, TopicPartition, Uuid};
 use parking_lot::Mutex;
 use thiserror::Error;
 
@@ -23,11 +28,6 @@ use super::settings::compression_of;
 use super::surroundings::Surroundings;
 use super::traffic::Traffic;
 use super::waiters::{Waiter, Waiters};
-use crate::config::{MessageTimestampType, TopicConfig};
-use crate::metadata::PartitionRegistration;
-use crate::record::{TimestampType, WalkRules};
-use crate::storage::{AppendError, Log, LogOptions, ReadError, Region, StorageError};
-use crate::types::{BrokerId, LeaderEpoch, Offset, ProducerId, TopicPartition, Uuid};
 
 /// Why a partition did not do what it was asked.
 #[derive(Debug, Error)]

@@ -1,12 +1,13 @@
 //! Reading a partition: offsets and records of one moment. A reader that has to wait for the disk holds neither the
 //! partition's lock nor a thread of the runtime meanwhile.
 
+use klamm_net::backlog::wait_for_disk;
+use klamm_storage::{Log, ReadStart};
+use klamm_types::{LeaderEpoch, Offset};
+
 use super::{Isolation, Partition, PartitionError, ReadOutcome, ReadSpec};
 use crate::divergence::{Relation, relation};
-use crate::net::backlog::wait_for_disk;
 use crate::role::{Locked, Role};
-use crate::storage::{Log, ReadStart};
-use crate::types::{LeaderEpoch, Offset};
 
 impl Partition {
     /// Reads what a consumer may see. Followers serve it too, unless `spec` says otherwise.

@@ -10,10 +10,9 @@ mod validator;
 use std::borrow::Cow;
 
 use serde_json::Value;
+pub use validator::Validator;
 
 use crate::Invalid;
-
-pub use validator::Validator;
 
 /// A schema, with those that it refers to.
 #[derive(Debug, Clone)]

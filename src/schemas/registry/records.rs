@@ -14,13 +14,13 @@ use std::borrow::Cow;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use klamm_types::Uuid;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{Reference, Stored};
 use crate::Kind;
 use crate::prefix::guid_of_text;
-use crate::types::Uuid;
 
 /// A record's key.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]

@@ -1,5 +1,6 @@
 //! New schemas, and whether a schema is known already.
 
+use klamm_types::Uuid;
 use serde_json::{Map, Value, json};
 
 use super::requests::{Decision, Request};
@@ -9,7 +10,6 @@ use super::{Key, Record, Refusal, Subject};
 use crate::Kind;
 use crate::parsed::Parsed;
 use crate::prefix::guid_text;
-use crate::types::Uuid;
 
 /// A schema as a client sends it.
 pub(super) struct Asked {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
 
+use klamm_types::Uuid;
 use md5::{Digest as _, Md5};
 use serde_json::{Map, Value, json};
 
@@ -12,7 +13,6 @@ use super::settings::{Mode, Settings};
 use super::{Refusal, Subject};
 use crate::parsed::{Parsed, Referenced};
 use crate::prefix::SchemaId;
-use crate::types::Uuid;
 use crate::{Invalid, Kind, REFERENCES_MAX};
 
 /// A chain of references may be so long.

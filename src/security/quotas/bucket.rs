@@ -1,7 +1,7 @@
 //! A bucket of tokens (KIP-599): it fills at the rate of the quota, and whoever finds it empty has to wait. Unlike a
 //! rate over samples it forgets a burst as soon as it is paid for.
 
-use crate::types::RateWindow;
+use klamm_types::RateWindow;
 
 /// How a bucket fills.
 #[derive(Clone, Copy, PartialEq, Debug)]

@@ -1,10 +1,9 @@
 //! All entries of a cluster, arranged so that those for one resource are found without a look at the others. An index is
 //! made once and never changes.
 
+use core::net::IpAddr;
 use std::collections::HashMap;
 use std::sync::Arc;
-
-use core::net::IpAddr;
 
 use super::acl::{ANY, ANYBODY, Acl, Operation, PatternType, Permission, ResourceType};
 use super::hosts::Hosts;

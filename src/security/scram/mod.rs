@@ -13,13 +13,12 @@ mod credential;
 mod message;
 mod server;
 
-pub use client::Client;
-pub use credential::{Credential, salted_password};
-pub use server::{ClientFirst, Server};
-
 use std::ops::RangeInclusive;
 
+pub use client::Client;
+pub use credential::{Credential, salted_password};
 use ring::{digest, hmac, pbkdf2};
+pub use server::{ClientFirst, Server};
 
 /// How often a password may be hashed: fewer protect it too little, more cost whoever proves it too much. Kafka's numbers.
 pub const ITERATIONS: RangeInclusive<u32> = 4_096..=16_384;

@@ -4,14 +4,14 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use klamm_coordinator::{Answer, Client, Request, TransactionalCommit};
+use klamm_protocol::ErrorCode;
+use klamm_replication::{Accepted, Partition, Writer};
+use klamm_storage::VerificationGuard;
+use klamm_types::ProducerId;
 
 use super::{Asked, Asking, Groups};
-use crate::coordinator::{Answer, Client, Request, TransactionalCommit};
 use crate::node::Node;
-use crate::protocol::ErrorCode;
-use crate::replication::{Accepted, Partition, Writer};
-use crate::storage::VerificationGuard;
-use crate::types::ProducerId;
 
 /// The end of a transaction, as the logs take it.
 pub struct EndOfTransaction {

@@ -3,20 +3,20 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use klamm_config::BrokerConfig;
+use klamm_coordinator::{Answer, LogError, Request, StateErrand, StateReport, Surroundings, replay};
+use klamm_metadata::rights::named;
+use klamm_record::{Codec, Compression};
+use klamm_types::{Offset, random, task};
 
 use super::shard::{Around, Asked, Effects, Shard, Step};
 use super::{Coordinators, Slot, share_errands};
-use crate::config::BrokerConfig;
-use crate::coordinator::{self, Answer, LogError, Request, StateErrand, StateReport, Surroundings, replay};
-use crate::metadata::rights::named;
 use crate::node::Node;
-use crate::record::{Codec, Compression};
-use crate::types::{Offset, random, task};
 
 /// The coordinators of groups.
-pub type Groups = Coordinators<coordinator::Shard>;
+pub type Groups = Coordinators<klamm_coordinator::Shard>;
 
-impl Shard for coordinator::Shard {
+impl Shard for klamm_coordinator::Shard {
     const TOPIC: &'static str = "__consumer_offsets";
     const WHAT: &'static str = "groups";
     type Named = named::Group;
@@ -44,7 +44,7 @@ impl Shard for coordinator::Shard {
         let effects = match step {
             Step::Loaded => self.loaded(surroundings),
             Step::Handle(Asked { token, client, version, request }) => {
-                self.handle(surroundings, coordinator::Asked { token, client, version, request })
+                self.handle(surroundings, klamm_coordinator::Asked { token, client, version, request })
             }
             Step::Tick => self.tick(surroundings).unwrap_or_default(),
             Step::Expire => self.expire(surroundings),

@@ -4,6 +4,11 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_coordinator::LogError;
+use klamm_protocol::ErrorCode;
+use klamm_replication::{Partition, PartitionError};
+use klamm_storage::{ReadError, StorageError};
+use klamm_types::{LeaderEpoch, Offset, task};
 use parking_lot::Mutex;
 use thiserror::Error;
 use tokio::task::spawn_blocking;
@@ -11,12 +16,7 @@ use tracing::{error, info};
 
 use super::shard::Shard;
 use super::slot::Slot;
-use crate::coordinator::LogError;
 use crate::node::Node;
-use crate::protocol::ErrorCode;
-use crate::replication::{Partition, PartitionError};
-use crate::storage::{ReadError, StorageError};
-use crate::types::{LeaderEpoch, Offset, task};
 
 /// How many partitions are read at a time, as in Kafka.
 const AT_A_TIME: usize = 2;

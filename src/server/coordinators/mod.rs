@@ -25,26 +25,26 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use parking_lot::{Mutex, RwLock};
-use tokio::sync::Notify;
-use tracing::info;
-
-use super::node::Node;
-use crate::coordinator::{Client, Now, Token, TopicChanges, group_partition};
-use crate::metadata::rights::{Allowed, Denied};
-use crate::metadata::{BrokerRegistration, Image};
-use crate::protocol::ErrorCode;
-use crate::types::{LeaderEpoch, duration_of_ms};
 pub use group_transactions::EndOfTransaction;
 pub use groups::Groups;
+use klamm_coordinator::{Client, Now, Token, TopicChanges, group_partition};
+use klamm_metadata::rights::{Allowed, Denied};
+use klamm_metadata::{BrokerRegistration, Image};
+use klamm_protocol::ErrorCode;
+use klamm_types::{LeaderEpoch, duration_of_ms};
+use parking_lot::{Mutex, RwLock};
 pub use shard::{Asked, Shard};
 pub use share_states::ShareStates;
 pub use slot::{Slot, code_of as code_for_clients};
+use tokio::sync::Notify;
 pub use topics::{make_topic, setting};
+use tracing::info;
 pub use transactions::Transactions;
 
+use super::node::Node;
+
 /// The topic of groups and their offsets.
-pub const OFFSETS_TOPIC: &str = <crate::coordinator::Shard as Shard>::TOPIC;
+pub const OFFSETS_TOPIC: &str = <klamm_coordinator::Shard as Shard>::TOPIC;
 /// How long nothing waits for longer.
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
 

@@ -4,13 +4,13 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use klamm_config::BrokerConfig;
+use klamm_coordinator::{Client, LogError, Now, Token, TopicChanges};
+use klamm_metadata::Image;
+use klamm_types::{LeaderEpoch, Offset};
 
 use super::{Coordinators, Slot};
-use crate::config::BrokerConfig;
-use crate::coordinator::{Client, LogError, Now, Token, TopicChanges};
-use crate::metadata::Image;
 use crate::node::Node;
-use crate::types::{LeaderEpoch, Offset};
 
 /// One partition of a coordinator's topic, as a pure state machine: steps in, batches for its log and answers out.
 pub trait Shard: Default + Send + Sized + 'static {

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_coordinator::share::ShareKey;
+use klamm_coordinator::{Shard, StateChange, StateErrand};
+use klamm_protocol::ErrorCode;
 use tokio::task::JoinSet;
 
 use super::Slot;
-use crate::coordinator::share::ShareKey;
-use crate::coordinator::{Shard, StateChange, StateErrand};
 use crate::node::Node;
-use crate::protocol::ErrorCode;
 use crate::share::persister;
 
 /// Asks for all changes at once, and reports when all are answered or the errand's time is over.

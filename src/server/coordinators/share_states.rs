@@ -3,18 +3,18 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use klamm_config::BrokerConfig;
+use klamm_coordinator::share::state::{self, Answer, Request, Surroundings, batches_of, replay};
+use klamm_coordinator::{Client, LogError};
+use klamm_metadata::rights::{Allowed, named};
+use klamm_replication::PartitionError;
+use klamm_types::Offset;
 use tokio::task::spawn_blocking;
 
 use super::groups::codec_of;
 use super::shard::{Around, Asked, Effects, Shard, Step};
 use super::{Asking, Coordinators, Slot};
-use crate::config::BrokerConfig;
-use crate::coordinator::share::state::{self, Answer, Request, Surroundings, batches_of, replay};
-use crate::coordinator::{Client, LogError};
-use crate::metadata::rights::{Allowed, named};
 use crate::node::Node;
-use crate::replication::PartitionError;
-use crate::types::Offset;
 
 /// The share coordinators.
 pub type ShareStates = Coordinators<state::Shard>;

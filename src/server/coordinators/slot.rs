@@ -5,6 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
 use bytes::Bytes;
+use klamm_coordinator::{LogError, Token, TopicChanges};
+use klamm_protocol::ErrorCode;
+use klamm_replication::{Accepted, Acks, Durability, Partition, PartitionError, Writer};
+use klamm_types::{LeaderEpoch, Offset, duration_of_ms, task};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tracing::error;
@@ -13,12 +17,8 @@ use super::backoff::{Backoff, Trigger};
 use super::shard::{Around, Asked, Effects, Shard, Step};
 use super::{Asking, Coordinators, Outcome, load, now_of};
 use crate::acknowledgement::until_durable;
-use crate::coordinator::{LogError, Token, TopicChanges};
 use crate::error_map;
 use crate::node::Node;
-use crate::protocol::ErrorCode;
-use crate::replication::{Accepted, Acks, Durability, Partition, PartitionError, Writer};
-use crate::types::{LeaderEpoch, Offset, duration_of_ms, task};
 
 /// No deadline.
 const NEVER_MS: i64 = i64::MAX;

@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
+use klamm_config::BrokerConfig;
+use klamm_protocol::messages::create_topics_request::{
+    CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
+};
+use klamm_protocol::{ErrorCode, Str};
 use tracing::{info, warn};
 
 use super::Shard;
-use crate::config::BrokerConfig;
 use crate::node::Node;
-use crate::protocol::messages::create_topics_request::{
-    CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
-};
-use crate::protocol::{ErrorCode, Str};
 
 /// Replicas where nothing says otherwise and there are as many brokers.
 const REPLICAS: usize = 3;
@@ -23,7 +23,7 @@ pub trait StateTopic: Shard {
     fn topic(config: &BrokerConfig, replicas: i16) -> CreatableTopic;
 }
 
-impl StateTopic for crate::coordinator::Shard {
+impl StateTopic for klamm_coordinator::Shard {
     fn topic(config: &BrokerConfig, replicas: i16) -> CreatableTopic {
         CreatableTopic {
             num_partitions: config.groups.offsets_topic_partitions,
@@ -38,7 +38,7 @@ impl StateTopic for crate::coordinator::Shard {
     }
 }
 
-impl StateTopic for crate::coordinator::transactions::Shard {
+impl StateTopic for klamm_coordinator::transactions::Shard {
     fn topic(config: &BrokerConfig, replicas: i16) -> CreatableTopic {
         let settings = &config.transactions;
         let replicas = settings.topic_replication_factor.unwrap_or(replicas);
@@ -58,7 +58,7 @@ impl StateTopic for crate::coordinator::transactions::Shard {
     }
 }
 
-impl StateTopic for crate::coordinator::share::state::Shard {
+impl StateTopic for klamm_coordinator::share::state::Shard {
     fn topic(config: &BrokerConfig, replicas: i16) -> CreatableTopic {
         let settings = &config.groups.share.coordinator;
         let replicas = settings.topic_replication_factor.unwrap_or(replicas);

@@ -3,18 +3,18 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use klamm_config::BrokerConfig;
+use klamm_coordinator::LogError;
+use klamm_coordinator::transactions::{
+    self, Answer, Marked, Marker, Request, Surroundings, batches_of, replay,
+};
+use klamm_metadata::rights::named;
+use klamm_protocol::ErrorCode;
+use klamm_types::{Offset, task};
 
 use super::shard::{Around, Asked, Effects, Shard, Step};
 use super::{Coordinators, Slot};
-use crate::config::BrokerConfig;
-use crate::coordinator::LogError;
-use crate::coordinator::transactions::{
-    self, Answer, Marked, Marker, Request, Surroundings, batches_of, replay,
-};
-use crate::metadata::rights::named;
 use crate::node::Node;
-use crate::protocol::ErrorCode;
-use crate::types::{Offset, task};
 
 /// The coordinators of transactions.
 pub type Transactions = Coordinators<transactions::Shard>;

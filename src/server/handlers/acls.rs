@@ -3,15 +3,16 @@
 
 use std::collections::BTreeMap;
 
-use super::decided::AsksController;
-use crate::call::{Call, text};
-use crate::net::Reply;
-use crate::protocol::messages::describe_acls_request::DescribeAclsRequest;
-use crate::protocol::messages::describe_acls_response::{
+use klamm_net::Reply;
+use klamm_protocol::messages::describe_acls_request::DescribeAclsRequest;
+use klamm_protocol::messages::describe_acls_response::{
     AclDescription, DescribeAclsResource, DescribeAclsResponse,
 };
-use crate::protocol::{DecodeError, ErrorCode, Str};
-use crate::security::rights::{Acl, AclFilter};
+use klamm_protocol::{DecodeError, ErrorCode, Str};
+use klamm_security::rights::{Acl, AclFilter};
+
+use super::decided::AsksController;
+use crate::call::{Call, text};
 
 /// Answers from the image.
 ///

@@ -1,17 +1,18 @@
 //! ApiVersions (18), versions 0 to 5: what this broker serves. Always answered, whatever the version.
 
-use crate::call::{Call, code};
-use crate::controller::{Controller, supported_features};
-use crate::dispatch;
-use crate::handlers::telemetry;
-use crate::metadata::{Image, VersionRange};
-use crate::net::{Answer, Reply};
-use crate::node::Node;
-use crate::protocol::messages::api_versions_request::ApiVersionsRequest;
-use crate::protocol::messages::api_versions_response::{
+use klamm_controller::{Controller, supported_features};
+use klamm_metadata::{Image, VersionRange};
+use klamm_net::{Answer, Reply};
+use klamm_protocol::messages::api_versions_request::ApiVersionsRequest;
+use klamm_protocol::messages::api_versions_response::{
     ApiVersion, ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey,
 };
-use crate::protocol::{Api, ApiKey, DecodeError, ErrorCode, Str};
+use klamm_protocol::{Api, ApiKey, DecodeError, ErrorCode, Str};
+
+use crate::call::{Call, code};
+use crate::dispatch;
+use crate::handlers::telemetry;
+use crate::node::Node;
 use crate::session::Session;
 
 /// From this version on a client says what it is.

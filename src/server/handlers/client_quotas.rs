@@ -3,16 +3,17 @@
 
 use std::collections::BTreeSet;
 
-use crate::call::{Call, text};
-use crate::error_map::Failure;
-use crate::metadata::{Image, QuotaEntity};
-use crate::net::Reply;
-use crate::node::Node;
-use crate::protocol::messages::describe_client_quotas_request::{ComponentData, DescribeClientQuotasRequest};
-use crate::protocol::messages::describe_client_quotas_response::{
+use klamm_metadata::{Image, QuotaEntity};
+use klamm_net::Reply;
+use klamm_protocol::messages::describe_client_quotas_request::{ComponentData, DescribeClientQuotasRequest};
+use klamm_protocol::messages::describe_client_quotas_response::{
     DescribeClientQuotasResponse, EntityData, EntryData, ValueData,
 };
-use crate::protocol::{DecodeError, ErrorCode};
+use klamm_protocol::{DecodeError, ErrorCode};
+
+use crate::call::{Call, text};
+use crate::error_map::Failure;
+use crate::node::Node;
 
 /// What a part of an entity must be.
 enum Name<'a> {

@@ -1,15 +1,16 @@
 //! DescribeCluster (60), versions 0 to 2: the cluster's id, its brokers, its controller.
 
+use klamm_metadata::Rights;
+use klamm_net::Reply;
+use klamm_protocol::messages::describe_cluster_request::DescribeClusterRequest;
+use klamm_protocol::messages::describe_cluster_response::{DescribeClusterBroker, DescribeClusterResponse};
+use klamm_protocol::{DecodeError, ErrorCode, Str};
+use klamm_security::rights::acl::CLUSTER_NAME;
+use klamm_security::rights::{Operation, ResourceType};
+
 use super::metadata::controller_id;
 use crate::call::{Call, text};
-use crate::metadata::Rights;
-use crate::net::Reply;
 use crate::node::Node;
-use crate::protocol::messages::describe_cluster_request::DescribeClusterRequest;
-use crate::protocol::messages::describe_cluster_response::{DescribeClusterBroker, DescribeClusterResponse};
-use crate::protocol::{DecodeError, ErrorCode, Str};
-use crate::security::rights::acl::CLUSTER_NAME;
-use crate::security::rights::{Operation, ResourceType};
 
 /// What a listener's DescribeCluster is about.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

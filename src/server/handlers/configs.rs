@@ -3,30 +3,29 @@
 
 use std::sync::Arc;
 
-use super::decided;
-use crate::call::{Call, text};
-use crate::config::{BrokerConfig, DescribedConfig, Synonym, describe_client_metrics};
-use crate::error_map::Failure;
-use crate::metadata::{ConfigResource as Resource, ConfigResourceType, Image, Rights};
-use crate::net::Reply;
-use crate::node::Node;
-use crate::protocol::messages::alter_configs_request::AlterConfigsRequest;
-use crate::protocol::messages::alter_configs_response;
-use crate::protocol::messages::describe_configs_request::{DescribeConfigsRequest, DescribeConfigsResource};
-use crate::protocol::messages::describe_configs_response::{
+use klamm_config::{BrokerConfig, DescribedConfig, Synonym, describe_client_metrics};
+use klamm_metadata::{ConfigResource as Resource, ConfigResourceType, Image, Rights};
+use klamm_net::Reply;
+use klamm_protocol::messages::alter_configs_request::AlterConfigsRequest;
+use klamm_protocol::messages::alter_configs_response;
+use klamm_protocol::messages::describe_configs_request::{DescribeConfigsRequest, DescribeConfigsResource};
+use klamm_protocol::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsResponse, DescribeConfigsResult, DescribeConfigsSynonym,
 };
-use crate::protocol::messages::incremental_alter_configs_request::{
+use klamm_protocol::messages::incremental_alter_configs_request::{
     AlterConfigsResource, IncrementalAlterConfigsRequest,
 };
-use crate::protocol::messages::incremental_alter_configs_response;
-use crate::protocol::messages::list_config_resources_request::ListConfigResourcesRequest;
-use crate::protocol::messages::list_config_resources_response::{
-    ConfigResource, ListConfigResourcesResponse,
-};
-use crate::protocol::{DecodeError, ErrorCode, Str};
-use crate::security::rights::Operation;
-use crate::types::TopicName;
+use klamm_protocol::messages::incremental_alter_configs_response;
+use klamm_protocol::messages::list_config_resources_request::ListConfigResourcesRequest;
+use klamm_protocol::messages::list_config_resources_response::{ConfigResource, ListConfigResourcesResponse};
+use klamm_protocol::{DecodeError, ErrorCode, Str};
+use klamm_security::rights::Operation;
+use klamm_types::TopicName;
+
+use super::decided;
+use crate::call::{Call, text};
+use crate::error_map::Failure;
+use crate::node::Node;
 
 /// The operation that gives a key a value.
 const SET: i8 = 0;

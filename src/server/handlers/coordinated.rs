@@ -1,10 +1,11 @@
 //! What all requests to a coordinator share: who the client is, and the answer once the coordinator has decided.
 
+use klamm_coordinator::Client;
+use klamm_net::Reply;
+use klamm_protocol::{ErrorCode, Message, Str};
+
 use crate::call::Call;
-use crate::coordinator::Client;
 use crate::coordinators::{Asking, Outcome};
-use crate::net::Reply;
-use crate::protocol::{ErrorCode, Message, Str};
 
 /// Who asks, as members are described.
 pub fn client_of(call: &Call) -> Client {

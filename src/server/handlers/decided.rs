@@ -4,32 +4,33 @@
 use std::future::Future;
 use std::sync::Arc;
 
+use klamm_controller::Controller;
+use klamm_net::Reply;
+use klamm_protocol::messages::allocate_producer_ids_request::AllocateProducerIdsRequest;
+use klamm_protocol::messages::alter_client_quotas_request::AlterClientQuotasRequest;
+use klamm_protocol::messages::alter_configs_request::AlterConfigsRequest;
+use klamm_protocol::messages::alter_partition_reassignments_request::AlterPartitionReassignmentsRequest;
+use klamm_protocol::messages::alter_partition_request::AlterPartitionRequest;
+use klamm_protocol::messages::alter_user_scram_credentials_request::AlterUserScramCredentialsRequest;
+use klamm_protocol::messages::assign_replicas_to_dirs_request::AssignReplicasToDirsRequest;
+use klamm_protocol::messages::broker_registration_request::BrokerRegistrationRequest;
+use klamm_protocol::messages::controller_registration_request::ControllerRegistrationRequest;
+use klamm_protocol::messages::create_acls_request::CreateAclsRequest;
+use klamm_protocol::messages::create_partitions_request::CreatePartitionsRequest;
+use klamm_protocol::messages::create_topics_request::CreateTopicsRequest;
+use klamm_protocol::messages::delete_acls_request::DeleteAclsRequest;
+use klamm_protocol::messages::delete_topics_request::DeleteTopicsRequest;
+use klamm_protocol::messages::expire_delegation_token_request::ExpireDelegationTokenRequest;
+use klamm_protocol::messages::incremental_alter_configs_request::IncrementalAlterConfigsRequest;
+use klamm_protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsRequest;
+use klamm_protocol::messages::renew_delegation_token_request::RenewDelegationTokenRequest;
+use klamm_protocol::messages::unregister_broker_request::UnregisterBrokerRequest;
+use klamm_protocol::messages::unregister_controller_request::UnregisterControllerRequest;
+use klamm_protocol::messages::update_features_request::UpdateFeaturesRequest;
+use klamm_protocol::{DecodeError, Request};
+use klamm_security::rights::Authorizer;
+
 use crate::call::Call;
-use crate::controller::Controller;
-use crate::net::Reply;
-use crate::protocol::messages::allocate_producer_ids_request::AllocateProducerIdsRequest;
-use crate::protocol::messages::alter_client_quotas_request::AlterClientQuotasRequest;
-use crate::protocol::messages::alter_configs_request::AlterConfigsRequest;
-use crate::protocol::messages::alter_partition_reassignments_request::AlterPartitionReassignmentsRequest;
-use crate::protocol::messages::alter_partition_request::AlterPartitionRequest;
-use crate::protocol::messages::alter_user_scram_credentials_request::AlterUserScramCredentialsRequest;
-use crate::protocol::messages::assign_replicas_to_dirs_request::AssignReplicasToDirsRequest;
-use crate::protocol::messages::broker_registration_request::BrokerRegistrationRequest;
-use crate::protocol::messages::controller_registration_request::ControllerRegistrationRequest;
-use crate::protocol::messages::create_acls_request::CreateAclsRequest;
-use crate::protocol::messages::create_partitions_request::CreatePartitionsRequest;
-use crate::protocol::messages::create_topics_request::CreateTopicsRequest;
-use crate::protocol::messages::delete_acls_request::DeleteAclsRequest;
-use crate::protocol::messages::delete_topics_request::DeleteTopicsRequest;
-use crate::protocol::messages::expire_delegation_token_request::ExpireDelegationTokenRequest;
-use crate::protocol::messages::incremental_alter_configs_request::IncrementalAlterConfigsRequest;
-use crate::protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsRequest;
-use crate::protocol::messages::renew_delegation_token_request::RenewDelegationTokenRequest;
-use crate::protocol::messages::unregister_broker_request::UnregisterBrokerRequest;
-use crate::protocol::messages::unregister_controller_request::UnregisterControllerRequest;
-use crate::protocol::messages::update_features_request::UpdateFeaturesRequest;
-use crate::protocol::{DecodeError, Request};
-use crate::security::rights::Authorizer;
 use crate::session::Session;
 
 /// What stands behind a listener and has the controller decide.

@@ -3,21 +3,21 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_metadata::rights::AllowedTopic;
+use klamm_net::Reply;
+use klamm_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsRequest};
+use klamm_protocol::messages::delete_records_response::{
+    DeleteRecordsPartitionResult, DeleteRecordsResponse, DeleteRecordsTopicResult,
+};
+use klamm_protocol::{DecodeError, ErrorCode};
+use klamm_replication::{Partition, Waiter};
+use klamm_security::rights::Operation;
+use klamm_types::{Offset, TopicName, duration_of_ms};
 use tokio::task::spawn_blocking;
 
 use crate::call::Call;
 use crate::error_map;
-use crate::metadata::rights::AllowedTopic;
-use crate::net::Reply;
 use crate::node::Node;
-use crate::protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsRequest};
-use crate::protocol::messages::delete_records_response::{
-    DeleteRecordsPartitionResult, DeleteRecordsResponse, DeleteRecordsTopicResult,
-};
-use crate::protocol::{DecodeError, ErrorCode};
-use crate::replication::{Partition, Waiter};
-use crate::security::rights::Operation;
-use crate::types::{Offset, TopicName, duration_of_ms};
 
 /// "Everything that can be read now."
 const HIGH_WATERMARK: i64 = -1;

@@ -2,19 +2,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::partition_state::{Standing, Standings};
-use crate::call::{Call, text};
-use crate::metadata::{Image, PartitionRegistration, Topic};
-use crate::net::Reply;
-use crate::node::Node;
-use crate::protocol::messages::describe_topic_partitions_request::DescribeTopicPartitionsRequest;
-use crate::protocol::messages::describe_topic_partitions_response::{
+use klamm_metadata::{Image, PartitionRegistration, Topic};
+use klamm_net::Reply;
+use klamm_protocol::messages::describe_topic_partitions_request::DescribeTopicPartitionsRequest;
+use klamm_protocol::messages::describe_topic_partitions_response::{
     Cursor, DescribeTopicPartitionsResponse, DescribeTopicPartitionsResponsePartition,
     DescribeTopicPartitionsResponseTopic,
 };
-use crate::protocol::{DecodeError, ErrorCode, Str};
-use crate::security::rights::{Operation, ResourceType};
-use crate::types::TopicName;
+use klamm_protocol::{DecodeError, ErrorCode, Str};
+use klamm_security::rights::{Operation, ResourceType};
+use klamm_types::TopicName;
+
+use super::partition_state::{Standing, Standings};
+use crate::call::{Call, text};
+use crate::node::Node;
 
 /// Answers with the topics asked for, or all, in the order of their names, from the cursor on, up to the
 /// smaller of the client's limit and `max.request.partition.size.limit`.

@@ -1,13 +1,14 @@
 //! ElectLeaders (43), versions 0 to 2: the controller elects leaders for the partitions that a client names.
 
-use super::decided::Decided;
-use crate::call::text;
-use crate::controller::Controller;
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::elect_leaders_request::ElectLeadersRequest;
-use crate::protocol::messages::elect_leaders_response::{
+use klamm_controller::Controller;
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::elect_leaders_request::ElectLeadersRequest;
+use klamm_protocol::messages::elect_leaders_response::{
     ElectLeadersResponse, PartitionResult, ReplicaElectionResult,
 };
+
+use super::decided::Decided;
+use crate::call::text;
 
 /// From this version on ElectLeaders has a code for the whole.
 const WHOLE_REFUSED_FROM: i16 = 1;

@@ -11,31 +11,31 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use klamm_metadata::Rights;
+use klamm_metadata::rights::{Allowed, AllowedTopic};
+use klamm_net::{Answer, Reply};
+use klamm_protocol::messages::fetch_request::FetchRequest;
+use klamm_protocol::messages::fetch_response::{
+    AbortedTransaction, EpochEndOffset, FetchResponse, FetchableTopicResponse, LeaderIdAndEpoch,
+    NodeEndpoint, PartitionData,
+};
+use klamm_protocol::{DecodeError, ErrorCode, Records, Str};
+use klamm_replication::fetch_session::{FetchContext, Reader};
+use klamm_replication::{
+    FetchItem, Isolation, Outcome, Partition, PartitionError, ReadOutcome, ReadSpec, ReplicaFetch, Topic,
+    TopicKey, Waiter,
+};
+use klamm_security::rights::Operation;
+use klamm_storage::Region;
+use klamm_types::{Offset, Uuid, duration_of_ms};
 
 use super::leader_hints::{LeaderHint, LeaderHints};
 use super::nearest_replica;
 use crate::call::Call;
 use crate::client_quotas::Charge;
 use crate::error_map;
-use crate::metadata::Rights;
-use crate::metadata::rights::{Allowed, AllowedTopic};
-use crate::net::{Answer, Reply};
 use crate::node::Node;
-use crate::protocol::messages::fetch_request::FetchRequest;
-use crate::protocol::messages::fetch_response::{
-    AbortedTransaction, EpochEndOffset, FetchResponse, FetchableTopicResponse, LeaderIdAndEpoch,
-    NodeEndpoint, PartitionData,
-};
-use crate::protocol::{DecodeError, ErrorCode, Records, Str};
-use crate::replication::fetch_session::{FetchContext, Reader};
-use crate::replication::{
-    FetchItem, Isolation, Outcome, Partition, PartitionError, ReadOutcome, ReadSpec, ReplicaFetch, Topic,
-    TopicKey, Waiter,
-};
-use crate::security::rights::Operation;
 use crate::session::Session;
-use crate::storage::Region;
-use crate::types::{Offset, Uuid, duration_of_ms};
 
 /// From this version on topics are named by id.
 const TOPIC_IDS_FROM: i16 = 13;

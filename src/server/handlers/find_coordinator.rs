@@ -3,19 +3,20 @@
 
 use std::sync::Arc;
 
+use klamm_coordinator::Shard as GroupShard;
+use klamm_coordinator::share::ShareKey;
+use klamm_coordinator::share::state::Shard as ShareShard;
+use klamm_coordinator::transactions::Shard as TransactionShard;
+use klamm_metadata::Rights;
+use klamm_net::Reply;
+use klamm_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
+use klamm_protocol::messages::find_coordinator_response::{Coordinator, FindCoordinatorResponse};
+use klamm_protocol::{DecodeError, ErrorCode, Str};
+use klamm_security::rights::{Operation, ResourceType};
+
 use crate::call::{Call, text};
-use crate::coordinator::Shard as GroupShard;
-use crate::coordinator::share::ShareKey;
-use crate::coordinator::share::state::Shard as ShareShard;
-use crate::coordinator::transactions::Shard as TransactionShard;
 use crate::coordinators::{Shard as _, coordinator_of, make_topic};
-use crate::metadata::Rights;
-use crate::net::Reply;
 use crate::node::Node;
-use crate::protocol::messages::find_coordinator_request::FindCoordinatorRequest;
-use crate::protocol::messages::find_coordinator_response::{Coordinator, FindCoordinatorResponse};
-use crate::protocol::{DecodeError, ErrorCode, Str};
-use crate::security::rights::{Operation, ResourceType};
 
 /// From this version on a request asks for several coordinators.
 const MANY_FROM: i16 = 4;

@@ -1,22 +1,23 @@
 //! OffsetForLeaderEpoch (23), versions 2 to 4: the end offset of a leader epoch. Clients find with it where a log
 //! was truncated (KIP-320).
 
-use crate::call::Call;
-use crate::error_map;
-use crate::metadata::Rights;
-use crate::metadata::rights::AllowedTopic;
-use crate::net::Reply;
-use crate::node::Node;
-use crate::protocol::messages::offset_for_leader_epoch_request::{
+use klamm_metadata::Rights;
+use klamm_metadata::rights::AllowedTopic;
+use klamm_net::Reply;
+use klamm_protocol::messages::offset_for_leader_epoch_request::{
     OffsetForLeaderEpochRequest, OffsetForLeaderPartition,
 };
-use crate::protocol::messages::offset_for_leader_epoch_response::{
+use klamm_protocol::messages::offset_for_leader_epoch_response::{
     EpochEndOffset, OffsetForLeaderEpochResponse, OffsetForLeaderTopicResult,
 };
-use crate::protocol::{DecodeError, ErrorCode};
-use crate::security::rights::Operation;
-use crate::storage::EpochEnd;
-use crate::types::LeaderEpoch;
+use klamm_protocol::{DecodeError, ErrorCode};
+use klamm_security::rights::Operation;
+use klamm_storage::EpochEnd;
+use klamm_types::LeaderEpoch;
+
+use crate::call::Call;
+use crate::error_map;
+use crate::node::Node;
 
 /// Answers for each partition: the largest epoch at or below the one asked for, and its end.
 pub fn handle(node: &Node, call: &Call) -> Result<Reply, DecodeError> {

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use klamm_metadata::BrokerEndpoint;
+use klamm_protocol::{ErrorCode, Str};
+use klamm_types::Uuid;
+
 use crate::call::Call;
-use crate::metadata::BrokerEndpoint;
 use crate::node::Node;
-use crate::protocol::{ErrorCode, Str};
-use crate::types::Uuid;
 
 /// A leader and its epoch; -1 each where nothing is known.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

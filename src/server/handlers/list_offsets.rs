@@ -3,20 +3,21 @@
 
 use std::collections::HashSet;
 
-use crate::call::Call;
-use crate::error_map;
-use crate::metadata::rights::AllowedTopic;
-use crate::net::Reply;
-use crate::node::Node;
-use crate::protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest};
-use crate::protocol::messages::list_offsets_response::{
+use klamm_metadata::rights::AllowedTopic;
+use klamm_net::Reply;
+use klamm_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest};
+use klamm_protocol::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsResponse, ListOffsetsTopicResponse,
 };
-use crate::protocol::{DecodeError, ErrorCode};
-use crate::replication::{Isolation, Partition, PartitionError};
-use crate::security::rights::Operation;
-use crate::storage::{Log, TimestampOffset};
-use crate::types::{LeaderEpoch, Offset};
+use klamm_protocol::{DecodeError, ErrorCode};
+use klamm_replication::{Isolation, Partition, PartitionError};
+use klamm_security::rights::Operation;
+use klamm_storage::{Log, TimestampOffset};
+use klamm_types::{LeaderEpoch, Offset};
+
+use crate::call::Call;
+use crate::error_map;
+use crate::node::Node;
 
 /// From this version on an answer names the leader epoch.
 const LEADER_EPOCH_FROM: i16 = 4;

@@ -6,26 +6,26 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
+use klamm_metadata::rights::Allowed;
+use klamm_net::Reply;
+use klamm_protocol::messages::alter_replica_log_dirs_request::AlterReplicaLogDirsRequest;
+use klamm_protocol::messages::alter_replica_log_dirs_response::{
+    AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult, AlterReplicaLogDirsResponse,
+};
+use klamm_protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
+use klamm_protocol::messages::describe_log_dirs_response::{
+    DescribeLogDirsPartition, DescribeLogDirsResponse, DescribeLogDirsResult, DescribeLogDirsTopic,
+};
+use klamm_protocol::{DecodeError, ErrorCode, Str};
+use klamm_replication::{PartitionError, Places};
+use klamm_storage::{LogDirectory, folder_name_for_future};
+use klamm_types::{TopicName, TopicPartition, Uuid};
 use tokio::task::spawn_blocking;
 use tracing::warn;
 
 use crate::call::Call;
 use crate::error_map::Failure;
-use crate::metadata::rights::Allowed;
-use crate::net::Reply;
 use crate::node::Node;
-use crate::protocol::messages::alter_replica_log_dirs_request::AlterReplicaLogDirsRequest;
-use crate::protocol::messages::alter_replica_log_dirs_response::{
-    AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult, AlterReplicaLogDirsResponse,
-};
-use crate::protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
-use crate::protocol::messages::describe_log_dirs_response::{
-    DescribeLogDirsPartition, DescribeLogDirsResponse, DescribeLogDirsResult, DescribeLogDirsTopic,
-};
-use crate::protocol::{DecodeError, ErrorCode, Str};
-use crate::replication::{PartitionError, Places};
-use crate::storage::{LogDirectory, folder_name_for_future};
-use crate::types::{TopicName, TopicPartition, Uuid};
 
 type Partitions = BTreeMap<TopicName, Vec<DescribeLogDirsPartition>>;
 

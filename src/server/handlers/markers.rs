@@ -4,17 +4,18 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::call::Call;
-use crate::end_markers::{self, Written};
-use crate::net::Reply;
-use crate::node::Node;
-use crate::protocol::messages::write_txn_markers_request::{WritableTxnMarkerTopic, WriteTxnMarkersRequest};
-use crate::protocol::messages::write_txn_markers_response::{
+use klamm_net::Reply;
+use klamm_protocol::messages::write_txn_markers_request::{WritableTxnMarkerTopic, WriteTxnMarkersRequest};
+use klamm_protocol::messages::write_txn_markers_response::{
     WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
     WriteTxnMarkersResponse,
 };
-use crate::protocol::{DecodeError, ErrorCode, Str};
-use crate::security::rights::Operation;
+use klamm_protocol::{DecodeError, ErrorCode, Str};
+use klamm_security::rights::Operation;
+
+use crate::call::Call;
+use crate::end_markers::{self, Written};
+use crate::node::Node;
 
 /// Writes markers, and answers when they are committed.
 ///

@@ -3,20 +3,21 @@
 
 use std::sync::Arc;
 
+use klamm_metadata::{Image, Rights, Topic};
+use klamm_net::Reply;
+use klamm_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
+use klamm_protocol::messages::metadata_response::{
+    MetadataResponse, MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
+};
+use klamm_protocol::{DecodeError, ErrorCode, Str};
+use klamm_security::rights::{Operation, ResourceType};
+use klamm_types::TopicName;
+
 use super::cluster::cluster_operations;
 use super::partition_state::Standings;
 use super::topics;
 use crate::call::{Call, text};
-use crate::metadata::{Image, Rights, Topic};
-use crate::net::Reply;
 use crate::node::Node;
-use crate::protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
-use crate::protocol::messages::metadata_response::{
-    MetadataResponse, MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
-};
-use crate::protocol::{DecodeError, ErrorCode, Str};
-use crate::security::rights::{Operation, ResourceType};
-use crate::types::TopicName;
 
 /// From this version on topics may be asked for by id.
 const TOPIC_IDS_FROM: i16 = 12;

@@ -2,10 +2,11 @@
 //! Kafka's RackAwareReplicaSelector. Of several, the one with the most records; of these, the one that caught up
 //! last.
 
+use klamm_protocol::Str;
+use klamm_replication::{Partition, ReadableReplica};
+use klamm_types::Offset;
+
 use crate::node::Node;
-use crate::protocol::Str;
-use crate::replication::{Partition, ReadableReplica};
-use crate::types::Offset;
 
 /// The one selector there is, by the name of Kafka's class.
 pub const RACK_AWARE: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";

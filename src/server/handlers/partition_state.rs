@@ -3,10 +3,11 @@
 
 use std::sync::Arc;
 
-use crate::metadata::{Image, PartitionRegistration, Topic};
+use klamm_metadata::{Image, PartitionRegistration, Topic};
+use klamm_protocol::ErrorCode;
+use klamm_replication::{PartitionError, Topic as LocalTopic};
+
 use crate::node::Node;
-use crate::protocol::ErrorCode;
-use crate::replication::{PartitionError, Topic as LocalTopic};
 
 /// What is said of one partition.
 #[derive(Debug, Clone, PartialEq, Eq)]

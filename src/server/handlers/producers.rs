@@ -2,21 +2,22 @@
 
 use std::sync::Arc;
 
-use crate::call::{Call, text};
-use crate::error_map;
-use crate::metadata::rights::{AllowedTopic, Denied};
-use crate::net::Reply;
-use crate::node::Node;
-use crate::protocol::messages::describe_producers_request::DescribeProducersRequest;
-use crate::protocol::messages::describe_producers_response::{
+use klamm_metadata::rights::{AllowedTopic, Denied};
+use klamm_net::Reply;
+use klamm_protocol::messages::describe_producers_request::DescribeProducersRequest;
+use klamm_protocol::messages::describe_producers_response::{
     DescribeProducersResponse, PartitionResponse, ProducerState, TopicResponse,
 };
-use crate::protocol::messages::init_producer_id_request::InitProducerIdRequest;
-use crate::protocol::messages::init_producer_id_response::InitProducerIdResponse;
-use crate::protocol::{DecodeError, ErrorCode};
-use crate::security::rights::Operation;
-use crate::storage::ActiveProducer;
-use crate::types::{ProducerId, TopicName};
+use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;
+use klamm_protocol::messages::init_producer_id_response::InitProducerIdResponse;
+use klamm_protocol::{DecodeError, ErrorCode};
+use klamm_security::rights::Operation;
+use klamm_storage::ActiveProducer;
+use klamm_types::{ProducerId, TopicName};
+
+use crate::call::{Call, text};
+use crate::error_map;
+use crate::node::Node;
 
 /// Gives an id nobody else has, to a producer without a transactional id.
 pub fn init(

@@ -2,13 +2,14 @@
 //! ILLEGAL_SASL_STATE as Kafka does, and the client gives up. If klamm closed the connection instead, the client would
 //! retry for ever. Logins are in [`crate::login`].
 
+use klamm_net::Reply;
+use klamm_protocol::messages::sasl_authenticate_request::SaslAuthenticateRequest;
+use klamm_protocol::messages::sasl_authenticate_response::SaslAuthenticateResponse;
+use klamm_protocol::messages::sasl_handshake_request::SaslHandshakeRequest;
+use klamm_protocol::messages::sasl_handshake_response::SaslHandshakeResponse;
+use klamm_protocol::{DecodeError, ErrorCode};
+
 use crate::call::{Call, code, text};
-use crate::net::Reply;
-use crate::protocol::messages::sasl_authenticate_request::SaslAuthenticateRequest;
-use crate::protocol::messages::sasl_authenticate_response::SaslAuthenticateResponse;
-use crate::protocol::messages::sasl_handshake_request::SaslHandshakeRequest;
-use crate::protocol::messages::sasl_handshake_response::SaslHandshakeResponse;
-use crate::protocol::{DecodeError, ErrorCode};
 
 /// Refuses SaslHandshake, versions 0 and 1.
 pub fn handshake(call: &Call) -> Result<Reply, DecodeError> {

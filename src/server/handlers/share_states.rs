@@ -3,15 +3,16 @@
 
 use std::sync::Arc;
 
+use klamm_coordinator::is_group_id;
+use klamm_coordinator::share::ShareKey;
+use klamm_coordinator::share::state::{Refusal, Request, StateApi};
+use klamm_net::Reply;
+use klamm_protocol::DecodeError;
+
 use super::coordinated::answer_all;
 use crate::call::Call;
-use crate::coordinator::is_group_id;
-use crate::coordinator::share::ShareKey;
-use crate::coordinator::share::state::{Refusal, Request, StateApi};
 use crate::coordinators::Asking;
-use crate::net::Reply;
 use crate::node::Node;
-use crate::protocol::DecodeError;
 
 /// Asks the coordinator of each partition that the request names.
 ///

@@ -1,13 +1,14 @@
 //! Metrics that clients push: which ones (GetTelemetrySubscriptions, 71), and the push (PushTelemetry, 72).
 
+use klamm_net::Reply;
+use klamm_protocol::messages::get_telemetry_subscriptions_request::GetTelemetrySubscriptionsRequest;
+use klamm_protocol::messages::get_telemetry_subscriptions_response::GetTelemetrySubscriptionsResponse;
+use klamm_protocol::messages::push_telemetry_request::PushTelemetryRequest;
+use klamm_protocol::messages::push_telemetry_response::PushTelemetryResponse;
+use klamm_protocol::{DecodeError, ErrorCode, Str};
+
 use crate::call::{Call, code};
-use crate::net::Reply;
 use crate::node::Node;
-use crate::protocol::messages::get_telemetry_subscriptions_request::GetTelemetrySubscriptionsRequest;
-use crate::protocol::messages::get_telemetry_subscriptions_response::GetTelemetrySubscriptionsResponse;
-use crate::protocol::messages::push_telemetry_request::PushTelemetryRequest;
-use crate::protocol::messages::push_telemetry_response::PushTelemetryResponse;
-use crate::protocol::{DecodeError, ErrorCode, Str};
 use crate::session::Session;
 use crate::telemetry::{CODECS, ClientFacts, Push};
 

@@ -2,22 +2,23 @@
 //! their rights show. The answer has the HMACs: whoever sees a token may log in by it. And what CreateDelegationToken (38)
 //! answers to older clients.
 
-use super::decided::Decided;
-use crate::call::{Call, code};
-use crate::controller::Controller;
-use crate::metadata::tokens::may_renew;
-use crate::net::Reply;
-use crate::node::Node;
-use crate::protocol::messages::create_delegation_token_request::CreateDelegationTokenRequest;
-use crate::protocol::messages::create_delegation_token_response::CreateDelegationTokenResponse;
-use crate::protocol::messages::delegation_token_record::DelegationTokenRecord;
-use crate::protocol::messages::describe_delegation_token_request::DescribeDelegationTokenRequest;
-use crate::protocol::messages::describe_delegation_token_response::{
+use klamm_controller::Controller;
+use klamm_metadata::tokens::may_renew;
+use klamm_net::Reply;
+use klamm_protocol::messages::create_delegation_token_request::CreateDelegationTokenRequest;
+use klamm_protocol::messages::create_delegation_token_response::CreateDelegationTokenResponse;
+use klamm_protocol::messages::delegation_token_record::DelegationTokenRecord;
+use klamm_protocol::messages::describe_delegation_token_request::DescribeDelegationTokenRequest;
+use klamm_protocol::messages::describe_delegation_token_response::{
     DescribeDelegationTokenResponse, DescribedDelegationToken, DescribedDelegationTokenRenewer,
 };
-use crate::protocol::{DecodeError, ErrorCode, Str};
-use crate::security::TokenKey;
-use crate::security::rights::{Operation, ResourceType};
+use klamm_protocol::{DecodeError, ErrorCode, Str};
+use klamm_security::TokenKey;
+use klamm_security::rights::{Operation, ResourceType};
+
+use super::decided::Decided;
+use crate::call::{Call, code};
+use crate::node::Node;
 
 /// From this version of either answer on it says who has asked for the token.
 const REQUESTERS_FROM: i16 = 3;

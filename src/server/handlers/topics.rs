@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use klamm_protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
+use klamm_protocol::{ErrorCode, Str};
+use klamm_types::TopicName;
 use tracing::{info, warn};
 
 use crate::call::Call;
 use crate::node::Node;
-use crate::protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
-use crate::protocol::{ErrorCode, Str};
-use crate::types::TopicName;
 
 /// "As the broker's configuration says."
 const BROKER_DEFAULT: i32 = -1;

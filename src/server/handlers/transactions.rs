@@ -4,28 +4,29 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::call::Call;
-use crate::coordinator::transactions::{Answer, Request, join_results, split_request};
-use crate::coordinators::{Asking, OFFSETS_TOPIC, Outcome, make_topic, partition_of};
-use crate::handlers::coordinated::{answer, answer_all, client_of};
-use crate::net::Reply;
-use crate::node::Node;
-use crate::protocol::messages::add_offsets_to_txn_request::AddOffsetsToTxnRequest;
-use crate::protocol::messages::add_offsets_to_txn_response::AddOffsetsToTxnResponse;
-use crate::protocol::messages::add_partitions_to_txn_request::{
+use klamm_coordinator::transactions::{Answer, Request, join_results, split_request};
+use klamm_net::Reply;
+use klamm_protocol::messages::add_offsets_to_txn_request::AddOffsetsToTxnRequest;
+use klamm_protocol::messages::add_offsets_to_txn_response::AddOffsetsToTxnResponse;
+use klamm_protocol::messages::add_partitions_to_txn_request::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnTransaction,
 };
-use crate::protocol::messages::add_partitions_to_txn_response::AddPartitionsToTxnResponse;
-use crate::protocol::messages::describe_transactions_request::DescribeTransactionsRequest;
-use crate::protocol::messages::describe_transactions_response::{
+use klamm_protocol::messages::add_partitions_to_txn_response::AddPartitionsToTxnResponse;
+use klamm_protocol::messages::describe_transactions_request::DescribeTransactionsRequest;
+use klamm_protocol::messages::describe_transactions_response::{
     DescribeTransactionsResponse, TransactionState,
 };
-use crate::protocol::messages::end_txn_request::EndTxnRequest;
-use crate::protocol::messages::init_producer_id_request::InitProducerIdRequest;
-use crate::protocol::messages::list_transactions_request::ListTransactionsRequest;
-use crate::protocol::messages::list_transactions_response::ListTransactionsResponse;
-use crate::protocol::{DecodeError, ErrorCode, Message, Str};
-use crate::security::rights::{Operation, ResourceType};
+use klamm_protocol::messages::end_txn_request::EndTxnRequest;
+use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;
+use klamm_protocol::messages::list_transactions_request::ListTransactionsRequest;
+use klamm_protocol::messages::list_transactions_response::ListTransactionsResponse;
+use klamm_protocol::{DecodeError, ErrorCode, Message, Str};
+use klamm_security::rights::{Operation, ResourceType};
+
+use crate::call::Call;
+use crate::coordinators::{Asking, OFFSETS_TOPIC, Outcome, make_topic, partition_of};
+use crate::handlers::coordinated::{answer, answer_all, client_of};
+use crate::node::Node;
 
 /// From this version on brokers ask AddPartitionsToTxn, and not clients.
 const BROKERS_FROM: i16 = 4;
@@ -86,7 +87,7 @@ pub fn add_offsets(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
     }
     let node = Arc::clone(node);
     Ok(later(async move {
-        make_topic::<crate::coordinator::Shard>(&node).await;
+        make_topic::<klamm_coordinator::Shard>(&node).await;
         ask(&node, call)
     }))
 }

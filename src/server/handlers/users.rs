@@ -3,14 +3,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::call::{Call, code, text};
-use crate::metadata::Image;
-use crate::net::Reply;
-use crate::protocol::messages::describe_user_scram_credentials_request::DescribeUserScramCredentialsRequest;
-use crate::protocol::messages::describe_user_scram_credentials_response::{
+use klamm_metadata::Image;
+use klamm_net::Reply;
+use klamm_protocol::messages::describe_user_scram_credentials_request::DescribeUserScramCredentialsRequest;
+use klamm_protocol::messages::describe_user_scram_credentials_response::{
     CredentialInfo, DescribeUserScramCredentialsResponse, DescribeUserScramCredentialsResult,
 };
-use crate::protocol::{DecodeError, ErrorCode};
+use klamm_protocol::{DecodeError, ErrorCode};
+
+use crate::call::{Call, code, text};
 
 /// Describes the users that are named, or all.
 pub fn describe(image: &Image, call: &Call) -> Result<Reply, DecodeError> {

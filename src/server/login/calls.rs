@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use klamm_config::{BrokerConfig, CONTROLLER_MECHANISM, INTER_BROKER_MECHANISM, SaslMechanism};
+use klamm_net::outgoing::Login;
+use klamm_security::client::Proof;
+use klamm_security::jaas::{Entry, Module};
+use klamm_security::{Mechanism, plain};
+
 use super::rules::{LoginError, Why, jaas_of, own_key};
-use crate::config::{BrokerConfig, CONTROLLER_MECHANISM, INTER_BROKER_MECHANISM, SaslMechanism};
-use crate::net::outgoing::Login;
-use crate::security::client::Proof;
-use crate::security::jaas::{Entry, Module};
-use crate::security::{Mechanism, plain};
 
 /// What others are shown at listeners of this name; `None` where these ask for no login.
 ///

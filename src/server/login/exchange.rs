@@ -1,15 +1,16 @@
 //! The broker's side of a login, whichever mechanism: tokens in, questions out, and in the end a principal.
 
+use klamm_config::NODES;
+use klamm_metadata::Image;
+use klamm_protocol::messages::user_scram_credential_record::UserScramCredentialRecord;
+use klamm_security::oauthbearer::{Bearer, INVALID_TOKEN};
+use klamm_security::scram::{self, ClientFirst, Credential, Hash};
+use klamm_security::{Mechanism, Principal, Refused, Secret, jwt, plain};
+use klamm_types::random;
+
 use super::rules::{Check, MechanismRules};
 use super::shown;
 use super::tokens::TokenLogins;
-use crate::config::NODES;
-use crate::metadata::Image;
-use crate::protocol::messages::user_scram_credential_record::UserScramCredentialRecord;
-use crate::security::oauthbearer::{Bearer, INVALID_TOKEN};
-use crate::security::scram::{self, ClientFirst, Credential, Hash};
-use crate::security::{Mechanism, Principal, Refused, Secret, jwt, plain};
-use crate::types::random;
 
 /// What a login is judged by.
 pub(super) struct World<'a> {

@@ -6,18 +6,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
+use klamm_config::{KeyRefresh, TlsSettings};
+use klamm_net::http::Url;
+use klamm_net::tls::TlsClient;
+use klamm_security::jaas::Entry;
+use klamm_security::jwks::Jwks;
+use klamm_security::{Refused, Secret, jwt};
+use klamm_types::Clock;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tracing::{info, warn};
 
 use super::keys::KeysError;
-use crate::config::{KeyRefresh, TlsSettings};
-use crate::net::http::Url;
-use crate::net::tls::TlsClient;
-use crate::security::jaas::Entry;
-use crate::security::jwks::Jwks;
-use crate::security::{Refused, Secret, jwt};
-use crate::types::Clock;
 
 /// What a provider's keys may take.
 const KEYS_BYTES_MAX: usize = 1 << 20;

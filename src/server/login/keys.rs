@@ -6,15 +6,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use klamm_config::KeyRefresh;
+use klamm_security::jaas::Entry;
+use klamm_security::jwks::Jwks;
+use klamm_security::{Refused, Secret, jwt};
 use parking_lot::Mutex;
 use thiserror::Error;
 use tracing::{info, warn};
 
 use super::key_endpoint::KeyEndpoint;
-use crate::config::KeyRefresh;
-use crate::security::jaas::Entry;
-use crate::security::jwks::Jwks;
-use crate::security::{Refused, Secret, jwt};
 
 /// Why there are no keys.
 #[derive(Debug, Error)]

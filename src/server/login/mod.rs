@@ -20,25 +20,24 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::task::JoinSet;
-
 pub(crate) use calls::login as login_to;
+use klamm_controller::Controller;
+use klamm_net::frames::REQUEST_BYTES_MIN;
+use klamm_net::{Answer, Peer, Piece, Reply, Stranger};
+use klamm_protocol::messages::sasl_authenticate_request::SaslAuthenticateRequest;
+use klamm_protocol::messages::sasl_authenticate_response::SaslAuthenticateResponse;
+use klamm_protocol::messages::sasl_handshake_request::SaslHandshakeRequest;
+use klamm_protocol::messages::sasl_handshake_response::SaslHandshakeResponse;
+use klamm_protocol::{ApiKey, ErrorCode, Request};
+use klamm_security::{Mechanism, Principal};
+use klamm_types::Clock;
 pub(crate) use rules::{LoginError, Rules};
+use tokio::task::JoinSet;
 
 use self::exchange::{Exchange, Step, World};
 use self::rules::{ListenerRules, MechanismRules};
 use self::tokens::TokenLogins;
 use crate::call::{Call, Refusal, text};
-use crate::controller::Controller;
-use crate::net::frames::REQUEST_BYTES_MIN;
-use crate::net::{Answer, Peer, Piece, Reply, Stranger};
-use crate::protocol::messages::sasl_authenticate_request::SaslAuthenticateRequest;
-use crate::protocol::messages::sasl_authenticate_response::SaslAuthenticateResponse;
-use crate::protocol::messages::sasl_handshake_request::SaslHandshakeRequest;
-use crate::protocol::messages::sasl_handshake_response::SaslHandshakeResponse;
-use crate::protocol::{ApiKey, ErrorCode, Request};
-use crate::security::{Mechanism, Principal};
-use crate::types::Clock;
 
 /// From this version of SaslHandshake on, tokens come in requests.
 const TOKENS_IN_REQUESTS_FROM: i16 = 1;

@@ -5,19 +5,19 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_config::{BrokerConfig, ListenerSasl, NODES, SaslMechanism};
+use klamm_net::outgoing::Login;
+use klamm_security::client::Proof;
+use klamm_security::jaas::{self, Entry, JaasError, Module};
+use klamm_security::scram::{Credential, Hash, ITERATIONS};
+use klamm_security::{Mechanism, Secret, jwt};
+use klamm_types::{Clock, duration_of_ms, random};
 use thiserror::Error;
 use tracing::warn;
 
 use super::calls;
 use super::key_endpoint::KeyEndpoint;
 use super::keys::{Keys, KeysError};
-use crate::config::{BrokerConfig, ListenerSasl, NODES, SaslMechanism};
-use crate::net::outgoing::Login;
-use crate::security::client::Proof;
-use crate::security::jaas::{self, Entry, JaasError, Module};
-use crate::security::scram::{Credential, Hash, ITERATIONS};
-use crate::security::{Mechanism, Secret, jwt};
-use crate::types::{Clock, duration_of_ms, random};
 
 /// Kerberos, by its names in SASL and in people's mouths.
 const KERBEROS: &str = "GSSAPI";

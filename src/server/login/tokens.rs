@@ -3,12 +3,12 @@
 
 use std::collections::HashMap;
 
+use klamm_metadata::tokens::is_expired;
+use klamm_security::scram::{Credential, Hash};
+use klamm_security::{Principal, Refused, TokenKey};
 use parking_lot::Mutex;
 
 use super::exchange::{Subject, World};
-use crate::metadata::tokens::is_expired;
-use crate::security::scram::{Credential, Hash};
-use crate::security::{Principal, Refused, TokenKey};
 
 /// See the module.
 pub(super) struct TokenLogins {

@@ -15,27 +15,25 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
-use tokio::task::{JoinHandle, spawn_blocking};
-
-use crate::certificates::Certificates;
-use crate::config::{BrokerConfig, ListenAddress};
-use crate::controller::{Controller, QuorumDescription};
-use crate::ends;
-use crate::net::listener::{BindError, Listener};
-use crate::node::Node;
-use crate::observe::exposition::CONTENT_TYPE;
-use crate::observe::pages::{Page, Pages, serve};
-use crate::observe::shared::Shared;
-use crate::share_offsets::ShareOffsets;
-use crate::storage::LogDirectories;
-use crate::types::{Clock, task};
-
 pub use census::{Census, Counted};
-pub use request_times::RequestTimes;
-
+use klamm_config::{BrokerConfig, ListenAddress};
+use klamm_controller::{Controller, QuorumDescription};
+use klamm_net::listener::{BindError, Listener};
+use klamm_observe::exposition::CONTENT_TYPE;
+use klamm_observe::pages::{Page, Pages, serve};
+use klamm_observe::shared::Shared;
+use klamm_storage::LogDirectories;
+use klamm_types::{Clock, task};
 use reading::{BrokerReading, NodeReading};
 use recent::{Recent, Sums};
+pub use request_times::RequestTimes;
+use tokio::task::{JoinHandle, spawn_blocking};
 use unread::Unread;
+
+use crate::certificates::Certificates;
+use crate::ends;
+use crate::node::Node;
+use crate::share_offsets::ShareOffsets;
 
 /// How many wait to be accepted.
 const BACKLOG: i32 = 128;

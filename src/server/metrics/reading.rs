@@ -6,23 +6,24 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_controller::QuorumDescription;
+use klamm_coordinator::GroupSurvey;
+use klamm_coordinator::share::ShareKey;
+use klamm_metadata::Image;
+use klamm_protocol::Str;
+use klamm_replication::{Counts, Partition};
+use klamm_storage::disk::DiskSpace;
+use klamm_types::duration_of_ms;
+
 use super::Subject;
 use super::census::Kind;
 use super::process::Process;
 use super::recent::Rates;
 use super::request_times::Histogram;
 use super::unread::{Found, Place, Unread};
-use crate::controller::QuorumDescription;
-use crate::coordinator::GroupSurvey;
-use crate::coordinator::share::ShareKey;
 use crate::ends::Ends;
-use crate::metadata::Image;
 use crate::node::Node;
-use crate::protocol::Str;
-use crate::replication::{Counts, Partition};
 use crate::share_offsets::ShareOffsets;
-use crate::storage::disk::DiskSpace;
-use crate::types::duration_of_ms;
 
 /// A node.
 pub struct NodeReading {

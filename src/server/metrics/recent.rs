@@ -3,10 +3,9 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use klamm_controller::Controller;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
-
-use crate::controller::Controller;
 
 /// How far back is looked, where somebody asks often enough.
 const WINDOW: Duration = Duration::from_secs(30);

@@ -10,10 +10,9 @@ use std::thread::available_parallelism;
 use std::time::Duration;
 
 use bytes::Bytes;
-
-use crate::net::{Reply, Served};
-use crate::protocol::ApiKey;
-use crate::types::Clock;
+use klamm_net::{Reply, Served};
+use klamm_protocol::ApiKey;
+use klamm_types::Clock;
 
 /// The upper ends of the buckets, in microseconds; there is one more for what takes longer.
 pub const BOUNDS_MICROS: [u64; 16] = [
@@ -136,9 +135,10 @@ impl RequestTimes {
 
 #[cfg(test)]
 mod tests {
+    use klamm_net::Answer;
+    use klamm_types::SystemClock;
+
     use super::*;
-    use crate::net::Answer;
-    use crate::types::SystemClock;
 
     #[tokio::test]
     async fn requests_are_told_apart_by_api_answered_at_once_or_later() {

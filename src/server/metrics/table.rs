@@ -4,13 +4,14 @@
 //! metrics (JMX). What Kafka has no name for begins with `klamm_`. Sums over all brokers are right: a partition is told of by
 //! its leader, a group by its coordinator, the cluster by one broker.
 
+use klamm_controller::quorum::RoleName;
+use klamm_coordinator::share::ShareKey;
+use klamm_observe::exporter;
+use klamm_observe::exposition::{Exposition, Kind, Metric, Samples};
+use klamm_replication::Passed;
+
 use super::reading::{BrokerReading, Led, NodeReading, Replica};
 use super::request_times::BOUNDS_MICROS;
-use crate::controller::quorum::RoleName;
-use crate::coordinator::share::ShareKey;
-use crate::observe::exporter;
-use crate::observe::exposition::{Exposition, Kind, Metric, Samples};
-use crate::replication::Passed;
 
 /// Where the value of a metric comes from.
 enum Source {

@@ -9,14 +9,14 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_protocol::Str;
+use klamm_record::{BATCH_HEADER_SIZE, BatchHeader, BatchRef, InflateLimits, Scratch, TimestampType};
+use klamm_replication::Partition;
+use klamm_storage::{AbortedTransaction, Region};
+use klamm_types::{LeaderEpoch, Offset, Uuid};
 use parking_lot::Mutex;
 
 use crate::node::Node;
-use crate::protocol::Str;
-use crate::record::{BATCH_HEADER_SIZE, BatchHeader, BatchRef, InflateLimits, Scratch, TimestampType};
-use crate::replication::Partition;
-use crate::storage::{AbortedTransaction, Region};
-use crate::types::{LeaderEpoch, Offset, Uuid};
 
 /// Looking for records ends here, for one page: who is left has no value on it.
 const PATIENCE: Duration = Duration::from_secs(1);

@@ -1,10 +1,10 @@
 //! The id of a new cluster, and what a node's quorum is started with.
 
-use crate::config::{BrokerConfig, ControllerAddress, ListenAddress, QuorumConfig};
-use crate::controller::MemberOptions;
-use crate::controller::quorum::{Endpoint, QuorumSettings};
-use crate::net::outgoing::ConnectionOptions;
-use crate::types::Uuid;
+use klamm_config::{BrokerConfig, ControllerAddress, ListenAddress, QuorumConfig};
+use klamm_controller::MemberOptions;
+use klamm_controller::quorum::{Endpoint, QuorumSettings};
+use klamm_net::outgoing::ConnectionOptions;
+use klamm_types::Uuid;
 
 /// An id that depends on the set of voters alone, not on the order in which they are listed.
 pub fn of_voters(voters: &[(i32, ControllerAddress)]) -> Uuid {

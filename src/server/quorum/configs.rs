@@ -4,11 +4,12 @@
 
 use std::sync::Arc;
 
+use klamm_net::Reply;
+use klamm_protocol::DecodeError;
+
 use super::QuorumService;
 use crate::call::Call;
 use crate::handlers::configs::{Described, describe_of};
-use crate::net::Reply;
-use crate::protocol::DecodeError;
 
 /// DescribeConfigs, versions 1 to 4.
 pub(super) fn describe(service: &Arc<QuorumService>, call: &Call) -> Result<Reply, DecodeError> {

@@ -3,13 +3,14 @@
 
 use std::sync::Arc;
 
+use klamm_net::Reply;
+use klamm_protocol::messages::describe_cluster_response::DescribeClusterBroker;
+use klamm_protocol::messages::register_controller_record::RegisterControllerRecord;
+use klamm_protocol::{DecodeError, Str};
+
 use super::QuorumService;
 use crate::call::Call;
 use crate::handlers::cluster::{EndpointType, describe_served};
-use crate::net::Reply;
-use crate::protocol::messages::describe_cluster_response::DescribeClusterBroker;
-use crate::protocol::messages::register_controller_record::RegisterControllerRecord;
-use crate::protocol::{DecodeError, Str};
 
 /// DescribeCluster, versions 0 to 2; the first knows brokers only.
 pub(super) fn describe(service: &Arc<QuorumService>, call: &Call) -> Result<Reply, DecodeError> {

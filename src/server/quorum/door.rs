@@ -4,10 +4,10 @@
 use std::io;
 use std::time::Duration;
 
+use klamm_net::listener::Gate;
 use tokio::runtime::{Builder, EnterGuard, Runtime};
 
 use super::QuorumService;
-use crate::net::listener::Gate;
 
 /// The runtime. It ends with its owner, without waiting for anybody.
 pub(crate) struct DoorRuntime(Option<Runtime>);

@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use klamm_controller::envelope::client_of;
+use klamm_net::{Answer, Peer, Piece, Reply};
+use klamm_protocol::messages::envelope_request::EnvelopeRequest;
+use klamm_protocol::messages::envelope_response::EnvelopeResponse;
+use klamm_protocol::{ApiKey, DecodeError, ErrorCode};
 use tracing::warn;
 
 use super::{APIS, QuorumService};
 use crate::call::{Call, Refusal};
-use crate::controller::envelope::client_of;
-use crate::net::{Answer, Peer, Piece, Reply};
-use crate::protocol::messages::envelope_request::EnvelopeRequest;
-use crate::protocol::messages::envelope_response::EnvelopeResponse;
-use crate::protocol::{ApiKey, DecodeError, ErrorCode};
 use crate::session::Session;
 
 /// The size in front of an answer.

@@ -4,22 +4,22 @@
 
 use std::sync::Arc;
 
+use klamm_controller::quorum::wire::{self, begin, end, fetch as fetched, snapshot, update, vote as voted};
+use klamm_controller::quorum::{Request, Response};
+use klamm_net::{Answer, Reply};
+use klamm_protocol::messages::begin_quorum_epoch_request::BeginQuorumEpochRequest;
+use klamm_protocol::messages::end_quorum_epoch_request::EndQuorumEpochRequest;
+use klamm_protocol::messages::fetch_request::FetchRequest;
+use klamm_protocol::messages::fetch_snapshot_request::FetchSnapshotRequest;
+use klamm_protocol::messages::update_raft_voter_request::UpdateRaftVoterRequest;
+use klamm_protocol::messages::vote_request::VoteRequest;
+use klamm_protocol::{DecodeError, ErrorCode, Message};
+use klamm_security::rights::Operation;
 use tracing::warn;
 
 use super::QuorumService;
 use crate::call::Call;
-use crate::controller::quorum::wire::{self, begin, end, fetch as fetched, snapshot, update, vote as voted};
-use crate::controller::quorum::{Request, Response};
-use crate::net::{Answer, Reply};
-use crate::protocol::messages::begin_quorum_epoch_request::BeginQuorumEpochRequest;
-use crate::protocol::messages::end_quorum_epoch_request::EndQuorumEpochRequest;
-use crate::protocol::messages::fetch_request::FetchRequest;
-use crate::protocol::messages::fetch_snapshot_request::FetchSnapshotRequest;
-use crate::protocol::messages::update_raft_voter_request::UpdateRaftVoterRequest;
-use crate::protocol::messages::vote_request::VoteRequest;
-use crate::protocol::{DecodeError, ErrorCode, Message};
 use crate::refusals::refuse;
-use crate::security::rights::Operation;
 use crate::session::Session;
 
 /// Whoever fetches the metadata log says the epoch of its last record since this version.

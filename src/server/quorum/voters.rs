@@ -1,22 +1,23 @@
 //! DescribeQuorum (55), AddRaftVoter (80), RemoveRaftVoter (81): how the quorum is, and who votes in it. The quorum's
 //! leader answers; a broker passes them on to it.
 
-use crate::call::{Call, text};
-use crate::controller::quorum::{
+use klamm_controller::quorum::{
     Endpoint, ReplicaKey, ReplicaProgress, Response, Voter, VoterChangeRequest, wire,
 };
-use crate::controller::{Controller, QuorumDescription};
-use crate::net::Reply;
-use crate::protocol::messages::add_raft_voter_request::AddRaftVoterRequest;
-use crate::protocol::messages::add_raft_voter_response::AddRaftVoterResponse;
-use crate::protocol::messages::describe_quorum_request::DescribeQuorumRequest;
-use crate::protocol::messages::describe_quorum_response::{
+use klamm_controller::{Controller, QuorumDescription};
+use klamm_net::Reply;
+use klamm_protocol::messages::add_raft_voter_request::AddRaftVoterRequest;
+use klamm_protocol::messages::add_raft_voter_response::AddRaftVoterResponse;
+use klamm_protocol::messages::describe_quorum_request::DescribeQuorumRequest;
+use klamm_protocol::messages::describe_quorum_response::{
     DescribeQuorumResponse, Listener, Node, PartitionData, ReplicaState, TopicData,
 };
-use crate::protocol::messages::remove_raft_voter_request::RemoveRaftVoterRequest;
-use crate::protocol::messages::remove_raft_voter_response::RemoveRaftVoterResponse;
-use crate::protocol::{DecodeError, ErrorCode, Request, Str};
-use crate::types::Uuid;
+use klamm_protocol::messages::remove_raft_voter_request::RemoveRaftVoterRequest;
+use klamm_protocol::messages::remove_raft_voter_response::RemoveRaftVoterResponse;
+use klamm_protocol::{DecodeError, ErrorCode, Request, Str};
+use klamm_types::Uuid;
+
+use crate::call::{Call, text};
 
 /// From this version on answers say which directory a replica has, and where voters are.
 const DIRECTORIES_FROM: i16 = 2;

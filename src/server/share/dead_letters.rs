@@ -6,18 +6,18 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use klamm_config::{DEAD_LETTERS_ENABLE, TopicConfig};
+use klamm_coordinator::share::{Cause, DeadLetters, ShareLog as _};
+use klamm_metadata::ConfigResource;
+use klamm_protocol::ErrorCode;
+use klamm_record::{BATCH_HEADER_SIZE, BatchBuilder, Compression, HeaderRef, Record};
 use tracing::{error, warn};
 
 use super::reader::{Reader, Room};
 use super::slot::ShareSlot;
-use crate::config::{DEAD_LETTERS_ENABLE, TopicConfig};
-use crate::coordinator::share::{Cause, DeadLetters, ShareLog as _};
 use crate::error_map::Failure;
-use crate::metadata::ConfigResource;
 use crate::node::Node;
 use crate::own_producer::make_topic;
-use crate::protocol::ErrorCode;
-use crate::record::{BATCH_HEADER_SIZE, BatchBuilder, Compression, HeaderRef, Record};
 
 /// The pause after a failure that may pass.
 const RETRY: Duration = Duration::from_millis(500);

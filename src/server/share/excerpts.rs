@@ -5,16 +5,16 @@ use std::collections::{HashMap, VecDeque};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
-
-use super::reader::read;
-use crate::record::{
+use klamm_record::{
     BATCH_HEADER_SIZE, BatchHeader, BatchRef, Codec, Excerpt, InflateLimits, Landmarks, Scratch,
     inflate_to_vec,
 };
-use crate::replication::Partition;
-use crate::storage::Region;
-use crate::types::Uuid;
+use klamm_replication::Partition;
+use klamm_storage::Region;
+use klamm_types::Uuid;
+use parking_lot::Mutex;
+
+use super::reader::read;
 
 /// What all batches together may keep in memory. Only compressed ones need more than a hundredth of their size.
 const KEPT_BYTES_MAX: usize = 64 << 20;

@@ -6,16 +6,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_config::ShareOffsetReset;
+use klamm_coordinator::share::SharePartition;
+use klamm_protocol::ErrorCode;
+use klamm_types::task;
 use tracing::warn;
 
 use super::slot::ShareSlot;
 use super::{dead_letters, persister};
-use crate::config::ShareOffsetReset;
-use crate::coordinator::share::SharePartition;
 use crate::error_map::Failure;
 use crate::node::Node;
-use crate::protocol::ErrorCode;
-use crate::types::task;
 
 /// The pause before the share coordinator is asked again.
 const RETRY: Duration = Duration::from_millis(200);

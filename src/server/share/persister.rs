@@ -10,17 +10,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
-use crate::coordinator::share::state::{Answer, Place, Refusal, Request, Shard, State, StateApi};
-use crate::coordinator::share::{Progress, ShareKey, Summary};
+use klamm_coordinator::share::state::{Answer, Place, Refusal, Request, Shard, State, StateApi};
+use klamm_coordinator::share::{Progress, ShareKey, Summary};
+use klamm_metadata::Image;
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::delete_share_group_state_request::DeleteShareGroupStateRequest;
+use klamm_protocol::messages::initialize_share_group_state_request::InitializeShareGroupStateRequest;
+use klamm_protocol::messages::read_share_group_state_request::ReadShareGroupStateRequest;
+use klamm_protocol::messages::read_share_group_state_summary_request::ReadShareGroupStateSummaryRequest;
+use klamm_protocol::messages::write_share_group_state_request::WriteShareGroupStateRequest;
+
 use crate::coordinators::{Shard as _, coordinator_of, make_topic};
-use crate::metadata::Image;
 use crate::node::Node;
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::delete_share_group_state_request::DeleteShareGroupStateRequest;
-use crate::protocol::messages::initialize_share_group_state_request::InitializeShareGroupStateRequest;
-use crate::protocol::messages::read_share_group_state_request::ReadShareGroupStateRequest;
-use crate::protocol::messages::read_share_group_state_summary_request::ReadShareGroupStateSummaryRequest;
-use crate::protocol::messages::write_share_group_state_request::WriteShareGroupStateRequest;
 use crate::tasks::broker_lane::{BrokerLanes, Gathered};
 
 /// A request is given up after so many times `share.coordinator.write.timeout.ms`. By default that outlasts the session of

@@ -8,19 +8,17 @@ use std::io;
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
+use klamm_coordinator::share::{Acquired, LogBatch, ShareLog, Timed};
+use klamm_net::backlog::wait_for_disk;
+use klamm_protocol::ErrorCode;
+use klamm_record::{BATCH_HEADER_SIZE, BatchError, BatchHeader, BatchRef, InflateLimits, RecordRef, Scratch};
+use klamm_replication::PartitionError;
+use klamm_storage::{AbortedTransaction, Log, ReadSlice, ReadStart, Region};
+use klamm_types::Offset;
 
 use super::slot::ShareSlot;
-use crate::coordinator::share::{Acquired, LogBatch, ShareLog, Timed};
 use crate::error_map::Failure;
-use crate::net::backlog::wait_for_disk;
 use crate::node::Node;
-use crate::protocol::ErrorCode;
-use crate::record::{
-    BATCH_HEADER_SIZE, BatchError, BatchHeader, BatchRef, InflateLimits, RecordRef, Scratch,
-};
-use crate::replication::PartitionError;
-use crate::storage::{AbortedTransaction, Log, ReadSlice, ReadStart, Region};
-use crate::types::Offset;
 
 /// How much of a segment the log is asked for at a time.
 const STRETCH_BYTES: usize = 4 << 20;

@@ -8,23 +8,23 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use klamm_config::DeliverySettings;
+use klamm_coordinator::share::{InFlight, ShareKey};
+use klamm_metadata::rights::AllowedGroup;
+use klamm_metadata::{ConfigResource, ConfigResourceType};
+use klamm_protocol::ErrorCode;
+use klamm_replication::Partition;
+use klamm_types::{Uuid, task};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::excerpts::Excerpts;
 use super::keeper;
 use super::slot::ShareSlot;
-use crate::config::DeliverySettings;
-use crate::coordinator::share::{InFlight, ShareKey};
 use crate::error_map::Failure;
-use crate::metadata::rights::AllowedGroup;
-use crate::metadata::{ConfigResource, ConfigResourceType};
 use crate::node::Node;
 use crate::own_producer::OwnProducer;
-use crate::protocol::ErrorCode;
-use crate::replication::Partition;
 use crate::said_once::SaidOnce;
-use crate::types::{Uuid, task};
 
 /// The epoch of the request that opens a session.
 pub const OPENING_EPOCH: i32 = 0;

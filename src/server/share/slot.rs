@@ -3,22 +3,22 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_config::DeliverySettings;
+use klamm_coordinator::share::{Acknowledgement, Acquisition, ShareKey, SharePartition, Terms, Wanted};
+use klamm_net::backlog::wait_for_disk;
+use klamm_protocol::ErrorCode;
+use klamm_replication::waiters::Waiters;
+use klamm_replication::{Partition, PartitionError, Waiter};
+use klamm_storage::{Log, Region};
+use klamm_types::LeaderEpoch;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, oneshot};
 
 use super::reader::{Reader, Room};
 use super::sessions::Turn;
-use crate::config::DeliverySettings;
-use crate::coordinator::share::{Acknowledgement, Acquisition, ShareKey, SharePartition, Terms, Wanted};
 use crate::coordinators::now_of;
 use crate::error_map::Failure;
-use crate::net::backlog::wait_for_disk;
 use crate::node::Node;
-use crate::protocol::ErrorCode;
-use crate::replication::waiters::Waiters;
-use crate::replication::{Partition, PartitionError, Waiter};
-use crate::storage::{Log, Region};
-use crate::types::LeaderEpoch;
 
 /// One group's share of a partition, for one leader epoch.
 pub struct ShareSlot {

@@ -12,25 +12,25 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use klamm_config::{ControllerAddress, QuorumConfig};
+use klamm_controller::describe_cluster;
+use klamm_net::frames::REQUEST_BYTES_MIN;
+use klamm_net::listener::Gate;
+use klamm_net::outgoing::{Address, Connection, ConnectionError, ConnectionOptions};
+use klamm_net::{Answer, Peer, Reply, Service, Stranger};
+use klamm_protocol::messages::api_versions_response::ApiVersionsResponse;
+use klamm_protocol::messages::vote_request::VoteRequest;
+use klamm_protocol::{ApiKey, ErrorCode};
+use klamm_types::{duration_of_ms, random};
 use tokio::task::JoinSet;
 use tracing::{info, warn};
 
 use super::listeners::ControllerListeners;
 use super::{Prepared, StartError};
 use crate::call::Call;
-use crate::config::{ControllerAddress, QuorumConfig};
-use crate::controller::describe_cluster;
-use crate::net::frames::REQUEST_BYTES_MIN;
-use crate::net::listener::Gate;
-use crate::net::outgoing::{Address, Connection, ConnectionError, ConnectionOptions};
-use crate::net::{Answer, Peer, Reply, Service, Stranger};
-use crate::protocol::messages::api_versions_response::ApiVersionsResponse;
-use crate::protocol::messages::vote_request::VoteRequest;
-use crate::protocol::{ApiKey, ErrorCode};
 use crate::quorum::cluster::of_voters;
 use crate::running_node::DRAIN_PATIENCE;
 use crate::tasks::leaderless;
-use crate::types::{duration_of_ms, random};
 
 /// The answer to ApiVersions of a controller without a cluster id.
 const NO_ID: ErrorCode = ErrorCode::BrokerNotAvailable;

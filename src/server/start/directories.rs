@@ -3,20 +3,20 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use klamm_config::BrokerConfig;
+use klamm_controller::{Claimant, Controller, ControllerError, FoundMetadata};
+use klamm_storage::checkpoint::{
+    LOCK_FILE, META_PROPERTIES_FILE, PARTITION_METADATA_FILE, render_partition_metadata,
+};
+use klamm_storage::disk::{LockError, replace_file};
+use klamm_storage::{DirectoryError, Disk, LogDirectories, StorageError};
+use klamm_types::Uuid;
 use tracing::{error, warn};
 
 use super::StartError;
 use super::checks::{Findings, LoneNode};
 use super::incomplete::Incomplete;
 use super::survey::Survey;
-use crate::config::BrokerConfig;
-use crate::controller::{Claimant, Controller, ControllerError, FoundMetadata};
-use crate::storage::checkpoint::{
-    LOCK_FILE, META_PROPERTIES_FILE, PARTITION_METADATA_FILE, render_partition_metadata,
-};
-use crate::storage::disk::{LockError, replace_file};
-use crate::storage::{DirectoryError, Disk, LogDirectories, StorageError};
-use crate::types::Uuid;
 
 /// The node id of a directory that has none, where nobody gives one.
 const DEFAULT_NODE_ID: i32 = 1;

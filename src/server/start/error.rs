@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
+use klamm_controller::ControllerError;
+use klamm_net::listener::BindError;
+use klamm_net::tls::TlsError;
+use klamm_protocol::ErrorCode;
+use klamm_storage::{DirectoryError, StorageError};
+use klamm_types::print_duration;
 use thiserror::Error;
 
 use super::incomplete::Incomplete;
-use crate::controller::ControllerError;
 use crate::login::LoginError;
-use crate::net::listener::BindError;
-use crate::net::tls::TlsError;
-use crate::protocol::ErrorCode;
-use crate::storage::{DirectoryError, StorageError};
-use crate::types::print_duration;
 
 /// Why a broker does not start.
 #[derive(Debug, Error)]

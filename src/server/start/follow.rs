@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
+use klamm_config::{BrokerConfig, consequence_for_topics};
+use klamm_net::quotas::ConnectionQuotas;
+use klamm_replication::Fetchers;
+use klamm_security::quotas::AddressRates;
 use tokio::task::spawn_blocking;
 use tracing::{error, warn};
 
-use crate::config::{BrokerConfig, consequence_for_topics};
 use crate::connection_limits;
-use crate::net::quotas::ConnectionQuotas;
 use crate::node::Node;
-use crate::replication::Fetchers;
-use crate::security::quotas::AddressRates;
 use crate::tasks::fetcher_sources::NodeSources;
 
 /// Follows the images until the broker begins to stop: dynamic configuration first, then partitions. What it is at

@@ -3,9 +3,8 @@
 use std::fmt;
 use std::path::PathBuf;
 
+use klamm_types::{Offset, TopicPartition, Uuid};
 use thiserror::Error;
-
-use crate::types::{Offset, TopicPartition, Uuid};
 
 /// How many things of a kind a message names.
 const NAMED_MAX: usize = 8;

@@ -2,20 +2,20 @@
 
 use std::sync::Arc;
 
+use klamm_config::{AdvertisedListener, BrokerConfig, ListenAddress};
+use klamm_metadata::BrokerEndpoint;
+use klamm_net::Service;
+use klamm_net::budget::Budget;
+use klamm_net::listener::{Gate, Listener};
+use klamm_net::quotas::{ConnectionLimits, ConnectionQuotas};
+use klamm_security::quotas::AddressRates;
+use klamm_types::Clock;
 use tracing::info;
 
 use super::StartError;
 use crate::certificates::Certificates;
-use crate::config::{AdvertisedListener, BrokerConfig, ListenAddress};
 use crate::connection_limits;
-use crate::metadata::BrokerEndpoint;
-use crate::net::Service;
-use crate::net::budget::Budget;
-use crate::net::listener::{Gate, Listener};
-use crate::net::quotas::{ConnectionLimits, ConnectionQuotas};
 use crate::quorum::door::DoorRuntime;
-use crate::security::quotas::AddressRates;
-use crate::types::Clock;
 
 /// How many connections may wait to be accepted at least. Thousands of clients come back at once after a start, and one that
 /// finds no room tries again a second later.

@@ -2,20 +2,20 @@
 
 use std::sync::Arc;
 
+use klamm_config::BrokerConfig;
+use klamm_controller::{Controller, ControllerOptions, mark_incarnation};
+use klamm_metadata::{BrokerEndpoint, Image};
+use klamm_storage::LogDirectories;
+use klamm_types::{Clock, random};
 use tracing::warn;
 
 use super::directories::Examined;
 use super::listeners::controller_endpoint;
 use super::{Prepared, StartError};
 use crate::certificates::{Calls, Certificates};
-use crate::config::BrokerConfig;
-use crate::controller::{Controller, ControllerOptions, mark_incarnation};
 use crate::lifecycle::Registration;
 use crate::login::Logins;
-use crate::metadata::{BrokerEndpoint, Image};
 use crate::quorum::cluster;
-use crate::storage::LogDirectories;
-use crate::types::{Clock, random};
 
 /// The metadata, open; the logs are not yet.
 pub(super) struct Opened {

@@ -15,10 +15,13 @@ mod survey;
 
 use std::sync::Arc;
 
-use tokio::task::spawn_blocking;
-
 pub use error::StartError;
+use klamm_config::BrokerConfig;
+use klamm_metadata::BrokerEndpoint;
+use klamm_storage::{Disk, LogDirectories, RealDisk};
+use klamm_types::{Boxed, Clock, SystemClock};
 pub(crate) use listeners::host_name;
+use tokio::task::spawn_blocking;
 
 use self::cluster_id::Inquiry;
 use self::directories::Examined;
@@ -32,11 +35,6 @@ use super::quorum::door::Door;
 use super::running_node::{Part, Ready, RunningNode};
 use super::tasks::leaderless;
 use super::{connection_limits, login};
-use crate::config::BrokerConfig;
-use crate::metadata::BrokerEndpoint;
-use crate::observe;
-use crate::storage::{Disk, LogDirectories, RealDisk};
-use crate::types::{Boxed, Clock, SystemClock};
 
 /// What a broker is started with.
 pub struct NodeOptions {
@@ -141,7 +139,7 @@ impl RunningNode {
 async fn blocking<T: Send + 'static>(
     step: impl FnOnce() -> Result<T, StartError> + Send + 'static,
 ) -> Result<T, StartError> {
-    let outcome = spawn_blocking(move || observe::with_all_distinct_lines(step)).await;
+    let outcome = spawn_blocking(move || klamm_observe::with_all_distinct_lines(step)).await;
     outcome.map_err(|error| StartError::Broken(error.to_string()))?
 }
 

@@ -3,15 +3,15 @@
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-use crate::storage::checkpoint::{
+use klamm_storage::checkpoint::{
     CLEAN_SHUTDOWN_FILE, HIGH_WATERMARK_FILE, META_PROPERTIES_FILE, MetaProperties, PARTITION_METADATA_FILE,
     RECOVERY_POINT_FILE, parse_clean_shutdown, parse_offsets, parse_partition_metadata,
 };
-use crate::storage::disk::read_small;
-use crate::storage::place::{Suffix, parse_file_name};
-use crate::storage::reader::{FolderKind, PartitionFolder};
-use crate::storage::{DirectoryError, Disk, METADATA_TOPIC, StorageError};
-use crate::types::{Offset, TopicPartition, Uuid};
+use klamm_storage::disk::read_small;
+use klamm_storage::place::{Suffix, parse_file_name};
+use klamm_storage::reader::{FolderKind, PartitionFolder};
+use klamm_storage::{DirectoryError, Disk, METADATA_TOPIC, StorageError};
+use klamm_types::{Offset, TopicPartition, Uuid};
 
 /// The checkpoints that list every log of a directory.
 const CHECKPOINTS: [&str; 2] = [RECOVERY_POINT_FILE, HIGH_WATERMARK_FILE];

@@ -4,12 +4,13 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_protocol::ErrorCode;
+use klamm_record::{BatchBuilder, Compression};
+use klamm_types::TopicName;
+
 use crate::audit_log::{Lines, Place};
 use crate::node::Node;
 use crate::own_producer::{OwnProducer, make_topic};
-use crate::protocol::ErrorCode;
-use crate::record::{BatchBuilder, Compression};
-use crate::types::TopicName;
 
 /// How many bytes of lines go into a batch: less than any sensible topic refuses.
 const BATCH_BYTES_MAX: usize = 256 << 10;

@@ -6,16 +6,16 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::hash::Hash;
 use std::sync::Arc;
 
+use klamm_metadata::{BrokerRegistration, Image};
+use klamm_net::outgoing::{Address, Connection, ConnectionError, ConnectionOptions};
+use klamm_protocol::{ErrorCode, Request};
+use klamm_types::{duration_of_ms, task};
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 use tracing::{info, warn};
 
 use super::fetcher_sources::inter_broker_address;
-use crate::metadata::{BrokerRegistration, Image};
-use crate::net::outgoing::{Address, Connection, ConnectionError, ConnectionOptions};
 use crate::node::Node;
-use crate::protocol::{ErrorCode, Request};
-use crate::types::{duration_of_ms, task};
 
 /// Something that brokers are asked, many at a time.
 pub trait Gathered: Send + Sized + 'static {

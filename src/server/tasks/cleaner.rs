@@ -9,18 +9,18 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_config::CleanerConfig;
+use klamm_replication::Partition;
+use klamm_storage::cleaner::{
+    CleanError, Cleaned, Cleaning, CleaningLimits, CompactionRules, Progress, Throttle,
+};
+use klamm_storage::{Checkpoint, Dirtiness, Log, StorageError};
+use klamm_types::{Uuid, duration_of_ms, random};
 use parking_lot::Mutex;
 use tokio::task::{JoinSet, spawn_blocking};
 use tracing::{debug, error, info, warn};
 
-use crate::config::CleanerConfig;
 use crate::node::Node;
-use crate::replication::Partition;
-use crate::storage::cleaner::{
-    CleanError, Cleaned, Cleaning, CleaningLimits, CompactionRules, Progress, Throttle,
-};
-use crate::storage::{Checkpoint, Dirtiness, Log, StorageError};
-use crate::types::{Uuid, duration_of_ms, random};
 
 /// Half a thread's share of `log.cleaner.io.buffer.size` is read at a time, within these bounds.
 const BUFFER_BYTES: (u64, u64) = (16 << 10, 16 << 20);

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use crate::config::BrokerConfig;
-use crate::metadata::BrokerRegistration;
-use crate::net::outgoing::{Address, ConnectionOptions};
+use klamm_config::BrokerConfig;
+use klamm_metadata::BrokerRegistration;
+use klamm_net::outgoing::{Address, ConnectionOptions};
+use klamm_replication::{Partition, PartitionError, Sources};
+use klamm_types::{BrokerId, Clock};
+
 use crate::node::Node;
-use crate::replication::{Partition, PartitionError, Sources};
-use crate::types::{BrokerId, Clock};
 
 /// This broker, as its fetchers see it.
 pub struct NodeSources(pub Arc<Node>);

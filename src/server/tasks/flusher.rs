@@ -7,11 +7,10 @@ use std::io;
 use std::sync::Arc;
 use std::thread;
 
+use klamm_replication::{Partition, Surroundings};
+use klamm_storage::StorageError;
 use parking_lot::Mutex;
 use tracing::error;
-
-use crate::replication::{Partition, Surroundings};
-use crate::storage::StorageError;
 
 /// Told about a log that could not be synced. Nobody tries again: what reached the disk is unknown.
 pub type OnFailure = dyn Fn(&Partition, &StorageError) + Send + Sync;

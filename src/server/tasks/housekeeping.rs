@@ -4,14 +4,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_replication::Partition;
+use klamm_storage::Checkpoint;
+use klamm_storage::disk::{release_freed_memory, release_program_pages};
+use klamm_types::duration_of_ms;
 use tokio::task::spawn_blocking;
 use tracing::{error, info};
 
 use crate::node::Node;
-use crate::replication::Partition;
-use crate::storage::Checkpoint;
-use crate::storage::disk::{release_freed_memory, release_program_pages};
-use crate::types::duration_of_ms;
 
 /// How often `flush.ms` is looked at where a topic sets it: Kafka's scheduler never runs unless told to.
 const FLUSH_LOOK: Duration = Duration::from_millis(500);
@@ -189,7 +189,7 @@ pub fn free_space(node: &Node, retention: bool) {
 
 /// Log starts are moved, then they are written down, and only then files go: see [`Log::retire`].
 ///
-/// [`Log::retire`]: crate::storage::Log::retire
+/// [`Log::retire`]: klamm_storage::Log::retire
 fn retain_all(node: &Node, now_ms: i64) {
     let mut due = Vec::new();
     for partition in node.partitions.all() {

@@ -7,19 +7,19 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_controller::Controller;
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::alter_partition_request::{
+    AlterPartitionRequest, BrokerState, PartitionData, TopicData,
+};
+use klamm_protocol::messages::alter_partition_response::AlterPartitionResponse;
+use klamm_replication::replicas::AlterPartitions;
+use klamm_replication::{After, Granted, Partition, Proposal};
+use klamm_types::{LeaderEpoch, Uuid};
 use tracing::{debug, info};
 
 use super::partition_queue::PartitionQueue;
-use crate::controller::Controller;
 use crate::node::Node;
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::alter_partition_request::{
-    AlterPartitionRequest, BrokerState, PartitionData, TopicData,
-};
-use crate::protocol::messages::alter_partition_response::AlterPartitionResponse;
-use crate::replication::replicas::AlterPartitions;
-use crate::replication::{After, Granted, Partition, Proposal};
-use crate::types::{LeaderEpoch, Uuid};
 
 /// How long nothing is sent after a request that failed, as in Kafka.
 const RETRY: Duration = Duration::from_millis(50);

@@ -4,11 +4,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_config::{BrokerConfig, ControllerAddress, QuorumConfig};
+use klamm_controller::Controller;
+use klamm_net::outgoing::{Address, Connection, ConnectionError, ConnectionOptions};
 use tracing::{info, warn};
-
-use crate::config::{BrokerConfig, ControllerAddress, QuorumConfig};
-use crate::controller::Controller;
-use crate::net::outgoing::{Address, Connection, ConnectionError, ConnectionOptions};
 
 /// The pauses before the first lines; the last one stands before all that follow.
 const PAUSES: [Duration; 4] =

@@ -5,18 +5,19 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use super::broker_lane::{BrokerLanes, Gathered};
-use crate::coordinator::transactions::{Marked, Marker, MarkerResult, Partition, Shard};
-use crate::coordinators::Slot;
-use crate::end_markers::{self, Written};
-use crate::metadata::Image;
-use crate::node::Node;
-use crate::protocol::messages::write_txn_markers_request::{
+use klamm_coordinator::transactions::{Marked, Marker, MarkerResult, Partition, Shard};
+use klamm_metadata::Image;
+use klamm_protocol::messages::write_txn_markers_request::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
-use crate::protocol::messages::write_txn_markers_response::WriteTxnMarkersResponse;
-use crate::protocol::{ErrorCode, Str};
-use crate::types::task;
+use klamm_protocol::messages::write_txn_markers_response::WriteTxnMarkersResponse;
+use klamm_protocol::{ErrorCode, Str};
+use klamm_types::task;
+
+use super::broker_lane::{BrokerLanes, Gathered};
+use crate::coordinators::Slot;
+use crate::end_markers::{self, Written};
+use crate::node::Node;
 
 /// The way of markers to their partitions.
 #[derive(Default)]

@@ -9,16 +9,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_metadata::ReplicaDirectory;
+use klamm_protocol::ErrorCode;
+use klamm_replication::Partition;
+use klamm_storage::{Checkpoint, StorageError};
 use tokio::task::spawn_blocking;
 use tracing::{error, info, warn};
 
 use super::partition_queue::PartitionQueue;
 use crate::node::Node;
-
-use crate::metadata::ReplicaDirectory;
-use crate::protocol::ErrorCode;
-use crate::replication::Partition;
-use crate::storage::{Checkpoint, StorageError};
 
 /// How much is copied at a time.
 const PIECE_BYTES: usize = 1 << 20;

@@ -3,10 +3,9 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use klamm_replication::Partition;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
-
-use crate::replication::Partition;
 
 /// See the module.
 #[derive(Default)]

@@ -8,11 +8,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_metadata::ReplicaDirectory;
+use klamm_types::Uuid;
 use tracing::{debug, warn};
 
-use crate::metadata::ReplicaDirectory;
 use crate::node::Node;
-use crate::types::Uuid;
 
 /// The pause before what could not be told is told again.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);

@@ -9,23 +9,23 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 
+use klamm_coordinator::Client;
+use klamm_coordinator::transactions::{Answer, Request, Shard};
+use klamm_metadata::Image;
+use klamm_metadata::rights::Allowed;
+use klamm_protocol::messages::add_partitions_to_txn_request::{
+    AddPartitionsToTxnRequest, AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
+};
+use klamm_protocol::messages::add_partitions_to_txn_response::{
+    AddPartitionsToTxnResponse, AddPartitionsToTxnResult,
+};
+use klamm_protocol::{ErrorCode, Message as _, Str};
+use klamm_types::{ProducerEpoch, ProducerId};
 use parking_lot::Mutex;
 
 use super::broker_lane::{BrokerLanes, Gathered};
-use crate::coordinator::Client;
-use crate::coordinator::transactions::{Answer, Request, Shard};
 use crate::coordinators::{Shard as _, coordinator_of};
-use crate::metadata::Image;
-use crate::metadata::rights::Allowed;
 use crate::node::Node;
-use crate::protocol::messages::add_partitions_to_txn_request::{
-    AddPartitionsToTxnRequest, AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
-};
-use crate::protocol::messages::add_partitions_to_txn_response::{
-    AddPartitionsToTxnResponse, AddPartitionsToTxnResult,
-};
-use crate::protocol::{ErrorCode, Message as _, Str};
-use crate::types::{ProducerEpoch, ProducerId};
 
 /// An answer to come.
 pub type Answering = Pin<Box<dyn Future<Output = Result<AddPartitionsToTxnResult, ErrorCode>> + Send>>;
@@ -243,27 +243,22 @@ impl Gathered for AddPartitionsToTxnTransaction {
 }
 
 #[cfg(test)]
-#[path = "../../net/outgoing/fake.rs"]
-#[allow(dead_code, reason = "not every crate scripts all that it can answer")]
-mod scripted;
-
-#[cfg(test)]
 mod tests {
     use std::collections::VecDeque;
     use std::time::Duration;
 
+    use klamm_net::outgoing::{Address, ConnectionOptions};
+    use klamm_protocol::ApiKey;
+    use klamm_protocol::messages::add_partitions_to_txn_response::{
+        AddPartitionsToTxnPartitionResult, AddPartitionsToTxnTopicResult,
+    };
+    use klamm_protocol::messages::register_broker_record::RegisterBrokerRecord;
+    use klamm_test_support::mock_broker::{Asked, Reply, api_versions, listen_tcp};
+    use klamm_types::{LeaderEpoch, Offset};
     use tokio::sync::{mpsc, watch};
 
     use super::super::broker_lane::{End, Lane as BrokerLane};
-    use super::scripted::{Asked, Reply, api_versions, listen_tcp};
     use super::*;
-    use crate::net::outgoing::{Address, ConnectionOptions};
-    use crate::protocol::ApiKey;
-    use crate::protocol::messages::add_partitions_to_txn_response::{
-        AddPartitionsToTxnPartitionResult, AddPartitionsToTxnTopicResult,
-    };
-    use crate::protocol::messages::register_broker_record::RegisterBrokerRecord;
-    use crate::types::{LeaderEpoch, Offset};
 
     type Lane = BrokerLane<AddPartitionsToTxnTransaction>;
 

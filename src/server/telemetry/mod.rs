@@ -9,15 +9,15 @@ use std::collections::{BTreeMap, HashMap};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 
+use klamm_metadata::{Image, MetricsSubscription, WantedMetrics};
+use klamm_observe::exposition::Exposition;
+use klamm_protocol::ErrorCode;
+use klamm_record::{BatchError, Codec, InflateLimits, Scratch, inflate_to_vec};
+use klamm_types::{Uuid, random};
 use parking_lot::Mutex;
 use tracing::warn;
 
 use self::otlp::{PushError, Sample, Series, samples};
-use crate::metadata::{Image, MetricsSubscription, WantedMetrics};
-use crate::observe::exposition::Exposition;
-use crate::protocol::ErrorCode;
-use crate::record::{BatchError, Codec, InflateLimits, Scratch, inflate_to_vec};
-use crate::types::{Uuid, random};
 
 /// The codecs that clients may pack their metrics with, the best first.
 pub const CODECS: [Codec; 4] = [Codec::Zstd, Codec::Lz4, Codec::Gzip, Codec::Snappy];

@@ -4,10 +4,9 @@
 
 use std::collections::BTreeMap;
 
+use klamm_observe::exposition::Kind;
 use prost::Message;
 use thiserror::Error;
-
-use crate::observe::exposition::Kind;
 
 #[derive(Clone, PartialEq, Message)]
 struct MetricsData {

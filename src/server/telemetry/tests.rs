@@ -1,11 +1,12 @@
 //! What clients are asked for, which pushes are taken, and what is forgotten.
 
+use klamm_metadata::{ConfigResourceType, MetadataRecord};
+use klamm_protocol::messages::config_record::ConfigRecord;
+use klamm_record::compress;
+use klamm_types::{LeaderEpoch, Offset};
+
 use super::otlp::tests::push as body;
 use super::*;
-use crate::metadata::{ConfigResourceType, MetadataRecord};
-use crate::protocol::messages::config_record::ConfigRecord;
-use crate::record::compress;
-use crate::types::{LeaderEpoch, Offset};
 
 const MINUTE_MS: i64 = 60_000;
 
@@ -88,7 +89,7 @@ fn a_push_is_refused_for_what_is_wrong_with_it() {
     assert_eq!(refused(&Push { codec: -1, ..push }), ErrorCode::UnsupportedCompressionType);
     assert_eq!(refused(&Push { metrics: b"\xff", ..push }), ErrorCode::InvalidRecord);
     assert_eq!(refused(&Push { metrics: &vec![0; (1 << 20) + 1], ..push }), ErrorCode::TelemetryTooLarge);
-    let bomb = compress(crate::record::Compression::new(Codec::Zstd), &vec![0; 2 << 20]).unwrap();
+    let bomb = compress(klamm_record::Compression::new(Codec::Zstd), &vec![0; 2 << 20]).unwrap();
     assert_eq!(
         refused(&Push { codec: Codec::Zstd.id() as i8, metrics: &bomb, ..push }),
         ErrorCode::TelemetryTooLarge

@@ -6,6 +6,9 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use klamm_record::{BatchHeader, BatchRef};
+use klamm_types::{Offset, TopicPartition};
+
 use super::filter::{Filter, Filtered};
 use super::groups::{SegmentSize, group};
 use super::offset_map::OffsetMap;
@@ -15,11 +18,9 @@ use crate::disk::{Access, DiskFile};
 use crate::error::StorageError;
 use crate::log::{Log, Replacement, SourceSegment};
 use crate::place::{Place, Suffix};
-use crate::record::{BatchHeader, BatchRef};
 use crate::scan::{Scanned, Scanner};
 use crate::segment::{BatchMark, Segment};
 use crate::transaction_index::AbortedTransaction;
-use crate::types::{Offset, TopicPartition};
 
 /// The smallest window that a scan works with.
 const BUFFER_BYTES_MIN: usize = 4_096;
@@ -347,7 +348,7 @@ impl Cleaning {
         })
     }
 
-    fn copy_batch(&mut self, scanned: &Scanned, bytes: &[u8]) -> Result<(), crate::record::BatchError> {
+    fn copy_batch(&mut self, scanned: &Scanned, bytes: &[u8]) -> Result<(), klamm_record::BatchError> {
         let before = self.kept.len();
         let filtered = match scanned.header {
             Some(header) => {
@@ -454,7 +455,7 @@ impl Cleaning {
     }
 }
 
-fn damaged(path: &std::path::Path, scanned: &Scanned, error: &crate::record::BatchError) -> CleanError {
+fn damaged(path: &std::path::Path, scanned: &Scanned, error: &klamm_record::BatchError) -> CleanError {
     let (offset, position) = (scanned.base_offset, scanned.position);
     StorageError::corrupt(path, format!("batch at offset {offset}, position {position}: {error}")).into()
 }

@@ -7,14 +7,15 @@
 
 use std::collections::BTreeMap;
 
-use super::offset_map::OffsetMap;
-use super::transactions::{MarkerKind, TransactionTrack};
-use crate::record::{
+use klamm_record::{
     BatchBuilder, BatchError, BatchHeader, BatchRef, Codec, Compression, ControlKey, ControlType,
     InflateLimits, RecordRef, Scratch, empty_batch,
 };
+use klamm_types::{Offset, ProducerEpoch, ProducerId};
+
+use super::offset_map::OffsetMap;
+use super::transactions::{MarkerKind, TransactionTrack};
 use crate::transaction_index::AbortedTransaction;
-use crate::types::{Offset, ProducerEpoch, ProducerId};
 
 /// What an active producer wrote last.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -218,9 +219,10 @@ fn keeps(header: &BatchHeader, record: &RecordRef<'_>, map: &OffsetMap, now_ms: 
 
 #[cfg(test)]
 mod tests {
+    use klamm_record::{EndMarker, ProducerState, TimestampType};
+    use klamm_types::LeaderEpoch;
+
     use super::*;
-    use crate::record::{EndMarker, ProducerState, TimestampType};
-    use crate::types::LeaderEpoch;
 
     const RETENTION_MS: i64 = 100;
 
@@ -231,7 +233,7 @@ mod tests {
     fn batch(codec: Codec, base: i64, by: ProducerState, records: &[(&str, Option<&str>)]) -> Vec<u8> {
         let mut builder = BatchBuilder::new(Compression::new(codec)).by(by).at(Offset(base), LeaderEpoch(5));
         for (index, (key, value)) in records.iter().enumerate() {
-            let headers = [crate::record::HeaderRef { key: b"h", value: Some(b"x") }];
+            let headers = [klamm_record::HeaderRef { key: b"h", value: Some(b"x") }];
             let key = Some(key.as_bytes()).filter(|key| !key.is_empty());
             builder.append(1_000 + index as i64, key, value.map(str::as_bytes), headers);
         }

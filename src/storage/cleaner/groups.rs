@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use crate::types::Offset;
+use klamm_types::Offset;
 
 /// What counts of a segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -25,14 +25,13 @@ mod offset_map;
 mod throttle;
 mod transactions;
 
-use thiserror::Error;
-
 pub use cleaning::{Cleaned, Cleaning, Progress};
 pub(super) use filter::LastRecord;
+use klamm_config::TopicConfig;
+use thiserror::Error;
 pub use throttle::Throttle;
 
 use super::error::StorageError;
-use crate::config::TopicConfig;
 
 /// What a topic says about its cleaning.
 #[derive(Debug, Clone, Copy, PartialEq)]

@@ -3,10 +3,10 @@
 //! Keys stand in it as 128-bit hashes under a secret drawn for this map, so that nobody can choose two keys that
 //! are taken for one. An entry is 24 bytes, as in Kafka, and the table is never larger than what it was allowed.
 
-use siphasher::sip128::{Hasher128, SipHasher13};
 use std::hash::Hasher;
 
-use crate::types::Offset;
+use klamm_types::Offset;
+use siphasher::sip128::{Hasher128, SipHasher13};
 
 /// Bytes of one entry: the hash, and the offset plus one, so that zeros are a free slot.
 pub(super) const ENTRY_BYTES: u64 = 24;
@@ -92,8 +92,9 @@ impl OffsetMap {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use std::collections::BTreeMap;
+
+    use super::*;
 
     #[test]
     fn it_holds_what_a_plain_map_holds() {

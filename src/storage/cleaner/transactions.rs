@@ -6,9 +6,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::record::BatchHeader;
+use klamm_record::BatchHeader;
+use klamm_types::{Offset, ProducerId};
+
 use crate::transaction_index::AbortedTransaction;
-use crate::types::{Offset, ProducerId};
 
 /// What a control batch says of its producer's transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -101,9 +102,10 @@ impl TransactionTrack {
 
 #[cfg(test)]
 mod tests {
+    use klamm_record::{BatchBuilder, BatchRef, Compression, ProducerState};
+    use klamm_types::{LeaderEpoch, ProducerEpoch};
+
     use super::*;
-    use crate::record::{BatchBuilder, BatchRef, Compression, ProducerState};
-    use crate::types::{LeaderEpoch, ProducerEpoch};
 
     fn batch(id: i64, base: i64, count: usize) -> BatchHeader {
         let producer = ProducerState {

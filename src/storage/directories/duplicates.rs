@@ -5,6 +5,7 @@
 
 use std::path::PathBuf;
 
+use klamm_types::{Offset, Uuid};
 use tracing::{error, warn};
 
 use crate::directory::PlannedLog;
@@ -12,7 +13,6 @@ use crate::disk::Disk;
 use crate::error::StorageError;
 use crate::inspect::BatchScan;
 use crate::place::{Suffix, parse_file_name};
-use crate::types::{Offset, Uuid};
 
 /// Keeps `preferred`, unless `other` is the same log with more records. `topic_id` is the id of the topic that has
 /// the partition now.

@@ -11,6 +11,8 @@ use std::cmp::Ordering;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use klamm_types::{TopicPartition, Uuid};
+
 use super::checkpoint::MetaProperties;
 use super::directory::{DirectoryError, LogDirectory, PlannedLog};
 use super::disk::{Disk, raise_open_files_limit};
@@ -18,7 +20,6 @@ use super::error::StorageError;
 use super::log::Log;
 use super::offset_checkpoints::{Checkpoint, LogPoint};
 use super::options::LogOptions;
-use crate::types::{TopicPartition, Uuid};
 
 /// See the module.
 #[derive(Debug)]

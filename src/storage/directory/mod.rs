@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use klamm_types::{TopicPartition, Uuid};
 use parking_lot::Mutex;
 use thiserror::Error;
 
@@ -26,7 +27,6 @@ use super::place::{Suffix, parse_file_name};
 use super::reader::{FolderKind, PartitionFolder};
 use super::recovery::{OpenHints, Recovered};
 use super::room;
-use crate::types::{TopicPartition, Uuid};
 
 /// The quorum's own log: opened by the controller, not among the partitions.
 pub const METADATA_TOPIC: &str = "__cluster_metadata";

@@ -8,11 +8,12 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use klamm_types::Uuid;
+
 use super::{LogDirectory, PlannedLog};
 use crate::disk::{Access, Disk};
 use crate::error::StorageError;
 use crate::log::folder_name_for_delete;
-use crate::types::Uuid;
 
 /// How much of a file is copied at a time.
 const COPY_BYTES: usize = 64 << 10;

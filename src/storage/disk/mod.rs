@@ -24,17 +24,16 @@ use std::sync::atomic::Ordering;
 use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
+use klamm_types::duration_of_ms;
+use lock::Locks;
+pub use lock::{DiskLock, LockError, LockFile, LockState, OnClaim, Reservation};
 use nix::libc;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
+pub use owner::open_keeping_owner;
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
-
-use crate::types::duration_of_ms;
-use lock::Locks;
 
 pub use super::disk_stats::{DiskStats, FileKind, KindStats};
 pub use super::region::Region;
-pub use lock::{DiskLock, LockError, LockFile, LockState, OnClaim, Reservation};
-pub use owner::open_keeping_owner;
 
 /// How a file is opened. All may read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

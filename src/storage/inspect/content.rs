@@ -1,13 +1,13 @@
 //! What a file in a log directory is, by its name.
 
-use crate::kept::KEPT_SUFFIX;
-use crate::place::{CLEANED_SUFFIX, DELETED_SUFFIX};
-use crate::types::Offset;
+use klamm_types::Offset;
 
 use super::super::checkpoint::{
     CLEAN_SHUTDOWN_FILE, CLEANER_OFFSET_FILE, HIGH_WATERMARK_FILE, LEADER_EPOCH_FILE, LOCK_FILE,
     LOG_START_OFFSET_FILE, META_PROPERTIES_FILE, PARTITION_METADATA_FILE, RECOVERY_POINT_FILE, SOCKET_FILE,
 };
+use crate::kept::KEPT_SUFFIX;
+use crate::place::{CLEANED_SUFFIX, DELETED_SUFFIX};
 
 /// The digits before a suffix.
 const OFFSET_DIGITS: usize = 20;

@@ -6,9 +6,10 @@
 use std::io;
 use std::path::Path;
 
+use klamm_types::Offset;
+
 use super::super::disk::{Access, Disk, DiskFile};
 use super::super::transaction_index::{self, AbortedTransaction};
-use crate::types::Offset;
 
 /// Bytes of an entry of an `.index`.
 pub const OFFSET_ENTRY_SIZE: usize = 8;

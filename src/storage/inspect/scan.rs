@@ -4,11 +4,11 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use klamm_record::{BatchError, BatchFrame, BatchRef, FRAME_SIZE, LOG_OVERHEAD, LegacyMessage, MAGIC};
+use klamm_types::Offset;
 use thiserror::Error;
 
 use super::super::disk::{Access, Disk, DiskFile};
-use crate::record::{BatchError, BatchFrame, BatchRef, FRAME_SIZE, LOG_OVERHEAD, LegacyMessage, MAGIC};
-use crate::types::Offset;
 
 /// What is read at once; batches that are larger are read whole.
 const WINDOW_SIZE: usize = 1024 * 1024;
@@ -188,9 +188,10 @@ impl BatchScan {
 
 #[cfg(test)]
 mod tests {
+    use klamm_record::{BatchBuilder, Compression};
+
     use super::super::super::disk::RealDisk;
     use super::*;
-    use crate::record::{BatchBuilder, Compression};
 
     fn batch(value_size: usize) -> Vec<u8> {
         let mut builder = BatchBuilder::new(Compression::NONE);

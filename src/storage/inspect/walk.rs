@@ -5,9 +5,10 @@ use std::fmt;
 use std::io;
 use std::sync::Arc;
 
+use klamm_types::Offset;
+
 use super::scan::{BatchScan, RawBatch, ScanFault};
 use crate::disk::DiskFile;
-use crate::types::Offset;
 use crate::verify::next_intact;
 
 /// What comes next in a file.

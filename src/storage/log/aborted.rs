@@ -7,14 +7,15 @@
 use std::cell::Cell;
 use std::collections::HashMap;
 
+use klamm_record::BatchRef;
+use klamm_types::{Offset, ProducerId};
+
 use super::Log;
 use crate::damage::{Damage, DamageKind};
 use crate::error::StorageError;
 use crate::place::Suffix;
-use crate::record::BatchRef;
 use crate::recovery::visit_batches;
 use crate::transaction_index::AbortedTransaction;
-use crate::types::{Offset, ProducerId};
 
 /// How far behind a fetch the markers of its transactions are looked for: the log's lock is held meanwhile.
 const LOOK_AHEAD_BYTES: u64 = 16 << 20;

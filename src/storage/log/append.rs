@@ -7,12 +7,13 @@
 use std::borrow::Cow;
 use std::io::IoSlice;
 
+use klamm_record::{BatchError, BatchHeader, BatchRef, TimestampType, advance_sequence, batches};
+use klamm_types::{LeaderEpoch, Offset};
+
 use super::Log;
 use crate::error::{AppendError, StorageError};
 use crate::producer_state::{AppendOrigin, Marker};
-use crate::record::{BatchError, BatchHeader, BatchRef, TimestampType, advance_sequence, batches};
 use crate::segment::{BatchMark, RollParams, Segment};
-use crate::types::{LeaderEpoch, Offset};
 
 /// The bytes of a batch that a leader writes itself: base offset, length, leader epoch.
 const PATCHED_SIZE: usize = 16;

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use klamm_types::{Offset, ProducerId};
+
 use super::Log;
 use crate::cleaner::{CompactionRules, LastRecord};
 use crate::disk::Access;
@@ -11,7 +13,6 @@ use crate::error::StorageError;
 use crate::place::{Place, Suffix};
 use crate::segment::Segment;
 use crate::transaction_index::AbortedTransaction;
-use crate::types::{Offset, ProducerId};
 
 /// How much of a log a round of cleaning would look at. Segments count whole.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

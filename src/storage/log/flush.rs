@@ -7,6 +7,8 @@
 
 use std::sync::Arc;
 
+use klamm_types::Offset;
+
 use super::Log;
 use crate::checkpoint::PARTITION_METADATA_FILE;
 use crate::disk::{Access, DiskFile};
@@ -14,7 +16,6 @@ use crate::error::StorageError;
 use crate::leader_epochs::LeaderEpochs;
 use crate::offset_checkpoints::Generation;
 use crate::place::{Place, Suffix};
-use crate::types::Offset;
 
 /// What a flush has to sync. Holds open files, no lock. At most one ticket of a log is on its way at a time, and
 /// none while the log's folder is renamed: it stores the epochs by their path.

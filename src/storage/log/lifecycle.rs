@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 use std::slice;
 use std::sync::{Arc, Weak};
 
+use klamm_types::{Offset, TopicPartition, Uuid};
+
 use super::Log;
 use super::aborted::AbortChecks;
 use crate::checkpoint::{PARTITION_METADATA_FILE, render_partition_metadata};
@@ -19,7 +21,6 @@ use crate::place::Place;
 use crate::producer_state::ProducerStates;
 use crate::recovery::{self, OpenHints, Recovered};
 use crate::segment::Segment;
-use crate::types::{Offset, TopicPartition, Uuid};
 
 /// The longest name a folder may have.
 const FOLDER_NAME_MAX: usize = 255;
@@ -295,8 +296,9 @@ pub(super) fn capped_folder_name(partition: &TopicPartition, unique: Uuid, suffi
 
 #[cfg(test)]
 mod tests {
+    use klamm_types::TopicName;
+
     use super::*;
-    use crate::types::TopicName;
 
     #[test]
     fn s1_8_folder_names_on_their_way_out_fit_the_file_system() {

@@ -32,6 +32,7 @@ pub use append::Appended;
 pub use clean::Dirtiness;
 pub(super) use clean::{Replacement, SourceSegment};
 pub use flush::FlushTicket;
+use klamm_types::{LeaderEpoch, Offset, TopicPartition, Uuid};
 pub use lifecycle::{LogHome, folder_name_for_delete, folder_name_for_stray};
 pub use read::{ReadSlice, ReadStart};
 pub use relocate::{Extract, folder_name_for_future};
@@ -46,7 +47,6 @@ use super::options::LogOptions;
 use super::place::Place;
 use super::producer_state::{ActiveProducer, ProducerStates};
 use super::segment::Segment;
-use crate::types::{LeaderEpoch, Offset, TopicPartition, Uuid};
 
 /// See the module.
 #[derive(Debug)]
@@ -293,9 +293,10 @@ impl Log {
 
 #[cfg(test)]
 mod tests {
+    use klamm_record::{BatchBuilder, Compression};
+
     use super::*;
     use crate::disk::RealDisk;
-    use crate::record::{BatchBuilder, Compression};
     use crate::{AppendOrigin, LogHome, OpenHints};
 
     #[test]

@@ -5,13 +5,14 @@
 
 use std::ops::Range;
 
+use klamm_types::Offset;
+
 use super::Log;
 use crate::damage::{Damage, DamageKind};
 use crate::disk::Region;
 use crate::error::{ReadError, StorageError};
 use crate::scan::Scanned;
 use crate::segment::{ColdSeek, TimestampOffset};
-use crate::types::Offset;
 
 /// Whole batches of one segment; the last one may be cut off by `max_bytes`.
 #[derive(Debug, Clone)]

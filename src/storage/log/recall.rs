@@ -6,13 +6,14 @@
 
 use std::collections::VecDeque;
 
+use klamm_record::BatchHeader;
+use klamm_types::Offset;
+
 use super::Log;
 use crate::error::StorageError;
 use crate::place::Suffix;
 use crate::producer_state::{BATCHES_MAX, BatchTrace, Duplicate};
-use crate::record::BatchHeader;
 use crate::scan::WALK_WINDOW;
-use crate::types::Offset;
 
 /// How far back is looked: several times the five largest batches of one producer, for others write as well.
 const REACH_BYTES: u64 = 16 * 1_024 * 1_024;

@@ -7,10 +7,11 @@
 
 use std::path::{Path, PathBuf};
 
+use klamm_types::{LeaderEpoch, Offset, TopicPartition, Uuid};
+
 use super::Log;
 use super::lifecycle::capped_folder_name;
 use crate::error::{AppendError, ReadError, StorageError};
-use crate::types::{LeaderEpoch, Offset, TopicPartition, Uuid};
 
 /// Every epoch that stands in a log is older.
 const ANY_EPOCH: LeaderEpoch = LeaderEpoch(i32::MAX);
@@ -114,8 +115,9 @@ impl Log {
 
 #[cfg(test)]
 mod tests {
+    use klamm_types::TopicName;
+
     use super::*;
-    use crate::types::TopicName;
 
     #[test]
     fn s1_8_a_future_folders_name_tells_its_partition_or_there_is_none() {

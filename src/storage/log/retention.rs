@@ -5,10 +5,11 @@
 
 use std::ops::Range;
 
+use klamm_types::Offset;
+
 use super::Log;
 use crate::error::{ReadError, StorageError};
 use crate::segment::Segment;
-use crate::types::Offset;
 
 /// What retention has deleted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

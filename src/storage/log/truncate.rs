@@ -5,9 +5,10 @@
 
 use std::slice;
 
+use klamm_types::Offset;
+
 use super::Log;
 use crate::error::StorageError;
-use crate::types::Offset;
 
 impl Log {
     /// Where the log ends once it is cut at `offset`: before a batch that holds `offset` and begins before it. A

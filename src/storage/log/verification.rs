@@ -1,10 +1,11 @@
 //! Appends within transactions: only what a transaction's coordinator knows of comes into the log.
 
+use klamm_record::BatchRef;
+use klamm_types::{LeaderEpoch, ProducerEpoch, ProducerId};
+
 use super::{Appended, Log};
 use crate::error::AppendError;
 use crate::producer_state::AppendOrigin;
-use crate::record::BatchRef;
-use crate::types::{LeaderEpoch, ProducerEpoch, ProducerId};
 use crate::verifications::{Opening, VerificationGuard};
 
 impl Log {
@@ -57,11 +58,11 @@ impl Log {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
+    use klamm_record::{BatchBuilder, Compression, ProducerState};
+    use klamm_types::{Offset, TopicPartition};
 
     use super::*;
     use crate::disk::RealDisk;
-    use crate::record::{BatchBuilder, Compression, ProducerState};
-    use crate::types::{Offset, TopicPartition};
     use crate::{LogHome, LogOptions};
 
     const EPOCH: LeaderEpoch = LeaderEpoch(0);

@@ -11,13 +11,14 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use klamm_types::{Offset, plural};
+
 use super::{CleanupPolicy, LogReader, SegmentFile};
 use crate::checkpoint::{CLEANER_OFFSET_FILE, LOG_START_OFFSET_FILE, RECOVERY_POINT_FILE};
 use crate::damage::{Damage, DamageKind, has_entries};
 use crate::error::StorageError;
 use crate::place::{CLEANED_SUFFIX, SWAP_SUFFIX, Suffix, file_name, parse_file_name};
 use crate::scan::{LOOKUP_WINDOW, ScanError, Scanner, WALK_WINDOW, intact_behind};
-use crate::types::{Offset, plural};
 use crate::verify::Compaction;
 
 /// How far behind bad bytes at a segment's end an intact batch is looked for. What lies further away has an index

@@ -7,6 +7,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use klamm_types::Offset;
 
 use super::walk::{Found, Place, Wanted};
 use super::{CleanupPolicy, LogReader, SegmentFile};
@@ -14,7 +15,6 @@ use crate::damage::{Damage, DamageKind};
 use crate::error::StorageError;
 use crate::place::Suffix;
 use crate::scan::{Scanned, intact_behind};
-use crate::types::Offset;
 
 /// Reads a log's batches in order; at the end it can be asked again, for what has been appended since.
 #[derive(Debug)]

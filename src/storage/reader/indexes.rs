@@ -1,16 +1,17 @@
 //! Look-ups by offset and by time. An index only saves reading: an entry counts once the log has confirmed it, so that an
 //! index that is missing or wrong costs a longer scan and no record.
 
+use klamm_record::BATCH_HEADER_SIZE;
+use klamm_types::Offset;
+
 use super::{LogCursor, LogReader, SegmentFile};
 use crate::damage::DamageKind;
 use crate::disk::DiskFile;
 use crate::error::StorageError;
 use crate::place::Suffix;
-use crate::record::BATCH_HEADER_SIZE;
 use crate::scan::{ScanError, Scanned, Scanner, WALK_WINDOW};
 use crate::segment::{TimestampOffset, record_in};
 use crate::time_index::TimeEntry;
-use crate::types::Offset;
 
 /// Bytes of an entry of `.index` and `.timeindex`.
 const OFFSET_ENTRY_BYTES: u64 = 8;

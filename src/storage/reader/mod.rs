@@ -17,6 +17,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
+pub use cursor::LogCursor;
+use klamm_types::{LeaderEpoch, Offset, TopicPartition, Uuid};
+
 use super::checkpoint::{
     self, CLEAN_SHUTDOWN_FILE, CheckpointError, LEADER_EPOCH_FILE, LOCK_FILE, LOG_START_OFFSET_FILE,
     META_PROPERTIES_FILE, MetaProperties, PARTITION_METADATA_FILE, RECOVERY_POINT_FILE,
@@ -25,9 +28,6 @@ use super::disk::{Access, Disk, DiskFile, DiskSpace, read_small};
 use super::error::StorageError;
 use super::place::{SWAP_SUFFIX, Suffix, file_name, parse_file_name};
 use super::transaction_index::{self, AbortedTransaction};
-use crate::types::{LeaderEpoch, Offset, TopicPartition, Uuid};
-
-pub use cursor::LogCursor;
 
 /// A log directory, not locked.
 #[derive(Debug, Clone)]
@@ -398,13 +398,14 @@ impl LogReader {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use bytes::Bytes;
+    use klamm_record::{BatchBuilder, Compression};
 
     use super::*;
     use crate::DamageKind;
     use crate::disk::RealDisk;
-    use crate::record::{BatchBuilder, Compression};
-    use std::fs;
 
     /// A batch of `count` records from `base` on, one millisecond apart from `time` on.
     fn batch(base: i64, count: i64, time: i64) -> Bytes {
@@ -425,7 +426,7 @@ mod tests {
     }
 
     fn offsets(bytes: &Bytes) -> Vec<i64> {
-        crate::record::batches(bytes).map(|batch| batch.unwrap().header.base_offset.0).collect()
+        klamm_record::batches(bytes).map(|batch| batch.unwrap().header.base_offset.0).collect()
     }
 
     #[test]

@@ -5,12 +5,12 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use klamm_record::{BATCH_HEADER_SIZE, BatchFrame, FRAME_SIZE};
+use klamm_types::Offset;
 
 use crate::damage::DamageKind;
 use crate::disk::DiskFile;
-use crate::record::{BATCH_HEADER_SIZE, BatchFrame, FRAME_SIZE};
 use crate::scan::{LOOKUP_WINDOW, Scanned};
-use crate::types::Offset;
 
 /// A position in a segment.
 #[derive(Debug)]

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::Path;
 
+use klamm_types::Offset;
+
 use crate::checkpoint::{LEADER_EPOCH_FILE, PARTITION_METADATA_FILE};
 use crate::damage::has_entries;
 use crate::disk::Access;
@@ -12,7 +14,6 @@ use crate::kept::put_aside;
 use crate::place::{CLEANED_SUFFIX, DELETED_SUFFIX, Place, SWAP_SUFFIX, Suffix, file_name, parse_file_name};
 use crate::scan::{LOOKUP_WINDOW, Scanner, WALK_WINDOW};
 use crate::segment::Segment;
-use crate::types::Offset;
 
 /// The files of a folder that count.
 #[derive(Default)]

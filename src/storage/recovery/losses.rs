@@ -3,6 +3,9 @@
 
 use std::ops::Range;
 
+use klamm_record::BATCH_HEADER_SIZE;
+use klamm_types::{LeaderEpoch, Offset};
+
 use super::files::Files;
 use super::{Loaded, Opening};
 use crate::damage::{Damage, DamageKind, offsets_are};
@@ -10,9 +13,7 @@ use crate::disk::replace_file;
 use crate::error::StorageError;
 use crate::fillers::fillers;
 use crate::place::Suffix;
-use crate::record::BATCH_HEADER_SIZE;
 use crate::segment::Segment;
-use crate::types::{LeaderEpoch, Offset};
 
 /// Segments that are gone or empty, as far as names and sizes tell. A reader that comes by finds the other gaps.
 pub(super) fn log_missing_segments(opening: &Opening<'_>, loaded: &Loaded, files: &Files) {

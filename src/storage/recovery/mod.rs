@@ -23,6 +23,10 @@ mod losses;
 use std::io;
 use std::ops::Range;
 
+use files::{Files, list_files, list_segments};
+use klamm_record::BatchRef;
+use klamm_types::{LeaderEpoch, Offset, Uuid};
+
 use super::checkpoint::{LOG_START_OFFSET_FILE, PARTITION_METADATA_FILE, parse_partition_metadata};
 use super::damage::offsets_are;
 use super::deletions::DeletionQueue;
@@ -37,9 +41,6 @@ use super::reader::{FolderKind, PartitionFolder};
 use super::scan::{LOOKUP_WINDOW, Scanned, Scanner, WALK_WINDOW};
 use super::segment::{Rules, Segment};
 use crate::METADATA_TOPIC;
-use crate::record::BatchRef;
-use crate::types::{LeaderEpoch, Offset, Uuid};
-use files::{Files, list_files, list_segments};
 
 /// What the log directory's checkpoints say of a log that is opened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -1,11 +1,12 @@
 //! Finding a record by its timestamp.
 
+use klamm_record::{BatchRef, InflateLimits, Scratch};
+use klamm_types::{LeaderEpoch, Offset};
+
 use super::{Segment, TimestampOffset};
 use crate::error::StorageError;
 use crate::place::{Place, Suffix};
-use crate::record::{BatchRef, InflateLimits, Scratch};
 use crate::scan::{LOOKUP_WINDOW, Scanned};
-use crate::types::{LeaderEpoch, Offset};
 
 impl Segment {
     /// The first record at or behind `from` that is no older than `timestamp_ms`.

@@ -16,6 +16,12 @@ use std::io::IoSlice;
 use std::path::Path;
 use std::sync::Arc;
 
+use klamm_record::NO_TIMESTAMP;
+use klamm_types::{LeaderEpoch, Offset};
+pub(crate) use lookup::record_in;
+pub(crate) use recover::Rules;
+pub use seek::ColdSeek;
+
 use super::disk::{Access, DiskFile, Region};
 use super::error::StorageError;
 use super::offset_index::OffsetIndex;
@@ -23,12 +29,6 @@ use super::place::{Place, Suffix};
 use super::scan::{LOOKUP_WINDOW, ScanError, Scanned, Scanner, intact_behind};
 use super::time_index::{TimeEntry, TimeIndex};
 use super::transaction_index::{AbortedTransaction, TransactionIndex};
-use crate::record::NO_TIMESTAMP;
-use crate::types::{LeaderEpoch, Offset};
-
-pub(crate) use lookup::record_in;
-pub(crate) use recover::Rules;
-pub use seek::ColdSeek;
 
 /// What an index needs to know of a batch that is appended.
 #[derive(Debug, Clone, Copy)]

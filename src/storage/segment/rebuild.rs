@@ -1,14 +1,15 @@
 //! Making a segment's indexes again from the headers of its batches, where an index is missing or is none.
 
+use klamm_record::NO_TIMESTAMP;
+use klamm_types::Offset;
+
 use super::Segment;
 use crate::disk::Access;
 use crate::error::StorageError;
 use crate::offset_index::OffsetIndex;
 use crate::place::{Place, Suffix};
-use crate::record::NO_TIMESTAMP;
 use crate::scan::{Scanned, WALK_WINDOW};
 use crate::time_index::{TimeEntry, TimeIndex};
-use crate::types::Offset;
 
 /// Makes indexes from batches that are in the log, with entries where an append would have put them.
 pub(super) struct IndexMarks {

@@ -4,6 +4,9 @@ use std::cell::{Cell, OnceCell};
 use std::io::IoSlice;
 use std::ops::Range;
 
+use klamm_record::BatchRef;
+use klamm_types::Offset;
+
 use super::Segment;
 use super::rebuild::IndexMarks;
 use crate::damage::{Damage, DamageKind};
@@ -11,11 +14,9 @@ use crate::error::StorageError;
 use crate::kept::keep;
 use crate::offset_index::OffsetIndex;
 use crate::place::{Place, Suffix};
-use crate::record::BatchRef;
 use crate::scan::{LOOKUP_WINDOW, ScanError, Scanned, Scanner, WALK_WINDOW};
 use crate::time_index::TimeIndex;
 use crate::transaction_index::{AbortedTransaction, TransactionIndex};
-use crate::types::Offset;
 
 /// The least that a disk writes whole.
 const SECTOR_BYTES: u64 = 512;

@@ -2,15 +2,16 @@
 
 use std::io;
 
+use klamm_record::BATCH_HEADER_SIZE;
+use klamm_types::Offset;
+
 use super::Segment;
 use crate::damage::{Damage, DamageKind};
 use crate::disk::Access;
 use crate::error::StorageError;
 use crate::offset_index::{OffsetEntry, OffsetIndex};
 use crate::place::{Place, Suffix};
-use crate::record::BATCH_HEADER_SIZE;
 use crate::scan::{LOOKUP_WINDOW, ScanError, Scanned, Scanner};
-use crate::types::Offset;
 
 /// A smaller segment has less than a page of index, which is not worth another thread.
 const COLD_INDEX_FROM_BYTES: u64 = 1 << 20;

@@ -3,13 +3,14 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use klamm_record::{BatchRef, InflateLimits, Scratch};
+use klamm_types::Offset;
+
 use super::context::Context;
 use super::entries::{Entries, Entry, OffsetEntries, Tail, TimeEntries, TimeEntry};
 use super::finding::{Finding, Findings, Remedy, Severity};
 use super::unit::Unit;
 use crate::place::Suffix;
-use crate::record::{BatchRef, InflateLimits, Scratch};
-use crate::types::Offset;
 
 /// One entry of a `.timeindex`.
 const TIME_ENTRY_SIZE: u64 = 12;

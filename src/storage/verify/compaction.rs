@@ -1,10 +1,11 @@
 //! Which gaps between segments compaction can explain: those in the part of a log that a cleaner has been through.
 
+use klamm_record::{BatchHeader, NO_TIMESTAMP};
+use klamm_types::{Offset, TopicPartition};
+
 use super::context::State;
 use super::facts::{Facts, Known};
 use super::finding::Severity;
-use crate::record::{BatchHeader, NO_TIMESTAMP};
-use crate::types::{Offset, TopicPartition};
 
 /// What a log directory and its metadata log say about the compaction of one partition.
 #[derive(Debug, Clone, Copy)]

@@ -3,12 +3,13 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use klamm_types::{LeaderEpoch, Offset, TopicPartition};
+
 use super::compaction::Compaction;
 use super::finding::Severity;
 use crate::METADATA_TOPIC;
 use crate::disk::Disk;
 use crate::place::{Suffix, file_name};
-use crate::types::{LeaderEpoch, Offset, TopicPartition};
 
 /// How a log directory was left.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

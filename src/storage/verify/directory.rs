@@ -5,6 +5,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use klamm_types::{LeaderEpoch, Offset, TopicPartition};
+
 use super::context::State;
 use super::facts::{Facts, Known, Offsets};
 use super::finding::{Finding, Findings, Remedy, Severity};
@@ -20,7 +22,6 @@ use crate::inspect::Content;
 use crate::kept::KEPT_SUFFIX;
 use crate::place::{Suffix, file_name};
 use crate::reader::{FolderKind, PartitionFolder};
-use crate::types::{LeaderEpoch, Offset, TopicPartition};
 
 /// What is to be read of one directory.
 #[derive(Debug)]

@@ -4,8 +4,9 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use klamm_types::Offset;
+
 use crate::disk::{Access, Disk, DiskFile};
-use crate::types::Offset;
 
 /// Entries read at once.
 const PIECE_ENTRIES: usize = 512;

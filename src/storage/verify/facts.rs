@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use klamm_types::{LeaderEpoch, Offset, TopicPartition, Uuid};
+
 use super::context::State;
 use super::finding::{Finding, Findings, Remedy, Severity};
 use super::text::{self, Text};
@@ -13,7 +15,6 @@ use crate::checkpoint::{
     META_PROPERTIES_FILE, MetaProperties, RECOVERY_POINT_FILE, render_clean_shutdown,
 };
 use crate::disk::{Disk, read_small};
-use crate::types::{LeaderEpoch, Offset, TopicPartition, Uuid};
 
 /// No file of these is larger: a checkpoint has a line a partition.
 const SMALL_FILE_BYTES_MAX: u64 = 256 << 20;

@@ -3,8 +3,9 @@
 use std::fmt;
 use std::path::PathBuf;
 
+use klamm_types::{LeaderEpoch, Offset, Uuid};
+
 use crate::checkpoint::MetaProperties;
-use crate::types::{LeaderEpoch, Offset, Uuid};
 
 /// Findings of one log that are kept one by one; a log that is broken all over costs no more memory than that.
 pub const FINDINGS_MAX: usize = 1_000;

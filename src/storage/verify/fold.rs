@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::io;
 
+use klamm_types::{LeaderEpoch, Offset};
+
 use super::context::{Context, State};
 use super::entries::TimeEntry;
 use super::finding::{FINDINGS_MAX, Finding, Findings, Remedy, Severity};
@@ -13,7 +15,6 @@ use crate::checkpoint::LEADER_EPOCH_FILE;
 use crate::disk::read_small;
 use crate::place::Suffix;
 use crate::producer_snapshot;
-use crate::types::{LeaderEpoch, Offset};
 
 /// See the module.
 #[derive(Debug, Default)]

@@ -5,6 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use klamm_types::{LeaderEpoch, Offset, TopicPartition, Uuid};
 use parking_lot::Mutex;
 
 use super::compaction::Compaction;
@@ -25,7 +26,6 @@ use crate::kept::KEPT_SUFFIX;
 use crate::place::{CLEANED_SUFFIX, DELETED_SUFFIX, SWAP_SUFFIX, Suffix, parse_file_name};
 use crate::producer_snapshot;
 use crate::reader::FolderKind;
-use crate::types::{LeaderEpoch, Offset, TopicPartition, Uuid};
 
 /// Segments that are larger are read in pieces, so that several cores work on one.
 const UNIT_BYTES: u64 = 8 << 20;

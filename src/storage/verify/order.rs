@@ -2,7 +2,7 @@
 //! neighbours of a batch can tell whether one is right: a batch that does not begin where the one before it ended is
 //! judged when the next one is known.
 
-use crate::types::Offset;
+use klamm_types::Offset;
 
 /// What was found at one batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -6,11 +6,12 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use crate::producer_snapshot::SnapshotEntry;
-use crate::record::{
+use klamm_record::{
     BatchRef, ControlKey, ControlType, EndMarker, InflateLimits, NO_SEQUENCE, Scratch, advance_sequence,
 };
-use crate::types::{Offset, ProducerEpoch, ProducerId};
+use klamm_types::{Offset, ProducerEpoch, ProducerId};
+
+use crate::producer_snapshot::SnapshotEntry;
 
 /// Producers of one log that are remembered: beyond that the oldest are forgotten, and asked for nothing.
 const PRODUCERS_MAX: usize = 200_000;

@@ -3,6 +3,10 @@
 use std::io;
 use std::path::Path;
 
+use klamm_record::{
+    BATCH_HEADER_SIZE, BatchHeader, BatchRef, ControlKey, ControlType, InflateLimits, Scratch, check_stored,
+};
+use klamm_types::{LeaderEpoch, Offset};
 use serde_json::Value;
 
 use super::context::{Context, State};
@@ -11,10 +15,6 @@ use super::finding::{Finding, Findings, Remedy, Severity};
 use super::window::{Buffer, TRUSTED_SIZE_MAX, Window};
 use crate::METADATA_TOPIC;
 use crate::disk::{Access, Disk};
-use crate::record::{
-    BATCH_HEADER_SIZE, BatchHeader, BatchRef, ControlKey, ControlType, InflateLimits, Scratch, check_stored,
-};
-use crate::types::{LeaderEpoch, Offset};
 
 /// The file's name.
 pub(super) const STATE_FILE: &str = "quorum-state";
@@ -169,8 +169,8 @@ fn state_fault(bytes: &[u8], latest: Option<LeaderEpoch>, quorum: &KnownQuorum) 
     }
     state.check_with_log(quorum, latest)?;
     if let Some(directory) = json.get("votedDirectoryId").and_then(Value::as_str) {
-        let is_zero = directory == crate::types::Uuid::ZERO.to_string();
-        if directory.parse::<crate::types::Uuid>().is_err() || (voted < 0) != is_zero {
+        let is_zero = directory == klamm_types::Uuid::ZERO.to_string();
+        if directory.parse::<klamm_types::Uuid>().is_err() || (voted < 0) != is_zero {
             return Err(format!("it has a vote for {voted} in directory {directory}"));
         }
     }

@@ -4,10 +4,11 @@ use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
+use klamm_record::{BATCH_HEADER_SIZE, BatchFrame, BatchHeader, BatchRef, Codec};
+use klamm_types::Offset;
+
 use super::window::{Buffer, TRUSTED_SIZE_MAX, Window};
 use crate::disk::DiskFile;
-use crate::record::{BATCH_HEADER_SIZE, BatchFrame, BatchHeader, BatchRef, Codec};
-use crate::types::Offset;
 
 /// Where the magic stands in a batch.
 const MAGIC_AT: u64 = 16;

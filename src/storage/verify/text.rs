@@ -3,11 +3,12 @@
 
 use std::collections::BTreeMap;
 
+use klamm_types::{LeaderEpoch, Offset, TopicName, TopicPartition, Uuid};
+
 use crate::checkpoint::{
     CheckpointError, MetaProperties, parse_epochs, parse_offsets, parse_partition_metadata,
     render_partition_metadata, shown,
 };
-use crate::types::{LeaderEpoch, Offset, TopicName, TopicPartition, Uuid};
 
 /// A text file that was read, and what is odd about it.
 #[derive(Debug)]

@@ -9,6 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use klamm_types::{TopicName, TopicPartition, Uuid};
+
 use super::context::State;
 use super::facts::{Facts, Known, properties_remedy, read_bounded};
 use super::finding::{Finding, Remedy, Severity};
@@ -17,7 +19,6 @@ use crate::METADATA_TOPIC;
 use crate::checkpoint::{META_PROPERTIES_FILE, MetaProperties, PARTITION_METADATA_FILE};
 use crate::disk::Disk;
 use crate::reader::{FolderKind, PartitionFolder};
-use crate::types::{TopicName, TopicPartition, Uuid};
 
 const ONE_CLUSTER: &str = "all directories of a node have the same cluster.id and node.id: write what is right by \
                            hand; other nodes' meta.properties have the cluster's id too";

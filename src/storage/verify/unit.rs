@@ -7,6 +7,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use klamm_record::{
+    BATCH_HEADER_SIZE, BatchFrame, BatchHeader, BatchRef, FRAME_SIZE, InflateLimits, LegacyMessage, MAGIC,
+    Scratch, StoredFault, check_records, check_stored,
+};
+use klamm_types::{LeaderEpoch, Offset};
+
 use super::beside::{Beside, BesideReport};
 use super::compaction::Compaction;
 use super::context::{Context, State};
@@ -17,11 +23,6 @@ use super::resync::next_sound;
 use super::window::{Buffer, TRUSTED_SIZE_MAX, Window};
 use crate::disk::{Access, DiskFile};
 use crate::place::Suffix;
-use crate::record::{
-    BATCH_HEADER_SIZE, BatchFrame, BatchHeader, BatchRef, FRAME_SIZE, InflateLimits, LegacyMessage, MAGIC,
-    Scratch, StoredFault, check_records, check_stored,
-};
-use crate::types::{LeaderEpoch, Offset};
 
 /// A batch that a broker took may inflate far; nothing of it is kept.
 const LIMITS: InflateLimits = InflateLimits { floor_bytes: 4 << 30, ratio: 1_000 };

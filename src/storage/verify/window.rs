@@ -52,7 +52,7 @@ impl<'a> Window<'a> {
             if piece.is_empty() {
                 return Ok(None);
             }
-            crc = crate::record::crc32c_append(crc, piece);
+            crc = klamm_record::crc32c_append(crc, piece);
             at += piece.len() as u64;
         }
         Ok(Some(crc))

@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
-use klamm::controller::quorum::RoleName;
-use klamm::metadata::{Image, PartitionRegistration, Replay};
-use klamm::record::Batch;
-use klamm::types::{LeaderEpoch, Offset};
+use klamm_controller::quorum::RoleName;
+use klamm_metadata::{Image, PartitionRegistration, Replay};
+use klamm_record::Batch;
+use klamm_types::{LeaderEpoch, Offset};
 
 use super::truth::Truth;
 use super::world::{PARTITIONS, TOPIC, World};
@@ -252,7 +252,7 @@ impl World {
     fn check_majority(&self, node: usize, high_watermark: Offset) {
         let Some(quorum) = &self.nodes[node].quorum else { return };
         let voters = quorum.membership().voters();
-        let has = |voter: &&klamm::controller::quorum::Voter| {
+        let has = |voter: &&klamm_controller::quorum::Voter| {
             let state = &self.nodes[voter.key.id as usize - 1];
             let directory = state.directory.borrow();
             let synced =

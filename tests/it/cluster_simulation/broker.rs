@@ -3,16 +3,16 @@
 
 use std::sync::Arc;
 
-use klamm::controller::{Question, Reply};
-use klamm::metadata::PartitionRegistration;
-use klamm::protocol::ErrorCode;
-use klamm::protocol::messages::alter_partition_request::{
+use klamm_controller::{Question, Reply};
+use klamm_metadata::PartitionRegistration;
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::alter_partition_request::{
     AlterPartitionRequest, BrokerState, PartitionData, TopicData,
 };
-use klamm::protocol::messages::alter_partition_response::AlterPartitionResponse;
-use klamm::protocol::messages::broker_heartbeat_request::BrokerHeartbeatRequest;
-use klamm::replication::{After, Granted, ReplicaFetch, Standing, Terms};
-use klamm::types::{LeaderEpoch, Offset};
+use klamm_protocol::messages::alter_partition_response::AlterPartitionResponse;
+use klamm_protocol::messages::broker_heartbeat_request::BrokerHeartbeatRequest;
+use klamm_replication::{After, Granted, ReplicaFetch, Standing, Terms};
+use klamm_types::{LeaderEpoch, Offset};
 
 use super::flaw::Flaw;
 use super::node::Life;

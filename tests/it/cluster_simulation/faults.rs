@@ -3,18 +3,18 @@
 
 use std::sync::Arc;
 
-use klamm::controller::quorum::SnapshotId;
-use klamm::controller::{Decided, Question};
-use klamm::metadata::Image;
-use klamm::protocol::messages::alter_partition_reassignments_request::{
+use klamm_controller::quorum::SnapshotId;
+use klamm_controller::{Decided, Question};
+use klamm_metadata::Image;
+use klamm_protocol::messages::alter_partition_reassignments_request::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
 };
-use klamm::protocol::messages::create_topics_request::{
+use klamm_protocol::messages::create_topics_request::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
 };
-use klamm::protocol::messages::delete_topics_request::DeleteTopicsRequest;
-use klamm::protocol::messages::elect_leaders_request::ElectLeadersRequest;
-use klamm::protocol::messages::partition_change_record::PartitionChangeRecord;
+use klamm_protocol::messages::delete_topics_request::DeleteTopicsRequest;
+use klamm_protocol::messages::elect_leaders_request::ElectLeadersRequest;
+use klamm_protocol::messages::partition_change_record::PartitionChangeRecord;
 
 use super::flaw::Flaw;
 use super::node::{Life, Node};
@@ -260,7 +260,7 @@ impl World {
     pub fn stop_cleanly(&mut self, node: usize) {
         self.note(|| format!("node {} stops", node + 1));
         let life = self.nodes[node].life_number;
-        self.act(node, klamm::controller::quorum::Quorum::resign);
+        self.act(node, klamm_controller::quorum::Quorum::resign);
         if self.nodes[node].is_up() && self.nodes[node].life_number == life {
             self.nodes[node].clean_mark = self.nodes[node].broker_epoch();
             self.end(node, usize::MAX, false);

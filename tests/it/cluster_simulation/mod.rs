@@ -23,12 +23,12 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use klamm::config::{BrokerConfig, Layers};
-
-use crate::quorum::log::Flaw as QuorumFlaw;
 use faults::{CUT_NETWORK, CUT_POWER_AMONG_PAUSED, FAIL_DISK, KILL, MEND_NETWORK, MOVE, PAUSE, SLOW, STOP};
 use flaw::Flaw;
+use klamm_config::{BrokerConfig, Layers};
 use world::World;
+
+use crate::quorum::log::Flaw as QuorumFlaw;
 
 /// How many seeds run where nothing else is said.
 const SEEDS: u64 = 1_000;

@@ -5,12 +5,12 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use klamm::controller::Term;
-use klamm::controller::quorum::Quorum;
-use klamm::metadata::Image;
-use klamm::protocol::messages::broker_registration_request::{BrokerRegistrationRequest, Feature, Listener};
-use klamm::replication::{Proposal, Standing};
-use klamm::types::{Offset, Uuid};
+use klamm_controller::Term;
+use klamm_controller::quorum::Quorum;
+use klamm_metadata::Image;
+use klamm_protocol::messages::broker_registration_request::{BrokerRegistrationRequest, Feature, Listener};
+use klamm_replication::{Proposal, Standing};
+use klamm_types::{Offset, Uuid};
 
 use super::replica::Replica;
 use crate::quorum::log::{Directory, MemoryLog};
@@ -20,7 +20,7 @@ use crate::quorum::log::{Directory, MemoryLog};
 pub struct Waiter {
     /// `None`: nobody waits.
     pub who: Option<(usize, u32, u64)>,
-    pub reply: klamm::controller::Reply,
+    pub reply: klamm_controller::Reply,
 }
 
 /// Where a broker's life stands.
@@ -133,7 +133,7 @@ impl Node {
             max_supported_version: max,
             ..Feature::default()
         };
-        let features = klamm::controller::supported_features().map(feature);
+        let features = klamm_controller::supported_features().map(feature);
         BrokerRegistrationRequest {
             broker_id: id,
             cluster_id: cluster_id.into(),

@@ -3,8 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-use klamm::controller::quorum::{CallFailure, Request, Response};
-use klamm::controller::{Question, Reply};
+use klamm_controller::quorum::{CallFailure, Request, Response};
+use klamm_controller::{Question, Reply};
 
 use super::replica::{Asked, Body};
 

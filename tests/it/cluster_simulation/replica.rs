@@ -1,13 +1,13 @@
-//! A replica of a partition: a log in memory with what of it is synced, and the decisions of `klamm::replication` around
+//! A replica of a partition: a log in memory with what of it is synced, and the decisions of `klamm_replication` around
 //! it. Each record carries a digest of everything before it, so that two logs are compared by one number.
 
 use std::collections::VecDeque;
 
-use klamm::metadata::PartitionRegistration;
-use klamm::replication::divergence::{Relation, Resume, relation, resume, truncation_point};
-use klamm::replication::{Granted, Leader, LogOffsets, ReplicaFetch, Standing, Terms};
-use klamm::storage::{EpochEnd, LeaderEpochs};
-use klamm::types::{LeaderEpoch, Offset};
+use klamm_metadata::PartitionRegistration;
+use klamm_replication::divergence::{Relation, Resume, relation, resume, truncation_point};
+use klamm_replication::{Granted, Leader, LogOffsets, ReplicaFetch, Standing, Terms};
+use klamm_storage::{EpochEnd, LeaderEpochs};
+use klamm_types::{LeaderEpoch, Offset};
 
 use super::flaw::Flaw;
 

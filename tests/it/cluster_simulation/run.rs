@@ -1,6 +1,6 @@
 //! One event after the other.
 
-use klamm::controller::Question;
+use klamm_controller::Question;
 
 use super::queue::Event;
 use super::replica::Role;
@@ -115,10 +115,10 @@ impl World {
                     self.steps -= 1;
                     return;
                 }
-                self.act(node, klamm::controller::quorum::Quorum::tick);
+                self.act(node, klamm_controller::quorum::Quorum::tick);
             }
             Event::Ask { from, from_life, to, call, request, .. } => {
-                if !matches!(*request, klamm::controller::quorum::Request::Fetch(_)) {
+                if !matches!(*request, klamm_controller::quorum::Request::Fetch(_)) {
                     self.note(|| format!("{} -> {}: {request:?}", from + 1, to + 1));
                 }
                 self.asked(from, from_life, to, call, *request);

@@ -1,7 +1,7 @@
 //! What is true of a partition whoever believes what: the records that count as committed, the registrations that the
 //! controller has made, and the newest leader that has taken office.
 
-use klamm::metadata::PartitionRegistration;
+use klamm_metadata::PartitionRegistration;
 
 use super::replica::{Replica, Role};
 use super::world::World;
@@ -48,7 +48,7 @@ impl Truth {
     }
 
     /// Every ISR that a leader counts by is one that the controller decided.
-    pub fn check_isr(&self, leader: &klamm::replication::Leader) -> Result<(), String> {
+    pub fn check_isr(&self, leader: &klamm_replication::Leader) -> Result<(), String> {
         let known = self.registered.get(leader.partition_epoch() as usize).and_then(Option::as_ref);
         match known {
             Some((epoch, isr)) if *epoch == leader.epoch().0 && *isr == leader.isr() => Ok(()),

@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use klamm::config::BrokerConfig;
-use klamm::controller::quorum::{
+use klamm_config::BrokerConfig;
+use klamm_controller::quorum::{
     CallFailure, Endpoint, LogFailure, Output, Quorum, QuorumLog, QuorumOptions, QuorumSettings, ReplicaKey,
     Response, RoleName, SnapshotId, Voter, VoterSet,
 };
-use klamm::controller::{Around, Question, Reply, Term};
-use klamm::record::{BatchBuilder, Compression};
-use klamm::types::{LeaderEpoch, Offset, Uuid};
+use klamm_controller::{Around, Question, Reply, Term};
+use klamm_record::{BatchBuilder, Compression};
+use klamm_types::{LeaderEpoch, Offset, Uuid};
 
 use super::agreed::Agreed;
 use super::flaw::Flaw;
@@ -520,7 +520,7 @@ impl World {
         from_life: u32,
         to: usize,
         call: u64,
-        request: klamm::controller::quorum::Request,
+        request: klamm_controller::quorum::Request,
     ) {
         let token = self.number();
         self.tokens.insert(token, (from, from_life, call));

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use bytes::Bytes;
-use klamm::protocol::Str;
-use klamm::protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
-use klamm::protocol::messages::incremental_alter_configs_request as alter;
-use klamm::record::{BatchBuilder, Compression};
+use klamm_protocol::Str;
+use klamm_protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
+use klamm_protocol::messages::incremental_alter_configs_request as alter;
+use klamm_record::{BatchBuilder, Compression};
 
 use crate::harness::{Client, TestBroker, batch, name_of, now_ms};
 use crate::moves::{arrived, here_and_there, move_to};

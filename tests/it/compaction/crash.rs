@@ -3,11 +3,11 @@
 
 use std::sync::Arc;
 
-use klamm::record::{Codec, ProducerState, batches};
-use klamm::storage::hostile::{Failure, HostileDisk, Moment, Survival};
-use klamm::storage::reader::{LogCursor, LogReader};
-use klamm::storage::{ActiveProducer, AppendOrigin, Log, LogOptions, OpenHints};
-use klamm::types::{Offset, ProducerEpoch, ProducerId};
+use klamm_record::{Codec, ProducerState, batches};
+use klamm_storage::reader::{LogCursor, LogReader};
+use klamm_storage::{ActiveProducer, AppendOrigin, Log, LogOptions, OpenHints};
+use klamm_test_support::hostile_disk::{Failure, HostileDisk, Moment, Survival};
+use klamm_types::{Offset, ProducerEpoch, ProducerId};
 
 use super::world::{
     Entry, START_MS, append, batch, clean_with, create, entries, folder, last_values, limits, marker, names,

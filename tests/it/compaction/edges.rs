@@ -3,12 +3,12 @@
 use std::io::IoSlice;
 use std::sync::Arc;
 
-use klamm::record::{BatchBuilder, Codec, Compression, ProducerState};
-use klamm::storage::cleaner::{CleanError, Cleaning, CompactionRules, Progress};
-use klamm::storage::disk::Access;
-use klamm::storage::hostile::{HostileDisk, Survival};
-use klamm::storage::{AppendOrigin, Disk as _, Log, LogOptions, OpenHints};
-use klamm::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
+use klamm_record::{BatchBuilder, Codec, Compression, ProducerState};
+use klamm_storage::cleaner::{CleanError, Cleaning, CompactionRules, Progress};
+use klamm_storage::disk::Access;
+use klamm_storage::{AppendOrigin, Disk as _, Log, LogOptions, OpenHints};
+use klamm_test_support::hostile_disk::{HostileDisk, Survival};
+use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
 use super::world::{
     EPOCH, START_MS, append, batch, clean_with, create, folder, limits, marker, names, open, read_all, rules,
@@ -101,7 +101,7 @@ fn kafka_6264_a_segment_whose_offsets_span_more_than_2_to_the_31_is_split() {
             START_MS,
             Some(key.as_bytes()),
             Some(b"v"),
-            [klamm::record::HeaderRef { key: b"n", value: None }],
+            [klamm_record::HeaderRef { key: b"n", value: None }],
         );
         builder.build().unwrap()
     };

@@ -4,11 +4,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use klamm::record::{Codec, ProducerState};
-use klamm::storage::cleaner::{CleanError, CleaningLimits, CompactionRules};
-use klamm::storage::hostile::{HostileDisk, Survival};
-use klamm::storage::{AppendOrigin, Disk as _, Log, LogOptions, OpenHints};
-use klamm::types::{Offset, ProducerEpoch, ProducerId};
+use klamm_record::{Codec, ProducerState};
+use klamm_storage::cleaner::{CleanError, CleaningLimits, CompactionRules};
+use klamm_storage::{AppendOrigin, Disk as _, Log, LogOptions, OpenHints};
+use klamm_test_support::hostile_disk::{HostileDisk, Survival};
+use klamm_types::{Offset, ProducerEpoch, ProducerId};
 
 use super::world::{
     Entry, Fate, START_MS, Sent, append, batch, clean_with, create, folder, last_values, limits, marker,

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use klamm::record::{
+use klamm_record::{
     BatchBuilder, BatchRef, Codec, Compression, HeaderRef, InflateLimits, ProducerState, Scratch, batches,
 };
-use klamm::storage::cleaner::{CleanError, Cleaned, Cleaning, CleaningLimits, CompactionRules, Progress};
-use klamm::storage::hostile::HostileDisk;
-use klamm::storage::{AppendOrigin, Disk as _, Log, LogHome, LogOptions, OpenHints};
-use klamm::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicName, TopicPartition};
+use klamm_storage::cleaner::{CleanError, Cleaned, Cleaning, CleaningLimits, CompactionRules, Progress};
+use klamm_storage::{AppendOrigin, Disk as _, Log, LogHome, LogOptions, OpenHints};
+use klamm_test_support::hostile_disk::HostileDisk;
+use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicName, TopicPartition};
 
 pub const EPOCH: LeaderEpoch = LeaderEpoch(3);
 pub const START_MS: i64 = 1_700_000_000_000;

@@ -10,24 +10,24 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klamm::config::{BrokerConfig, Layers};
-use klamm::controller::{Controller, ControllerError, ControllerOptions};
-use klamm::metadata::{BrokerEndpoint, ConfigResource, MetadataRecord, ReplicaDirectory};
-use klamm::protocol::messages::allocate_producer_ids_request::AllocateProducerIdsRequest;
-use klamm::protocol::messages::alter_configs_request::{self, AlterConfigsRequest};
-use klamm::protocol::messages::create_partitions_request::{CreatePartitionsRequest, CreatePartitionsTopic};
-use klamm::protocol::messages::create_topics_request::{
+use klamm_config::{BrokerConfig, Layers};
+use klamm_controller::{Controller, ControllerError, ControllerOptions};
+use klamm_metadata::{BrokerEndpoint, ConfigResource, MetadataRecord, ReplicaDirectory};
+use klamm_protocol::messages::allocate_producer_ids_request::AllocateProducerIdsRequest;
+use klamm_protocol::messages::alter_configs_request::{self, AlterConfigsRequest};
+use klamm_protocol::messages::create_partitions_request::{CreatePartitionsRequest, CreatePartitionsTopic};
+use klamm_protocol::messages::create_topics_request::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
 };
-use klamm::protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
-use klamm::protocol::messages::incremental_alter_configs_request::{
+use klamm_protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
+use klamm_protocol::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
-use klamm::protocol::messages::voters_record::{Voter, VotersRecord};
-use klamm::protocol::{ErrorCode, encode_to_bytes};
-use klamm::record::{Batch, BatchBuilder, Compression, ControlKey, ControlType, InflateLimits};
-use klamm::storage::{Disk, GuardedDisk, LogHome, RealDisk};
-use klamm::types::{LeaderEpoch, ManualClock, Offset, Uuid};
+use klamm_protocol::messages::voters_record::{Voter, VotersRecord};
+use klamm_protocol::{ErrorCode, encode_to_bytes};
+use klamm_record::{Batch, BatchBuilder, Compression, ControlKey, ControlType, InflateLimits};
+use klamm_storage::{Disk, GuardedDisk, LogHome, RealDisk};
+use klamm_types::{LeaderEpoch, ManualClock, Offset, Uuid};
 
 const NOW_MS: i64 = 1_800_000_000_000;
 const METADATA: &str = "__cluster_metadata-0";

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use klamm::storage::{Disk as _, RealDisk};
+use klamm_storage::{Disk as _, RealDisk};
 
 use super::commands::{rescue, serve};
 use super::faults::Fault;
@@ -140,7 +140,7 @@ fn a_transaction_whose_marker_is_lost_is_left_out_and_named() {
     let dir = sound();
     let path = dir.path().join(segment(1, "log"));
     let bytes = fs::read(&path).unwrap();
-    let before_marker = klamm::record::batches(&bytes).take(4).map(|batch| batch.unwrap().bytes.len()).sum();
+    let before_marker = klamm_record::batches(&bytes).take(4).map(|batch| batch.unwrap().bytes.len()).sum();
     fs::write(&path, &bytes[..before_marker]).unwrap();
     let read = on(dir.path(), "consume t -e", "");
     assert_eq!((read.code, read.out), (Some(3), committed((START..26).chain(40..80))));

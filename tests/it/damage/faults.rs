@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use klamm::record::batches;
+use klamm_record::batches;
 
 use super::fixture::segment;
 

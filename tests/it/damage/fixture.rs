@@ -9,9 +9,9 @@ use std::sync::{LazyLock, mpsc};
 use std::time::Duration;
 
 use bytes::Bytes;
-use klamm::record::{BatchBuilder, Compression, ProducerState, assign_offsets};
-use klamm::storage::{Log, LogHome, LogOptions, OpenHints, RealDisk};
-use klamm::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicPartition};
+use klamm_record::{BatchBuilder, Compression, ProducerState, assign_offsets};
+use klamm_storage::{Log, LogHome, LogOptions, OpenHints, RealDisk};
+use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicPartition};
 use nix::sys::signal::Signal;
 use tempfile::TempDir;
 

@@ -4,11 +4,11 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use klamm::protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
-use klamm::storage::disk::{Access, DirectoryEntry, DiskLock, DiskSpace, DiskStats, FileStat, LockError};
-use klamm::storage::hostile::{HostileDisk, Survival};
-use klamm::storage::{AppendOrigin, Disk, DiskFile, Log, LogDirectories, LogOptions};
-use klamm::types::{LeaderEpoch, Offset, TopicPartition, Uuid, random};
+use klamm_protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
+use klamm_storage::disk::{Access, DirectoryEntry, DiskLock, DiskSpace, DiskStats, FileStat, LockError};
+use klamm_storage::{AppendOrigin, Disk, DiskFile, Log, LogDirectories, LogOptions};
+use klamm_test_support::hostile_disk::{HostileDisk, Survival};
+use klamm_types::{LeaderEpoch, Offset, TopicPartition, Uuid, random};
 
 use super::{Disks, METADATA, connect, write};
 use crate::harness::batch;

@@ -10,8 +10,8 @@ use std::io::Read as _;
 use std::path::PathBuf;
 use std::process::Stdio;
 
-use klamm::config::{BrokerConfig, Layers};
-use klamm::server::{NodeOptions, RunningNode};
+use klamm_config::{BrokerConfig, Layers};
+use klamm_server::{NodeOptions, RunningNode};
 use tempfile::TempDir;
 use tokio::net::UnixStream;
 

@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use klamm::protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
+use klamm_protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
 
 use super::{CLEAN_MARK, Disks, METADATA, connect, write};
 use crate::serving::{klamm, run};
@@ -61,7 +61,7 @@ async fn a_metadata_log_that_is_cut_anywhere_hides_no_partition() {
         }
         let whole = fs::read(disks.path(METADATA_SEGMENT)).unwrap();
         let id = fs::read(disks.path("a/t-0/partition.metadata")).unwrap();
-        let id = klamm::storage::checkpoint::parse_partition_metadata(&id).unwrap().0;
+        let id = klamm_storage::checkpoint::parse_partition_metadata(&id).unwrap().0;
         let topic_at = whole.windows(id.len()).position(|bytes| bytes == id).unwrap();
         // A crash explains a cut behind the topic's creation; a clean stop explains none.
         let end = if is_clean { whole.len() } else { topic_at };

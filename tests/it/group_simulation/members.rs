@@ -3,15 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use klamm::coordinator::{Answer, ClassicGroup, Group, Request};
-use klamm::protocol::messages::heartbeat_request::HeartbeatRequest;
-use klamm::protocol::messages::join_group_request::{JoinGroupRequest, JoinGroupRequestProtocol};
-use klamm::protocol::messages::join_group_response::JoinGroupResponse;
-use klamm::protocol::messages::offset_commit_request::{
+use klamm_coordinator::{Answer, ClassicGroup, Group, Request};
+use klamm_protocol::messages::heartbeat_request::HeartbeatRequest;
+use klamm_protocol::messages::join_group_request::{JoinGroupRequest, JoinGroupRequestProtocol};
+use klamm_protocol::messages::join_group_response::JoinGroupResponse;
+use klamm_protocol::messages::offset_commit_request::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
-use klamm::protocol::messages::sync_group_request::{SyncGroupRequest, SyncGroupRequestAssignment};
-use klamm::protocol::{ErrorCode, Str};
+use klamm_protocol::messages::sync_group_request::{SyncGroupRequest, SyncGroupRequestAssignment};
+use klamm_protocol::{ErrorCode, Str};
 
 use super::{HEARTBEAT_MS, Member, Phase, Place, REBALANCE_MS, SESSION_MS, World};
 

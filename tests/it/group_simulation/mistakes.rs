@@ -1,10 +1,10 @@
 //! Mistakes of a coordinator, each put back between it and the world: that a run finds it is what makes a run that
 //! finds nothing worth something.
 
-use klamm::coordinator::{Answer, ClassicState, Effects, Request};
-use klamm::protocol::messages::heartbeat_request::HeartbeatRequest;
-use klamm::protocol::messages::join_group_request::JoinGroupRequestProtocol;
-use klamm::protocol::{ErrorCode, Str};
+use klamm_coordinator::{Answer, ClassicState, Effects, Request};
+use klamm_protocol::messages::heartbeat_request::HeartbeatRequest;
+use klamm_protocol::messages::join_group_request::JoinGroupRequestProtocol;
+use klamm_protocol::{ErrorCode, Str};
 
 use super::{Asked, Client, GROUPS, Shard, Token, World, run};
 

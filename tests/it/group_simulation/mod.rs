@@ -12,25 +12,25 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klamm::config::GroupSettings;
-use klamm::coordinator::{
+use klamm_config::GroupSettings;
+use klamm_coordinator::{
     Answer, Asked, ClassicGroup, ClassicState, Client, Effects, Group, GroupRecord, Now, Request, Shard,
     Surroundings, Token, TopicChanges, batches_of, replay,
 };
-use klamm::metadata::{Image, MetadataRecord};
-use klamm::protocol::Str;
-use klamm::protocol::messages::group_metadata_key::GroupMetadataKey;
-use klamm::protocol::messages::group_metadata_value::{GroupMetadataValue, MemberMetadata};
-use klamm::protocol::messages::leave_group_request::{LeaveGroupRequest, MemberIdentity};
-use klamm::protocol::messages::partition_record::PartitionRecord;
-use klamm::protocol::messages::remove_topic_record::RemoveTopicRecord;
-use klamm::protocol::messages::sync_group_response::SyncGroupResponse;
-use klamm::protocol::messages::topic_record::TopicRecord;
-use klamm::record::Compression;
-use klamm::types::{LeaderEpoch, Offset, Uuid};
+use klamm_metadata::{Image, MetadataRecord};
+use klamm_protocol::Str;
+use klamm_protocol::messages::group_metadata_key::GroupMetadataKey;
+use klamm_protocol::messages::group_metadata_value::{GroupMetadataValue, MemberMetadata};
+use klamm_protocol::messages::leave_group_request::{LeaveGroupRequest, MemberIdentity};
+use klamm_protocol::messages::partition_record::PartitionRecord;
+use klamm_protocol::messages::remove_topic_record::RemoveTopicRecord;
+use klamm_protocol::messages::sync_group_response::SyncGroupResponse;
+use klamm_protocol::messages::topic_record::TopicRecord;
+use klamm_record::Compression;
+use klamm_types::{LeaderEpoch, Offset, Uuid};
+use mistakes::Mistake;
 
 use crate::random::Random;
-use mistakes::Mistake;
 
 const SESSION_MS: i32 = 10_000;
 const REBALANCE_MS: i32 = 15_000;
@@ -161,8 +161,8 @@ impl World {
         let batches = batches_of(&effects.records, self.now.wall_ms, Compression::NONE, 1 << 20).unwrap();
         for batch in batches {
             let mut batch = batch.to_vec();
-            klamm::record::assign_offsets(&mut batch, Offset(self.log_end), LeaderEpoch(0));
-            self.log_end = klamm::record::BatchHeader::parse(&batch).unwrap().next_offset().0;
+            klamm_record::assign_offsets(&mut batch, Offset(self.log_end), LeaderEpoch(0));
+            self.log_end = klamm_record::BatchHeader::parse(&batch).unwrap().next_offset().0;
             self.log.push(batch.into());
         }
         for (token, answer) in effects.answers {

@@ -97,7 +97,7 @@ async fn compaction_explains_no_gap_where_the_cleaner_has_not_been() {
     let mut client = broker.connect();
     client.create_topic("t", 1, &[("cleanup.policy", "compact"), ("segment.bytes", "1048576")]).await;
     for _ in 0..3 {
-        let mut builder = klamm::record::BatchBuilder::new(klamm::record::Compression::NONE);
+        let mut builder = klamm_record::BatchBuilder::new(klamm_record::Compression::NONE);
         builder.append(crate::harness::now_ms(), Some(b"k"), Some(&vec![b'v'; 600_000]), []);
         assert_eq!(client.produce("t", 0, builder.build().unwrap()).await.error_code, 0);
     }

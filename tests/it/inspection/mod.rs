@@ -9,8 +9,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use klamm::record::{BatchBuilder, Compression, ProducerState, assign_offsets};
-use klamm::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
+use klamm_record::{BatchBuilder, Compression, ProducerState, assign_offsets};
+use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 use serde_json::Value;
 use tempfile::TempDir;
 

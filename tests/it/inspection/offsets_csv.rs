@@ -1,6 +1,6 @@
 //! `groups export --csv` and `groups reset --from-file`: names come back as they were, and none is a formula.
 
-use klamm::cli::groups::read_offsets;
+use klamm_cli::groups::read_offsets;
 
 use super::Desk;
 use crate::serving::Serving;
@@ -68,7 +68,7 @@ fn a_topic_that_begins_with_a_hyphen_is_no_formula_either() {
 
 #[test]
 fn files_without_quoting_are_read_as_they_were_written() {
-    let escaped = |name: &str| klamm::observe::printable(name).into_owned();
+    let escaped = |name: &str| klamm_observe::printable(name).into_owned();
     let line = |offset: usize| format!("{},t,0,{offset}\n", escaped(NAMES[offset].0));
     let all: String = (0..NAMES.len()).map(line).collect();
     for (offset, (name, _)) in NAMES.iter().enumerate() {

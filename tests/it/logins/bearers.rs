@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use klamm::net::outgoing::Login;
-use klamm::security::Secret;
-use klamm::security::client::Proof;
-use klamm::types::Clock as _;
+use klamm_net::outgoing::Login;
+use klamm_security::Secret;
+use klamm_security::client::Proof;
+use klamm_types::Clock as _;
 use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING as ES256, EcdsaKeyPair, KeyPair as _};
 use serde_json::{Value, json};

@@ -3,17 +3,17 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use klamm::config::{BrokerConfig, Layers};
-use klamm::net::outgoing::{Address, Connection, ConnectionError, ConnectionOptions, Login};
-use klamm::protocol::messages::alter_user_scram_credentials_request::{
+use klamm_config::{BrokerConfig, Layers};
+use klamm_net::outgoing::{Address, Connection, ConnectionError, ConnectionOptions, Login};
+use klamm_protocol::messages::alter_user_scram_credentials_request::{
     AlterUserScramCredentialsRequest, ScramCredentialDeletion, ScramCredentialUpsertion,
 };
-use klamm::protocol::messages::metadata_request::MetadataRequest;
-use klamm::security::client::Proof;
-use klamm::security::scram::{Hash, salted_password};
-use klamm::security::{Secret, plain};
-use klamm::server::{NodeOptions, RunningNode, StartError};
-use klamm::types::ManualClock;
+use klamm_protocol::messages::metadata_request::MetadataRequest;
+use klamm_security::client::Proof;
+use klamm_security::scram::{Hash, salted_password};
+use klamm_security::{Secret, plain};
+use klamm_server::{NodeOptions, RunningNode, StartError};
+use klamm_types::ManualClock;
 use tempfile::TempDir;
 use tokio::net::UnixStream;
 

@@ -13,16 +13,16 @@ use std::io::ErrorKind;
 use std::time::Duration;
 
 use bytes::{BufMut as _, BytesMut};
-use klamm::net::outgoing::ConnectionError;
-use klamm::protocol::messages::api_versions_request::ApiVersionsRequest;
-use klamm::protocol::messages::metadata_request::MetadataRequest;
-use klamm::protocol::messages::sasl_authenticate_request::SaslAuthenticateRequest;
-use klamm::protocol::messages::sasl_handshake_request::SaslHandshakeRequest;
-use klamm::security::scram::Hash;
+use door::{Door, plain, scram, try_start};
+use klamm_net::outgoing::ConnectionError;
+use klamm_protocol::messages::api_versions_request::ApiVersionsRequest;
+use klamm_protocol::messages::metadata_request::MetadataRequest;
+use klamm_protocol::messages::sasl_authenticate_request::SaslAuthenticateRequest;
+use klamm_protocol::messages::sasl_handshake_request::SaslHandshakeRequest;
+use klamm_security::scram::Hash;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use crate::harness::{Client, name_of};
-use door::{Door, plain, scram, try_start};
 
 fn hello() -> ApiVersionsRequest {
     ApiVersionsRequest {

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use klamm::protocol::messages::metadata_request::MetadataRequest;
-use klamm::security::scram::Hash;
+use klamm_protocol::messages::metadata_request::MetadataRequest;
+use klamm_security::scram::Hash;
 
 use super::door::{Door, plain, scram};
 use super::{by, token};

@@ -4,24 +4,24 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use klamm::config::STANDARD_AUTHORIZER;
-use klamm::net::outgoing::{Connection, Login};
-use klamm::protocol::messages::create_delegation_token_request::{
+use klamm_config::STANDARD_AUTHORIZER;
+use klamm_net::outgoing::{Connection, Login};
+use klamm_protocol::messages::create_delegation_token_request::{
     CreatableRenewers, CreateDelegationTokenRequest,
 };
-use klamm::protocol::messages::create_delegation_token_response::CreateDelegationTokenResponse;
-use klamm::protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
-use klamm::protocol::messages::describe_configs_request::{DescribeConfigsRequest, DescribeConfigsResource};
-use klamm::protocol::messages::describe_delegation_token_request::{
+use klamm_protocol::messages::create_delegation_token_response::CreateDelegationTokenResponse;
+use klamm_protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
+use klamm_protocol::messages::describe_configs_request::{DescribeConfigsRequest, DescribeConfigsResource};
+use klamm_protocol::messages::describe_delegation_token_request::{
     DescribeDelegationTokenOwner, DescribeDelegationTokenRequest,
 };
-use klamm::protocol::messages::expire_delegation_token_request::ExpireDelegationTokenRequest;
-use klamm::protocol::messages::metadata_request::MetadataRequest;
-use klamm::protocol::messages::renew_delegation_token_request::RenewDelegationTokenRequest;
-use klamm::security::Secret;
-use klamm::security::client::Proof;
-use klamm::security::scram::Hash;
-use klamm::types::Clock as _;
+use klamm_protocol::messages::expire_delegation_token_request::ExpireDelegationTokenRequest;
+use klamm_protocol::messages::metadata_request::MetadataRequest;
+use klamm_protocol::messages::renew_delegation_token_request::RenewDelegationTokenRequest;
+use klamm_security::Secret;
+use klamm_security::client::Proof;
+use klamm_security::scram::Hash;
+use klamm_types::Clock as _;
 
 use super::door::{Door, plain};
 use super::{by, token};

@@ -1,12 +1,12 @@
 //! Users in the metadata: Kafka's rules for their credentials, and what is told of them.
 
-use klamm::protocol::messages::alter_user_scram_credentials_request::{
+use klamm_protocol::messages::alter_user_scram_credentials_request::{
     ScramCredentialDeletion, ScramCredentialUpsertion,
 };
-use klamm::protocol::messages::describe_user_scram_credentials_request::{
+use klamm_protocol::messages::describe_user_scram_credentials_request::{
     DescribeUserScramCredentialsRequest, UserName,
 };
-use klamm::security::scram::Hash;
+use klamm_security::scram::Hash;
 
 use super::door::{Door, scram, try_start_on};
 use crate::adoption::{LOG, copy_of};

@@ -5,18 +5,18 @@ use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use klamm::config::{BrokerConfig, Layers};
-use klamm::protocol::Str;
-use klamm::protocol::messages::delete_records_request::{
+use klamm_config::{BrokerConfig, Layers};
+use klamm_protocol::Str;
+use klamm_protocol::messages::delete_records_request::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
 };
-use klamm::protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
-use klamm::protocol::messages::list_offsets_request::{
+use klamm_protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
+use klamm_protocol::messages::list_offsets_request::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
-use klamm::protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
-use klamm::server::{NodeOptions, RunningNode};
-use klamm::storage::hostile::{HostileDisk, Moment, Survival};
+use klamm_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
+use klamm_server::{NodeOptions, RunningNode};
+use klamm_test_support::hostile_disk::{HostileDisk, Moment, Survival};
 use tokio::net::UnixStream;
 use tokio::runtime::Runtime;
 

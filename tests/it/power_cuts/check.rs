@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use klamm::record::{BatchBuilder, BatchHeader, BatchRef, Compression, InflateLimits, Scratch, batches};
-use klamm::storage::hostile::{HostileDisk, Survival};
-use klamm::storage::{AbortedTransaction, AppendOrigin, Log, LogPoint};
-use klamm::types::{LeaderEpoch, Offset, ProducerId};
+use klamm_record::{BatchBuilder, BatchHeader, BatchRef, Compression, InflateLimits, Scratch, batches};
+use klamm_storage::{AbortedTransaction, AppendOrigin, Log, LogPoint};
+use klamm_test_support::hostile_disk::{HostileDisk, Survival};
+use klamm_types::{LeaderEpoch, Offset, ProducerId};
 
 use super::run::{NOW, Setup, open, partition};
 use super::story::{Expected, ExpectedLog};
@@ -73,7 +73,7 @@ pub fn check(disk: &Arc<HostileDisk>, setup: Setup, expected: &Expected) -> Resu
 fn check_same(
     disk: &Arc<HostileDisk>,
     setup: Setup,
-    topic_id: impl Fn(&str) -> Option<klamm::types::Uuid>,
+    topic_id: impl Fn(&str) -> Option<klamm_types::Uuid>,
     contents: &BTreeMap<String, Vec<Found>>,
     is_clean: bool,
 ) -> Result<(), String> {

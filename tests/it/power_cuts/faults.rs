@@ -8,14 +8,14 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm::protocol::Str;
-use klamm::protocol::messages::create_topics_request::{
+use klamm_protocol::Str;
+use klamm_protocol::messages::create_topics_request::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
 };
-use klamm::record::batches;
-use klamm::storage::Disk as _;
-use klamm::storage::disk::read_small;
-use klamm::storage::hostile::{Failure, HostileDisk, Survival};
+use klamm_record::batches;
+use klamm_storage::Disk as _;
+use klamm_storage::disk::read_small;
+use klamm_test_support::hostile_disk::{Failure, HostileDisk, Survival};
 use tokio::runtime::Runtime;
 
 use super::broker::{connect, exists, start};

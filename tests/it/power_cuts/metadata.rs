@@ -5,12 +5,12 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm::config::{BrokerConfig, Layers};
-use klamm::controller::{Controller, ControllerError, ControllerOptions};
-use klamm::protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
-use klamm::storage::hostile::{HostileDisk, Moment, Survival};
-use klamm::storage::{Disk as _, LogHome};
-use klamm::types::{ManualClock, Uuid};
+use klamm_config::{BrokerConfig, Layers};
+use klamm_controller::{Controller, ControllerError, ControllerOptions};
+use klamm_protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
+use klamm_storage::{Disk as _, LogHome};
+use klamm_test_support::hostile_disk::{HostileDisk, Moment, Survival};
+use klamm_types::{ManualClock, Uuid};
 use tokio::runtime::Runtime;
 
 use super::{Count, panic_text, seeds, survivals};

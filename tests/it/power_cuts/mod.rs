@@ -13,11 +13,11 @@ mod workloads;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use klamm::storage::hostile::{Moment, Survival};
+use check::check;
+use klamm_test_support::hostile_disk::{Moment, Survival};
+use run::Run;
 
 use crate::random::Random;
-use check::check;
-use run::Run;
 
 /// How many seeds each random test takes.
 fn seeds(few: u64) -> u64 {

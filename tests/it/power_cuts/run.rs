@@ -5,16 +5,16 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use klamm::config::TopicConfig;
-use klamm::metadata::PartitionRegistration;
-use klamm::record::{BatchBuilder, BatchHeader, Compression, ProducerState, assign_offsets};
-use klamm::replication::{LogOffsets, Partition, Position, Sent, Surroundings, Taken};
-use klamm::storage::hostile::HostileDisk;
-use klamm::storage::{
+use klamm_config::TopicConfig;
+use klamm_metadata::PartitionRegistration;
+use klamm_record::{BatchBuilder, BatchHeader, Compression, ProducerState, assign_offsets};
+use klamm_replication::{LogOffsets, Partition, Position, Sent, Surroundings, Taken};
+use klamm_storage::{
     AppendOrigin, Checkpoint, Disk, EpochEnd, FlushTicket, Log, LogDirectories, LogOptions, LogPoint,
     StorageError,
 };
-use klamm::types::{
+use klamm_test_support::hostile_disk::HostileDisk;
+use klamm_types::{
     BrokerId, LeaderEpoch, ManualClock, Offset, ProducerEpoch, ProducerId, TopicPartition, Uuid,
 };
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use klamm::types::Uuid;
+use klamm_types::Uuid;
 
 /// A batch that was appended.
 #[derive(Debug, Clone)]

@@ -1,6 +1,6 @@
 //! What is done before the power fails.
 
-use klamm::storage::{Checkpoint, LogOptions};
+use klamm_storage::{Checkpoint, LogOptions};
 
 use super::run::{Run, Setup};
 use crate::random::Random;

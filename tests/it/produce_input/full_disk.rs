@@ -6,9 +6,9 @@ use std::ops::RangeInclusive;
 use std::process::Stdio;
 use std::sync::Arc;
 
-use klamm::storage::Disk;
-use klamm::storage::disk::DiskSpace;
-use klamm::storage::hostile::HostileDisk;
+use klamm_storage::Disk;
+use klamm_storage::disk::DiskSpace;
+use klamm_test_support::hostile_disk::HostileDisk;
 
 use crate::harness::TestBroker;
 use crate::serving::{klamm, run};

@@ -1,10 +1,9 @@
 //! One mistake gets one message, with its remedy.
 
+use super::{LogDir, suggested};
 use crate::acl_commands::{as_anna, start};
 use crate::quorum_nodes::nodes::Nodes;
 use crate::serving::{klamm, run};
-
-use super::{LogDir, suggested};
 
 #[test]
 fn json_lines_that_are_no_records_get_one_hint_and_no_topic() {

@@ -6,12 +6,12 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use bytes::Bytes;
-use klamm::controller::quorum::{
+use klamm_controller::quorum::{
     AppendRefused, ElectionState, EpochEnd, LogFailure, Membership, QuorumLog, SnapshotId, SnapshotPart,
     VoterSet,
 };
-use klamm::record::{assign_offsets, batches};
-use klamm::types::{LeaderEpoch, Offset};
+use klamm_record::{assign_offsets, batches};
+use klamm_types::{LeaderEpoch, Offset};
 
 /// One batch.
 #[derive(Clone, Debug, PartialEq)]
@@ -305,20 +305,20 @@ fn encode(snapshot: &Snapshot) -> Vec<u8> {
     let mut bytes = snapshot.digest.to_be_bytes().to_vec();
     bytes.extend(snapshot.kraft_version.to_be_bytes());
     if let Some(voters) = &snapshot.voters {
-        let record = klamm::protocol::encode_to_bytes(&voters.to_record(), 0).unwrap();
+        let record = klamm_protocol::encode_to_bytes(&voters.to_record(), 0).unwrap();
         bytes.extend_from_slice(&record);
     }
     bytes
 }
 
 fn decode(bytes: &[u8]) -> Option<Snapshot> {
-    use klamm::protocol::Message;
+    use klamm_protocol::Message;
     let digest = u64::from_be_bytes(*bytes.first_chunk()?);
     let kraft_version = i16::from_be_bytes(*bytes.get(8..)?.first_chunk()?);
     let rest = &bytes[10..];
     let voters = (!rest.is_empty()).then(|| {
-        let mut decoder = klamm::protocol::Decoder::new(Bytes::copy_from_slice(rest));
-        let record = klamm::protocol::messages::voters_record::VotersRecord::decode(&mut decoder, 0).unwrap();
+        let mut decoder = klamm_protocol::Decoder::new(Bytes::copy_from_slice(rest));
+        let record = klamm_protocol::messages::voters_record::VotersRecord::decode(&mut decoder, 0).unwrap();
         VoterSet::from_record(&record)
     });
     Some(Snapshot { voters, kraft_version, digest })

@@ -8,15 +8,15 @@ mod world;
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use klamm::controller::quorum::{
+use klamm_controller::quorum::{
     BeginEpoch, EndEpoch, Endpoint, EpochEnd, Membership, Output, Quorum, QuorumOptions, QuorumSettings,
     ReplicaKey, Request, Response, Vote, Voter, VoterSet,
 };
-use klamm::types::{LeaderEpoch, Offset, Uuid};
-
-use crate::random::Random;
+use klamm_types::{LeaderEpoch, Offset, Uuid};
 use log::{Directory, Flaw, MemoryLog};
 use world::{Weather, World};
+
+use crate::random::Random;
 
 /// How many seeds a test runs where nothing else is said.
 const SEEDS: u64 = 60;

@@ -1,7 +1,7 @@
 //! What the nodes say, encoded and decoded as Kafka's messages on the way.
 
-use klamm::controller::quorum::{AddVoter, Request, Response, VoterChangeRequest, wire};
-use klamm::protocol::{Decoder, Message, encode_to_bytes};
+use klamm_controller::quorum::{AddVoter, Request, Response, VoterChangeRequest, wire};
+use klamm_protocol::{Decoder, Message, encode_to_bytes};
 
 const CLUSTER: &str = "simulated-cluster-0001";
 
@@ -30,8 +30,7 @@ pub fn request(request: Request) -> Request {
         Request::Fetch(fetch) => {
             let message = wire::fetch::request(&fetch, CLUSTER);
             // The newest version names the replica in a field of its own.
-            let message =
-                klamm::protocol::messages::fetch_request::FetchRequest { replica_id: -1, ..message };
+            let message = klamm_protocol::messages::fetch_request::FetchRequest { replica_id: -1, ..message };
             Request::Fetch(wire::fetch::asked(&sent(&message), 18).unwrap())
         }
         Request::FetchSnapshot(fetch) => {

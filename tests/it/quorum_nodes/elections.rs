@@ -4,9 +4,9 @@
 use std::fs;
 use std::process::{Command, Stdio};
 
-use klamm::protocol::messages::describe_quorum_request::{DescribeQuorumRequest, PartitionData, TopicData};
-use klamm::protocol::messages::elect_leaders_request::{ElectLeadersRequest, TopicPartitions};
-use klamm::protocol::messages::produce_response::ProduceResponse;
+use klamm_protocol::messages::describe_quorum_request::{DescribeQuorumRequest, PartitionData, TopicData};
+use klamm_protocol::messages::elect_leaders_request::{ElectLeadersRequest, TopicPartitions};
+use klamm_protocol::messages::produce_response::ProduceResponse;
 use nix::sys::signal::Signal;
 
 use super::nodes::{METADATA_TOPIC, Nodes, eventually};

@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use klamm::controller::describe_cluster;
-use klamm::protocol::messages::create_acls_request::{AclCreation, CreateAclsRequest};
+use klamm_controller::describe_cluster;
+use klamm_protocol::messages::create_acls_request::{AclCreation, CreateAclsRequest};
 
 use super::nodes::{Nodes, connect, eventually};
 use crate::ports::free_port;
@@ -173,7 +173,7 @@ async fn adding_a_voter_that_does_not_listen_fails_with_its_address_and_blocks_n
 
 #[tokio::test]
 async fn a_node_without_rights_that_cannot_derive_the_id_says_what_it_lacks_and_writes_none() {
-    let authorizer = format!("authorizer.class.name={}", klamm::config::STANDARD_AUTHORIZER);
+    let authorizer = format!("authorizer.class.name={}", klamm_config::STANDARD_AUTHORIZER);
     let mut nodes = Nodes::none();
     nodes.add(1, &["--set", &authorizer, "--cluster-id", ID]);
     let new = nodes.add(2, &["--set", &authorizer]);

@@ -16,8 +16,7 @@ mod share_states;
 mod strangers;
 mod transactions;
 
-use klamm::protocol::messages::describe_cluster_request::DescribeClusterRequest;
-
+use klamm_protocol::messages::describe_cluster_request::DescribeClusterRequest;
 use nodes::{Nodes, eventually};
 
 #[tokio::test]

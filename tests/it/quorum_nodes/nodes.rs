@@ -7,15 +7,15 @@ use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-use klamm::net::outgoing::{Address, Connection, ConnectionOptions};
-use klamm::protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
-use klamm::protocol::messages::describe_quorum_request::{
+use klamm_net::outgoing::{Address, Connection, ConnectionOptions};
+use klamm_protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
+use klamm_protocol::messages::describe_quorum_request::{
     DescribeQuorumRequest, PartitionData as Asked, TopicData,
 };
-use klamm::protocol::messages::describe_quorum_response::PartitionData;
-use klamm::protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsRequest;
-use klamm::protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
-use klamm::protocol::messages::metadata_response::{MetadataResponse, MetadataResponsePartition};
+use klamm_protocol::messages::describe_quorum_response::PartitionData;
+use klamm_protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsRequest;
+use klamm_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
+use klamm_protocol::messages::metadata_response::{MetadataResponse, MetadataResponsePartition};
 use nix::sys::signal::Signal;
 use tempfile::TempDir;
 

@@ -4,13 +4,13 @@
 use std::collections::BTreeSet;
 use std::fs;
 
-use klamm::protocol::messages::alter_configs_request as legacy;
-use klamm::protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
-use klamm::protocol::messages::fetch_response::PartitionData;
-use klamm::protocol::messages::incremental_alter_configs_request::{
+use klamm_protocol::messages::alter_configs_request as legacy;
+use klamm_protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
+use klamm_protocol::messages::fetch_response::PartitionData;
+use klamm_protocol::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
-use klamm::types::Uuid;
+use klamm_types::Uuid;
 
 use super::nodes::{Nodes, eventually};
 use crate::harness::name_of;

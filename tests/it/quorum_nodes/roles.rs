@@ -1,10 +1,10 @@
 //! Controllers that are no brokers, brokers that are no controllers, told so by server.properties; and nodes that are so far
 //! behind that they take a snapshot of the metadata.
 
-use klamm::protocol::messages::api_versions_request::ApiVersionsRequest;
-use klamm::protocol::messages::describe_cluster_request::DescribeClusterRequest;
-use klamm::protocol::messages::describe_configs_request::{DescribeConfigsRequest, DescribeConfigsResource};
-use klamm::protocol::messages::update_features_request::{FeatureUpdateKey, UpdateFeaturesRequest};
+use klamm_protocol::messages::api_versions_request::ApiVersionsRequest;
+use klamm_protocol::messages::describe_cluster_request::DescribeClusterRequest;
+use klamm_protocol::messages::describe_configs_request::{DescribeConfigsRequest, DescribeConfigsResource};
+use klamm_protocol::messages::update_features_request::{FeatureUpdateKey, UpdateFeaturesRequest};
 
 use super::nodes::{Nodes, connect, eventually};
 

@@ -1,6 +1,6 @@
 //! A share group whose coordinator, share coordinators and partitions' leaders are different brokers.
 
-use klamm::protocol::messages::find_coordinator_request::FindCoordinatorRequest;
+use klamm_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
 
 use super::nodes::{Nodes, eventually};
 use crate::share_groups::{alter, heartbeat, offsets, starts_and_lags};

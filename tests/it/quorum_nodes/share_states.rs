@@ -1,6 +1,6 @@
 //! Share coordinators on other brokers, asked for many groups at a time.
 
-use klamm::protocol::messages::find_coordinator_request::FindCoordinatorRequest;
+use klamm_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
 use tokio::task::JoinSet;
 
 use super::nodes::{Nodes, eventually};

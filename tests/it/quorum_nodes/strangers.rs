@@ -1,9 +1,9 @@
 //! Who does not belong gets Kafka's code and a line in the log, and changes nothing for those who do.
 
-use klamm::protocol::messages::begin_quorum_epoch_request as begin;
-use klamm::protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
-use klamm::protocol::messages::vote_request as vote;
-use klamm::types::Uuid;
+use klamm_protocol::messages::begin_quorum_epoch_request as begin;
+use klamm_protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
+use klamm_protocol::messages::vote_request as vote;
+use klamm_types::Uuid;
 
 use super::nodes::{METADATA_TOPIC, Nodes, connect};
 use crate::harness::{batch, name_of, produce_request};

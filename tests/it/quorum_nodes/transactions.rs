@@ -3,10 +3,10 @@
 
 use std::process::{Child, Command, Stdio};
 
-use klamm::protocol::messages::end_txn_request::EndTxnRequest;
-use klamm::protocol::messages::find_coordinator_request::FindCoordinatorRequest;
-use klamm::protocol::messages::init_producer_id_request::InitProducerIdRequest;
-use klamm::protocol::messages::produce_response::ProduceResponse;
+use klamm_protocol::messages::end_txn_request::EndTxnRequest;
+use klamm_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
+use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;
+use klamm_protocol::messages::produce_response::ProduceResponse;
 use nix::sys::signal::Signal;
 
 use super::nodes::{Nodes, eventually};

@@ -1,11 +1,11 @@
-//! A broker with one replica: a log in memory, and the decisions of `klamm::replication` around it.
+//! A broker with one replica: a log in memory, and the decisions of `klamm_replication` around it.
 
 use std::rc::Rc;
 
-use klamm::replication::divergence::{Relation, Resume, relation, resume, truncation_point};
-use klamm::replication::{Leader, LogOffsets, ReplicaFetch, Standing, Terms};
-use klamm::storage::{EpochEnd, LeaderEpochs};
-use klamm::types::{LeaderEpoch, Offset};
+use klamm_replication::divergence::{Relation, Resume, relation, resume, truncation_point};
+use klamm_replication::{Leader, LogOffsets, ReplicaFetch, Standing, Terms};
+use klamm_storage::{EpochEnd, LeaderEpochs};
+use klamm_types::{LeaderEpoch, Offset};
 
 use super::controller::View;
 use super::world::Flaw;
@@ -266,7 +266,7 @@ impl Broker {
 fn counting_the_proposal(leader: &Leader, standings: &dyn Fn(i32) -> Option<Standing>) -> Leader {
     let mut decided = leader.clone();
     if let Some(proposal) = leader.proposal(standings) {
-        decided.granted(klamm::replication::Granted {
+        decided.granted(klamm_replication::Granted {
             leader_epoch: leader.epoch(),
             partition_epoch: leader.partition_epoch(),
             isr: proposal.isr.iter().map(|(id, _)| *id).collect(),

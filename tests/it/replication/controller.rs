@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use klamm::metadata::PartitionRegistration;
-use klamm::protocol::ErrorCode;
-use klamm::replication::{Granted, Proposal, Standing};
-use klamm::types::LeaderEpoch;
+use klamm_metadata::PartitionRegistration;
+use klamm_protocol::ErrorCode;
+use klamm_replication::{Granted, Proposal, Standing};
+use klamm_types::LeaderEpoch;
 
 /// The metadata at one moment.
 #[derive(Clone)]

@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klamm::config::TopicConfig;
-use klamm::metadata::PartitionRegistration;
-use klamm::record::{BatchBuilder, Compression, ProducerState};
-use klamm::replication::{
+use klamm_config::TopicConfig;
+use klamm_metadata::PartitionRegistration;
+use klamm_record::{BatchBuilder, Compression, ProducerState};
+use klamm_replication::{
     Accepted, Acks, Granted, Isolation, Partition, PartitionError, Position, Proposal, ReadOutcome, ReadSpec,
     ReplicaFetch, Sent, Surroundings, Taken, Writer,
 };
-use klamm::storage::{AppendError, EpochEnd, Log, LogHome, LogOptions, Opening, RealDisk, VerificationGuard};
-use klamm::types::{
+use klamm_storage::{AppendError, EpochEnd, Log, LogHome, LogOptions, Opening, RealDisk, VerificationGuard};
+use klamm_types::{
     BrokerId, LeaderEpoch, ManualClock, Offset, ProducerEpoch, ProducerId, TopicPartition, Uuid,
 };
 
@@ -350,7 +350,7 @@ fn a_new_follower_begins_in_the_middle_of_a_batch_where_the_leaders_log_starts_t
     fresh.partition.assume(&registration(1, 1, &[1, 2]));
     assert!(fresh.ask(&leader).is_err(), "it has nothing that the leader still has");
     let asked = fresh.position();
-    let offsets = klamm::replication::LogOffsets {
+    let offsets = klamm_replication::LogOffsets {
         start: Offset(2),
         end: Offset(3),
         held: Offset(3),

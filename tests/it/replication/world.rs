@@ -4,9 +4,9 @@
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-use klamm::protocol::ErrorCode;
-use klamm::replication::{After, Granted, Proposal, ReplicaFetch, Standing, Terms};
-use klamm::types::Offset;
+use klamm_protocol::ErrorCode;
+use klamm_replication::{After, Granted, Proposal, ReplicaFetch, Standing, Terms};
+use klamm_types::Offset;
 
 use super::broker::{Body, Broker, LAG_MAX_MS, Record, Role};
 use super::controller::{Controller, View};

@@ -2,17 +2,17 @@
 //! envelope, and takes envelopes from brokers alone.
 
 use bytes::Bytes;
-use klamm::config::STANDARD_AUTHORIZER;
-use klamm::net::outgoing::{Address, Connection, ConnectionOptions};
-use klamm::protocol::frame::{ResponseHeader, SIZE_PREFIX, encode_request, join};
-use klamm::protocol::messages::create_acls_request::{AclCreation, CreateAclsRequest};
-use klamm::protocol::messages::create_delegation_token_request::CreateDelegationTokenRequest;
-use klamm::protocol::messages::default_principal::DefaultPrincipal;
-use klamm::protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
-use klamm::protocol::messages::describe_cluster_request::DescribeClusterRequest;
-use klamm::protocol::messages::envelope_request::EnvelopeRequest;
-use klamm::protocol::messages::renew_delegation_token_request::RenewDelegationTokenRequest;
-use klamm::protocol::{Decoder, ErrorCode, Message as _, Request, encode_to_bytes};
+use klamm_config::STANDARD_AUTHORIZER;
+use klamm_net::outgoing::{Address, Connection, ConnectionOptions};
+use klamm_protocol::frame::{ResponseHeader, SIZE_PREFIX, encode_request, join};
+use klamm_protocol::messages::create_acls_request::{AclCreation, CreateAclsRequest};
+use klamm_protocol::messages::create_delegation_token_request::CreateDelegationTokenRequest;
+use klamm_protocol::messages::default_principal::DefaultPrincipal;
+use klamm_protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
+use klamm_protocol::messages::describe_cluster_request::DescribeClusterRequest;
+use klamm_protocol::messages::envelope_request::EnvelopeRequest;
+use klamm_protocol::messages::renew_delegation_token_request::RenewDelegationTokenRequest;
+use klamm_protocol::{Decoder, ErrorCode, Message as _, Request, encode_to_bytes};
 
 use crate::harness::name_of;
 use crate::quorum_nodes::nodes::{Nodes, connect, eventually};

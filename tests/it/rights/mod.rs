@@ -8,13 +8,13 @@ mod seen;
 mod share_records;
 
 use bytes::Bytes;
-use klamm::config::STANDARD_AUTHORIZER;
-use klamm::protocol::messages::create_acls_request::{AclCreation, CreateAclsRequest};
-use klamm::protocol::messages::find_coordinator_request::FindCoordinatorRequest;
-use klamm::record::{BatchBuilder, Compression, ProducerState};
-use klamm::security::Principal;
-use klamm::security::rights::{Operation, ResourceType};
-use klamm::types::{ProducerEpoch, ProducerId};
+use klamm_config::STANDARD_AUTHORIZER;
+use klamm_protocol::messages::create_acls_request::{AclCreation, CreateAclsRequest};
+use klamm_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
+use klamm_record::{BatchBuilder, Compression, ProducerState};
+use klamm_security::Principal;
+use klamm_security::rights::{Operation, ResourceType};
+use klamm_types::{ProducerEpoch, ProducerId};
 
 use crate::harness::{Client, TestBroker, now_ms};
 

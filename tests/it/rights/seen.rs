@@ -1,24 +1,24 @@
 //! What answers leave out: nobody hears of what they may not describe.
 
-use klamm::protocol::ErrorCode;
-use klamm::protocol::messages::add_offsets_to_txn_request::AddOffsetsToTxnRequest;
-use klamm::protocol::messages::consumer_group_describe_request::ConsumerGroupDescribeRequest;
-use klamm::protocol::messages::consumer_group_heartbeat_request::ConsumerGroupHeartbeatRequest;
-use klamm::protocol::messages::describe_cluster_request::DescribeClusterRequest;
-use klamm::protocol::messages::describe_topic_partitions_request::DescribeTopicPartitionsRequest;
-use klamm::protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
-use klamm::protocol::messages::find_coordinator_request::FindCoordinatorRequest;
-use klamm::protocol::messages::init_producer_id_request::InitProducerIdRequest;
-use klamm::protocol::messages::list_groups_request::ListGroupsRequest;
-use klamm::protocol::messages::list_transactions_request::ListTransactionsRequest;
-use klamm::protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
-use klamm::protocol::messages::offset_commit_request::{
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::add_offsets_to_txn_request::AddOffsetsToTxnRequest;
+use klamm_protocol::messages::consumer_group_describe_request::ConsumerGroupDescribeRequest;
+use klamm_protocol::messages::consumer_group_heartbeat_request::ConsumerGroupHeartbeatRequest;
+use klamm_protocol::messages::describe_cluster_request::DescribeClusterRequest;
+use klamm_protocol::messages::describe_topic_partitions_request::DescribeTopicPartitionsRequest;
+use klamm_protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
+use klamm_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
+use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;
+use klamm_protocol::messages::list_groups_request::ListGroupsRequest;
+use klamm_protocol::messages::list_transactions_request::ListTransactionsRequest;
+use klamm_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
+use klamm_protocol::messages::offset_commit_request::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
-use klamm::protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestGroup};
-use klamm::security::rights::Operation::{Create, Describe, Read, Write};
-use klamm::security::rights::ResourceType::{Cluster, Group, Topic, TransactionalId};
-use klamm::types::Uuid;
+use klamm_protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestGroup};
+use klamm_security::rights::Operation::{Create, Describe, Read, Write};
+use klamm_security::rights::ResourceType::{Cluster, Group, Topic, TransactionalId};
+use klamm_types::Uuid;
 
 use super::{allow, connect, find, guarded, transactional};
 use crate::harness::{Client, TestBroker, batch, name_of, produce_request};

@@ -1,9 +1,9 @@
 //! Share consumers name topics by their ids, and need the right to read them besides that to their group.
 
-use klamm::protocol::messages::share_fetch_request::{
+use klamm_protocol::messages::share_fetch_request::{
     AcknowledgementBatch, FetchPartition, FetchTopic, ShareFetchRequest,
 };
-use klamm::security::rights::{Operation, ResourceType};
+use klamm_security::rights::{Operation, ResourceType};
 
 use super::{allow, connect, guarded};
 use crate::harness::name_of;

@@ -1,8 +1,8 @@
 //! Consumers: they fetch what their heartbeats assign, take their time, say anything of their records, and die.
 
-use klamm::coordinator::share::Verdict;
-use klamm::coordinator::{Answer, Request};
-use klamm::protocol::messages::share_group_heartbeat_request::ShareGroupHeartbeatRequest;
+use klamm_coordinator::share::Verdict;
+use klamm_coordinator::{Answer, Request};
+use klamm_protocol::messages::share_group_heartbeat_request::ShareGroupHeartbeatRequest;
 
 use super::world::{GROUP, PARTITIONS, TOPIC, World};
 

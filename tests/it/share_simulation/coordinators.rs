@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use bytes::Bytes;
-use klamm::coordinator::share::Progress;
-use klamm::coordinator::share::state::{self, Operation, Refusal, State, StateRecord};
-use klamm::coordinator::{self as group, StateChange, StateErrand, Token};
-use klamm::protocol::messages::alter_share_group_offsets_request::{
+use klamm_coordinator::share::Progress;
+use klamm_coordinator::share::state::{self, Operation, Refusal, State, StateRecord};
+use klamm_coordinator::{self as group, StateChange, StateErrand, Token};
+use klamm_protocol::messages::alter_share_group_offsets_request::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
 };
-use klamm::record::{Batch, Compression};
-use klamm::types::{Offset, Uuid};
+use klamm_record::{Batch, Compression};
+use klamm_types::{Offset, Uuid};
 
 use super::flaw::Flaw;
 use super::world::{Event, GROUP, PARTITIONS, PATIENCE_MS, SETTINGS, TOPIC, World, key_of};

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use klamm::config::DeliverySettings;
-use klamm::coordinator::share::Verdict;
+use klamm_config::DeliverySettings;
+use klamm_coordinator::share::Verdict;
 
 /// What one leader has done since it read the state.
 #[derive(Default)]

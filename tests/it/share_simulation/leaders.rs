@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use klamm::coordinator::Now;
-use klamm::coordinator::share::state::{Answer, Operation, Refusal, Request, State};
-use klamm::coordinator::share::{Acknowledgement, Progress, SharePartition, Terms, Verdict, Wanted};
-use klamm::protocol::ErrorCode;
+use klamm_coordinator::Now;
+use klamm_coordinator::share::state::{Answer, Operation, Refusal, Request, State};
+use klamm_coordinator::share::{Acknowledgement, Progress, SharePartition, Terms, Verdict, Wanted};
+use klamm_protocol::ErrorCode;
 
 use super::consumers::name_of;
 use super::flaw::Flaw;

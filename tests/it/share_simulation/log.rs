@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use klamm::coordinator::share::{Acquired, LogBatch, ShareLog, Timed};
+use klamm_coordinator::share::{Acquired, LogBatch, ShareLog, Timed};
 
 use crate::random::Random;
 

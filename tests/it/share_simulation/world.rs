@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
-use klamm::config::{BrokerConfig, DeliverySettings, GroupSettings, Layers};
-use klamm::coordinator::Now;
-use klamm::coordinator::share::{Progress, ShareKey};
-use klamm::metadata::Image;
-use klamm::types::Uuid;
+use klamm_config::{BrokerConfig, DeliverySettings, GroupSettings, Layers};
+use klamm_coordinator::Now;
+use klamm_coordinator::share::{Progress, ShareKey};
+use klamm_metadata::Image;
+use klamm_types::Uuid;
 
 use super::consumers::Consumer;
 use super::coordinators::Coordinators;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use klamm::storage::{Disk as _, RealDisk};
+use klamm_storage::{Disk as _, RealDisk};
 use nix::fcntl::{FcntlArg, fcntl};
 use nix::libc;
 
@@ -185,7 +185,7 @@ fn every_command_that_lists_a_directory_takes_one() {
     }
     let (dir, mut found) = (Dir::new(), Vec::new());
     dir.well("produce a", "x\n");
-    leaves(&klamm::cli::command(), "", &mut found);
+    leaves(&klamm_cli::command(), "", &mut found);
     // These run until they are stopped.
     found.retain(|(line, _)| !line.starts_with("bench") && line != "registry");
     let is_refused =

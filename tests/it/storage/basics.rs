@@ -2,9 +2,9 @@
 
 use std::sync::atomic::Ordering;
 
-use klamm::record::{BatchHeader, batches};
-use klamm::storage::{FileKind, ReadError, Recovered};
-use klamm::types::Offset;
+use klamm_record::{BatchHeader, batches};
+use klamm_storage::{FileKind, ReadError, Recovered};
+use klamm_types::Offset;
 
 use super::world::{NOW, World, append, batch, batch_at, names, read_bytes, records_from, sized, values};
 
@@ -22,7 +22,7 @@ fn what_is_appended_is_read_back_with_its_offsets() {
         batches(&read_bytes(&log, Offset(0), 1 << 20)).map(|batch| batch.unwrap().header).collect();
     assert_eq!(headers[1].base_offset, Offset(2));
     assert_eq!(headers[1].leader_epoch.0, 0);
-    assert_eq!(log.leader_epochs().entries(), [(klamm::types::LeaderEpoch(0), Offset(0))]);
+    assert_eq!(log.leader_epochs().entries(), [(klamm_types::LeaderEpoch(0), Offset(0))]);
 }
 
 #[test]

@@ -4,11 +4,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use klamm::storage::{
+use klamm_storage::{
     AppendError, AppendOrigin, Checkpoint, DirectoryError, Disk, Log, LogDirectories, LogOptions, LogPoint,
     RealDisk, StorageError,
 };
-use klamm::types::{Offset, Uuid};
+use klamm_types::{Offset, Uuid};
 
 use super::hostile::HostileDisk;
 use super::world::{EPOCH, NOW, append, append_times, batch, names, partition, sized, values};

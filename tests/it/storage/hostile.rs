@@ -5,12 +5,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use parking_lot::Mutex;
-
-use klamm::storage::disk::{
+use klamm_storage::disk::{
     Access, DirectoryEntry, DiskLock, DiskSpace, DiskStats, FileStat, LockError, Mapped,
 };
-use klamm::storage::{Disk, DiskFile, RealDisk, Region};
+use klamm_storage::{Disk, DiskFile, RealDisk, Region};
+use parking_lot::Mutex;
 
 /// What fails from now on.
 #[derive(Debug, Default)]

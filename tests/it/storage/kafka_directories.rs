@@ -6,12 +6,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use klamm::record::{BatchRef, batches};
-use klamm::storage::{
+use klamm_record::{BatchRef, batches};
+use klamm_storage::{
     AppendOrigin, Disk, FileKind, Log, LogDirectories, LogHome, LogOptions, LogPoint, OpenHints, RealDisk,
     Recovered,
 };
-use klamm::types::{LeaderEpoch, Offset, TopicPartition};
+use klamm_types::{LeaderEpoch, Offset, TopicPartition};
 
 use super::world::{NOW, names, partition, read_bytes};
 
@@ -51,7 +51,7 @@ fn open_all(directories: &LogDirectories) -> Vec<(Log, Recovered)> {
 }
 
 fn offsets(checkpoint: &Path) -> BTreeMap<TopicPartition, Offset> {
-    klamm::storage::checkpoint::parse_offsets(&std::fs::read(checkpoint).unwrap()).unwrap()
+    klamm_storage::checkpoint::parse_offsets(&std::fs::read(checkpoint).unwrap()).unwrap()
 }
 
 /// The batches of a log, one after another, as they stand in its files.
@@ -279,7 +279,7 @@ fn write_again(name: &str, options: LogOptions, stops: &[i64]) {
                 if batch.header.is_control() { AppendOrigin::Coordinator } else { AppendOrigin::Client };
             // What the producer sent: base offset and epoch are the leader's.
             let mut sent = batch.bytes.to_vec();
-            klamm::record::assign_offsets(&mut sent, Offset(0), LeaderEpoch(-1));
+            klamm_record::assign_offsets(&mut sent, Offset(0), LeaderEpoch(-1));
             let appended = log.append_as_leader(&sent, batch.header.leader_epoch, origin, NOW).unwrap();
             assert_eq!(appended.base_offset, batch.header.base_offset, "{name}");
             log.advance_high_watermark(log.log_end_offset());
@@ -289,7 +289,7 @@ fn write_again(name: &str, options: LogOptions, stops: &[i64]) {
     let (kafkas, ours) = (content(&source), content(&path));
     // Kafka notes the epoch of a leader that wrote nothing, too.
     let epochs = |files: &BTreeMap<String, Vec<u8>>| {
-        let mut epochs = klamm::storage::checkpoint::parse_epochs(&files["leader-epoch-checkpoint"]).unwrap();
+        let mut epochs = klamm_storage::checkpoint::parse_epochs(&files["leader-epoch-checkpoint"]).unwrap();
         epochs.retain(|(_, start)| *start < log.log_end_offset());
         epochs
     };

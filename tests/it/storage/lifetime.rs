@@ -2,9 +2,9 @@
 
 use std::sync::atomic::Ordering;
 
-use klamm::record::{BatchBuilder, Compression};
-use klamm::storage::{AppendError, AppendOrigin, Deleted, FileKind, OpenHints, ReadError, TimestampOffset};
-use klamm::types::{LeaderEpoch, Offset};
+use klamm_record::{BatchBuilder, Compression};
+use klamm_storage::{AppendError, AppendOrigin, Deleted, FileKind, OpenHints, ReadError, TimestampOffset};
+use klamm_types::{LeaderEpoch, Offset};
 
 use super::world::{
     EPOCH, NOW, World, append, append_at, append_times, batch, batch_at, clean_hints, records_from, sized,
@@ -198,7 +198,7 @@ fn offsets_are_found_by_the_timestamp_of_single_records() {
         let mut builder = BatchBuilder::new(if index % 2 == 0 {
             Compression::NONE
         } else {
-            Compression::new(klamm::record::Codec::Gzip)
+            Compression::new(klamm_record::Codec::Gzip)
         });
         for record in 0..5 {
             let timestamp_ms = NOW + index * 50 + record * 10;
@@ -207,7 +207,7 @@ fn offsets_are_found_by_the_timestamp_of_single_records() {
         append(&mut log, &builder.build().unwrap());
     }
     assert!(log.segment_count() > 2);
-    let check = |log: &klamm::storage::Log| {
+    let check = |log: &klamm_storage::Log| {
         let at = |timestamp_ms| log.offset_for_timestamp(timestamp_ms).unwrap();
         assert_eq!(at(0), found(NOW, 0));
         for record in [0, 1, 7, 333, 500, 999] {
@@ -509,7 +509,7 @@ fn kafka_7415_a_leader_that_never_wrote_knows_where_its_epoch_began() {
     let mut log = world.create();
     append(&mut log, &batch(&["a"]));
     log.assign_epoch_start(LeaderEpoch(3), log.log_end_offset());
-    let known = |log: &klamm::storage::Log, epoch| log.epoch_end_offset(LeaderEpoch(epoch));
+    let known = |log: &klamm_storage::Log, epoch| log.epoch_end_offset(LeaderEpoch(epoch));
     // A follower that wrote more in epoch 0, or in 1, which never got here, is cut back to where 3 began.
     for epoch in [0, 1, 2] {
         assert_eq!((known(&log, epoch).epoch, known(&log, epoch).end_offset), (EPOCH, Offset(1)));
@@ -543,7 +543,7 @@ fn kafka_9807_a_committed_read_stops_at_the_stable_offset_it_was_given() {
     let world = World::new();
     let mut log = world.create();
     append(&mut log, &batch(&["a"]));
-    let open = klamm::record::ProducerState { is_transactional: true, ..super::world::producer(1, 0, 0) };
+    let open = klamm_record::ProducerState { is_transactional: true, ..super::world::producer(1, 0, 0) };
     append(&mut log, &super::world::batch_of(open, 1));
     append(&mut log, &batch(&["b"]));
     let stable = log.last_stable_offset();

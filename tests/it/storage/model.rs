@@ -3,11 +3,11 @@
 
 use std::io::Write as _;
 
-use klamm::record::{
+use klamm_record::{
     BatchBuilder, BatchHeader, Codec, Compression, InflateLimits, ProducerState, Scratch, batches,
 };
-use klamm::storage::{AppendOrigin, Log, TimestampOffset};
-use klamm::types::{Offset, ProducerEpoch, ProducerId};
+use klamm_storage::{AppendOrigin, Log, TimestampOffset};
+use klamm_types::{Offset, ProducerEpoch, ProducerId};
 
 use super::world::{EPOCH, NOW, World, clean_hints, names};
 use crate::random::Random;
@@ -86,7 +86,7 @@ impl Run {
                 base_sequence,
                 is_transactional: false,
             });
-            self.model.sequences[index] = klamm::record::advance_sequence(base_sequence, count as i32);
+            self.model.sequences[index] = klamm_record::advance_sequence(base_sequence, count as i32);
         }
         let mut entries = Vec::new();
         for index in 0..count {
@@ -159,7 +159,7 @@ impl Run {
         for (index, next) in self.model.sequences.iter_mut().enumerate() {
             let last = self.model.batches.iter().rev().find(|batch| batch.producer == Some(index as i64));
             let header = last.map(|batch| BatchHeader::parse(&batch.sent).unwrap());
-            *next = header.map_or(0, |header| klamm::record::advance_sequence(header.last_sequence(), 1));
+            *next = header.map_or(0, |header| klamm_record::advance_sequence(header.last_sequence(), 1));
         }
     }
 
@@ -192,7 +192,7 @@ impl Run {
 
     /// The process dies in the middle of a write, which was not acknowledged.
     fn kill(&mut self) {
-        let hints = klamm::storage::OpenHints { clean: false, ..clean_hints(&self.log) };
+        let hints = klamm_storage::OpenHints { clean: false, ..clean_hints(&self.log) };
         let active = names(&self.world.path()).into_iter().rfind(|name| name.ends_with(".log")).unwrap();
         let path = self.world.path().join(active);
         if !self.log.options().preallocate && self.random.one_in(2) {
@@ -233,7 +233,7 @@ impl Run {
 }
 
 fn decode(header: &BatchHeader, bytes: &[u8]) -> Vec<Entry> {
-    let batch = klamm::record::BatchRef { header: *header, bytes };
+    let batch = klamm_record::BatchRef { header: *header, bytes };
     batch.check_crc().unwrap();
     let mut scratch = Scratch::new();
     let mut records = batch.records(&InflateLimits::default(), &mut scratch).unwrap();

@@ -1,8 +1,8 @@
 //! Idempotent and transactional producers, as a partition's leader sees them.
 
-use klamm::record::{BatchBuilder, Compression, ProducerState};
-use klamm::storage::{AbortedTransaction, AppendError, AppendOrigin, Log};
-use klamm::types::{Offset, ProducerId};
+use klamm_record::{BatchBuilder, Compression, ProducerState};
+use klamm_storage::{AbortedTransaction, AppendError, AppendOrigin, Log};
+use klamm_types::{Offset, ProducerId};
 
 use super::world::{EPOCH, NOW, World, append, batch, batch_of, marker, producer, records_from, values};
 

@@ -2,9 +2,9 @@
 
 use std::fs;
 
-use klamm::record::batches;
-use klamm::storage::RealDisk;
-use klamm::types::Offset;
+use klamm_record::batches;
+use klamm_storage::RealDisk;
+use klamm_types::Offset;
 
 use super::world::{EPOCH, NOW, World, append, append_times, batch_at, batch_of, producer, sized};
 use crate::harness::drop_from_page_cache;

@@ -5,11 +5,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klamm::record::{BatchBuilder, Compression, InflateLimits, ProducerState, Scratch, batches};
-use klamm::storage::{
-    AppendOrigin, Appended, Disk, Log, LogHome, LogOptions, OpenHints, RealDisk, Recovered,
-};
-use klamm::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicName, TopicPartition};
+use klamm_record::{BatchBuilder, Compression, InflateLimits, ProducerState, Scratch, batches};
+use klamm_storage::{AppendOrigin, Appended, Disk, Log, LogHome, LogOptions, OpenHints, RealDisk, Recovered};
+use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicName, TopicPartition};
 
 pub const NOW: i64 = 1_800_000_000_000;
 pub const EPOCH: LeaderEpoch = LeaderEpoch(0);

@@ -1,6 +1,6 @@
 //! A certificate authority of a test's own.
 
-use klamm::config::{BrokerConfig, Layers};
+use klamm_config::{BrokerConfig, Layers};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, date_time_ymd};
 
 /// Signs certificates.

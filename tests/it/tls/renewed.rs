@@ -3,11 +3,11 @@
 
 use std::fs;
 
-use klamm::config::{BrokerConfig, Layers};
-use klamm::protocol::messages::incremental_alter_configs_request::{
+use klamm_config::{BrokerConfig, Layers};
+use klamm_protocol::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
-use klamm::server::{NodeOptions, RunningNode};
+use klamm_server::{NodeOptions, RunningNode};
 use rustls::version::TLS13;
 use tempfile::TempDir;
 

@@ -4,8 +4,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use klamm::protocol::ErrorCode;
-use klamm::types::Offset;
+use klamm_protocol::ErrorCode;
+use klamm_types::Offset;
 
 use super::flaw::Flaw;
 use super::partition::Copied;

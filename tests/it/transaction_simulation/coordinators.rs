@@ -3,19 +3,19 @@
 
 use std::collections::HashMap;
 
-use klamm::coordinator::transactions::{
+use klamm_coordinator::transactions::{
     self, Answer, Asked, Effects, Marked, Marker, MarkerId, MarkerResult, Shard, Surroundings,
 };
-use klamm::coordinator::{Client, Token};
-use klamm::protocol::messages::add_offsets_to_txn_request::AddOffsetsToTxnRequest;
-use klamm::protocol::messages::add_partitions_to_txn_request::{
+use klamm_coordinator::{Client, Token};
+use klamm_protocol::messages::add_offsets_to_txn_request::AddOffsetsToTxnRequest;
+use klamm_protocol::messages::add_partitions_to_txn_request::{
     AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
 };
-use klamm::protocol::messages::end_txn_request::EndTxnRequest;
-use klamm::protocol::messages::init_producer_id_request::InitProducerIdRequest;
-use klamm::protocol::{ErrorCode, Str};
-use klamm::storage::AppendOrigin;
-use klamm::types::{Offset, ProducerId};
+use klamm_protocol::messages::end_txn_request::EndTxnRequest;
+use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;
+use klamm_protocol::{ErrorCode, Str};
+use klamm_storage::AppendOrigin;
+use klamm_types::{Offset, ProducerId};
 
 use super::client::{Call, Request, Said};
 use super::flaw::Flaw;
@@ -35,7 +35,7 @@ pub struct Transactions {
 /// A coordinator of groups at work.
 #[derive(Default)]
 pub struct Groups {
-    pub shard: klamm::coordinator::Shard,
+    pub shard: klamm_coordinator::Shard,
 }
 
 enum Waiting {
@@ -136,7 +136,7 @@ impl World {
     fn decide(&mut self, coordinator: usize, act: impl FnOnce(&mut Shard, Surroundings<'_>) -> Effects) {
         let (next_id, is_empty) = (&mut self.next_producer_id, self.random.one_in(10));
         let around = Surroundings {
-            now: klamm::coordinator::Now { wall_ms: 1_700_000_000_000 + self.now, timer_ms: self.now },
+            now: klamm_coordinator::Now { wall_ms: 1_700_000_000_000 + self.now, timer_ms: self.now },
             image: &self.image,
             settings: &self.settings,
             coordinator_epoch: self.partitions[state_partition(coordinator)].epoch.0,
@@ -288,8 +288,8 @@ impl World {
             }
             self.decide(coordinator, Shard::loaded);
         } else if partition >= offsets_partition(0) {
-            let mut shard = klamm::coordinator::Shard::new();
-            klamm::coordinator::replay(&mut shard, &bytes, Offset(0)).unwrap();
+            let mut shard = klamm_coordinator::Shard::new();
+            klamm_coordinator::replay(&mut shard, &bytes, Offset(0)).unwrap();
             self.groups[partition - offsets_partition(0)].shard = shard;
         }
     }

@@ -4,7 +4,7 @@
 //! it belongs in, and no other. So nothing committed is lost, nothing aborted is read, nothing is there twice, and no
 //! transaction is there in part. What the processes have seen meanwhile is judged by `history`.
 
-use klamm::types::Offset;
+use klamm_types::Offset;
 
 use super::client::{Phase, belongs};
 use super::coordinators::{coordinator_of, name_of};

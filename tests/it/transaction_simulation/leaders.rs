@@ -1,17 +1,17 @@
 //! Leaders of partitions: batches, offsets and markers.
 
-use klamm::coordinator::transactions::{Marker, MarkerResult, Partition as PartitionName};
-use klamm::coordinator::{
+use klamm_coordinator::transactions::{Marker, MarkerResult, Partition as PartitionName};
+use klamm_coordinator::{
     Answer, Asked, Client, Request as GroupRequest, Surroundings, Token, TransactionalCommit,
 };
-use klamm::protocol::ErrorCode;
-use klamm::protocol::messages::offset_commit_request::{
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::offset_commit_request::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
-use klamm::protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
-use klamm::record::{BatchBuilder, Compression, ProducerState};
-use klamm::storage::{AppendError, AppendOrigin, Opening, VerificationGuard};
-use klamm::types::{ProducerEpoch, ProducerId, Uuid};
+use klamm_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
+use klamm_record::{BatchBuilder, Compression, ProducerState};
+use klamm_storage::{AppendError, AppendOrigin, Opening, VerificationGuard};
+use klamm_types::{ProducerEpoch, ProducerId, Uuid};
 
 use super::client::{Call, Request, Said};
 use super::coordinators::{coordinator_of, is_offsets, name_of, offsets_partition};
@@ -182,7 +182,7 @@ impl World {
         partition: usize,
         version: i16,
         request: GroupRequest,
-    ) -> klamm::coordinator::Effects {
+    ) -> klamm_coordinator::Effects {
         self.next_token += 1;
         let around = Surroundings {
             now: self.now(),

@@ -5,10 +5,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klamm::record::{BatchRef, InflateLimits, Scratch};
-use klamm::storage::hostile::HostileDisk;
-use klamm::storage::{AbortedTransaction, Log, LogHome, LogOptions, OpenHints};
-use klamm::types::{LeaderEpoch, Offset, ProducerId, TopicName, TopicPartition};
+use klamm_record::{BatchRef, InflateLimits, Scratch};
+use klamm_storage::{AbortedTransaction, Log, LogHome, LogOptions, OpenHints};
+use klamm_test_support::hostile_disk::HostileDisk;
+use klamm_types::{LeaderEpoch, Offset, ProducerId, TopicName, TopicPartition};
 
 use super::world::Then;
 

@@ -3,17 +3,17 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use klamm::config::GroupSettings;
-use klamm::coordinator::Now;
-use klamm::coordinator::transactions::{Marked, Marker, Partition as PartitionName, TransactionSettings};
-use klamm::metadata::{Image, MetadataRecord};
-use klamm::protocol::ErrorCode;
-use klamm::protocol::messages::feature_level_record::FeatureLevelRecord;
-use klamm::protocol::messages::partition_record::PartitionRecord;
-use klamm::protocol::messages::topic_record::TopicRecord;
-use klamm::storage::VerificationGuard;
-use klamm::storage::hostile::HostileDisk;
-use klamm::types::{LeaderEpoch, Offset, ProducerId, Uuid};
+use klamm_config::GroupSettings;
+use klamm_coordinator::Now;
+use klamm_coordinator::transactions::{Marked, Marker, Partition as PartitionName, TransactionSettings};
+use klamm_metadata::{Image, MetadataRecord};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::feature_level_record::FeatureLevelRecord;
+use klamm_protocol::messages::partition_record::PartitionRecord;
+use klamm_protocol::messages::topic_record::TopicRecord;
+use klamm_storage::VerificationGuard;
+use klamm_test_support::hostile_disk::HostileDisk;
+use klamm_types::{LeaderEpoch, Offset, ProducerId, Uuid};
 
 use super::client::{Call, Process, Said};
 use super::coordinators::{Groups, Transactions};

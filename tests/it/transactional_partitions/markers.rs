@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use klamm::protocol::Str;
-use klamm::protocol::messages::describe_producers_request::{DescribeProducersRequest, TopicRequest};
-use klamm::protocol::messages::describe_producers_response::ProducerState;
-use klamm::protocol::messages::write_txn_markers_request::WriteTxnMarkersRequest;
+use klamm_protocol::Str;
+use klamm_protocol::messages::describe_producers_request::{DescribeProducersRequest, TopicRequest};
+use klamm_protocol::messages::describe_producers_response::ProducerState;
+use klamm_protocol::messages::write_txn_markers_request::WriteTxnMarkersRequest;
 use tokio::net::UnixStream;
 
 use super::{End, code, committed, end, produce, script_for, start, transactional};

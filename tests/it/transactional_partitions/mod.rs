@@ -9,21 +9,21 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klamm::protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTransaction;
-use klamm::protocol::messages::add_partitions_to_txn_response::{
+use klamm_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTransaction;
+use klamm_protocol::messages::add_partitions_to_txn_response::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnResult, AddPartitionsToTxnTopicResult,
 };
-use klamm::protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
-use klamm::protocol::messages::metadata_request::MetadataRequest;
-use klamm::protocol::messages::produce_request::ProduceRequest;
-use klamm::protocol::messages::produce_response::PartitionProduceResponse;
-use klamm::protocol::messages::write_txn_markers_request::{
+use klamm_protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
+use klamm_protocol::messages::metadata_request::MetadataRequest;
+use klamm_protocol::messages::produce_request::ProduceRequest;
+use klamm_protocol::messages::produce_response::PartitionProduceResponse;
+use klamm_protocol::messages::write_txn_markers_request::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
-use klamm::protocol::{ErrorCode, Str};
-use klamm::record::{BatchBuilder, Compression, ProducerState};
-use klamm::server::{Answering, VerifyTransactions};
-use klamm::types::{ProducerEpoch, ProducerId};
+use klamm_protocol::{ErrorCode, Str};
+use klamm_record::{BatchBuilder, Compression, ProducerState};
+use klamm_server::{Answering, VerifyTransactions};
+use klamm_types::{ProducerEpoch, ProducerId};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 

@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
-use klamm::protocol::messages::find_coordinator_request::FindCoordinatorRequest;
-use klamm::protocol::messages::offset_fetch_request::{
+use klamm_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
+use klamm_protocol::messages::offset_fetch_request::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics,
 };
-use klamm::protocol::messages::txn_offset_commit_request::{
+use klamm_protocol::messages::txn_offset_commit_request::{
     TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
 };
-use klamm::protocol::{ErrorCode, Str};
-use klamm::types::Uuid;
+use klamm_protocol::{ErrorCode, Str};
+use klamm_types::Uuid;
 
 use super::{End, Script, end, script_for, start};
 use crate::harness::{Client, TestBroker, name_of};

@@ -1,7 +1,7 @@
 //! Produce within transactions.
 
-use klamm::protocol::ErrorCode;
-use klamm::protocol::messages::produce_request::ProduceRequest;
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::produce_request::ProduceRequest;
 
 use super::{End, code, committed, end, in_transaction, produce, start, transactional};
 use crate::harness::{TestBroker, batch, produce_request};

@@ -8,12 +8,11 @@ use std::borrow::Cow;
 use memchr::memmem::Finder;
 use regex::bytes::Regex;
 
-use crate::saved::Mark;
-
 use super::json;
 use super::output::{number_form, text_form};
 use super::verbs::{NumberForm, Piece, TextForm, pieces};
 use super::{InputHeader, InputRecord};
+use crate::saved::Mark;
 
 /// What stands at the front of the buffer.
 #[derive(Debug, PartialEq, Eq)]

@@ -133,9 +133,10 @@ fn conclude(open: Open, reads: &[Read]) -> Finding {
 
 #[cfg(test)]
 mod tests {
+    use klamm_record::{Batch, BatchBuilder, Compression};
+    use klamm_types::{LeaderEpoch, Offset};
+
     use super::*;
-    use crate::record::{Batch, BatchBuilder, Compression};
-    use crate::types::{LeaderEpoch, Offset};
 
     fn batch(offset: i64, values: &[&str]) -> Batch {
         let mut builder = BatchBuilder::new(Compression::NONE).at(Offset(offset), LeaderEpoch(3));

@@ -12,14 +12,14 @@ mod report;
 mod source;
 mod survey;
 
-use crate::args::ClientProperties;
-use crate::client::{Bootstrap, Cluster};
-use crate::exit::{Exit, block_on, usage};
-use crate::output::Output;
-use crate::types::TopicPartition;
-
+use klamm_client::{Bootstrap, Cluster};
+use klamm_types::TopicPartition;
 use partition::{Compared, Partition, Task};
 use report::Report;
+
+use crate::args::ClientProperties;
+use crate::exit::{Exit, block_on, usage};
+use crate::output::Output;
 
 /// So many partitions are compared at a time, unless told otherwise; each holds a MiB or so of each copy.
 const PARTITIONS_AT_ONCE: usize = 8;

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use indicatif::ProgressBar;
+use klamm_client::{ClientError, Cluster, in_batches};
+use klamm_protocol::ErrorCode;
+use klamm_record::{Batch, BatchError};
+use klamm_types::{BrokerId, Clock};
 
-use crate::client::{ClientError, Cluster, in_batches};
-use crate::protocol::ErrorCode;
-use crate::record::{Batch, BatchError};
-use crate::types::{BrokerId, Clock};
 use crate::verify::replicas::batches::Batches;
 use crate::verify::replicas::read::{Checked, Finding, Kind, Read};
 use crate::verify::replicas::records::Records;

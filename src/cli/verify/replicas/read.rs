@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use crate::record::Batch;
+use klamm_record::Batch;
 
 /// A batch, and what is wrong with it by itself.
 #[derive(Debug, Clone)]

@@ -7,9 +7,9 @@
 
 use std::collections::{HashMap, VecDeque};
 
+use klamm_record::{ControlKey, ControlType, InflateLimits, Record};
 use siphasher::sip128::SipHasher13;
 
-use crate::record::{ControlKey, ControlType, InflateLimits, Record};
 use crate::verify::replicas::read::{Checked, Finding, Kind, Read};
 
 /// So many records that a copy lacks are kept in mind: some 100 MiB.
@@ -234,7 +234,7 @@ fn is_same(one: &Record, other: &Record) -> bool {
 
 fn describe(record: &Record) -> String {
     let part = |part: &Option<bytes::Bytes>| match part {
-        Some(bytes) => format!("{} bytes ({:08x})", bytes.len(), crate::record::crc32c(bytes)),
+        Some(bytes) => format!("{} bytes ({:08x})", bytes.len(), klamm_record::crc32c(bytes)),
         None => "null".to_owned(),
     };
     let (key, value) = (part(&record.key), part(&record.value));
@@ -247,9 +247,10 @@ fn hash(key: &[u8]) -> u128 {
 
 #[cfg(test)]
 mod tests {
+    use klamm_record::{Batch, BatchBuilder, Compression, ProducerState};
+    use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
+
     use super::*;
-    use crate::record::{Batch, BatchBuilder, Compression, ProducerState};
-    use crate::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
     type Pair<'a> = (i64, &'a str, Option<&'a str>);
 
@@ -270,7 +271,7 @@ mod tests {
     fn marker(offset: i64, producer: i64, commits: bool) -> Batch {
         let marker = BatchBuilder::end_marker(ProducerId(producer), ProducerEpoch(0), 1, commits, 0).unwrap();
         let mut marker = marker.to_vec();
-        crate::record::assign_offsets(&mut marker, Offset(offset), LeaderEpoch(0));
+        klamm_record::assign_offsets(&mut marker, Offset(offset), LeaderEpoch(0));
         Batch::first(&marker.into()).unwrap()
     }
 

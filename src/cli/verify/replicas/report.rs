@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use klamm_types::{ByteSize, TopicPartition};
 use serde_json::json;
 
 use crate::exit::Exit;
 use crate::output::{Output, Table};
-use crate::types::{ByteSize, TopicPartition};
 use crate::verify::replicas::partition::Compared;
 use crate::verify::replicas::read::{Finding, Kind};
 

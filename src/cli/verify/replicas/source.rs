@@ -7,14 +7,13 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-
-use crate::client::{BrokerError, ClientError, Cluster, Lane};
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
-use crate::protocol::messages::list_offsets_request::{
+use klamm_client::{BrokerError, ClientError, Cluster, Lane};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
+use klamm_protocol::messages::list_offsets_request::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
-use crate::types::{BrokerId, TopicPartition, Uuid};
+use klamm_types::{BrokerId, TopicPartition, Uuid};
 
 /// From this version on followers answer.
 const FOLLOWERS_FROM: i16 = 11;

@@ -4,14 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::client::{Cluster, PartitionMetadata, TopicMetadata, Topics};
+use klamm_client::{Cluster, PartitionMetadata, TopicMetadata, Topics};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use klamm_protocol::messages::describe_configs_response::DescribeConfigsResult;
+use klamm_types::{BrokerId, TopicName, TopicPartition};
+
 use crate::output::Output;
 use crate::partitions::no_such_topic;
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::describe_configs_request::DescribeConfigsResource;
-use crate::protocol::messages::describe_configs_response::DescribeConfigsResult;
 use crate::queries::{self, EARLIEST, LATEST};
-use crate::types::{BrokerId, TopicName, TopicPartition};
 use crate::verify::replicas::partition::Task;
 use crate::verify::replicas::source::{self, CopyStarts, Which};
 

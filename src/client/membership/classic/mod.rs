@@ -14,13 +14,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::protocol::messages::heartbeat_request::HeartbeatRequest;
-use crate::protocol::messages::join_group_request::{JoinGroupRequest, JoinGroupRequestProtocol};
-use crate::protocol::messages::join_group_response::{JoinGroupResponse, JoinGroupResponseMember};
-use crate::protocol::messages::leave_group_request::{LeaveGroupRequest, MemberIdentity};
-use crate::protocol::messages::sync_group_request::{SyncGroupRequest, SyncGroupRequestAssignment};
-use crate::protocol::messages::sync_group_response::SyncGroupResponse;
-use crate::protocol::{ErrorCode, Str};
+use klamm_protocol::messages::heartbeat_request::HeartbeatRequest;
+use klamm_protocol::messages::join_group_request::{JoinGroupRequest, JoinGroupRequestProtocol};
+use klamm_protocol::messages::join_group_response::{JoinGroupResponse, JoinGroupResponseMember};
+use klamm_protocol::messages::leave_group_request::{LeaveGroupRequest, MemberIdentity};
+use klamm_protocol::messages::sync_group_request::{SyncGroupRequest, SyncGroupRequestAssignment};
+use klamm_protocol::messages::sync_group_response::SyncGroupResponse;
+use klamm_protocol::{ErrorCode, Str};
 
 use super::super::config::GroupOptions;
 use super::super::error::{BrokerError, ClientError};

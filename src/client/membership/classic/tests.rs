@@ -1,10 +1,10 @@
 //! A member of a classic group against answers that a coordinator could give, no clock and no socket.
 
 use bytes::Bytes;
+use klamm_net::outgoing::ConnectionError;
+use klamm_protocol::messages::heartbeat_response::HeartbeatResponse;
 
 use super::*;
-use crate::net::outgoing::ConnectionError;
-use crate::protocol::messages::heartbeat_response::HeartbeatResponse;
 
 fn parts(parts: &[i32]) -> Vec<Part> {
     parts.iter().map(|&partition| ("t".into(), partition)).collect()

@@ -8,14 +8,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::protocol::messages::consumer_group_heartbeat_request::{
+use klamm_protocol::messages::consumer_group_heartbeat_request::{
     ConsumerGroupHeartbeatRequest, TopicPartitions,
 };
-use crate::protocol::messages::consumer_group_heartbeat_response::{
+use klamm_protocol::messages::consumer_group_heartbeat_response::{
     Assignment, ConsumerGroupHeartbeatResponse,
 };
-use crate::protocol::{ErrorCode, Str};
-use crate::types::Uuid;
+use klamm_protocol::{ErrorCode, Str};
+use klamm_types::Uuid;
 
 use super::super::config::GroupOptions;
 use super::super::error::{BrokerError, ClientError};

@@ -1,8 +1,9 @@
 //! A member of a KIP-848 group against answers that a coordinator could give, no clock and no socket.
 
+use klamm_net::outgoing::ConnectionError;
+use klamm_protocol::messages::consumer_group_heartbeat_response::TopicPartitions as Given;
+
 use super::*;
-use crate::net::outgoing::ConnectionError;
-use crate::protocol::messages::consumer_group_heartbeat_response::TopicPartitions as Given;
 
 const ID: Uuid = Uuid([7; 16]);
 

@@ -4,10 +4,10 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::net::outgoing::ConnectionError;
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::produce_response::{PartitionProduceResponse, ProduceResponse};
-use crate::types::BrokerId;
+use klamm_net::outgoing::ConnectionError;
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::produce_response::{PartitionProduceResponse, ProduceResponse};
+use klamm_types::BrokerId;
 
 use super::super::super::address::Bootstrap;
 use super::super::super::config::Acks;

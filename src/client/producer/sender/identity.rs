@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use crate::protocol::messages::init_producer_id_request::InitProducerIdRequest;
-use crate::types::{ProducerEpoch, ProducerId};
+use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;
+use klamm_types::{ProducerEpoch, ProducerId};
 
 use super::super::super::cluster::Cluster;
 use super::super::super::error::{BrokerError, ClientError};

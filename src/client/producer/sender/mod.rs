@@ -15,13 +15,17 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
+use halt::Halt;
+use klamm_net::outgoing::{Connection, Pending, Written};
+use klamm_protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
+use klamm_protocol::messages::produce_response::ProduceResponse;
+use klamm_protocol::{ErrorCode, Records};
+use klamm_types::{BrokerId, Uuid, task};
+use leaderless::Leaderless;
+use request_limit::{PARTITION_OVERHEAD_BYTES, RequestLimit};
 use tokio::sync::{mpsc, oneshot, watch};
-
-use crate::net::outgoing::{Connection, Pending, Written};
-use crate::protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
-use crate::protocol::messages::produce_response::ProduceResponse;
-use crate::protocol::{ErrorCode, Records};
-use crate::types::{BrokerId, Uuid, task};
+pub(super) use transaction::Settled;
+use transaction::Transaction;
 
 use super::super::cluster::{Cluster, Lane};
 use super::super::config::{Acks, ProducerOptions};
@@ -32,13 +36,6 @@ use super::delivery::{Delivery, DeliveryCause};
 use super::pool::Pool;
 use super::queue::{Batch, Identity, Outcome, Queue, Rules};
 use super::transactions::Adder;
-
-use halt::Halt;
-use leaderless::Leaderless;
-use request_limit::{PARTITION_OVERHEAD_BYTES, RequestLimit};
-use transaction::Transaction;
-
-pub(super) use transaction::Settled;
 
 /// The first Produce version that names topics by their ids alone.
 const TOPIC_IDS_FROM: i16 = 13;

@@ -4,9 +4,9 @@
 //! would be sent again until it expires. So the broker is asked for its limit, over the connection that the batches take,
 //! before an unusually large batch and when a batch has met a closed connection repeatedly.
 
-use crate::net::outgoing::Connection;
-use crate::protocol::messages::describe_configs_request::{DescribeConfigsRequest, DescribeConfigsResource};
-use crate::types::BrokerId;
+use klamm_net::outgoing::Connection;
+use klamm_protocol::messages::describe_configs_request::{DescribeConfigsRequest, DescribeConfigsResource};
+use klamm_types::BrokerId;
 
 use super::super::delivery::DeliveryCause;
 use super::{Event, Sender};

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::net::outgoing::Connection;
-use crate::types::BrokerId;
+use klamm_net::outgoing::Connection;
+use klamm_types::BrokerId;
 
 use super::super::super::address::Bootstrap;
 use super::super::super::error::ClientError;

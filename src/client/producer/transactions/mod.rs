@@ -14,25 +14,24 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use thiserror::Error;
-
-use crate::net::outgoing::ConnectionError;
-use crate::protocol::messages::add_offsets_to_txn_request::AddOffsetsToTxnRequest;
-use crate::protocol::messages::add_offsets_to_txn_response::AddOffsetsToTxnResponse;
-use crate::protocol::messages::add_partitions_to_txn_request::{
+use klamm_net::outgoing::ConnectionError;
+use klamm_protocol::messages::add_offsets_to_txn_request::AddOffsetsToTxnRequest;
+use klamm_protocol::messages::add_offsets_to_txn_response::AddOffsetsToTxnResponse;
+use klamm_protocol::messages::add_partitions_to_txn_request::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnTopic,
 };
-use crate::protocol::messages::add_partitions_to_txn_response::AddPartitionsToTxnResponse;
-use crate::protocol::messages::end_txn_request::EndTxnRequest;
-use crate::protocol::messages::end_txn_response::EndTxnResponse;
-use crate::protocol::messages::init_producer_id_request::InitProducerIdRequest;
-use crate::protocol::messages::init_producer_id_response::InitProducerIdResponse;
-use crate::protocol::messages::txn_offset_commit_request::{
+use klamm_protocol::messages::add_partitions_to_txn_response::AddPartitionsToTxnResponse;
+use klamm_protocol::messages::end_txn_request::EndTxnRequest;
+use klamm_protocol::messages::end_txn_response::EndTxnResponse;
+use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;
+use klamm_protocol::messages::init_producer_id_response::InitProducerIdResponse;
+use klamm_protocol::messages::txn_offset_commit_request::{
     TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
 };
-use crate::protocol::messages::txn_offset_commit_response::TxnOffsetCommitResponse;
-use crate::protocol::{ErrorCode, Str};
-use crate::types::{ProducerEpoch, ProducerId, TopicName, TopicPartition, Uuid};
+use klamm_protocol::messages::txn_offset_commit_response::TxnOffsetCommitResponse;
+use klamm_protocol::{ErrorCode, Str};
+use klamm_types::{ProducerEpoch, ProducerId, TopicName, TopicPartition, Uuid};
+use thiserror::Error;
 
 use super::super::cluster::{Cluster, Lane};
 use super::super::config::ProducerOptions;

@@ -3,6 +3,24 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use klamm_protocol::messages::add_partitions_to_txn_response::{
+    AddPartitionsToTxnPartitionResult, AddPartitionsToTxnTopicResult,
+};
+use klamm_protocol::messages::api_versions_response::FinalizedFeatureKey;
+use klamm_protocol::messages::find_coordinator_response::{Coordinator as Found, FindCoordinatorResponse};
+use klamm_protocol::messages::metadata_response::{
+    MetadataResponse, MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
+};
+use klamm_protocol::messages::produce_request::ProduceRequest;
+use klamm_protocol::messages::produce_response::{
+    PartitionProduceResponse, ProduceResponse, TopicProduceResponse,
+};
+use klamm_protocol::messages::txn_offset_commit_response::{
+    TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
+};
+use klamm_protocol::{ApiKey, Records};
+use klamm_record::BatchRef;
+use klamm_test_support::mock_broker::api_versions;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
@@ -10,24 +28,6 @@ use super::super::super::fake::{Asked, Fake, Reply};
 use super::super::super::options::{Backoff, ClientOptions};
 use super::super::{Delivery, NewRecord, TopicHandle};
 use super::*;
-use crate::protocol::messages::add_partitions_to_txn_response::{
-    AddPartitionsToTxnPartitionResult, AddPartitionsToTxnTopicResult,
-};
-use crate::protocol::messages::api_versions_response::FinalizedFeatureKey;
-use crate::protocol::messages::find_coordinator_response::{Coordinator as Found, FindCoordinatorResponse};
-use crate::protocol::messages::metadata_response::{
-    MetadataResponse, MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
-};
-use crate::protocol::messages::produce_request::ProduceRequest;
-use crate::protocol::messages::produce_response::{
-    PartitionProduceResponse, ProduceResponse, TopicProduceResponse,
-};
-use crate::protocol::messages::txn_offset_commit_response::{
-    TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
-};
-use crate::protocol::{ApiKey, Records};
-use crate::record::BatchRef;
-use crate::scripted::api_versions;
 
 const TOPIC_ID: Uuid = Uuid([7; 16]);
 

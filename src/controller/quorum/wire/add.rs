@@ -1,7 +1,7 @@
 //! AddRaftVoter (80), where a node asks for its own vote.
 
-use crate::protocol::messages::add_raft_voter_request::{AddRaftVoterRequest, Listener};
-use crate::protocol::messages::add_raft_voter_response::AddRaftVoterResponse;
+use klamm_protocol::messages::add_raft_voter_request::{AddRaftVoterRequest, Listener};
+use klamm_protocol::messages::add_raft_voter_response::AddRaftVoterResponse;
 
 use super::super::change::{KRAFT_VERSIONS, VoterChangeRequest};
 use super::super::message::{AddVoter, Response};

@@ -1,9 +1,9 @@
 //! BeginQuorumEpoch (53).
 
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::begin_quorum_epoch_request as begin_request;
-use crate::protocol::messages::begin_quorum_epoch_response as begin_response;
-use crate::types::LeaderEpoch;
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::begin_quorum_epoch_request as begin_request;
+use klamm_protocol::messages::begin_quorum_epoch_response as begin_response;
+use klamm_types::LeaderEpoch;
 
 use super::super::message::{BeginEpoch, Leadership, Response};
 use super::super::voters::ReplicaKey;

@@ -1,9 +1,9 @@
 //! EndQuorumEpoch (54).
 
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::end_quorum_epoch_request as end_request;
-use crate::protocol::messages::end_quorum_epoch_response as end_response;
-use crate::types::LeaderEpoch;
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::end_quorum_epoch_request as end_request;
+use klamm_protocol::messages::end_quorum_epoch_response as end_response;
+use klamm_types::LeaderEpoch;
 
 use super::super::message::{EndEpoch, Leadership, NO_DIRECTORY, Response};
 use super::super::voters::ReplicaKey;

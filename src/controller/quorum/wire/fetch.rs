@@ -1,11 +1,10 @@
 //! Fetch (1) of the metadata log, versions 12 and later.
 
 use bytes::Bytes;
-
-use crate::protocol::messages::fetch_request;
-use crate::protocol::messages::fetch_response;
-use crate::protocol::{ErrorCode, Records};
-use crate::types::{LeaderEpoch, Offset};
+use klamm_protocol::messages::fetch_request;
+use klamm_protocol::messages::fetch_response;
+use klamm_protocol::{ErrorCode, Records};
+use klamm_types::{LeaderEpoch, Offset};
 
 use super::super::message::{Content, EpochEnd, Fetch, Fetched, Leadership, Response, SnapshotId};
 use super::super::voters::ReplicaKey;

@@ -1,8 +1,8 @@
 //! The quorum's requests and answers as Kafka's messages, and back. What is not about the one partition of the metadata
 //! log, or comes from another cluster, is refused here, before anything is decided.
 
-use crate::protocol::{ErrorCode, Str};
-use crate::types::{LeaderEpoch, Uuid};
+use klamm_protocol::{ErrorCode, Str};
+use klamm_types::{LeaderEpoch, Uuid};
 
 use super::message::Leadership;
 use super::voters::Endpoint;

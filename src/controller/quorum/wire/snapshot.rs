@@ -1,11 +1,10 @@
 //! FetchSnapshot (59).
 
 use bytes::Bytes;
-
-use crate::protocol::messages::fetch_snapshot_request as snapshot_request;
-use crate::protocol::messages::fetch_snapshot_response as snapshot_response;
-use crate::protocol::{ErrorCode, Records};
-use crate::types::{LeaderEpoch, Offset};
+use klamm_protocol::messages::fetch_snapshot_request as snapshot_request;
+use klamm_protocol::messages::fetch_snapshot_response as snapshot_response;
+use klamm_protocol::{ErrorCode, Records};
+use klamm_types::{LeaderEpoch, Offset};
 
 use super::super::message::{FetchSnapshot, Leadership, Response, SnapshotId};
 use super::super::voters::ReplicaKey;

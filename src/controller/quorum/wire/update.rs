@@ -1,9 +1,9 @@
 //! UpdateRaftVoter (82).
 
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::update_raft_voter_request as update_request;
-use crate::protocol::messages::update_raft_voter_response as update_response;
-use crate::types::LeaderEpoch;
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::update_raft_voter_request as update_request;
+use klamm_protocol::messages::update_raft_voter_response as update_response;
+use klamm_types::LeaderEpoch;
 
 use super::super::message::{Leadership, Response, UpdateVoter};
 use super::super::voters::{ReplicaKey, Voter};

@@ -1,9 +1,9 @@
 //! Vote (52).
 
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::vote_request;
-use crate::protocol::messages::vote_response;
-use crate::types::{LeaderEpoch, Offset};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::vote_request;
+use klamm_protocol::messages::vote_response;
+use klamm_types::{LeaderEpoch, Offset};
 
 use super::super::message::{EpochEnd, Leadership, Response, Vote};
 use super::super::voters::ReplicaKey;

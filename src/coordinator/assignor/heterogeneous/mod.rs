@@ -7,10 +7,10 @@ mod balancer;
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::types::Uuid;
+use balancer::Balancer;
+use klamm_types::Uuid;
 
 use super::{GroupSpec, Partitions};
-use balancer::Balancer;
 
 /// Rounds over all topics, at most. Few inputs need more than two.
 const ROUNDS_MAX: usize = 16;

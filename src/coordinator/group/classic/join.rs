@@ -1,16 +1,16 @@
 //! JoinGroup of a classic group.
 
-use crate::exchange::{Client, Token};
-use crate::protocol::messages::join_group_request::JoinGroupRequest;
-use crate::protocol::messages::join_group_response::JoinGroupResponse;
-use crate::protocol::{ErrorCode, Str};
-use crate::step::Step;
-use crate::timers::Timer;
-use crate::types::Uuid;
+use klamm_protocol::messages::join_group_request::JoinGroupRequest;
+use klamm_protocol::messages::join_group_response::JoinGroupResponse;
+use klamm_protocol::{ErrorCode, Str};
+use klamm_types::Uuid;
 
 use super::members::{answer_join, answer_join_refused, protocols_of, refused_join};
 use super::rebalance::encoded_size;
 use super::{ClassicGroup, ClassicMember, ClassicState};
+use crate::exchange::{Client, Token};
+use crate::step::Step;
+use crate::timers::Timer;
 
 /// From this version on a new dynamic member is first given its id (KIP-394).
 const MEMBER_ID_REQUIRED_FROM: i16 = 4;

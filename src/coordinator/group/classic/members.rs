@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use klamm_protocol::messages::consumer_protocol_subscription::ConsumerProtocolSubscription;
+use klamm_protocol::messages::join_group_request::JoinGroupRequestProtocol;
+use klamm_protocol::messages::join_group_response::JoinGroupResponse;
+use klamm_protocol::messages::sync_group_response::SyncGroupResponse;
+use klamm_protocol::{Decoder, ErrorCode, Message, Str};
 
 use super::{ClassicGroup, ClassicMember, ClassicProtocol, ClassicState};
 use crate::exchange::Token;
-use crate::protocol::messages::consumer_protocol_subscription::ConsumerProtocolSubscription;
-use crate::protocol::messages::join_group_request::JoinGroupRequestProtocol;
-use crate::protocol::messages::join_group_response::JoinGroupResponse;
-use crate::protocol::messages::sync_group_response::SyncGroupResponse;
-use crate::protocol::{Decoder, ErrorCode, Message, Str};
 use crate::step::Step;
 use crate::timers::Timer;
 

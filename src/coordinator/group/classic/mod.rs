@@ -16,14 +16,13 @@ mod requests;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use bytes::Bytes;
-
-use crate::exchange::Token;
-use crate::protocol::Str;
-use crate::protocol::messages::group_metadata_value::{GroupMetadataValue, MemberMetadata};
-
 pub(crate) use join::Join;
+use klamm_protocol::Str;
+use klamm_protocol::messages::group_metadata_value::{GroupMetadataValue, MemberMetadata};
 pub(crate) use members::{refused_join, refused_sync};
 pub use rebalance::InitialDelay;
+
+use crate::exchange::Token;
 
 /// Where a classic group stands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

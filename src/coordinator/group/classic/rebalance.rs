@@ -4,15 +4,15 @@
 use std::collections::HashMap;
 
 use bytes::Bytes;
+use klamm_protocol::messages::group_metadata_key::GroupMetadataKey;
+use klamm_protocol::messages::group_metadata_value::{GroupMetadataValue, MemberMetadata};
+use klamm_protocol::messages::join_group_response::{JoinGroupResponse, JoinGroupResponseMember};
+use klamm_protocol::messages::sync_group_response::SyncGroupResponse;
+use klamm_protocol::{ErrorCode, Str};
 use tracing::debug;
 
 use super::members::{answer_join, answer_sync, answer_sync_refused};
 use super::{ClassicGroup, ClassicMember, ClassicState};
-use crate::protocol::messages::group_metadata_key::GroupMetadataKey;
-use crate::protocol::messages::group_metadata_value::{GroupMetadataValue, MemberMetadata};
-use crate::protocol::messages::join_group_response::{JoinGroupResponse, JoinGroupResponseMember};
-use crate::protocol::messages::sync_group_response::SyncGroupResponse;
-use crate::protocol::{ErrorCode, Str};
 use crate::records::GroupRecord;
 use crate::step::Step;
 use crate::timers::Timer;

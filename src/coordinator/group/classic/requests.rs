@@ -3,16 +3,16 @@
 use std::collections::HashMap;
 
 use bytes::Bytes;
+use klamm_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
+use klamm_protocol::messages::heartbeat_request::HeartbeatRequest;
+use klamm_protocol::messages::leave_group_request::{LeaveGroupRequest, MemberIdentity};
+use klamm_protocol::messages::leave_group_response::{LeaveGroupResponse, MemberResponse};
+use klamm_protocol::messages::sync_group_request::SyncGroupRequest;
+use klamm_protocol::{ErrorCode, Str};
 
 use super::members::{answer_sync, answer_sync_refused, refused_sync};
 use super::{ClassicGroup, ClassicMember, ClassicState};
 use crate::exchange::Token;
-use crate::protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
-use crate::protocol::messages::heartbeat_request::HeartbeatRequest;
-use crate::protocol::messages::leave_group_request::{LeaveGroupRequest, MemberIdentity};
-use crate::protocol::messages::leave_group_response::{LeaveGroupResponse, MemberResponse};
-use crate::protocol::messages::sync_group_request::SyncGroupRequest;
-use crate::protocol::{ErrorCode, Str};
 use crate::step::Step;
 use crate::timers::Timer;
 

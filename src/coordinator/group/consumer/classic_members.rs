@@ -2,23 +2,23 @@
 //! tells them what they have, Heartbeat tells them when to join again. To themselves they are followers of a
 //! leader that they never see; their generation is their member epoch.
 
-use crate::exchange::{Client, Refusal};
-use crate::group::ClassicProtocol;
-use crate::group::heartbeats::{check_room, sorted};
-use crate::protocol::messages::consumer_protocol_subscription::ConsumerProtocolSubscription;
-use crate::protocol::messages::heartbeat_request::HeartbeatRequest;
-use crate::protocol::messages::join_group_request::JoinGroupRequest;
-use crate::protocol::messages::join_group_response::JoinGroupResponse;
-use crate::protocol::messages::sync_group_request::SyncGroupRequest;
-use crate::protocol::messages::sync_group_response::SyncGroupResponse;
-use crate::protocol::{ErrorCode, Str};
-use crate::state::State;
-use crate::step::Step;
-use crate::timers::Timer;
+use klamm_protocol::messages::consumer_protocol_subscription::ConsumerProtocolSubscription;
+use klamm_protocol::messages::heartbeat_request::HeartbeatRequest;
+use klamm_protocol::messages::join_group_request::JoinGroupRequest;
+use klamm_protocol::messages::join_group_response::JoinGroupResponse;
+use klamm_protocol::messages::sync_group_request::SyncGroupRequest;
+use klamm_protocol::messages::sync_group_response::SyncGroupResponse;
+use klamm_protocol::{ErrorCode, Str};
 
 use super::heartbeat::{Found, check_instance};
 use super::member::{ClassicMetadata, Member, MemberState};
 use super::{ConsumerGroup, embedded};
+use crate::exchange::{Client, Refusal};
+use crate::group::ClassicProtocol;
+use crate::group::heartbeats::{check_room, sorted};
+use crate::state::State;
+use crate::step::Step;
+use crate::timers::Timer;
 
 /// From this version of JoinGroup on, a new dynamic member is first told its id.
 const FIRST_VERSION_WITH_KNOWN_IDS: i16 = 4;

@@ -1,9 +1,9 @@
 //! Which offsets a member of a consumer group may commit and fetch.
 
-use crate::metadata::Image;
-use crate::protocol::messages::offset_commit_request::{OffsetCommitRequest, OffsetCommitRequestTopic};
-use crate::protocol::{ErrorCode, Str};
-use crate::types::Uuid;
+use klamm_metadata::Image;
+use klamm_protocol::messages::offset_commit_request::{OffsetCommitRequest, OffsetCommitRequestTopic};
+use klamm_protocol::{ErrorCode, Str};
+use klamm_types::Uuid;
 
 use super::ConsumerGroup;
 use super::member::Member;

@@ -5,26 +5,25 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-
-use crate::assignor::Partitions;
-use crate::exchange::{Answer, Refusal, Token};
-use crate::group::heartbeats::sorted;
-use crate::group::{ClassicGroup, ClassicMember, Group};
-use crate::metadata::Image;
-use crate::protocol::messages::group_metadata_key::GroupMetadataKey;
-use crate::protocol::messages::group_metadata_value::GroupMetadataValue;
-use crate::protocol::messages::join_group_response::JoinGroupResponse;
-use crate::protocol::messages::sync_group_response::SyncGroupResponse;
-use crate::protocol::{ErrorCode, Str};
-use crate::records::GroupRecord;
-use crate::state::State;
-use crate::step::Step;
-use crate::timers::Timer;
+use klamm_metadata::Image;
+use klamm_protocol::messages::group_metadata_key::GroupMetadataKey;
+use klamm_protocol::messages::group_metadata_value::GroupMetadataValue;
+use klamm_protocol::messages::join_group_response::JoinGroupResponse;
+use klamm_protocol::messages::sync_group_response::SyncGroupResponse;
+use klamm_protocol::{ErrorCode, Str};
 
 use super::leaving::cancel_timers;
 use super::member::{ClassicMetadata, Member};
 use super::owned::Owned;
 use super::{ConsumerGroup, embedded, metadata_hash, records};
+use crate::assignor::Partitions;
+use crate::exchange::{Answer, Refusal, Token};
+use crate::group::heartbeats::sorted;
+use crate::group::{ClassicGroup, ClassicMember, Group};
+use crate::records::GroupRecord;
+use crate::state::State;
+use crate::step::Step;
+use crate::timers::Timer;
 
 impl State {
     /// Makes way for a member of the consumer protocol. What the group is was checked before.

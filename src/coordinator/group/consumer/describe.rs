@@ -1,19 +1,19 @@
 //! ConsumerGroupDescribe (69), versions 0 and 1: a group as it stands. Version 1 says which members use the
 //! classic protocol.
 
-use crate::assignor::Partitions;
-use crate::group::Group;
-use crate::metadata::Image;
-use crate::partition::is_group_id;
-use crate::protocol::messages::consumer_group_describe_response::{
+use klamm_metadata::Image;
+use klamm_protocol::messages::consumer_group_describe_response::{
     Assignment, DescribedGroup, Member as DescribedMember, TopicPartitions,
 };
-use crate::protocol::{ErrorCode, Str};
-use crate::state::State;
-use crate::step::Step;
+use klamm_protocol::{ErrorCode, Str};
 
 use super::member::Member;
 use super::{ConsumerGroup, DEFAULT_ASSIGNOR};
+use crate::assignor::Partitions;
+use crate::group::Group;
+use crate::partition::is_group_id;
+use crate::state::State;
+use crate::step::Step;
 
 /// Kafka's number of a member that uses the classic protocol.
 const CLASSIC_MEMBER: i8 = 0;

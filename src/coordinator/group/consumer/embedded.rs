@@ -2,14 +2,14 @@
 //! bytes of version, then the message; a later version is read as the highest that is known here.
 
 use bytes::{BufMut, Bytes, BytesMut};
-
-use crate::assignor::Partitions;
-use crate::metadata::Image;
-use crate::protocol::messages::consumer_protocol_assignment::{
+use klamm_metadata::Image;
+use klamm_protocol::messages::consumer_protocol_assignment::{
     ConsumerProtocolAssignment, TopicPartition as AssignedTopic,
 };
-use crate::protocol::messages::consumer_protocol_subscription::ConsumerProtocolSubscription;
-use crate::protocol::{Decoder, Encoder, Message, Str};
+use klamm_protocol::messages::consumer_protocol_subscription::ConsumerProtocolSubscription;
+use klamm_protocol::{Decoder, Encoder, Message, Str};
+
+use crate::assignor::Partitions;
 
 /// The protocol type of groups of consumers.
 pub(super) const PROTOCOL_TYPE: &str = "consumer";

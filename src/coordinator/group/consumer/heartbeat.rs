@@ -3,24 +3,24 @@
 //!
 //! Everything that can be refused is refused before the first record is written.
 
-use crate::assignor::Partitions;
-use crate::exchange::{Client, Refusal};
-use crate::group::Group;
-use crate::group::heartbeats::{LEAVE, LENGTH_BYTES_MAX, check_room, sorted, unknown_member};
-use crate::protocol::messages::consumer_group_heartbeat_request::ConsumerGroupHeartbeatRequest;
-use crate::protocol::messages::consumer_group_heartbeat_response::{
+use klamm_protocol::messages::consumer_group_heartbeat_request::ConsumerGroupHeartbeatRequest;
+use klamm_protocol::messages::consumer_group_heartbeat_response::{
     Assignment, ConsumerGroupHeartbeatResponse, TopicPartitions,
 };
-use crate::protocol::{ErrorCode, Str};
-use crate::state::State;
-use crate::step::Step;
-use crate::timers::Timer;
+use klamm_protocol::{ErrorCode, Str};
 
 use super::member::{LEAVE_FOR_A_WHILE, Member, MemberState};
 use super::owned::Owned;
 use super::reconcile::Reconciliation;
 use super::regexes::PatternChange;
 use super::{ConsumerGroup, records, regex};
+use crate::assignor::Partitions;
+use crate::exchange::{Client, Refusal};
+use crate::group::Group;
+use crate::group::heartbeats::{LEAVE, LENGTH_BYTES_MAX, check_room, sorted, unknown_member};
+use crate::state::State;
+use crate::step::Step;
+use crate::timers::Timer;
 
 /// A request with what it says that its member owns.
 struct Heartbeat<'a> {

@@ -1,23 +1,23 @@
 //! Members that leave, or are thrown out because they were not heard of in time.
 
-use crate::assignor::Partitions;
-use crate::exchange::Refusal;
-use crate::group::Group;
-use crate::protocol::ErrorCode;
-use crate::protocol::Str;
-use crate::protocol::messages::consumer_group_heartbeat_request::ConsumerGroupHeartbeatRequest;
-use crate::protocol::messages::consumer_group_heartbeat_response::ConsumerGroupHeartbeatResponse;
-use crate::protocol::messages::leave_group_request::LeaveGroupRequest;
-use crate::protocol::messages::leave_group_request::MemberIdentity;
-use crate::protocol::messages::leave_group_response::{LeaveGroupResponse, MemberResponse};
-use crate::state::State;
-use crate::step::Step;
-use crate::timers::{Timer, TimerKey};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::Str;
+use klamm_protocol::messages::consumer_group_heartbeat_request::ConsumerGroupHeartbeatRequest;
+use klamm_protocol::messages::consumer_group_heartbeat_response::ConsumerGroupHeartbeatResponse;
+use klamm_protocol::messages::leave_group_request::LeaveGroupRequest;
+use klamm_protocol::messages::leave_group_request::MemberIdentity;
+use klamm_protocol::messages::leave_group_response::{LeaveGroupResponse, MemberResponse};
 
 use super::heartbeat::{check_instance, not_a_consumer_group};
 use super::member::{LEAVE_FOR_A_WHILE, MemberState};
 use super::owned::Owned;
 use super::{ConsumerGroup, metadata_hash, records};
+use crate::assignor::Partitions;
+use crate::exchange::Refusal;
+use crate::group::Group;
+use crate::state::State;
+use crate::step::Step;
+use crate::timers::{Timer, TimerKey};
 
 impl State {
     /// A heartbeat of epoch -1 or -2.

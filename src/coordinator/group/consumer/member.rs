@@ -10,16 +10,15 @@
 //! ```
 
 use bytes::Bytes;
-
-use crate::group::ClassicProtocol;
-use crate::group::heartbeats::sorted;
-use crate::protocol::Str;
-use crate::protocol::messages::consumer_group_current_member_assignment_value::ConsumerGroupCurrentMemberAssignmentValue;
-use crate::protocol::messages::consumer_group_member_metadata_value::{
+use klamm_protocol::Str;
+use klamm_protocol::messages::consumer_group_current_member_assignment_value::ConsumerGroupCurrentMemberAssignmentValue;
+use klamm_protocol::messages::consumer_group_member_metadata_value::{
     ClassicMemberMetadata, ClassicProtocol as RecordedProtocol, ConsumerGroupMemberMetadataValue,
 };
 
 use super::owned::Owned;
+use crate::group::ClassicProtocol;
+use crate::group::heartbeats::sorted;
 
 /// In a heartbeat: the static member leaves and will be back.
 pub(crate) const LEAVE_FOR_A_WHILE: i32 = -2;

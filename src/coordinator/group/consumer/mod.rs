@@ -43,19 +43,19 @@ pub(super) mod tests;
 
 use std::collections::{BTreeMap, HashMap};
 
-use crate::assignor::Partitions;
-use crate::config::MemberTimes;
-use crate::metadata::Rights;
-use crate::protocol::Str;
-use crate::records::GroupRecord;
-use crate::step::Step;
-use crate::types::Uuid;
+use klamm_config::MemberTimes;
+use klamm_metadata::Rights;
+use klamm_protocol::Str;
+use klamm_types::Uuid;
+use member::Member;
+use regex::Resolved;
 
 use super::counts::{Counts, Topics};
 use super::heartbeats::own_settings;
 use super::metadata_hash;
-use member::Member;
-use regex::Resolved;
+use crate::assignor::Partitions;
+use crate::records::GroupRecord;
+use crate::step::Step;
 
 /// The assignor where no member prefers one and none is configured.
 const DEFAULT_ASSIGNOR: &str = "uniform";

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use klamm_protocol::messages::consumer_group_current_member_assignment_value::TopicPartitions;
+use klamm_types::Uuid;
+
 use crate::assignor::Partitions;
-use crate::protocol::messages::consumer_group_current_member_assignment_value::TopicPartitions;
-use crate::types::Uuid;
 
 /// A partition's number and the epoch at which its member was given it.
 type Since = (i32, i32);

@@ -3,13 +3,13 @@
 
 use std::collections::BTreeSet;
 
-use crate::assignor::Partitions;
-use crate::metadata::Image;
-use crate::types::Uuid;
+use klamm_metadata::Image;
+use klamm_types::Uuid;
 
 use super::ConsumerGroup;
 use super::member::{Member, MemberState};
 use super::owned::Owned;
+use crate::assignor::Partitions;
 
 /// What a step depends on.
 pub(super) struct Reconciliation<'a> {

@@ -1,24 +1,24 @@
 //! The records of a consumer group, as Kafka 4.3 writes them.
 
-use crate::assignor::Partitions;
-use crate::protocol::Str;
-use crate::protocol::messages::consumer_group_current_member_assignment_key::ConsumerGroupCurrentMemberAssignmentKey;
-use crate::protocol::messages::consumer_group_member_metadata_key::ConsumerGroupMemberMetadataKey;
-use crate::protocol::messages::consumer_group_metadata_key::ConsumerGroupMetadataKey;
-use crate::protocol::messages::consumer_group_metadata_value::ConsumerGroupMetadataValue;
-use crate::protocol::messages::consumer_group_partition_metadata_key::ConsumerGroupPartitionMetadataKey;
-use crate::protocol::messages::consumer_group_regular_expression_key::ConsumerGroupRegularExpressionKey;
-use crate::protocol::messages::consumer_group_regular_expression_value::ConsumerGroupRegularExpressionValue;
-use crate::protocol::messages::consumer_group_target_assignment_member_key::ConsumerGroupTargetAssignmentMemberKey;
-use crate::protocol::messages::consumer_group_target_assignment_member_value::{
+use klamm_protocol::Str;
+use klamm_protocol::messages::consumer_group_current_member_assignment_key::ConsumerGroupCurrentMemberAssignmentKey;
+use klamm_protocol::messages::consumer_group_member_metadata_key::ConsumerGroupMemberMetadataKey;
+use klamm_protocol::messages::consumer_group_metadata_key::ConsumerGroupMetadataKey;
+use klamm_protocol::messages::consumer_group_metadata_value::ConsumerGroupMetadataValue;
+use klamm_protocol::messages::consumer_group_partition_metadata_key::ConsumerGroupPartitionMetadataKey;
+use klamm_protocol::messages::consumer_group_regular_expression_key::ConsumerGroupRegularExpressionKey;
+use klamm_protocol::messages::consumer_group_regular_expression_value::ConsumerGroupRegularExpressionValue;
+use klamm_protocol::messages::consumer_group_target_assignment_member_key::ConsumerGroupTargetAssignmentMemberKey;
+use klamm_protocol::messages::consumer_group_target_assignment_member_value::{
     ConsumerGroupTargetAssignmentMemberValue, TopicPartition,
 };
-use crate::protocol::messages::consumer_group_target_assignment_metadata_key::ConsumerGroupTargetAssignmentMetadataKey;
-use crate::protocol::messages::consumer_group_target_assignment_metadata_value::ConsumerGroupTargetAssignmentMetadataValue;
-use crate::records::GroupRecord;
+use klamm_protocol::messages::consumer_group_target_assignment_metadata_key::ConsumerGroupTargetAssignmentMetadataKey;
+use klamm_protocol::messages::consumer_group_target_assignment_metadata_value::ConsumerGroupTargetAssignmentMetadataValue;
 
 use super::member::Member;
 use super::regex::Resolved;
+use crate::assignor::Partitions;
+use crate::records::GroupRecord;
 
 pub(super) fn epoch(group_id: &Str, epoch: i32, metadata_hash: i64) -> GroupRecord {
     let value = ConsumerGroupMetadataValue { epoch, metadata_hash, ..Default::default() };

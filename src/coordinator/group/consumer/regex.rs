@@ -1,10 +1,9 @@
 //! Patterns of topics, as Kafka 4.3 understands them: the language of RE2, matched against whole names.
 
+use klamm_metadata::Image;
+use klamm_protocol::Str;
 use regex::{Regex, RegexBuilder};
 use thiserror::Error;
-
-use crate::metadata::Image;
-use crate::protocol::Str;
 
 use super::re2::translate;
 

@@ -2,15 +2,15 @@
 //! were created, and every so often. A pattern finds only topics that the member who brought it may describe. Until the next
 //! look a member has what the last one found.
 
-use crate::protocol::Str;
-use crate::security::rights::{Operation, ResourceType};
-use crate::state::State;
-use crate::step::Step;
-use crate::timers::Timer;
+use klamm_protocol::Str;
+use klamm_security::rights::{Operation, ResourceType};
 
 use super::member::Member;
 use super::regex::{Resolved, matching};
 use super::{ConsumerGroup, metadata_hash, records};
+use crate::state::State;
+use crate::step::Step;
+use crate::timers::Timer;
 
 /// Patterns are looked up no more often than this.
 const REFRESH_INTERVAL_MIN_MS: i64 = 10_000;

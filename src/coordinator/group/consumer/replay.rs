@@ -2,20 +2,20 @@
 
 use std::collections::HashMap;
 
-use crate::assignor::Partitions;
-use crate::group::Group;
-use crate::group::heartbeats::{LEAVE, sorted};
-use crate::protocol::Str;
-use crate::protocol::messages::consumer_group_current_member_assignment_value::ConsumerGroupCurrentMemberAssignmentValue;
-use crate::protocol::messages::consumer_group_member_metadata_value::ConsumerGroupMemberMetadataValue;
-use crate::protocol::messages::consumer_group_regular_expression_value::ConsumerGroupRegularExpressionValue;
-use crate::protocol::messages::consumer_group_target_assignment_member_value::ConsumerGroupTargetAssignmentMemberValue;
-use crate::records::GroupRecord;
+use klamm_protocol::Str;
+use klamm_protocol::messages::consumer_group_current_member_assignment_value::ConsumerGroupCurrentMemberAssignmentValue;
+use klamm_protocol::messages::consumer_group_member_metadata_value::ConsumerGroupMemberMetadataValue;
+use klamm_protocol::messages::consumer_group_regular_expression_value::ConsumerGroupRegularExpressionValue;
+use klamm_protocol::messages::consumer_group_target_assignment_member_value::ConsumerGroupTargetAssignmentMemberValue;
 
 use super::ConsumerGroup;
 use super::member::Member;
 use super::owned::Owned;
 use super::regex::Resolved;
+use crate::assignor::Partitions;
+use crate::group::Group;
+use crate::group::heartbeats::{LEAVE, sorted};
+use crate::records::GroupRecord;
 
 impl ConsumerGroup {
     /// Makes one of its records hold. Takes all groups: the first record makes the group, its tombstone takes it

@@ -3,14 +3,14 @@
 use std::collections::{BTreeSet, HashMap};
 use std::rc::Rc;
 
-use crate::assignor::{Assignor, AssignorError, GroupSpec, Partitions, Subscriber};
-use crate::group::heartbeats::until_next_target_ms;
-use crate::protocol::Str;
-use crate::records::GroupRecord;
-use crate::step::Step;
-use crate::types::Uuid;
+use klamm_protocol::Str;
+use klamm_types::Uuid;
 
 use super::{ConsumerGroup, DEFAULT_ASSIGNOR, records};
+use crate::assignor::{Assignor, AssignorError, GroupSpec, Partitions, Subscriber};
+use crate::group::heartbeats::until_next_target_ms;
+use crate::records::GroupRecord;
+use crate::step::Step;
 
 /// What a member reads: names and a pattern.
 type Subscription<'a> = (&'a [Str], Option<&'a Str>);

@@ -1,15 +1,15 @@
 //! ShareGroupDescribe (77), version 1: a group as it stands.
 
-use crate::assignor::simple;
-use crate::metadata::Image;
-use crate::protocol::Str;
-use crate::protocol::messages::share_group_describe_response::{
+use klamm_metadata::Image;
+use klamm_protocol::Str;
+use klamm_protocol::messages::share_group_describe_response::{
     Assignment, DescribedGroup, Member as DescribedMember, TopicPartitions,
 };
-use crate::state::State;
 
 use super::Member;
 use super::offsets::check_id;
+use crate::assignor::simple;
+use crate::state::State;
 
 impl State {
     /// ShareGroupDescribe, of one group.

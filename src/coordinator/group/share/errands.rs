@@ -6,17 +6,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use klamm_protocol::{ErrorCode, Str};
+use klamm_types::Uuid;
 use tracing::warn;
-
-use crate::exchange::{Refusal, Token};
-use crate::protocol::{ErrorCode, Str};
-use crate::state::State;
-use crate::step::Step;
-use crate::timers::Timer;
-use crate::types::Uuid;
 
 use super::ShareGroup;
 use super::offsets::Draft;
+use crate::exchange::{Refusal, Token};
+use crate::state::State;
+use crate::step::Step;
+use crate::timers::Timer;
 
 /// The start offset that leaves it to `share.auto.offset.reset`.
 const BY_OFFSET_RESET: i64 = -1;

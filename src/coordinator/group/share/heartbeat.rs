@@ -2,22 +2,22 @@
 //!
 //! Everything that can be refused is refused before the first record is written.
 
+use klamm_config::MemberTimes;
+use klamm_protocol::messages::share_group_heartbeat_request::ShareGroupHeartbeatRequest;
+use klamm_protocol::messages::share_group_heartbeat_response::{
+    Assignment, ShareGroupHeartbeatResponse, TopicPartitions,
+};
+use klamm_protocol::{ErrorCode, Str};
+
+use super::{Description, ShareGroup, Standing, records};
 use crate::assignor::Partitions;
-use crate::config::MemberTimes;
 use crate::exchange::{Client, Refusal};
 use crate::group::heartbeats::{
     LEAVE, LENGTH_BYTES_MAX, check_room, sorted, unknown_member, until_next_target_ms,
 };
-use crate::protocol::messages::share_group_heartbeat_request::ShareGroupHeartbeatRequest;
-use crate::protocol::messages::share_group_heartbeat_response::{
-    Assignment, ShareGroupHeartbeatResponse, TopicPartitions,
-};
-use crate::protocol::{ErrorCode, Str};
 use crate::state::State;
 use crate::step::Step;
 use crate::timers::{Timer, TimerKey};
-
-use super::{Description, ShareGroup, Standing, records};
 
 /// No member is told to come back sooner.
 const SHORTEST_INTERVAL_MS: i32 = 10;

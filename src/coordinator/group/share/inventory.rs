@@ -8,15 +8,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::assignor::Partitions;
-use crate::exchange::Refusal;
-use crate::metadata::{Image, Topic};
-use crate::protocol::messages::share_group_state_partition_metadata_value::{
+use klamm_metadata::{Image, Topic};
+use klamm_protocol::messages::share_group_state_partition_metadata_value::{
     ShareGroupStatePartitionMetadataValue, TopicInfo, TopicPartitionsInfo,
 };
-use crate::protocol::{ErrorCode, Str};
+use klamm_protocol::{ErrorCode, Str};
+use klamm_types::Uuid;
+
+use crate::assignor::Partitions;
+use crate::exchange::Refusal;
 use crate::step::Step;
-use crate::types::Uuid;
 
 /// The most that a topic takes in the record beside its name and its partitions.
 const TOPIC_BYTES_MAX: usize = 24;

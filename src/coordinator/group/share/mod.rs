@@ -29,19 +29,19 @@ mod tests;
 
 use std::collections::BTreeMap;
 
+use errands::{Retry, Underway};
+pub use errands::{StateChange, StateErrand, StateReport};
+use inventory::Inventory;
+use klamm_config::MemberTimes;
+use klamm_protocol::{ErrorCode, Str};
+
 use super::counts::Counts;
 use super::heartbeats::own_settings;
 use super::{Group, metadata_hash};
 use crate::assignor::Partitions;
-use crate::config::MemberTimes;
 use crate::exchange::Refusal;
-use crate::protocol::{ErrorCode, Str};
 use crate::state::State;
 use crate::step::Step;
-
-use errands::{Retry, Underway};
-pub use errands::{StateChange, StateErrand, StateReport};
-use inventory::Inventory;
 
 /// A share group. What is in records changes only by records.
 #[derive(Debug)]

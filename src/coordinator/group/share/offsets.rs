@@ -3,29 +3,29 @@
 
 use std::collections::BTreeMap;
 
-use crate::admin::{deletion, has_members};
-use crate::exchange::{Answer, Refusal, Token};
-use crate::metadata::Topic;
-use crate::partition::is_group_id;
-use crate::protocol::messages::alter_share_group_offsets_request::{
+use klamm_metadata::Topic;
+use klamm_protocol::messages::alter_share_group_offsets_request::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
 };
-use crate::protocol::messages::alter_share_group_offsets_response::{
+use klamm_protocol::messages::alter_share_group_offsets_response::{
     AlterShareGroupOffsetsResponse, AlterShareGroupOffsetsResponsePartition,
     AlterShareGroupOffsetsResponseTopic,
 };
-use crate::protocol::messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequest;
-use crate::protocol::messages::delete_share_group_offsets_response::{
+use klamm_protocol::messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequest;
+use klamm_protocol::messages::delete_share_group_offsets_response::{
     DeleteShareGroupOffsetsResponse, DeleteShareGroupOffsetsResponseTopic,
 };
-use crate::protocol::{ErrorCode, Str};
-use crate::security::rights::Operation;
-use crate::state::State;
-use crate::step::Step;
-use crate::types::Uuid;
+use klamm_protocol::{ErrorCode, Str};
+use klamm_security::rights::Operation;
+use klamm_types::Uuid;
 
 use super::ShareGroup;
 use super::errands::{Changes, StateChange};
+use crate::admin::{deletion, has_members};
+use crate::exchange::{Answer, Refusal, Token};
+use crate::partition::is_group_id;
+use crate::state::State;
+use crate::step::Step;
 
 /// An answer as it is if the share coordinators make every change.
 #[derive(Debug)]

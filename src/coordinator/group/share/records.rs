@@ -1,25 +1,25 @@
 //! The records of a share group, as Kafka 4.4 writes them. `None` makes a tombstone.
 
-use crate::assignor::Partitions;
-use crate::protocol::Str;
-use crate::protocol::messages::share_group_current_member_assignment_key::ShareGroupCurrentMemberAssignmentKey;
-use crate::protocol::messages::share_group_current_member_assignment_value::{
+use klamm_protocol::Str;
+use klamm_protocol::messages::share_group_current_member_assignment_key::ShareGroupCurrentMemberAssignmentKey;
+use klamm_protocol::messages::share_group_current_member_assignment_value::{
     ShareGroupCurrentMemberAssignmentValue, TopicPartitions,
 };
-use crate::protocol::messages::share_group_member_metadata_key::ShareGroupMemberMetadataKey;
-use crate::protocol::messages::share_group_member_metadata_value::ShareGroupMemberMetadataValue;
-use crate::protocol::messages::share_group_metadata_key::ShareGroupMetadataKey;
-use crate::protocol::messages::share_group_metadata_value::ShareGroupMetadataValue;
-use crate::protocol::messages::share_group_state_partition_metadata_key::ShareGroupStatePartitionMetadataKey;
-use crate::protocol::messages::share_group_target_assignment_member_key::ShareGroupTargetAssignmentMemberKey;
-use crate::protocol::messages::share_group_target_assignment_member_value::{
+use klamm_protocol::messages::share_group_member_metadata_key::ShareGroupMemberMetadataKey;
+use klamm_protocol::messages::share_group_member_metadata_value::ShareGroupMemberMetadataValue;
+use klamm_protocol::messages::share_group_metadata_key::ShareGroupMetadataKey;
+use klamm_protocol::messages::share_group_metadata_value::ShareGroupMetadataValue;
+use klamm_protocol::messages::share_group_state_partition_metadata_key::ShareGroupStatePartitionMetadataKey;
+use klamm_protocol::messages::share_group_target_assignment_member_key::ShareGroupTargetAssignmentMemberKey;
+use klamm_protocol::messages::share_group_target_assignment_member_value::{
     ShareGroupTargetAssignmentMemberValue, TopicPartition,
 };
-use crate::protocol::messages::share_group_target_assignment_metadata_key::ShareGroupTargetAssignmentMetadataKey;
-use crate::protocol::messages::share_group_target_assignment_metadata_value::ShareGroupTargetAssignmentMetadataValue;
-use crate::records::GroupRecord;
+use klamm_protocol::messages::share_group_target_assignment_metadata_key::ShareGroupTargetAssignmentMetadataKey;
+use klamm_protocol::messages::share_group_target_assignment_metadata_value::ShareGroupTargetAssignmentMetadataValue;
 
 use super::{Description, Inventory, Standing};
+use crate::assignor::Partitions;
+use crate::records::GroupRecord;
 
 pub(super) fn epoch(group_id: &Str, epoch_and_hash: Option<(i32, i64)>) -> GroupRecord {
     let value = epoch_and_hash.map(|(epoch, metadata_hash)| ShareGroupMetadataValue {

@@ -1,16 +1,16 @@
 //! Records to state. A compacted log may have them in any order, and tombstones of what is not there.
 
+use klamm_protocol::Str;
+use klamm_protocol::messages::share_group_current_member_assignment_value::ShareGroupCurrentMemberAssignmentValue;
+use klamm_protocol::messages::share_group_member_metadata_value::ShareGroupMemberMetadataValue;
+
+use super::{Description, Inventory, ShareGroup, Standing, records};
 use crate::assignor::Partitions;
 use crate::group::Group;
 use crate::group::heartbeats::sorted;
-use crate::protocol::Str;
-use crate::protocol::messages::share_group_current_member_assignment_value::ShareGroupCurrentMemberAssignmentValue;
-use crate::protocol::messages::share_group_member_metadata_value::ShareGroupMemberMetadataValue;
 use crate::records::GroupRecord;
 use crate::state::State;
 use crate::step::Step;
-
-use super::{Description, Inventory, ShareGroup, Standing, records};
 
 impl State {
     /// Makes a record of a share group hold: the first one makes the group, the tombstone of its epoch takes it away.

@@ -1,12 +1,12 @@
 //! The group epoch, and who should read what.
 
-use crate::assignor::{Partitions, Subscriber, simple};
-use crate::group::metadata_hash;
-use crate::metadata::Image;
-use crate::shard::TopicChanges;
-use crate::step::Step;
+use klamm_metadata::Image;
 
 use super::{ShareGroup, records};
+use crate::assignor::{Partitions, Subscriber, simple};
+use crate::group::metadata_hash;
+use crate::shard::TopicChanges;
+use crate::step::Step;
 
 impl ShareGroup {
     /// Topics were made, changed or deleted: the next heartbeat looks at those that members read.

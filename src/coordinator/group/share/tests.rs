@@ -2,17 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use super::*;
-use crate::group::consumer::tests::world::{GROUP, World};
-use crate::protocol::messages::alter_share_group_offsets_request::{
+use StateChange::{Delete, Initialize};
+use klamm_protocol::messages::alter_share_group_offsets_request::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
 };
-use crate::protocol::messages::config_record::ConfigRecord;
-use crate::protocol::messages::share_group_heartbeat_request::ShareGroupHeartbeatRequest;
-use crate::protocol::messages::share_group_heartbeat_response::ShareGroupHeartbeatResponse;
-use crate::{Answer, Request, Shard};
+use klamm_protocol::messages::config_record::ConfigRecord;
+use klamm_protocol::messages::share_group_heartbeat_request::ShareGroupHeartbeatRequest;
+use klamm_protocol::messages::share_group_heartbeat_response::ShareGroupHeartbeatResponse;
 
-use StateChange::{Delete, Initialize};
+use super::*;
+use crate::group::consumer::tests::world::{GROUP, World};
+use crate::{Answer, Request, Shard};
 
 fn with_topic(partitions: i32) -> World {
     let mut world = World::new();

@@ -1,10 +1,10 @@
 //! What members say of the records that they hold. All that one request says of a partition counts, or none of it.
 
+use klamm_protocol::ErrorCode;
 use thiserror::Error;
 
 use super::window::{Cause, State};
 use super::{SharePartition, Terms};
-use crate::protocol::ErrorCode;
 use crate::share::DeliveryState;
 
 /// Kafka's acknowledge types.

@@ -23,17 +23,18 @@ mod window;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use super::{DeliveryState, StateBatch};
-use crate::config::DeliverySettings;
-use crate::step::Now;
 pub use acknowledge::{AcknowledgeError, Acknowledgement, Verdict};
 use acquire::Ahead;
 pub use acquire::{Acquired, Acquisition, LogBatch, ShareLog, Wanted};
 use delays::Delays;
 pub use delays::Timed;
+use klamm_config::DeliverySettings;
 use progress::Unwritten;
 pub use window::Cause;
 use window::{Run, State, Window};
+
+use super::{DeliveryState, StateBatch};
+use crate::step::Now;
 
 /// What a step of a share partition goes by.
 #[derive(Clone, Copy)]

@@ -4,11 +4,12 @@
 //! below the mark's `scanned_to`: the unfinished records have batches, and the finished ones between a million that wait
 //! need none.
 
+use klamm_config::DeliverySettings;
+
 use super::SharePartition;
 use super::acquire::Ahead;
 use super::delays::Delays;
 use super::window::{Cause, Run, State, Window};
-use crate::config::DeliverySettings;
 use crate::share::{DeliveryState, Progress, StateBatch};
 
 /// Over how many offsets finished records are stored as batches. On a topic with delays, one record that is worked on for

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use klamm_config::GroupSettings;
+
 use super::*;
-use crate::config::GroupSettings;
 use crate::share::Progress;
 
 /// Batches of ten records.

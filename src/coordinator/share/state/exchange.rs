@@ -1,13 +1,13 @@
 //! What a share coordinator is asked, what it answers, and what it may look at meanwhile.
 
+use klamm_config::ShareCoordinatorSettings;
+use klamm_metadata::Image;
+use klamm_protocol::ErrorCode;
+use klamm_types::Offset;
 use thiserror::Error;
 
 use crate::Now;
-use crate::config::ShareCoordinatorSettings;
-use crate::metadata::Image;
-use crate::protocol::ErrorCode;
 use crate::share::{Progress, ShareKey, Summary};
-use crate::types::Offset;
 
 /// What a step may look at.
 pub struct Surroundings<'a> {

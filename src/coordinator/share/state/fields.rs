@@ -7,12 +7,13 @@
 //! 10002  the count of finished records, in the answer to a numbered read: Kafka has no field for it there
 //! ```
 
-use super::exchange::{Refusal, State};
-use crate::protocol::UnknownTags;
-use crate::protocol::messages::{
+use klamm_protocol::UnknownTags;
+use klamm_protocol::messages::{
     read_share_group_state_response, share_snapshot_value, share_update_value,
     write_share_group_state_request,
 };
+
+use super::exchange::{Refusal, State};
 use crate::share::{DelayMark, DeliveryState, Progress, StateBatch};
 
 const DELAY_MARK: u32 = 10_000;

@@ -2,6 +2,13 @@
 //! their version, each two bytes, and are Kafka's to the letter for a share partition that has never had a delay mark.
 
 use bytes::Bytes;
+use klamm_protocol::messages::share_snapshot_key::ShareSnapshotKey;
+use klamm_protocol::messages::share_snapshot_value::ShareSnapshotValue;
+use klamm_protocol::messages::share_update_key::ShareUpdateKey;
+use klamm_protocol::messages::share_update_value::ShareUpdateValue;
+use klamm_protocol::{DecodeError, EncodeError, Message, Str};
+use klamm_record::{Compression, ProducerState};
+use klamm_types::Offset;
 use thiserror::Error;
 use tracing::warn;
 
@@ -9,15 +16,8 @@ use super::exchange::{Refusal, State};
 use super::fields::WireBatch;
 use super::shard::Shard;
 use crate::log::{LogError, build_batches, read_batches};
-use crate::protocol::messages::share_snapshot_key::ShareSnapshotKey;
-use crate::protocol::messages::share_snapshot_value::ShareSnapshotValue;
-use crate::protocol::messages::share_update_key::ShareUpdateKey;
-use crate::protocol::messages::share_update_value::ShareUpdateValue;
-use crate::protocol::{DecodeError, EncodeError, Message, Str};
-use crate::record::{Compression, ProducerState};
 use crate::records::{lead, read, write};
 use crate::share::{Progress, ShareKey};
-use crate::types::Offset;
 
 const SNAPSHOT: i16 = <ShareSnapshotKey as Message>::TYPE;
 const UPDATE: i16 = <ShareUpdateKey as Message>::TYPE;

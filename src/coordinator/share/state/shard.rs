@@ -6,12 +6,13 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
+use klamm_protocol::ErrorCode;
+use klamm_types::Offset;
+
 use super::combining::combine;
 use super::exchange::{Answer, Operation, Refusal, Request, State, Surroundings};
 use super::records::{Change, StateRecord};
-use crate::protocol::ErrorCode;
 use crate::share::{NO_OFFSET, Progress, ShareKey};
-use crate::types::Offset;
 
 /// One partition's states. Each step returns records, which hold already and are to be appended in their order.
 #[derive(Debug, Default)]

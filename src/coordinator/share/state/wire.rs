@@ -3,11 +3,12 @@
 
 use std::collections::BTreeMap;
 
+use klamm_protocol::{ErrorCode, Request, Str, messages};
+use klamm_types::Uuid;
+
 use super::exchange::{Answer, Operation, Refusal, State};
 use super::fields::WireBatch;
-use crate::protocol::{ErrorCode, Request, Str, messages};
 use crate::share::Progress;
-use crate::types::Uuid;
 
 /// A topic's id and a partition.
 pub type Place = (Uuid, i32);

@@ -1,8 +1,9 @@
 //! Who may write: InitProducerId and EndTxn (rules 1 to 6 of the facts).
 
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;
+
 use super::world::{BY_BROKER, BY_CLIENT, FIRST, ID, SECOND, TIMEOUT_MS, World};
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::init_producer_id_request::InitProducerIdRequest;
 use crate::transactions::{Answer, MarkerResult, Request, Status};
 
 const LAST: i16 = i16::MAX - 1;

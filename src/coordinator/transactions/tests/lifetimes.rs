@@ -1,9 +1,10 @@
 //! Time limits, and what is shown of transactions (rules 10 and 11 of the facts).
 
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;
+use klamm_protocol::messages::list_transactions_request::ListTransactionsRequest;
+
 use super::world::{BY_BROKER, BY_CLIENT, ID, SECOND, TIMEOUT_MS, World};
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::init_producer_id_request::InitProducerIdRequest;
-use crate::protocol::messages::list_transactions_request::ListTransactionsRequest;
 use crate::transactions::{Answer, MarkerResult, Request, Shard, Status};
 
 const DAY_MS: i64 = 24 * 3600 * 1000;

@@ -1,7 +1,8 @@
 //! What follows a decision (rules 7 to 9 and 12 of the facts).
 
+use klamm_protocol::ErrorCode;
+
 use super::world::{BY_BROKER, BY_CLIENT, FIRST, SECOND, World};
-use crate::protocol::ErrorCode;
 use crate::transactions::{Marked, MarkerResult, Status, append_error};
 
 #[test]

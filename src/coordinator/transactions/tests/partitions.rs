@@ -1,12 +1,13 @@
 //! Where a transaction writes (rule 13 of the facts, and verification).
 
-use super::world::{BY_BROKER, BY_CLIENT, FIRST, ID, SECOND, World};
-use crate::protocol::ErrorCode;
-use crate::protocol::messages::add_offsets_to_txn_request::AddOffsetsToTxnRequest;
-use crate::protocol::messages::add_partitions_to_txn_request::{
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::add_offsets_to_txn_request::AddOffsetsToTxnRequest;
+use klamm_protocol::messages::add_partitions_to_txn_request::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnTopic,
 };
-use crate::protocol::messages::add_partitions_to_txn_response::AddPartitionsToTxnResult;
+use klamm_protocol::messages::add_partitions_to_txn_response::AddPartitionsToTxnResult;
+
+use super::world::{BY_BROKER, BY_CLIENT, FIRST, ID, SECOND, World};
 use crate::transactions::{Answer, MarkerResult, Request, Status, join_results, split_request};
 
 #[test]

@@ -1,9 +1,9 @@
 //! What stands in the log.
 
 use bytes::Bytes;
+use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;
 
 use super::world::{BY_BROKER, BY_CLIENT, FIRST, SECOND, World};
-use crate::protocol::messages::init_producer_id_request::InitProducerIdRequest;
 use crate::transactions::{
     MarkerResult, RecordError, Shard, Status, TransactionRecord, transaction_partition,
 };
@@ -53,7 +53,7 @@ fn the_cluster_may_change_the_version_between_two_transactions() {
     world.set_version(0);
     world.elect();
     let producer = world.init(None).unwrap();
-    assert_eq!(world.add(BY_CLIENT, producer, &[("a", 0)]), [crate::protocol::ErrorCode::None]);
+    assert_eq!(world.add(BY_CLIENT, producer, &[("a", 0)]), [klamm_protocol::ErrorCode::None]);
 }
 
 #[test]

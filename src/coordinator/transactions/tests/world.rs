@@ -2,23 +2,24 @@
 
 use std::sync::Arc;
 
-use crate::metadata::{Image, MetadataRecord};
-use crate::protocol::messages::add_partitions_to_txn_request::{
+use klamm_metadata::{Image, MetadataRecord};
+use klamm_protocol::messages::add_partitions_to_txn_request::{
     AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
 };
-use crate::protocol::messages::end_txn_request::EndTxnRequest;
-use crate::protocol::messages::feature_level_record::FeatureLevelRecord;
-use crate::protocol::messages::init_producer_id_request::InitProducerIdRequest;
-use crate::protocol::messages::partition_record::PartitionRecord;
-use crate::protocol::messages::remove_topic_record::RemoveTopicRecord;
-use crate::protocol::messages::topic_record::TopicRecord;
-use crate::protocol::{ErrorCode, Str};
-use crate::record::{BatchHeader, assign_offsets};
+use klamm_protocol::messages::end_txn_request::EndTxnRequest;
+use klamm_protocol::messages::feature_level_record::FeatureLevelRecord;
+use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;
+use klamm_protocol::messages::partition_record::PartitionRecord;
+use klamm_protocol::messages::remove_topic_record::RemoveTopicRecord;
+use klamm_protocol::messages::topic_record::TopicRecord;
+use klamm_protocol::{ErrorCode, Str};
+use klamm_record::{BatchHeader, assign_offsets};
+use klamm_types::{LeaderEpoch, Offset, ProducerId, Uuid};
+
 use crate::transactions::{
     Answer, Asked, Effects, Marked, Marker, MarkerResult, Request, Shard, Surroundings, Transaction,
     TransactionRecord, TransactionSettings, batches_of, replay,
 };
-use crate::types::{LeaderEpoch, Offset, ProducerId, Uuid};
 use crate::{Client, Now, Token, TopicChanges};
 
 /// The one transactional id of most tests.

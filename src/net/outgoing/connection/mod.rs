@@ -15,15 +15,14 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
+use klamm_protocol::frame::{self, ResponseHeader};
+use klamm_protocol::messages::api_versions_request::ApiVersionsRequest;
+use klamm_protocol::messages::api_versions_response::ApiVersionsResponse;
+use klamm_protocol::{AnyMessage, ApiKey, Decoder, EncodedPiece, ErrorCode, Message, Request, Str};
+use klamm_types::{Boxed, task};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{AbortHandle, JoinSet};
-
-use crate::protocol::frame::{self, ResponseHeader};
-use crate::protocol::messages::api_versions_request::ApiVersionsRequest;
-use crate::protocol::messages::api_versions_response::ApiVersionsResponse;
-use crate::protocol::{AnyMessage, ApiKey, Decoder, EncodedPiece, ErrorCode, Message, Request, Str};
-use crate::types::{Boxed, task};
 
 use super::address::Address;
 use super::error::ConnectionError;

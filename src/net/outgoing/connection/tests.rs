@@ -1,13 +1,28 @@
 //! One connection against brokers that answer from a script.
 
-use super::super::fake::{self, Asked, Fake, Reply};
-use super::*;
+use klamm_protocol::messages::api_versions_response::ApiVersion;
+use klamm_protocol::messages::metadata_request::MetadataRequest;
+use klamm_protocol::messages::metadata_response::MetadataResponse;
+use klamm_test_support::mock_broker::{self, Asked, Reply};
+use klamm_types::ManualClock;
 use tokio::io::AsyncWriteExt as _;
 
-use crate::protocol::messages::api_versions_response::ApiVersion;
-use crate::protocol::messages::metadata_request::MetadataRequest;
-use crate::protocol::messages::metadata_response::MetadataResponse;
-use crate::types::ManualClock;
+use super::*;
+
+/// The mock broker implements `Dial` of this crate as a dependency, which is another trait than the one under test.
+struct Fake(mock_broker::Fake);
+
+impl Fake {
+    fn dialled(script: impl Fn(Asked) -> Reply + Send + Sync + 'static) -> Arc<dyn Dial> {
+        Arc::new(Self(mock_broker::Fake::new(script)))
+    }
+}
+
+impl Dial for Fake {
+    fn dial(&self) -> klamm_types::Boxed<'_, io::Result<crate::outgoing::Dialed>> {
+        Box::pin(async { Ok(self.0.connect()?.into()) })
+    }
+}
 
 async fn connect(dial: &Arc<dyn Dial>, options: ConnectionOptions) -> Result<Connection, ConnectionError> {
     let deadline = options.clock.elapsed() + options.connect_timeout;
@@ -49,8 +64,8 @@ async fn pipelined_requests_get_their_own_answers() {
 #[tokio::test]
 async fn the_next_address_of_a_name_is_tried_where_one_refuses_or_is_silent() {
     let nobody = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
-    let silent = fake::listen_tcp(|_| Reply::Nothing).await;
-    let well = fake::listen_tcp(|asked| usual(&asked)).await;
+    let silent = mock_broker::listen_tcp(|_| Reply::Nothing).await;
+    let well = mock_broker::listen_tcp(|asked| usual(&asked)).await;
     let ways = vec![Way::Tcp(nobody), Way::Tcp(silent), Way::Tcp(well)];
     let (peer, options): (Arc<str>, _) = ("name:9092".into(), ConnectionOptions::default());
     // A third of this each; nothing ends when it is up.

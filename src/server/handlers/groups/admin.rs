@@ -3,20 +3,21 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
+use klamm_coordinator::{Answer, Request};
+use klamm_net::Reply;
+use klamm_protocol::messages::delete_groups_request::DeleteGroupsRequest;
+use klamm_protocol::messages::delete_groups_response::{DeletableGroupResult, DeleteGroupsResponse};
+use klamm_protocol::messages::describe_groups_request::DescribeGroupsRequest;
+use klamm_protocol::messages::describe_groups_response::{DescribeGroupsResponse, DescribedGroup};
+use klamm_protocol::messages::list_groups_request::ListGroupsRequest;
+use klamm_protocol::messages::list_groups_response::ListGroupsResponse;
+use klamm_protocol::{DecodeError, ErrorCode, Str};
+use klamm_security::rights::{Operation, ResourceType};
+
 use crate::call::{Call, text};
-use crate::coordinator::{Answer, Request};
 use crate::coordinators::{Asking, Outcome};
 use crate::handlers::coordinated::{answer_all, client_of, failure};
-use crate::net::Reply;
 use crate::node::Node;
-use crate::protocol::messages::delete_groups_request::DeleteGroupsRequest;
-use crate::protocol::messages::delete_groups_response::{DeletableGroupResult, DeleteGroupsResponse};
-use crate::protocol::messages::describe_groups_request::DescribeGroupsRequest;
-use crate::protocol::messages::describe_groups_response::{DescribeGroupsResponse, DescribedGroup};
-use crate::protocol::messages::list_groups_request::ListGroupsRequest;
-use crate::protocol::messages::list_groups_response::ListGroupsResponse;
-use crate::protocol::{DecodeError, ErrorCode, Str};
-use crate::security::rights::{Operation, ResourceType};
 
 /// DescribeGroups, versions 0 to 6.
 ///

@@ -3,23 +3,24 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::admin::each;
-use crate::call::{Call, text};
-use crate::coordinator::{Answer, Request};
-use crate::coordinators::Outcome;
-use crate::handlers::coordinated::{answer, answer_all, client_of, failure};
-use crate::metadata::Rights;
-use crate::metadata::rights::Denied;
-use crate::net::Reply;
-use crate::node::Node;
-use crate::protocol::messages::consumer_group_describe_request::ConsumerGroupDescribeRequest;
-use crate::protocol::messages::consumer_group_describe_response::{
+use klamm_coordinator::{Answer, Request};
+use klamm_metadata::Rights;
+use klamm_metadata::rights::Denied;
+use klamm_net::Reply;
+use klamm_protocol::messages::consumer_group_describe_request::ConsumerGroupDescribeRequest;
+use klamm_protocol::messages::consumer_group_describe_response::{
     ConsumerGroupDescribeResponse, DescribedGroup,
 };
-use crate::protocol::messages::consumer_group_heartbeat_request::ConsumerGroupHeartbeatRequest;
-use crate::protocol::messages::consumer_group_heartbeat_response::ConsumerGroupHeartbeatResponse;
-use crate::protocol::{DecodeError, ErrorCode, Str};
-use crate::security::rights::{Operation, ResourceType};
+use klamm_protocol::messages::consumer_group_heartbeat_request::ConsumerGroupHeartbeatRequest;
+use klamm_protocol::messages::consumer_group_heartbeat_response::ConsumerGroupHeartbeatResponse;
+use klamm_protocol::{DecodeError, ErrorCode, Str};
+use klamm_security::rights::{Operation, ResourceType};
+
+use super::admin::each;
+use crate::call::{Call, text};
+use crate::coordinators::Outcome;
+use crate::handlers::coordinated::{answer, answer_all, client_of, failure};
+use crate::node::Node;
 
 pub(super) const HIDDEN_TOPICS: &str = "The group reads topics that the client is not allowed to describe.";
 

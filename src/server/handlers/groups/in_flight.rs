@@ -3,15 +3,16 @@
 
 use std::collections::HashSet;
 
-use crate::metadata::Rights;
-use crate::node::Node;
-use crate::protocol::ErrorCode;
-use crate::protocol::in_flight::{InFlight, Unfinished, encode};
-use crate::protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequest;
-use crate::protocol::messages::describe_share_group_offsets_response::{
+use klamm_metadata::Rights;
+use klamm_protocol::ErrorCode;
+use klamm_protocol::in_flight::{InFlight, Unfinished, encode};
+use klamm_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequest;
+use klamm_protocol::messages::describe_share_group_offsets_response::{
     DescribeShareGroupOffsetsResponse, DescribeShareGroupOffsetsResponseGroup as DescribedGroup,
 };
-use crate::security::rights::{Operation, ResourceType};
+use klamm_security::rights::{Operation, ResourceType};
+
+use crate::node::Node;
 
 /// Each group once, however often it is named: a small request must not make a huge answer.
 pub(super) fn answer(

@@ -2,22 +2,23 @@
 
 use std::sync::Arc;
 
+use klamm_coordinator::{Answer, Request};
+use klamm_net::Reply;
+use klamm_protocol::messages::heartbeat_request::HeartbeatRequest;
+use klamm_protocol::messages::heartbeat_response::HeartbeatResponse;
+use klamm_protocol::messages::join_group_request::JoinGroupRequest;
+use klamm_protocol::messages::join_group_response::JoinGroupResponse;
+use klamm_protocol::messages::leave_group_request::{LeaveGroupRequest, MemberIdentity};
+use klamm_protocol::messages::leave_group_response::LeaveGroupResponse;
+use klamm_protocol::messages::sync_group_request::SyncGroupRequest;
+use klamm_protocol::messages::sync_group_response::SyncGroupResponse;
+use klamm_protocol::{DecodeError, ErrorCode};
+use klamm_security::rights::Operation;
+
 use crate::call::Call;
-use crate::coordinator::{Answer, Request};
 use crate::coordinators::Outcome;
 use crate::handlers::coordinated::{answer, client_of, failure};
-use crate::net::Reply;
 use crate::node::Node;
-use crate::protocol::messages::heartbeat_request::HeartbeatRequest;
-use crate::protocol::messages::heartbeat_response::HeartbeatResponse;
-use crate::protocol::messages::join_group_request::JoinGroupRequest;
-use crate::protocol::messages::join_group_response::JoinGroupResponse;
-use crate::protocol::messages::leave_group_request::{LeaveGroupRequest, MemberIdentity};
-use crate::protocol::messages::leave_group_response::LeaveGroupResponse;
-use crate::protocol::messages::sync_group_request::SyncGroupRequest;
-use crate::protocol::messages::sync_group_response::SyncGroupResponse;
-use crate::protocol::{DecodeError, ErrorCode};
-use crate::security::rights::Operation;
 
 /// From this version on LeaveGroup names several members.
 const LEAVE_MANY_FROM: i16 = 3;

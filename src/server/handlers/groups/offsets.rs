@@ -3,30 +3,31 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use crate::call::Call;
-use crate::coordinator::{Answer, Request};
-use crate::coordinators::{Asking, Outcome};
-use crate::handlers::coordinated::{answer, answer_all, client_of, failure};
-use crate::metadata::{Image, Rights};
-use crate::net::Reply;
-use crate::node::Node;
-use crate::protocol::messages::offset_commit_request::{OffsetCommitRequest, OffsetCommitRequestTopic};
-use crate::protocol::messages::offset_commit_response::{
+use klamm_coordinator::{Answer, Request};
+use klamm_metadata::{Image, Rights};
+use klamm_net::Reply;
+use klamm_protocol::messages::offset_commit_request::{OffsetCommitRequest, OffsetCommitRequestTopic};
+use klamm_protocol::messages::offset_commit_response::{
     OffsetCommitResponse, OffsetCommitResponsePartition, OffsetCommitResponseTopic,
 };
-use crate::protocol::messages::offset_delete_request::{OffsetDeleteRequest, OffsetDeleteRequestTopic};
-use crate::protocol::messages::offset_delete_response::{
+use klamm_protocol::messages::offset_delete_request::{OffsetDeleteRequest, OffsetDeleteRequestTopic};
+use klamm_protocol::messages::offset_delete_response::{
     OffsetDeleteResponse, OffsetDeleteResponsePartition, OffsetDeleteResponseTopic,
 };
-use crate::protocol::messages::offset_fetch_request::{
+use klamm_protocol::messages::offset_fetch_request::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics,
 };
-use crate::protocol::messages::offset_fetch_response::{
+use klamm_protocol::messages::offset_fetch_response::{
     OffsetFetchResponse, OffsetFetchResponseGroup, OffsetFetchResponsePartition,
     OffsetFetchResponsePartitions, OffsetFetchResponseTopic, OffsetFetchResponseTopics,
 };
-use crate::protocol::{DecodeError, ErrorCode, Str};
-use crate::security::rights::{Operation, ResourceType};
+use klamm_protocol::{DecodeError, ErrorCode, Str};
+use klamm_security::rights::{Operation, ResourceType};
+
+use crate::call::Call;
+use crate::coordinators::{Asking, Outcome};
+use crate::handlers::coordinated::{answer, answer_all, client_of, failure};
+use crate::node::Node;
 
 /// From these versions on topics are named by id.
 const TOPIC_IDS_FROM: i16 = 10;

@@ -3,25 +3,26 @@
 
 use std::sync::Arc;
 
+use klamm_coordinator::{Answer, Request};
+use klamm_metadata::Rights;
+use klamm_metadata::rights::{AllowedGroup, Denied};
+use klamm_net::Reply;
+use klamm_protocol::messages::alter_share_group_offsets_request::AlterShareGroupOffsetsRequest;
+use klamm_protocol::messages::alter_share_group_offsets_response::AlterShareGroupOffsetsResponse;
+use klamm_protocol::messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequest;
+use klamm_protocol::messages::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponse;
+use klamm_protocol::messages::share_group_describe_request::ShareGroupDescribeRequest;
+use klamm_protocol::messages::share_group_describe_response::{DescribedGroup, ShareGroupDescribeResponse};
+use klamm_protocol::messages::share_group_heartbeat_request::ShareGroupHeartbeatRequest;
+use klamm_protocol::messages::share_group_heartbeat_response::ShareGroupHeartbeatResponse;
+use klamm_protocol::{DecodeError, ErrorCode, Str};
+use klamm_security::rights::{Operation, ResourceType};
+
 use super::consumer::{HIDDEN_TOPICS, hides_any};
 use crate::call::{Call, text};
-use crate::coordinator::{Answer, Request};
 use crate::coordinators::{Asking, Outcome};
 use crate::handlers::coordinated::{answer, answer_all, client_of, failure};
-use crate::metadata::Rights;
-use crate::metadata::rights::{AllowedGroup, Denied};
-use crate::net::Reply;
 use crate::node::Node;
-use crate::protocol::messages::alter_share_group_offsets_request::AlterShareGroupOffsetsRequest;
-use crate::protocol::messages::alter_share_group_offsets_response::AlterShareGroupOffsetsResponse;
-use crate::protocol::messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequest;
-use crate::protocol::messages::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponse;
-use crate::protocol::messages::share_group_describe_request::ShareGroupDescribeRequest;
-use crate::protocol::messages::share_group_describe_response::{DescribedGroup, ShareGroupDescribeResponse};
-use crate::protocol::messages::share_group_heartbeat_request::ShareGroupHeartbeatRequest;
-use crate::protocol::messages::share_group_heartbeat_response::ShareGroupHeartbeatResponse;
-use crate::protocol::{DecodeError, ErrorCode, Str};
-use crate::security::rights::{Operation, ResourceType};
 use crate::share::{SWITCHED_OFF, is_switched_on};
 
 /// ShareGroupHeartbeat, version 1.

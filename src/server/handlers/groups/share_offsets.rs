@@ -4,26 +4,27 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::share::{check_served, refusal};
-use crate::call::Call;
-use crate::coordinator::share::{NO_OFFSET, ShareKey};
-use crate::coordinator::{Answer, Client, Request};
-use crate::coordinators::Outcome;
-use crate::metadata::{Rights, Topic};
-use crate::net::Reply;
-use crate::node::Node;
-use crate::protocol::messages::describe_share_group_offsets_request::{
+use klamm_coordinator::share::{NO_OFFSET, ShareKey};
+use klamm_coordinator::{Answer, Client, Request};
+use klamm_metadata::{Rights, Topic};
+use klamm_net::Reply;
+use klamm_protocol::messages::describe_share_group_offsets_request::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup as AskedGroup,
 };
-use crate::protocol::messages::describe_share_group_offsets_response::{
+use klamm_protocol::messages::describe_share_group_offsets_response::{
     DescribeShareGroupOffsetsResponse, DescribeShareGroupOffsetsResponseGroup as DescribedGroup,
     DescribeShareGroupOffsetsResponsePartition as DescribedPartition,
     DescribeShareGroupOffsetsResponseTopic as DescribedTopic,
 };
-use crate::protocol::{DecodeError, ErrorCode, Str, in_flight};
-use crate::security::rights::{Operation, ResourceType};
+use klamm_protocol::{DecodeError, ErrorCode, Str, in_flight};
+use klamm_security::rights::{Operation, ResourceType};
+use klamm_types::Uuid;
+
+use super::share::{check_served, refusal};
+use crate::call::Call;
+use crate::coordinators::Outcome;
+use crate::node::Node;
 use crate::share_offsets::ShareOffsets;
-use crate::types::Uuid;
 
 /// From this version on the answer has lags.
 const LAG_FROM: i16 = 1;

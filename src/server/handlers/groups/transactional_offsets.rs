@@ -5,30 +5,31 @@
 
 use std::sync::Arc;
 
-use super::offsets::{merged, refuse_commit, split_commit};
-use crate::call::Call;
-use crate::coordinator::{Answer, TransactionalCommit, is_group_id};
-use crate::coordinators::{Asking, OFFSETS_TOPIC, Outcome, code_for_clients};
-use crate::handlers::coordinated::{answer, client_of, failure};
-use crate::metadata::Rights;
-use crate::net::Reply;
-use crate::node::Node;
-use crate::protocol::messages::offset_commit_request::{
+use klamm_coordinator::{Answer, TransactionalCommit, is_group_id};
+use klamm_metadata::Rights;
+use klamm_net::Reply;
+use klamm_protocol::messages::offset_commit_request::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
-use crate::protocol::messages::offset_commit_response::OffsetCommitResponseTopic;
-use crate::protocol::messages::txn_offset_commit_request::{
+use klamm_protocol::messages::offset_commit_response::OffsetCommitResponseTopic;
+use klamm_protocol::messages::txn_offset_commit_request::{
     TxnOffsetCommitRequest, TxnOffsetCommitRequestTopic,
 };
-use crate::protocol::messages::txn_offset_commit_response::{
+use klamm_protocol::messages::txn_offset_commit_response::{
     TxnOffsetCommitResponse, TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
 };
-use crate::protocol::{DecodeError, ErrorCode, Str};
-use crate::record::NO_SEQUENCE;
-use crate::security::rights::Operation;
-use crate::storage::{Opening, VerificationGuard};
+use klamm_protocol::{DecodeError, ErrorCode, Str};
+use klamm_record::NO_SEQUENCE;
+use klamm_security::rights::Operation;
+use klamm_storage::{Opening, VerificationGuard};
+use klamm_types::{ProducerEpoch, ProducerId};
+
+use super::offsets::{merged, refuse_commit, split_commit};
+use crate::call::Call;
+use crate::coordinators::{Asking, OFFSETS_TOPIC, Outcome, code_for_clients};
+use crate::handlers::coordinated::{answer, client_of, failure};
+use crate::node::Node;
 use crate::tasks::transaction_verifier::{Question, Understanding};
-use crate::types::{ProducerEpoch, ProducerId};
 
 /// From this version on topics are named by id.
 const TOPIC_IDS_FROM: i16 = 6;

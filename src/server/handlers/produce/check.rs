@@ -3,11 +3,12 @@
 use std::borrow::Cow;
 use std::cell::RefCell;
 
+use klamm_record::{BatchHeader, Rewrite, Scratch, WalkRules, rewrite, walk};
+use klamm_replication::Partition;
+
 use super::{counted, objections, schemas};
 use crate::error_map::Failure;
 use crate::node::Node;
-use crate::record::{BatchHeader, Rewrite, Scratch, WalkRules, rewrite, walk};
-use crate::replication::Partition;
 
 /// From this version on batches may be packed with zstd.
 const ZSTD_FROM: i16 = 7;

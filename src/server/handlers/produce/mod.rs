@@ -19,6 +19,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use klamm_metadata::rights::{Allowed, Rights};
+use klamm_net::{Answer, Reply};
+use klamm_protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
+use klamm_protocol::messages::produce_response::{
+    BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse, ProduceResponse,
+    TopicProduceResponse,
+};
+use klamm_protocol::single_batch::TOPIC_IDS_FROM;
+use klamm_protocol::{DecodeError, ErrorCode, Records, Str};
+use klamm_record::BatchHeader;
+use klamm_replication::{Accepted, Acks, Partition, PartitionError, Topic, Writer};
+use klamm_security::rights::Operation;
+use klamm_storage::{AppendError, Opening, VerificationGuard};
+use klamm_types::{TopicName, Uuid, duration_of_ms};
 
 use self::check::Check;
 use super::leader_hints::{LeaderHint, LeaderHints};
@@ -26,22 +40,8 @@ use crate::acknowledgement::until_safe;
 use crate::call::{Call, text};
 use crate::error_map::Failure;
 use crate::intake::{Place, Turn, Wait};
-use crate::metadata::rights::{Allowed, Rights};
-use crate::net::{Answer, Reply};
 use crate::node::{Absence, Node};
-use crate::protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
-use crate::protocol::messages::produce_response::{
-    BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse, ProduceResponse,
-    TopicProduceResponse,
-};
-use crate::protocol::single_batch::TOPIC_IDS_FROM;
-use crate::protocol::{DecodeError, ErrorCode, Records, Str};
-use crate::record::BatchHeader;
-use crate::replication::{Accepted, Acks, Partition, PartitionError, Topic, Writer};
-use crate::security::rights::Operation;
 use crate::session::Session;
-use crate::storage::{AppendError, Opening, VerificationGuard};
-use crate::types::{TopicName, Uuid, duration_of_ms};
 
 /// From this version on answers say who leads.
 const HINTS_FROM: i16 = 10;

@@ -1,8 +1,9 @@
 //! What a topic asks of each record beyond Kafka's rules.
 
+use klamm_protocol::ErrorCode;
+use klamm_record::{BatchRef, InflateLimits, NoTime, RECORD_ERRORS_MAX, RecordError, RecordRef, Scratch};
+
 use crate::error_map::Failure;
-use crate::protocol::ErrorCode;
-use crate::record::{BatchRef, InflateLimits, NoTime, RECORD_ERRORS_MAX, RecordError, RecordRef, Scratch};
 
 /// Why a walked batch is refused, where the topic delays records and one has a time that cannot be read: it would come
 /// out too early.

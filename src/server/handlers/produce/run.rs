@@ -6,21 +6,22 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use klamm_net::frames::Frames;
+use klamm_net::{Answer, Peer, Piece, Reply, Served};
+use klamm_protocol::ApiKey;
+use klamm_protocol::single_batch::{Receipt, SingleBatch, TOPIC_IDS_FROM, Terms};
+use klamm_record::BatchHeader;
+use klamm_replication::{Accepted, Durability, Partition, PartitionError, Topic, Writer};
+use klamm_security::rights::Operation;
+use klamm_types::duration_of_ms;
+
 use super::check::Check;
 use super::{ANY_EPOCH, Job, Part, State, acks_of, counted};
 use crate::acknowledgement::until_safe;
 use crate::call::Call;
 use crate::error_map::Failure;
-use crate::net::frames::Frames;
-use crate::net::{Answer, Peer, Piece, Reply, Served};
 use crate::node::Node;
-use crate::protocol::ApiKey;
-use crate::protocol::single_batch::{Receipt, SingleBatch, TOPIC_IDS_FROM, Terms};
-use crate::record::BatchHeader;
-use crate::replication::{Accepted, Durability, Partition, PartitionError, Topic, Writer};
-use crate::security::rights::Operation;
 use crate::session::Session;
-use crate::types::duration_of_ms;
 
 /// Requests that have been appended or refused.
 #[derive(Clone)]

@@ -1,10 +1,11 @@
 //! Topics whose records have to name a schema: `confluent.key.schema.validation` and `confluent.value.schema.validation`.
 
+use klamm_protocol::ErrorCode;
+use klamm_record::{RecordRef, Scratch};
+use klamm_replication::Partition;
+
 use crate::error_map::Failure;
 use crate::node::Node;
-use crate::protocol::ErrorCode;
-use crate::record::{RecordRef, Scratch};
-use crate::replication::Partition;
 use crate::schema_check::NamedSchema;
 
 /// The headers that name a schema where the bytes themselves do not.

@@ -5,14 +5,15 @@
 
 use std::sync::Arc;
 
+use klamm_protocol::{ErrorCode, Str};
+use klamm_record::BatchHeader;
+use klamm_storage::Opening;
+use klamm_types::duration_of_ms;
+
 use super::{Batch, Job, State};
 use crate::error_map::Failure;
 use crate::node::Node;
-use crate::protocol::{ErrorCode, Str};
-use crate::record::BatchHeader;
-use crate::storage::Opening;
 use crate::tasks::transaction_verifier::{Question, Understanding};
-use crate::types::duration_of_ms;
 
 impl Job {
     /// Whether a batch waits for its transaction's coordinator.

@@ -2,18 +2,19 @@
 
 use std::sync::Arc;
 
-use super::{Outcomes, Said, code_and_message, hint, identify, settle};
-use crate::call::Call;
-use crate::coordinator::share::Acknowledgement;
-use crate::error_map::Failure;
-use crate::handlers::leader_hints::LeaderHints;
-use crate::net::Reply;
-use crate::node::Node;
-use crate::protocol::messages::share_acknowledge_request::ShareAcknowledgeRequest;
-use crate::protocol::messages::share_acknowledge_response::{
+use klamm_coordinator::share::Acknowledgement;
+use klamm_net::Reply;
+use klamm_protocol::messages::share_acknowledge_request::ShareAcknowledgeRequest;
+use klamm_protocol::messages::share_acknowledge_response::{
     LeaderIdAndEpoch, NodeEndpoint, PartitionData, ShareAcknowledgeResponse, ShareAcknowledgeTopicResponse,
 };
-use crate::protocol::{DecodeError, ErrorCode, uncounted};
+use klamm_protocol::{DecodeError, ErrorCode, uncounted};
+
+use super::{Outcomes, Said, code_and_message, hint, identify, settle};
+use crate::call::Call;
+use crate::error_map::Failure;
+use crate::handlers::leader_hints::LeaderHints;
+use crate::node::Node;
 use crate::share::{CLOSING_EPOCH, OPENING_EPOCH, Turn};
 
 /// Takes acknowledgements, and answers when they are safe.

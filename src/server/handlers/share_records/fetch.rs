@@ -8,26 +8,26 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use klamm_coordinator::share::{Acknowledgement, Acquired, Wanted};
+use klamm_net::{Answer, Reply};
+use klamm_protocol::messages::share_fetch_request::ShareFetchRequest;
+use klamm_protocol::messages::share_fetch_response::{
+    AcquiredRecords, LeaderIdAndEpoch, NodeEndpoint, PartitionData, ShareFetchResponse,
+    ShareFetchableTopicResponse,
+};
+use klamm_protocol::{DecodeError, ErrorCode, Records};
+use klamm_replication::Waiter;
+use klamm_storage::Region;
+use klamm_types::duration_of_ms;
 
 use super::{Outcomes, Said, code_and_message, find, hint, identify, invalid, settle};
 use crate::call::Call;
 use crate::client_quotas::Charge;
-use crate::coordinator::share::{Acknowledgement, Acquired, Wanted};
 use crate::error_map::Failure;
 use crate::handlers::leader_hints::LeaderHints;
-use crate::net::{Answer, Reply};
 use crate::node::Node;
-use crate::protocol::messages::share_fetch_request::ShareFetchRequest;
-use crate::protocol::messages::share_fetch_response::{
-    AcquiredRecords, LeaderIdAndEpoch, NodeEndpoint, PartitionData, ShareFetchResponse,
-    ShareFetchableTopicResponse,
-};
-use crate::protocol::{DecodeError, ErrorCode, Records};
-use crate::replication::Waiter;
 use crate::session::Session;
 use crate::share::{CLOSING_EPOCH, OPENING_EPOCH, PartitionId, Room, ShareSlot, Turn};
-use crate::storage::Region;
-use crate::types::duration_of_ms;
 
 /// The acquire mode in which a member takes no more than `max_records` (KIP-1206).
 const RECORD_LIMIT: i8 = 1;

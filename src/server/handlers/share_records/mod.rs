@@ -9,17 +9,18 @@ mod fetch;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::leader_hints::{LeaderHint, LeaderHints};
-use crate::call::Call;
-use crate::coordinator::share::{AcknowledgeError, Acknowledgement};
-use crate::error_map::Failure;
-use crate::metadata::rights::AllowedGroup;
-use crate::node::Node;
-use crate::protocol::{ErrorCode, Str};
-use crate::security::rights::Operation;
-use crate::share::{CLOSING_EPOCH, PartitionId, Receipt, SWITCHED_OFF, ShareSlot, Turn, is_switched_on};
 pub use acknowledge::acknowledge;
 pub use fetch::fetch;
+use klamm_coordinator::share::{AcknowledgeError, Acknowledgement};
+use klamm_metadata::rights::AllowedGroup;
+use klamm_protocol::{ErrorCode, Str};
+use klamm_security::rights::Operation;
+
+use super::leader_hints::{LeaderHint, LeaderHints};
+use crate::call::Call;
+use crate::error_map::Failure;
+use crate::node::Node;
+use crate::share::{CLOSING_EPOCH, PartitionId, Receipt, SWITCHED_OFF, ShareSlot, Turn, is_switched_on};
 
 /// The length of a UUID as text.
 const MEMBER_ID_MAX: usize = 36;

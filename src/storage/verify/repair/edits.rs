@@ -4,12 +4,13 @@ use std::io::{self, IoSlice};
 use std::path::Path;
 use std::sync::Arc;
 
+use klamm_types::{LeaderEpoch, Offset};
+
 use super::Done;
 use crate::disk::{Access, Disk, DiskFile, replace_file};
 use crate::fillers::fillers;
 use crate::kept::{copy, keep, suffixed};
 use crate::place::{Suffix, file_name};
-use crate::types::{LeaderEpoch, Offset};
 use crate::verify::finding::{Finding, Remedy};
 
 /// Where a batch keeps its leader epoch.

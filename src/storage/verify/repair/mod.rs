@@ -20,6 +20,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use klamm_types::{Offset, TopicPartition};
+
 use super::facts::{Facts, Known};
 use super::finding::{Finding, Remedy};
 use super::log::LogOutcome;
@@ -36,7 +38,6 @@ use crate::log::{Log, LogHome};
 use crate::options::LogOptions;
 use crate::reader::{FolderKind, PartitionFolder};
 use crate::recovery::OpenHints;
-use crate::types::{Offset, TopicPartition};
 
 /// One thing that was changed.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -2,8 +2,8 @@
 
 use std::rc::Rc;
 
-use klamm::controller::quorum::{RoleName, Voter};
-use klamm::types::{LeaderEpoch, Offset};
+use klamm_controller::quorum::{RoleName, Voter};
+use klamm_types::{LeaderEpoch, Offset};
 
 use super::super::log::Directory;
 use super::{World, key};

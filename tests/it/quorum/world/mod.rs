@@ -8,13 +8,13 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 use std::rc::Rc;
 
-use klamm::controller::quorum::{
+use klamm_controller::quorum::{
     CallFailure, Endpoint, Output, Quorum, QuorumOptions, QuorumSettings, ReplicaKey, Request, Response,
     RoleName, SnapshotId, Voter, VoterChangeRequest, VoterSet,
 };
-use klamm::protocol::ErrorCode;
-use klamm::record::{BatchBuilder, Compression};
-use klamm::types::{LeaderEpoch, Offset, Uuid};
+use klamm_protocol::ErrorCode;
+use klamm_record::{BatchBuilder, Compression};
+use klamm_types::{LeaderEpoch, Offset, Uuid};
 
 use super::log::{Directory, Flaw, MemoryLog, Snapshot};
 use crate::random::Random;
@@ -427,7 +427,7 @@ impl World {
         &mut self,
         node: usize,
         incarnation: u32,
-        act: impl FnOnce(&mut Quorum<MemoryLog>, i64) -> Result<(), klamm::controller::quorum::LogFailure>,
+        act: impl FnOnce(&mut Quorum<MemoryLog>, i64) -> Result<(), klamm_controller::quorum::LogFailure>,
     ) {
         let now = self.local_time(node);
         if self.nodes[node].incarnation != incarnation {

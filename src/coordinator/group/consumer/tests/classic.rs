@@ -3,18 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-
-use crate::protocol::messages::consumer_protocol_subscription::ConsumerProtocolSubscription;
-use crate::protocol::messages::heartbeat_request::HeartbeatRequest;
-use crate::protocol::messages::join_group_response::JoinGroupResponse;
-use crate::protocol::messages::leave_group_request::{LeaveGroupRequest, MemberIdentity};
-use crate::protocol::messages::sync_group_request::{SyncGroupRequest, SyncGroupRequestAssignment};
-use crate::protocol::messages::sync_group_response::SyncGroupResponse;
-use crate::protocol::{Decoder, ErrorCode, Message, Str};
-use crate::{Answer, Request, Token};
+use klamm_protocol::messages::consumer_protocol_subscription::ConsumerProtocolSubscription;
+use klamm_protocol::messages::heartbeat_request::HeartbeatRequest;
+use klamm_protocol::messages::join_group_response::JoinGroupResponse;
+use klamm_protocol::messages::leave_group_request::{LeaveGroupRequest, MemberIdentity};
+use klamm_protocol::messages::sync_group_request::{SyncGroupRequest, SyncGroupRequestAssignment};
+use klamm_protocol::messages::sync_group_response::SyncGroupResponse;
+use klamm_protocol::{Decoder, ErrorCode, Message, Str};
 
 use super::consumers::{Partition, assignment_bytes, assignment_of, join_request};
 use super::world::{GROUP, World};
+use crate::{Answer, Request, Token};
 
 #[derive(Debug, Clone)]
 enum Phase {

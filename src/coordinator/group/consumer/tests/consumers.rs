@@ -3,20 +3,19 @@
 use std::collections::BTreeSet;
 
 use bytes::{BufMut, Bytes, BytesMut};
-
-use crate::protocol::messages::consumer_group_heartbeat_request::{
+use klamm_protocol::messages::consumer_group_heartbeat_request::{
     ConsumerGroupHeartbeatRequest, TopicPartitions,
 };
-use crate::protocol::messages::consumer_group_heartbeat_response::ConsumerGroupHeartbeatResponse;
-use crate::protocol::messages::consumer_protocol_assignment::{
+use klamm_protocol::messages::consumer_group_heartbeat_response::ConsumerGroupHeartbeatResponse;
+use klamm_protocol::messages::consumer_protocol_assignment::{
     ConsumerProtocolAssignment, TopicPartition as Assigned,
 };
-use crate::protocol::messages::consumer_protocol_subscription::{
+use klamm_protocol::messages::consumer_protocol_subscription::{
     ConsumerProtocolSubscription, TopicPartition as Owned,
 };
-use crate::protocol::messages::join_group_request::{JoinGroupRequest, JoinGroupRequestProtocol};
-use crate::protocol::{Decoder, Encoder, ErrorCode, Message, Str};
-use crate::types::Uuid;
+use klamm_protocol::messages::join_group_request::{JoinGroupRequest, JoinGroupRequestProtocol};
+use klamm_protocol::{Decoder, Encoder, ErrorCode, Message, Str};
+use klamm_types::Uuid;
 
 use super::world::{GROUP, World};
 

@@ -1,21 +1,20 @@
 //! Classic members in consumer groups, and groups that change their protocol under running members.
 
 use bytes::Bytes;
-
-use crate::group::Group;
-use crate::protocol::messages::consumer_group_heartbeat_request::ConsumerGroupHeartbeatRequest;
-use crate::protocol::messages::heartbeat_request::HeartbeatRequest;
-use crate::protocol::messages::join_group_request::JoinGroupRequest;
-use crate::protocol::messages::join_group_response::JoinGroupResponse;
-use crate::protocol::messages::leave_group_request::{LeaveGroupRequest, MemberIdentity};
-use crate::protocol::messages::sync_group_request::{SyncGroupRequest, SyncGroupRequestAssignment};
-use crate::protocol::messages::sync_group_response::SyncGroupResponse;
-use crate::protocol::{ErrorCode, Str};
-use crate::{Answer, ClassicState, Request};
+use klamm_protocol::messages::consumer_group_heartbeat_request::ConsumerGroupHeartbeatRequest;
+use klamm_protocol::messages::heartbeat_request::HeartbeatRequest;
+use klamm_protocol::messages::join_group_request::JoinGroupRequest;
+use klamm_protocol::messages::join_group_response::JoinGroupResponse;
+use klamm_protocol::messages::leave_group_request::{LeaveGroupRequest, MemberIdentity};
+use klamm_protocol::messages::sync_group_request::{SyncGroupRequest, SyncGroupRequestAssignment};
+use klamm_protocol::messages::sync_group_response::SyncGroupResponse;
+use klamm_protocol::{ErrorCode, Str};
 
 use super::consumers::{assignment_bytes, assignment_of, join_request};
 use super::protocol::{describe, join, request};
 use super::world::{GROUP, World};
+use crate::group::Group;
+use crate::{Answer, ClassicState, Request};
 
 fn joined(world: &mut World, request: JoinGroupRequest) -> JoinGroupResponse {
     match world.ask(9, Request::JoinGroup(request)).1 {

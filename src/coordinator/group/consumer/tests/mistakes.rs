@@ -2,12 +2,11 @@
 
 use std::collections::HashMap;
 
+use super::simulation::Run;
+use super::world::{GROUP, World};
 use crate::Request;
 use crate::group::Group;
 use crate::group::consumer::ConsumerGroup;
-
-use super::simulation::Run;
-use super::world::{GROUP, World};
 
 /// How many seeds a mistake may take to be found.
 const SEEDS_TO_FIND: u64 = 100;

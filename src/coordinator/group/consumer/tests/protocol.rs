@@ -1,18 +1,18 @@
 //! The consumer protocol, step by step, as KIP-848 has it and Kafka 4.3 serves it.
 
-use crate::protocol::messages::consumer_group_describe_response::DescribedGroup;
-use crate::protocol::messages::consumer_group_heartbeat_request::{
+use klamm_protocol::messages::consumer_group_describe_response::DescribedGroup;
+use klamm_protocol::messages::consumer_group_heartbeat_request::{
     ConsumerGroupHeartbeatRequest, TopicPartitions,
 };
-use crate::protocol::messages::consumer_group_heartbeat_response::ConsumerGroupHeartbeatResponse;
-use crate::protocol::messages::offset_commit_request::{
+use klamm_protocol::messages::consumer_group_heartbeat_response::ConsumerGroupHeartbeatResponse;
+use klamm_protocol::messages::offset_commit_request::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
-use crate::protocol::{ErrorCode, Str};
-use crate::types::Uuid;
-use crate::{Answer, GroupRecord, Request};
+use klamm_protocol::{ErrorCode, Str};
+use klamm_types::Uuid;
 
 use super::world::{GROUP, World};
+use crate::{Answer, GroupRecord, Request};
 
 pub(super) fn request(member: &str, epoch: i32) -> ConsumerGroupHeartbeatRequest {
     ConsumerGroupHeartbeatRequest {

@@ -9,17 +9,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::group::Group;
-use crate::protocol::Str;
-use crate::protocol::messages::offset_commit_request::{
+use klamm_protocol::Str;
+use klamm_protocol::messages::offset_commit_request::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
-use crate::{Answer, Request};
 
 use super::classic::Classic;
 use super::consumers::{Consumer, Dice, PATTERNS, Partition, Subscription, reads};
 use super::mistakes::Mistake;
 use super::world::{GROUP, World, recorded};
+use crate::group::Group;
+use crate::{Answer, Request};
 
 /// Runs of one `cargo test`.
 const SEEDS: u64 = 60;

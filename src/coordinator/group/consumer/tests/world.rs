@@ -4,23 +4,22 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use klamm_config::GroupSettings;
+use klamm_metadata::{Image, MetadataRecord};
+use klamm_protocol::Str;
+use klamm_protocol::messages::consumer_group_heartbeat_request::ConsumerGroupHeartbeatRequest;
+use klamm_protocol::messages::consumer_group_heartbeat_response::ConsumerGroupHeartbeatResponse;
+use klamm_protocol::messages::partition_record::PartitionRecord;
+use klamm_protocol::messages::remove_topic_record::RemoveTopicRecord;
+use klamm_protocol::messages::topic_record::TopicRecord;
+use klamm_types::{LeaderEpoch, Offset, Uuid};
 
-use crate::config::GroupSettings;
+use super::mistakes::Mistake;
 use crate::group::Group;
 use crate::group::consumer::ConsumerGroup;
-use crate::metadata::{Image, MetadataRecord};
-use crate::protocol::Str;
-use crate::protocol::messages::consumer_group_heartbeat_request::ConsumerGroupHeartbeatRequest;
-use crate::protocol::messages::consumer_group_heartbeat_response::ConsumerGroupHeartbeatResponse;
-use crate::protocol::messages::partition_record::PartitionRecord;
-use crate::protocol::messages::remove_topic_record::RemoveTopicRecord;
-use crate::protocol::messages::topic_record::TopicRecord;
-use crate::types::{LeaderEpoch, Offset, Uuid};
 use crate::{
     Answer, Asked, Client, Effects, GroupRecord, Now, Request, Shard, StateErrand, Surroundings, Token,
 };
-
-use super::mistakes::Mistake;
 
 /// The one group of most tests.
 pub(in crate::group) const GROUP: Str = Str::from_static("group");

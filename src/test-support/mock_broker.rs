@@ -7,37 +7,35 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::{Buf, Bytes};
+use klamm_net::outgoing::{Dial, Dialed};
+use klamm_protocol::frame::{self, RequestHeader};
+use klamm_protocol::messages::api_versions_response::{ApiVersion, ApiVersionsResponse};
+use klamm_protocol::messages::metadata_response::{
+    MetadataResponse, MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
+};
+use klamm_protocol::{ApiKey, Decoder, Message, Request};
+use klamm_types::Boxed;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, UnixListener, UnixStream};
 
-use crate::protocol::frame::{self, RequestHeader};
-use crate::protocol::messages::api_versions_response::{ApiVersion, ApiVersionsResponse};
-use crate::protocol::messages::metadata_response::{
-    MetadataResponse, MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
-};
-use crate::protocol::{ApiKey, Decoder, Message, Request};
-
-use crate::net::outgoing::{Dial, Dialed};
-use crate::types::Boxed;
-
 /// One request that came.
-pub(crate) struct Asked {
+pub struct Asked {
     /// Which connection, from 0.
-    pub(crate) connection: usize,
-    pub(crate) header: RequestHeader,
+    pub connection: usize,
+    pub header: RequestHeader,
     body: Decoder,
 }
 
 impl Asked {
-    pub(crate) fn key(&self) -> ApiKey {
+    pub fn key(&self) -> ApiKey {
         ApiKey::from_key(self.header.api_key).unwrap()
     }
 
-    pub(crate) fn read<R: Request>(&mut self) -> R {
+    pub fn read<R: Request>(&mut self) -> R {
         R::decode(&mut self.body, self.header.api_version).unwrap()
     }
 
-    pub(crate) fn answer<M: Message>(&self, response: &M) -> Reply {
+    pub fn answer<M: Message>(&self, response: &M) -> Reply {
         let header = &self.header;
         let pieces =
             frame::encode_response(header.correlation_id, self.key(), header.api_version, response).unwrap();
@@ -45,12 +43,12 @@ impl Asked {
     }
 
     /// ApiVersions as a Kafka 4.3 answers them.
-    pub(crate) fn answer_api_versions(&self) -> Reply {
+    pub fn answer_api_versions(&self) -> Reply {
         self.answer(&api_versions())
     }
 }
 
-pub(crate) fn api_versions() -> ApiVersionsResponse {
+pub fn api_versions() -> ApiVersionsResponse {
     let keys = (0..100).filter_map(ApiKey::from_key).map(|key| ApiVersion {
         api_key: key.key(),
         min_version: key.api().lowest_announced(),
@@ -67,7 +65,7 @@ const KAFKA_2_4: [i16; 48] = [
 ];
 
 /// A Kafka 2.4 of one broker, 1, with topic `t` of one partition; `script` answers all but ApiVersions and Metadata.
-pub(crate) fn kafka_2_4(script: impl Fn(Asked) -> Reply + Send + Sync + 'static) -> Arc<dyn Dial> {
+pub fn kafka_2_4(script: impl Fn(Asked) -> Reply + Send + Sync + 'static) -> Arc<dyn Dial> {
     Fake::dialled(move |asked| match asked.key() {
         ApiKey::ApiVersions => {
             let mut versions = api_versions();
@@ -105,7 +103,7 @@ pub(crate) fn kafka_2_4(script: impl Fn(Asked) -> Reply + Send + Sync + 'static)
 }
 
 /// What a script says to one request.
-pub(crate) enum Reply {
+pub enum Reply {
     Bytes(Bytes),
     Nothing,
     Close,
@@ -114,19 +112,30 @@ pub(crate) enum Reply {
 type Script = dyn Fn(Asked) -> Reply + Send + Sync;
 
 /// The broker.
-pub(crate) struct Fake {
+pub struct Fake {
     script: Arc<Script>,
     connections: AtomicUsize,
 }
 
 impl Fake {
-    pub(crate) fn dialled(script: impl Fn(Asked) -> Reply + Send + Sync + 'static) -> Arc<dyn Dial> {
-        Arc::new(Self { script: Arc::new(script), connections: AtomicUsize::new(0) })
+    pub fn dialled(script: impl Fn(Asked) -> Reply + Send + Sync + 'static) -> Arc<dyn Dial> {
+        Arc::new(Self::new(script))
+    }
+
+    pub fn new(script: impl Fn(Asked) -> Reply + Send + Sync + 'static) -> Self {
+        Self { script: Arc::new(script), connections: AtomicUsize::new(0) }
+    }
+
+    pub fn connect(&self) -> io::Result<UnixStream> {
+        let (ours, theirs) = UnixStream::pair()?;
+        let connection = self.connections.fetch_add(1, Ordering::SeqCst);
+        tokio::spawn(serve(connection, theirs, Arc::clone(&self.script)));
+        Ok(ours)
     }
 }
 
 /// Answers whoever connects to `path`, for as long as the runtime lives.
-pub(crate) fn listen(path: &Path, script: impl Fn(Asked) -> Reply + Send + Sync + 'static) {
+pub fn listen(path: &Path, script: impl Fn(Asked) -> Reply + Send + Sync + 'static) {
     let listener = UnixListener::bind(path).unwrap();
     let script: Arc<Script> = Arc::new(script);
     tokio::spawn(async move {
@@ -138,7 +147,7 @@ pub(crate) fn listen(path: &Path, script: impl Fn(Asked) -> Reply + Send + Sync 
 }
 
 /// Answers whoever connects to the address that is returned, for as long as the runtime lives.
-pub(crate) async fn listen_tcp(script: impl Fn(Asked) -> Reply + Send + Sync + 'static) -> SocketAddr {
+pub async fn listen_tcp(script: impl Fn(Asked) -> Reply + Send + Sync + 'static) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (address, script) = (listener.local_addr().unwrap(), Arc::new(script) as Arc<Script>);
     tokio::spawn(async move {
@@ -152,12 +161,7 @@ pub(crate) async fn listen_tcp(script: impl Fn(Asked) -> Reply + Send + Sync + '
 
 impl Dial for Fake {
     fn dial(&self) -> Boxed<'_, io::Result<Dialed>> {
-        Box::pin(async {
-            let (ours, theirs) = UnixStream::pair()?;
-            let connection = self.connections.fetch_add(1, Ordering::SeqCst);
-            tokio::spawn(serve(connection, theirs, Arc::clone(&self.script)));
-            Ok(ours.into())
-        })
+        Box::pin(async { Ok(self.connect()?.into()) })
     }
 }
 

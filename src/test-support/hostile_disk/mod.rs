@@ -19,13 +19,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
-use nix::libc;
-use parking_lot::Mutex;
-
-use super::disk::{
+use klamm_storage::disk::{
     Access, DirectoryEntry, Disk, DiskFile, DiskLock, DiskSpace, DiskStats, FileKind, FileStat, LockError,
     Mapped, Region,
 };
+use nix::libc;
+use parking_lot::Mutex;
 use random::Random;
 use tree::{NodeId, Tree, errno};
 
