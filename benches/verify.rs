@@ -12,8 +12,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
 
-use klamm_cli::output::Output;
-use klamm_cli::verify::Pass;
+use klamm_cli_base::output::Output;
+use klamm_cli_inspect::verify::Pass;
 use klamm_record::{BatchBuilder, Compression};
 use klamm_storage::disk::{Access, Disk, DiskFile};
 use klamm_storage::{AppendOrigin, Log, LogHome, LogOptions, RealDisk};

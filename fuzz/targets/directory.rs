@@ -6,9 +6,9 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use klamm_cli::dump_segment::dump_all;
-use klamm_cli::output::Output;
-use klamm_cli::verify::{Pass, repair};
+use klamm_cli_inspect::dump_segment::dump_all;
+use klamm_cli_base::output::Output;
+use klamm_cli_inspect::verify::{Pass, repair};
 use klamm_storage::Disk;
 use klamm_test_support::hostile_disk::HostileDisk;
 use klamm_storage::reader::{DirectoryReader, LogReader};

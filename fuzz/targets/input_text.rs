@@ -3,13 +3,13 @@
 //! then the input. What a format prints, the same format reads without a panic.
 #![no_main]
 
-use klamm_cli::args::parse_property;
-use klamm_cli::format::input::{InputFormat, Splitter, Take};
-use klamm_cli::format::output::OutputFormat;
-use klamm_cli::format::{BatchFacts, InputRecord, LogFacts, RecordView, escape, json};
-use klamm_cli::groups::read_offsets;
-use klamm_cli::partitions::Partitions;
-use klamm_cli::reassign::read_assignment;
+use klamm_cli_base::args::parse_property;
+use klamm_cli_base::format::input::{InputFormat, Splitter, Take};
+use klamm_cli_base::format::output::OutputFormat;
+use klamm_cli_base::format::{BatchFacts, InputRecord, LogFacts, RecordView, escape, json};
+use klamm_cli_admin::groups::read_offsets;
+use klamm_cli_base::partitions::Partitions;
+use klamm_cli_admin::reassign::read_assignment;
 use klamm_client::{Bootstrap, Partitioner};
 use klamm_config::{BrokerConfig, Layers, properties};
 use klamm_record::TimestampType;

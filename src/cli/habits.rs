@@ -9,8 +9,7 @@ use std::ffi::{OsStr, OsString};
 use Ours::{Always, Behind, Flag, Instead, Last, Named, Place, Says, Sub};
 use clap::error::ErrorKind;
 use clap::{Arg, Args as _, Command};
-
-use crate::args::Connection;
+use klamm_cli_base::args::Connection;
 
 /// What a word of another tool is here.
 #[derive(Debug, Clone, Copy)]

@@ -7,55 +7,29 @@
 //!
 //! `man/` and `completions/` are made from this tree; `tests/it/manual.rs` fails when they are stale.
 
-pub mod acls;
-pub mod args;
-pub mod audit;
-pub mod bench;
-pub mod brokers;
-pub mod check;
-pub mod cluster;
-pub mod configs;
-pub mod consume;
-pub mod directory;
-pub mod dump_segment;
-pub mod embedded;
-pub mod exit;
-pub mod format;
-pub mod groups;
+mod embedded;
 pub mod habits;
-pub mod log_dirs;
 pub mod manual;
-pub mod metrics;
-pub mod offsets;
-pub mod output;
-pub mod partitions;
-pub mod pipe;
-pub mod produce;
-pub mod queries;
-pub mod quotas;
-pub mod reassign;
 pub mod registry;
-mod runtime;
-pub mod saved;
-pub mod schemas;
 mod scripts;
 pub mod serve;
-pub mod top;
-pub mod topics;
-pub mod transactions;
-pub mod users;
-pub mod verify;
-pub mod work;
 
 use std::ffi::OsString;
 use std::process::ExitCode;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
+use klamm_cli_admin::{
+    acls, check, cluster, configs, groups, log_dirs, offsets, quotas, reassign, schemas, topics,
+    transactions, users,
+};
+use klamm_cli_base::directory;
+use klamm_cli_base::exit::{BadFile, Exit, StdoutClosed, Usage, in_one_line};
+use klamm_cli_base::output::Output;
+use klamm_cli_inspect::{dump_segment, verify};
+use klamm_cli_monitor::{bench, metrics, top};
+use klamm_cli_records::{audit, consume, pipe, produce, work};
 use klamm_observe::printable;
-
-use crate::exit::{BadFile, Exit, StdoutClosed, Usage};
-use crate::output::Output;
 
 /// Apache Kafka's core as one Unix program.
 ///
@@ -192,6 +166,7 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> ExitCode {
         Ok(cli) => cli,
         Err(error) => return print_clap(error),
     };
+    klamm_cli_base::embedded::install(embedded::start);
     let mut output = Output::new();
     let mut outcome = cli.command.run(&mut output);
     // What is still buffered belongs to the reader, whatever the outcome is.
@@ -231,15 +206,6 @@ fn judge(error: &anyhow::Error, matches: &ArgMatches, output: &mut Output) -> Ex
     }
     output.error(in_one_line(error));
     if error.is::<BadFile>() { Exit::Usage.into() } else { Exit::Failed.into() }
-}
-
-/// An error with its causes, those left out that the text before them already says.
-fn in_one_line(error: &anyhow::Error) -> String {
-    error.chain().map(ToString::to_string).fold(String::new(), |said, cause| match said.is_empty() {
-        true => cause,
-        false if said.contains(&cause) => said,
-        false => format!("{said}: {cause}"),
-    })
 }
 
 /// A usage mistake that clap could not see, in clap's own style, with the usage line of the right command.

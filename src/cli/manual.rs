@@ -9,11 +9,11 @@ use clap::builder::Resettable;
 use clap_complete::Shell;
 use clap_mangen::Man;
 use clap_mangen::roff::{Roff, bold, roman};
+use klamm_cli_base::exit::{Exit, usage};
+use klamm_cli_base::output::Output;
 use klamm_config::{ConfigKey, Fallback, Scope, Update, table};
 
 use crate::command;
-use crate::exit::{Exit, usage};
-use crate::output::Output;
 
 /// The name of the page of configuration keys.
 const SETTINGS: &str = "klamm.properties";

@@ -4,15 +4,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::Context as _;
+use klamm_cli_base::args::{Connection, Target};
+use klamm_cli_base::exit::{Exit, Signals, usage};
+use klamm_cli_base::output::Output;
 use klamm_client::{ClientConfig, Cluster};
 use klamm_config::{ClientAuth, KeyStore, ListenerTls, Source, TlsSettings};
 use klamm_net::tls::TlsServer;
 use klamm_registry::{GROUP, RegistryOptions, RunningRegistry, TOPIC};
 use tokio::net::TcpListener;
-
-use crate::args::{Connection, Target};
-use crate::exit::{Exit, Signals, usage};
-use crate::output::Output;
 
 /// Keep schemas of records: a registry that Confluent's clients know
 ///

@@ -12,9 +12,6 @@
 //!   not read, and TCP tells its peer;
 //! - answers carry file ranges ([`Piece::File`]), which go from the page cache to the socket.
 
-#[cfg(test)]
-use crate as net;
-
 pub mod backlog;
 pub mod budget;
 pub mod connection;

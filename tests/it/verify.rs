@@ -9,8 +9,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use klamm_cli::output::Output;
-use klamm_cli::verify::{Checked, Pass};
+use klamm_cli_base::output::Output;
+use klamm_cli_inspect::verify::{Checked, Pass};
 use klamm_record::BatchRef;
 use klamm_storage::verify::{Finding, Severity};
 

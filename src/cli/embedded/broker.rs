@@ -8,6 +8,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use anyhow::{anyhow, bail};
+use klamm_cli_base::runtime::Runtime;
 use klamm_config::{BrokerConfig, Layers, STANDARD_AUTHORIZER};
 use klamm_server::{NodeOptions, RunningNode, StartError, Work};
 use klamm_storage::disk::{LockFile, LockState};
@@ -17,7 +18,6 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::watch;
 
 use super::holder::Holder;
-use crate::runtime::Runtime;
 
 /// A broker in this process, from its start to its end. Dropping it stops it in order.
 pub(super) struct Broker {

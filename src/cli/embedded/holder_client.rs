@@ -9,6 +9,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anyhow::{anyhow, bail};
+use klamm_cli_base::directory::Directory;
 use klamm_storage::disk::{LockFile, LockState, Reservation};
 use klamm_types::{Boxed, Clock, SystemClock, print_duration, task};
 use tokio::net::UnixStream;
@@ -16,7 +17,6 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use super::socket::{Request, Role, SocketDirectory, read_line};
-use crate::directory::Directory;
 
 /// The pause between two looks at a directory whose holder is not to be reached.
 const STEP: Duration = Duration::from_millis(20);

@@ -20,6 +20,8 @@ use anyhow::bail;
 use broker::{Broker, Ending};
 pub(crate) use holder::Holder;
 use holder_client::HolderClient;
+use klamm_cli_base::directory::require_log_directory;
+use klamm_cli_base::embedded::StartOptions;
 use klamm_client::{Bootstrap, Dial, Dialed};
 use klamm_storage::disk::DiskSpace;
 use klamm_storage::{Disk as _, RealDisk};
@@ -28,7 +30,25 @@ pub(crate) use preflight::{check_place, unwritable_partition};
 use socket::Request;
 use tokio::sync::Mutex;
 
-use crate::directory::require_log_directory;
+/// What [`klamm_cli_base::embedded::install`] is given.
+pub(crate) fn start(
+    options: StartOptions,
+) -> Boxed<'static, anyhow::Result<klamm_cli_base::embedded::Embedded>> {
+    Box::pin(async move {
+        let StartOptions { dir, timeout, listen } = options;
+        let (broker, address) = match listen {
+            true => {
+                Embedded::listening(&dir, timeout).await.map(|(broker, address)| (broker, Some(address)))?
+            }
+            false => (Embedded::start(&dir, timeout).await?, None),
+        };
+        Ok(klamm_cli_base::embedded::Embedded {
+            bootstrap: broker.bootstrap(),
+            address,
+            stop: Box::pin(broker.stop()),
+        })
+    })
+}
 
 /// The broker of a log directory, in this process or in another.
 pub struct Embedded {
@@ -136,7 +156,9 @@ impl Access {
 impl Dial for Access {
     fn dial(&self) -> Boxed<'_, io::Result<Dialed>> {
         Box::pin(async {
-            self.connect(take_over).await.map_err(|error| io::Error::other(crate::in_one_line(&error)))
+            self.connect(take_over)
+                .await
+                .map_err(|error| io::Error::other(klamm_cli_base::exit::in_one_line(&error)))
         })
     }
 

@@ -3,12 +3,11 @@
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
+use klamm_cli_base::directory::refuse_partition_folder;
 use klamm_storage::checkpoint::{LOCK_FILE, META_PROPERTIES_FILE, PARTITION_METADATA_FILE, SOCKET_FILE};
 use klamm_storage::reader::PartitionFolder;
 use nix::errno::Errno;
 use nix::unistd::{AccessFlags, eaccess, geteuid};
-
-use crate::directory::refuse_partition_folder;
 
 /// Looks at what `-d` names before anything is written there.
 ///

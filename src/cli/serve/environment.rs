@@ -10,11 +10,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
+use klamm_cli_base::exit::usage;
+use klamm_cli_base::output::Output;
 use klamm_config::{Layers, ListenAddress, properties};
 
 use super::{AskedTopic, Ready, topics};
-use crate::exit::usage;
-use crate::output::Output;
 
 /// Where the images keep their data.
 const DATA: &str = "/var/lib/kafka/data";

@@ -24,6 +24,10 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow};
 use environment::EnvironmentArgs;
+use klamm_cli_base::args::parse_property;
+use klamm_cli_base::exit::{Exit, Signals, bad_file, usage};
+use klamm_cli_base::output::Output;
+use klamm_cli_base::saved;
 use klamm_config::{
     BrokerConfig, ClientAuth, ConfigError, Layers, Listener, ListenerTls, REGISTRY_URL, SecurityProtocol,
     properties,
@@ -37,11 +41,7 @@ use klamm_storage::disk::return_large_allocations;
 use klamm_types::{TopicName, parse_duration};
 use topics::TopicArgs;
 
-use crate::args::parse_property;
 use crate::embedded::{Holder, check_place, unwritable_partition};
-use crate::exit::{Exit, Signals, bad_file, usage};
-use crate::output::Output;
-use crate::saved;
 
 /// Run a broker until SIGTERM or SIGINT
 ///
@@ -543,8 +543,9 @@ impl Args {
 
 #[cfg(test)]
 mod tests {
+    use klamm_cli_base::exit::Usage;
+
     use super::*;
-    use crate::exit::Usage;
 
     fn args() -> Args {
         Args {

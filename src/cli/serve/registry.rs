@@ -4,15 +4,14 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::Context as _;
+use klamm_cli_base::output::Output;
+use klamm_cli_base::saved;
 use klamm_client::{Bootstrap, ClientConfig, Cluster};
 use klamm_config::{ListenerTls, properties};
 use klamm_net::tls::TlsServer;
 use klamm_registry::{GROUP, RegistryOptions, RunningRegistry, TOPIC};
 use klamm_types::BrokerId;
 use tokio::net::TcpListener;
-
-use crate::output::Output;
-use crate::saved;
 
 #[derive(Debug, Default, clap::Args)]
 #[group(skip)]

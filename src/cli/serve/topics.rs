@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use klamm_cli_base::exit::usage;
 use klamm_config::{BrokerConfig, TopicConfig};
 use klamm_types::TopicName;
 
 use super::AskedTopic;
-use crate::exit::usage;
 
 /// The key that `--durable` sets.
 const FLUSH: &str = "log.flush.interval.messages";

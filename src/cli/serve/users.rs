@@ -5,12 +5,12 @@ use std::io;
 use std::path::Path;
 
 use anyhow::Context as _;
+use klamm_cli_base::exit::{bad_file, usage};
+use klamm_cli_base::saved;
 use klamm_config::NODES;
 use klamm_security::Secret;
 
 use super::AskedUser;
-use crate::exit::{bad_file, usage};
-use crate::saved;
 
 /// Reads the users of the start. What stands where a source should is not repeated: it may be a password.
 pub(super) fn read(

@@ -559,8 +559,9 @@ impl DiskFile for HostileFile {
 
 #[cfg(test)]
 mod tests {
+    use klamm_storage::disk::{read_small, replace_file};
+
     use super::*;
-    use crate::disk::{read_small, replace_file};
 
     const ALL: [Survival; 5] =
         [Survival::Nothing, Survival::Everything, Survival::Names, Survival::Contents, Survival::Torn(7)];

@@ -1,6 +1,6 @@
 //! `groups export --csv` and `groups reset --from-file`: names come back as they were, and none is a formula.
 
-use klamm_cli::groups::read_offsets;
+use klamm_cli_admin::groups::read_offsets;
 
 use super::Desk;
 use crate::serving::Serving;

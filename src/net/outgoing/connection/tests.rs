@@ -19,7 +19,7 @@ impl Fake {
 }
 
 impl Dial for Fake {
-    fn dial(&self) -> klamm_types::Boxed<'_, io::Result<crate::outgoing::Dialed>> {
+    fn dial(&self) -> Boxed<'_, io::Result<Dialed>> {
         Box::pin(async { Ok(self.0.connect()?.into()) })
     }
 }

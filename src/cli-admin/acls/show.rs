@@ -1,0 +1,60 @@
+//! `acls list`.
+
+use klamm_cli_base::args::Connection;
+use klamm_cli_base::exit::{Exit, block_on};
+use klamm_cli_base::output::{Output, Table};
+
+use super::ask::of_target;
+use super::wanted::Wanted;
+use super::words::word;
+
+/// List ACLs: all, or those of somebody, of a right, or of a resource.
+///
+/// For the name of a resource, that is all that holds for it: ACLs of its prefixes and of '*' too.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  klamm acls list
+  klamm acls list anna
+  klamm acls list topic:orders
+  klamm acls list topic --json
+  klamm acls list -d /var/lib/klamm")]
+pub(super) struct ListArgs {
+    /// Of whom, of which right, or of which resource or type of resources [default: all]
+    #[arg(value_name = "WHO|RIGHT|RESOURCE")]
+    words: Vec<String>,
+
+    /// One JSON object a line: resource_type, resource_name, pattern_type, principal, permission, operation, host
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    connection: Connection,
+}
+
+/// Prints a row for each entry.
+pub(super) fn list(args: &ListArgs, output: &mut Output) -> anyhow::Result<Exit> {
+    let wanted = Wanted::read(&args.words)?;
+    block_on(0, async {
+        let mut entries = of_target(&args.connection, &wanted.surroundings(), output).await?;
+        entries.retain(|entry| wanted.concerns(entry));
+        let mut table = Table::new(["RESOURCE", "PRINCIPAL", "PERMISSION", "RIGHT", "HOST"]);
+        for entry in &entries {
+            match args.json {
+                true => output.json(&entry.json(None))?,
+                false => table.row([
+                    &entry.resource.to_string(),
+                    &entry.principal,
+                    &word(entry.permission.name()),
+                    &word(entry.operation.name()),
+                    &entry.host,
+                ]),
+            }
+        }
+        output.table(&table)?;
+        if entries.is_empty() && !args.json {
+            output.say(if args.words.is_empty() { "there is no ACL" } else { "no ACL fits" });
+        }
+        Ok(Exit::Done)
+    })
+}

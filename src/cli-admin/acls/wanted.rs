@@ -1,0 +1,142 @@
+//! Which entries a command is about: `anna`, `topic:orders`, `anna read,write topic:orders`.
+
+use klamm_cli_base::exit::usage;
+use klamm_security::rights::acl::ANYBODY;
+use klamm_security::rights::{AclFilter, ResourceType};
+
+use super::entry::Entry;
+use super::words::{Resource, Right, Who, Word, unknown};
+
+/// What is left out is open.
+#[derive(Debug, Default)]
+pub(super) struct Wanted {
+    pub who: Option<Who>,
+    pub rights: Vec<Right>,
+    pub resources: Vec<Resource>,
+    pub kinds: Vec<ResourceType>,
+}
+
+impl Wanted {
+    /// Reads words: who comes first, if at all.
+    ///
+    /// # Errors
+    /// A usage mistake: a word that means nothing in its place.
+    pub(super) fn read(words: &[String]) -> anyhow::Result<Self> {
+        let mut wanted = Self::default();
+        for (place, text) in words.iter().enumerate() {
+            let wrong = |why: String| usage(format!("{text:?}: {why}"));
+            match Word::read(text).map_err(wrong)? {
+                // `user:anna` is somebody here, and a resource behind somebody.
+                Word::Resource(Resource { kind: ResourceType::User, .. }) | Word::Other if place == 0 => {
+                    wanted.who = Some(text.parse().map_err(wrong)?);
+                }
+                Word::Rights(rights) => wanted.rights.extend(rights),
+                Word::Resource(resource) => wanted.resources.push(resource),
+                Word::Kind(kind) => wanted.kinds.push(kind),
+                Word::Other => return Err(wrong(unknown(text))),
+            }
+        }
+        Ok(wanted)
+    }
+
+    /// Whether it says who, what and to which resource.
+    pub(super) fn is_definite(&self) -> bool {
+        self.who.is_some() && !self.rights.is_empty() && !self.resources.is_empty() && self.kinds.is_empty()
+    }
+
+    /// Finds all that is wanted, and what else has a say there.
+    pub(super) fn surroundings(&self) -> Vec<AclFilter<'_>> {
+        let kinds =
+            self.kinds.iter().map(|kind| AclFilter { resource_type: Some(*kind), ..AclFilter::EVERY });
+        let mut filters: Vec<AclFilter<'_>> =
+            self.resources.iter().map(Resource::whatever_holds).chain(kinds).collect();
+        if filters.is_empty() {
+            let people = self.who.iter().flat_map(|who| [&*who.0, ANYBODY]);
+            filters.extend(people.map(|who| AclFilter { principal: Some(who), ..AclFilter::EVERY }));
+        }
+        if filters.is_empty() {
+            filters.push(AclFilter::EVERY);
+        }
+        filters
+    }
+
+    /// Whether an entry is about somebody and something of it.
+    fn has(&self, entry: &Entry) -> bool {
+        let is_meant = |right: &Right| right.operations(entry.resource.kind).contains(&entry.operation);
+        self.who.as_ref().is_none_or(|who| who.0 == entry.principal)
+            && (self.rights.is_empty() || self.rights.iter().any(is_meant))
+    }
+
+    /// Whether an entry says just what is wanted.
+    pub(super) fn names(&self, entry: &Entry) -> bool {
+        let is_open = self.resources.is_empty() && self.kinds.is_empty();
+        let is_named = self.resources.contains(&entry.resource) || self.kinds.contains(&entry.resource.kind);
+        self.has(entry) && (is_open || is_named)
+    }
+
+    /// Whether an entry holds for what is wanted: for a topic that of its prefix does too.
+    pub(super) fn concerns(&self, entry: &Entry) -> bool {
+        let holds = |resource: &Resource| resource.whatever_holds().matches(&entry.acl());
+        self.has(entry) && (self.names(entry) || self.resources.iter().any(holds))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use klamm_security::rights::acl::{ANY, PatternType, Permission};
+    use klamm_security::rights::{Acl, Operation};
+
+    use super::*;
+
+    fn wanted(line: &str) -> anyhow::Result<Wanted> {
+        Wanted::read(&line.split_terminator(' ').map(str::to_owned).collect::<Vec<_>>())
+    }
+
+    #[test]
+    fn who_comes_first_or_is_left_out() {
+        for (line, who, is_definite) in [
+            ("", None, false),
+            ("anna", Some("User:anna"), false),
+            ("user:anna", Some("User:anna"), false),
+            ("* read topic:t", Some("User:*"), true),
+            ("anna read topic", Some("User:anna"), false),
+            ("topic:t", None, false),
+            ("create-tokens user:anna", None, false),
+        ] {
+            let wanted = wanted(line).unwrap();
+            let found = wanted.who.as_ref().map(|who| &*who.0);
+            assert_eq!((found, wanted.is_definite()), (who, is_definite), "{line}");
+        }
+        assert!(wanted("anna bert").unwrap_err().to_string().contains("A right is one of"));
+        assert!(wanted("topic:").unwrap_err().to_string().contains("a name is missing"));
+    }
+
+    #[test]
+    fn an_entry_is_named_or_holds_as_well() {
+        let acl = Acl {
+            resource_type: ResourceType::Topic,
+            resource_name: "orders-",
+            pattern_type: PatternType::Prefixed,
+            principal: "User:anna",
+            host: ANY,
+            operation: Operation::Read,
+            permission: Permission::Allow,
+        };
+        let entry = Entry::from(&acl);
+        for (line, is_named, concerns) in [
+            ("", true, true),
+            ("anna read topic:orders-*", true, true),
+            ("anna consume topic:orders-*", true, true),
+            ("anna topic:orders-1", false, true),
+            ("topic", true, true),
+            ("group", false, false),
+            ("anna write topic:orders-*", false, false),
+            ("bert", false, false),
+        ] {
+            let wanted = wanted(line).unwrap();
+            assert_eq!((wanted.names(&entry), wanted.concerns(&entry)), (is_named, concerns), "{line}");
+            let is_found = wanted.surroundings().iter().any(|filter| filter.matches(&acl));
+            assert!(is_found || !concerns, "{line}");
+        }
+    }
+}

@@ -1,0 +1,359 @@
+//! The words of `klamm acls`: who may do what to which resource, as in `anna read topic:orders-*`.
+
+use std::fmt;
+use std::str::FromStr;
+
+use Operation::{Create, Describe, Read, Write};
+use klamm_cli_base::exit::usage;
+use klamm_config::suggest;
+use klamm_security::principal::USER;
+use klamm_security::rights::acl::{ANY, CLUSTER_NAME, PatternType};
+use klamm_security::rights::{Operation, ResourceType};
+
+/// A principal, `User:anna`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Who(pub String);
+
+/// What somebody does: one of Kafka's operations, or all that clients need who write or read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Right {
+    Operation(Operation),
+    Produce,
+    Consume,
+}
+
+/// A resource, or all whose names begin alike.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Resource {
+    pub kind: ResourceType,
+    pub name: String,
+    pub pattern: PatternType,
+}
+
+/// A word that says what, or to what.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Word {
+    Rights(Vec<Right>),
+    Resource(Resource),
+    /// All resources of a type, `topic`.
+    Kind(ResourceType),
+    /// None of these.
+    Other,
+}
+
+impl FromStr for Who {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let (kind, name) = text.split_once(':').unwrap_or((USER, text));
+        if kind.is_empty() || name.is_empty() {
+            return Err("a user's name is expected, or TYPE:NAME".to_owned());
+        }
+        if kind.eq_ignore_ascii_case(USER) {
+            return Ok(Self(format!("{USER}:{name}")));
+        }
+        match ResourceType::EACH.iter().any(|known| kind == word(known.name())) {
+            true => Err("it is a resource: first say who, then what, then to which resource".to_owned()),
+            false => Ok(Self(text.to_owned())),
+        }
+    }
+}
+
+/// One of Kafka's names as it is typed.
+pub(super) fn word(name: &str) -> String {
+    name.to_lowercase().replace('_', "-")
+}
+
+/// Whether `text` is this name of Kafka's, however it is written: `describe-configs`, `DescribeConfigs`.
+fn is_name(text: &str, name: &str) -> bool {
+    let letters = |text: &str| text.replace(['-', '_'], "").to_lowercase();
+    letters(text) == letters(name)
+}
+
+impl Right {
+    fn read(text: &str) -> Option<Self> {
+        match text {
+            "produce" => Some(Self::Produce),
+            "consume" => Some(Self::Consume),
+            text => {
+                let operation = Operation::EACH.iter().find(|known| is_name(text, known.name()));
+                operation.copied().map(Self::Operation)
+            }
+        }
+    }
+
+    /// What it comes to for a resource of this type; nothing where it means nothing there.
+    pub(super) fn operations(self, kind: ResourceType) -> Vec<Operation> {
+        match (self, kind) {
+            (Self::Operation(operation), kind) => {
+                let exists = operation == Operation::All || kind.operations().contains(&operation);
+                exists.then_some(operation).into_iter().collect()
+            }
+            (Self::Produce, ResourceType::Topic) => vec![Write, Describe, Create],
+            (Self::Produce, ResourceType::TransactionalId) => vec![Write, Describe],
+            (Self::Consume, ResourceType::Topic) => vec![Read, Describe],
+            (Self::Consume, ResourceType::Group) => vec![Read],
+            _ => Vec::new(),
+        }
+    }
+}
+
+impl fmt::Display for Right {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Operation(operation) => f.write_str(&word(operation.name())),
+            Self::Produce => f.write_str("produce"),
+            Self::Consume => f.write_str("consume"),
+        }
+    }
+}
+
+impl Word {
+    /// Reads a word.
+    ///
+    /// # Errors
+    /// It names a type of resource, and no resource.
+    pub(super) fn read(text: &str) -> Result<Self, String> {
+        let (kind, name) = match text.split_once(':') {
+            Some((kind, name)) => (kind, Some(name)),
+            None => (text, None),
+        };
+        let kind = ResourceType::EACH.iter().copied().find(|known| is_name(kind, known.name()));
+        match (kind, name) {
+            (Some(ResourceType::Cluster), None) => {
+                Resource::new(ResourceType::Cluster, CLUSTER_NAME).map(Self::Resource)
+            }
+            (Some(kind), Some(name)) => Resource::new(kind, name).map(Self::Resource),
+            (Some(kind), None) => Ok(Self::Kind(kind)),
+            (None, _) => {
+                let rights: Option<Vec<Right>> = text.split(',').map(Right::read).collect();
+                Ok(rights.map_or(Self::Other, Self::Rights))
+            }
+        }
+    }
+
+    /// Reads a word that must be a right or the name of a resource.
+    ///
+    /// # Errors
+    /// It is neither.
+    pub(super) fn definite(text: &str) -> Result<Self, String> {
+        match Self::read(text)? {
+            Self::Kind(kind) => {
+                let kind = word(kind.name());
+                Err(format!("which {kind}? {kind}:NAME is expected, or '{kind}:*' for all"))
+            }
+            Self::Other => Err(unknown(text)),
+            word => Ok(word),
+        }
+    }
+}
+
+/// Every operation and its resource that these words come to: each right counts for the resources where it means something.
+///
+/// # Errors
+/// A usage mistake where no right or no resource is named, or one of them has nothing to do with the others.
+pub(super) fn combine(words: &[Word]) -> anyhow::Result<Vec<(Resource, Operation)>> {
+    let rights: Vec<Right> = words
+        .iter()
+        .flat_map(|word| if let Word::Rights(rights) = word { rights.as_slice() } else { &[] })
+        .copied()
+        .collect();
+    let resources: Vec<&Resource> = words
+        .iter()
+        .filter_map(|word| if let Word::Resource(resource) = word { Some(resource) } else { None })
+        .collect();
+    if rights.is_empty() {
+        return Err(usage("say what may be done: 'read', 'write', 'describe' …"));
+    }
+    if resources.is_empty() {
+        return Err(usage("say to which resource: 'topic:NAME', 'group:NAME', 'cluster' …"));
+    }
+    let means_nothing = |right: &Right, resource: &Resource| {
+        let all: Vec<String> = resource.kind.operations().iter().map(|known| word(known.name())).collect();
+        usage(format!("'{right}' means nothing for {resource}: its rights are {}", all.join(", ")))
+    };
+    for right in &rights {
+        if resources.iter().all(|resource| right.operations(resource.kind).is_empty()) {
+            return Err(means_nothing(right, resources[0]));
+        }
+    }
+    let mut found = Vec::new();
+    for resource in resources {
+        let operations: Vec<Operation> =
+            rights.iter().flat_map(|right| right.operations(resource.kind)).collect();
+        if operations.is_empty() {
+            return Err(means_nothing(&rights[0], resource));
+        }
+        for wish in operations.into_iter().map(|operation| (resource.clone(), operation)) {
+            if !found.contains(&wish) {
+                found.push(wish);
+            }
+        }
+    }
+    Ok(found)
+}
+
+/// Says what there is instead of `text`.
+pub(super) fn unknown(text: &str) -> String {
+    let operations = Operation::EACH.iter().map(|known| word(known.name()));
+    let rights: Vec<String> = operations.chain(["produce", "consume"].map(str::to_owned)).collect();
+    let kinds: Vec<String> = ResourceType::EACH.iter().map(|known| word(known.name())).collect();
+    let (typed, known) = match text.split_once(':') {
+        Some((kind, _)) => (kind, &kinds),
+        None => (text, &rights),
+    };
+    let near = suggest(typed, known.iter().map(String::as_str));
+    let near = near.map(|near| format!("did you mean {near}? ")).unwrap_or_default();
+    format!(
+        "{near}A right is one of {}; a resource is TYPE:NAME, of type {}",
+        rights.join(", "),
+        kinds.join(", ")
+    )
+}
+
+impl Resource {
+    /// Reads a name: `*` stands for all, and `orders-*` for those that begin so. `\*` at the end is a star.
+    fn new(kind: ResourceType, text: &str) -> Result<Self, String> {
+        let of = |name: String, pattern| Self { kind, name, pattern };
+        let resource = match text.strip_suffix('*') {
+            None | Some("") => of(text.to_owned(), PatternType::Literal),
+            Some(start) => {
+                let name = start.trim_end_matches('\\');
+                let slashes = start.len() - name.len();
+                let name = format!("{name}{}", "\\".repeat(slashes / 2));
+                match slashes % 2 {
+                    0 => of(name, PatternType::Prefixed),
+                    _ => of(format!("{name}*"), PatternType::Literal),
+                }
+            }
+        };
+        match kind {
+            _ if text.is_empty() => Err(format!("a name is missing behind '{}:'", word(kind.name()))),
+            ResourceType::Cluster if text != CLUSTER_NAME => Err("'cluster' needs no name".to_owned()),
+            // The name of a user as a resource is that of the principal.
+            ResourceType::User if text != ANY && !text.contains(':') => {
+                Ok(Self { name: format!("{USER}:{}", resource.name), ..resource })
+            }
+            _ => Ok(resource),
+        }
+    }
+
+    /// A name that this stands for, and nothing that is more exact.
+    pub(super) fn example(&self) -> String {
+        match self.pattern {
+            PatternType::Literal if self.name != ANY => self.name.clone(),
+            PatternType::Literal => "\0".to_owned(),
+            PatternType::Prefixed => format!("{}\0", self.name),
+        }
+    }
+}
+
+/// As it is typed.
+impl fmt::Display for Resource {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.kind == ResourceType::Cluster && self.name == CLUSTER_NAME {
+            return f.write_str("cluster");
+        }
+        let kind = word(self.kind.name());
+        let (start, star) = match self.pattern {
+            PatternType::Prefixed => (&*self.name, "*"),
+            PatternType::Literal => match self.name.strip_suffix('*').filter(|start| !start.is_empty()) {
+                Some(start) => (start, "\\*"),
+                None => return write!(f, "{kind}:{}", self.name),
+            },
+        };
+        let slashes = start.len() - start.trim_end_matches('\\').len();
+        write!(f, "{kind}:{start}{}{star}", "\\".repeat(slashes))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_principal_is_a_user_unless_it_has_another_type() {
+        for (typed, principal) in [
+            ("anna", "User:anna"),
+            ("user:anna", "User:anna"),
+            ("User:CN=anna,O=x:y", "User:CN=anna,O=x:y"),
+            ("*", "User:*"),
+            ("Role:ops", "Role:ops"),
+        ] {
+            assert_eq!(typed.parse(), Ok(Who(principal.to_owned())), "{typed}");
+        }
+        for bad in ["", "User:", ":anna", "topic:orders"] {
+            assert!(bad.parse::<Who>().is_err(), "{bad:?}");
+        }
+    }
+
+    #[test]
+    fn rights_are_typed_as_kafka_writes_them_or_in_words() {
+        for text in ["describe-configs", "DescribeConfigs", "DESCRIBE_CONFIGS"] {
+            let expected = vec![Right::Operation(Operation::DescribeConfigs)];
+            assert_eq!(Word::read(text), Ok(Word::Rights(expected)), "{text}");
+        }
+        let both = Word::read("read,produce").unwrap();
+        assert_eq!(both, Word::Rights(vec![Right::Operation(Read), Right::Produce]));
+        assert_eq!(Word::read("anna"), Ok(Word::Other));
+        assert!(Word::definite("raed").unwrap_err().contains("did you mean read?"));
+        assert!(Word::definite("topics:x").unwrap_err().contains("did you mean topic?"));
+        assert!(Word::definite("topic").unwrap_err().contains("topic:NAME"));
+    }
+
+    #[test]
+    fn a_right_means_something_for_some_resources_alone() {
+        use ResourceType::{Cluster, Group, Topic, TransactionalId};
+        let operations = |right: Right, kind| right.operations(kind);
+        assert_eq!(operations(Right::Consume, Topic), [Read, Describe]);
+        assert_eq!(operations(Right::Consume, Group), [Read]);
+        assert_eq!(operations(Right::Produce, TransactionalId), [Write, Describe]);
+        assert_eq!(operations(Right::Produce, Group), []);
+        assert_eq!(operations(Right::Operation(Write), Group), []);
+        assert_eq!(operations(Right::Operation(Operation::All), Cluster), [Operation::All]);
+    }
+
+    #[test]
+    fn each_right_counts_where_it_means_something() {
+        let all = |line: &str| {
+            let words: Vec<Word> = line.split(' ').map(|word| Word::definite(word).unwrap()).collect();
+            let found = combine(&words).map_err(|error| error.to_string())?;
+            Ok::<_, String>(
+                found.iter().map(|(to, what)| format!("{what} {to}")).collect::<Vec<_>>().join(", "),
+            )
+        };
+        assert_eq!(all("read,write topic:t group:g").unwrap(), "READ topic:t, WRITE topic:t, READ group:g");
+        assert_eq!(all("consume read topic:t").unwrap(), "READ topic:t, DESCRIBE topic:t");
+        assert!(all("read,write group:g").unwrap_err().contains("'write' means nothing for group:g"));
+        assert!(all("read topic:t cluster").unwrap_err().contains("'read' means nothing for cluster"));
+        assert!(all("read").unwrap_err().contains("topic:NAME"));
+        assert!(all("topic:t").unwrap_err().contains("'read'"));
+    }
+
+    #[test]
+    fn a_resource_is_read_as_it_is_written() {
+        use PatternType::{Literal, Prefixed};
+        for (typed, name, pattern) in [
+            ("topic:orders", "orders", Literal),
+            ("topic:orders-*", "orders-", Prefixed),
+            ("topic:*", "*", Literal),
+            ("cluster", CLUSTER_NAME, Literal),
+            ("group:a:b", "a:b", Literal),
+            ("transactional-id:**", "*", Prefixed),
+            (r"group:a\*", "a*", Literal),
+            (r"group:a\\*", r"a\", Prefixed),
+            (r"group:a\\\*", r"a\*", Literal),
+            (r"group:a\", r"a\", Literal),
+            ("user:User:anna", "User:anna", Literal),
+        ] {
+            let Ok(Word::Resource(resource)) = Word::read(typed) else { panic!("{typed}") };
+            assert_eq!((&*resource.name, resource.pattern), (name, pattern), "{typed}");
+            assert_eq!(resource.to_string(), typed);
+        }
+        assert_eq!(Word::read("user:an*"), Word::read("user:User:an*"));
+        assert_eq!(Word::read("Transactional_Id:x"), Word::read("transactional-id:x"));
+        for bad in ["topic:", "cluster:x"] {
+            assert!(Word::read(bad).is_err(), "{bad}");
+        }
+    }
+}

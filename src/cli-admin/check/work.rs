@@ -1,0 +1,260 @@
+//! What a client would work with: topics with leaders, a group with a coordinator, and the rights to them.
+
+use std::collections::BTreeSet;
+
+use klamm_cli_base::denial::grant;
+use klamm_client::{BrokerError, ClientError, ClientOptions, Connection};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::describe_groups_request::DescribeGroupsRequest;
+use klamm_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
+use klamm_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
+use klamm_protocol::messages::metadata_response::MetadataResponseTopic;
+use klamm_security::rights::Operation;
+use klamm_types::BrokerId;
+
+use super::report::{Finding, Report};
+use super::way::Reached;
+
+/// The last DescribeGroups that tells the rights to a group that is not there yet.
+const DESCRIBES_ABSENT: i16 = 5;
+/// The first FindCoordinator that asks for several at once.
+const FIND_SEVERAL_FROM: i16 = 4;
+/// What brokers say that tell no rights.
+const UNTOLD: i32 = i32::MIN;
+
+/// Looks at a topic, as `who` has logged in. Somebody who `consumes` has to read it; anybody else may only write.
+pub(super) async fn topic(
+    home: &Connection,
+    name: &str,
+    consumes: bool,
+    (who, reached): (Option<&str>, &Reached),
+    report: &mut Report<'_>,
+) -> anyhow::Result<()> {
+    let topics = vec![MetadataRequestTopic { name: Some(name.into()), ..Default::default() }];
+    let request = MetadataRequest {
+        topics: Some(topics),
+        allow_auto_topic_creation: false,
+        include_topic_authorized_operations: true,
+        ..Default::default()
+    };
+    let step = format!("topic {name}");
+    let answer = match home.call(&request).await {
+        Ok(answer) => answer,
+        Err(error) => return report.add(&Finding::failed(step, error.to_string(), None)),
+    };
+    let Some(topic) = answer.topics.first() else {
+        return report.add(&Finding::failed(step, "the broker says nothing of it", None));
+    };
+    let ids = reached.keys().copied().collect();
+    let leaders = judge_leaders(name, who, topic, &ids);
+    let is_there = topic.error_code == 0;
+    report.add(&leaders)?;
+    if is_there && topic.topic_authorized_operations != UNTOLD {
+        report.add(&judge_rights(name, who, topic.topic_authorized_operations, consumes))?;
+    }
+    Ok(())
+}
+
+fn judge_leaders(
+    name: &str,
+    who: Option<&str>,
+    topic: &MetadataResponseTopic,
+    reached: &BTreeSet<BrokerId>,
+) -> Finding {
+    let step = format!("topic {name}");
+    match ErrorCode::from_wire(topic.error_code) {
+        ErrorCode::None => {}
+        ErrorCode::UnknownTopicOrPartition => {
+            let remedy = format!("'klamm topics create {name}' creates it");
+            return Finding::failed(step, "it does not exist", Some(remedy));
+        }
+        ErrorCode::TopicAuthorizationFailed => {
+            let why = "you may not see it, whether it exists or not";
+            return Finding::failed(step, why, Some(grant(who, "describe", &format!("topic:{name}"))));
+        }
+        code => return Finding::failed(step, format!("{} ({})", code.message(), code.name()), None),
+    }
+    let partitions = |wanted: &dyn Fn(BrokerId) -> bool| {
+        let found = topic.partitions.iter().filter(|it| wanted(BrokerId(it.leader_id)));
+        found.map(|it| it.partition_index.to_string()).collect::<Vec<_>>().join(", ")
+    };
+    let leaderless = partitions(&|leader| leader.0 < 0);
+    if !leaderless.is_empty() {
+        let remedy =
+            format!("start the brokers of their replicas: 'klamm topics describe {name}' names them");
+        return Finding::failed(step, format!("partition(s) without a leader: {leaderless}"), Some(remedy));
+    }
+    let far = partitions(&|leader| !reached.contains(&leader));
+    if !far.is_empty() {
+        return Finding::failed(step, format!("partition(s) whose leader cannot be reached: {far}"), None);
+    }
+    Finding::ok(step, format!("{} partition(s), each with a leader", topic.partitions.len()))
+}
+
+/// Judges by a broker's bits, one for each operation.
+fn judge_rights(name: &str, who: Option<&str>, operations: i32, consumes: bool) -> Finding {
+    let (reads, writes) = (has(operations, Operation::Read), has(operations, Operation::Write));
+    let found = match (reads, writes) {
+        (true, true) => "you may read and write",
+        (true, false) => "you may read, but not write",
+        (false, true) => "you may write, but not read",
+        (false, false) => "you may neither read nor write",
+    };
+    match reads || (writes && !consumes) {
+        true => Finding::ok("rights", format!("{name}: {found}")),
+        false => Finding::failed(
+            "rights",
+            format!("{name}: {found}"),
+            Some(grant(who, "read", &format!("topic:{name}"))),
+        ),
+    }
+}
+
+/// Looks at a group: its coordinator, and the right to read with it. The first group of a cluster waits for its coordinator.
+pub(super) async fn group(
+    home: &Connection,
+    name: &str,
+    reached: &Reached,
+    options: &ClientOptions,
+    report: &mut Report<'_>,
+) -> anyhow::Result<()> {
+    let deadline = options.clock.elapsed() + options.bootstrap_timeout;
+    let mut failures = 0;
+    let outcome = loop {
+        let outcome = ask_group(home, name, reached, options).await;
+        let comes = outcome.as_ref().is_err_and(|error| error.code().is_some_and(ErrorCode::is_retriable));
+        failures += 1;
+        let pause = options.backoff.after(failures);
+        if !comes || options.clock.elapsed() + pause >= deadline {
+            break outcome;
+        }
+        options.clock.wait(pause).await;
+    };
+    let who = options.login.as_ref().and_then(|login| login.user());
+    report.add(&judge_group(name, who, outcome))
+}
+
+/// What is known of a group: its coordinator, whether one comes there, and whether one may read with the group.
+#[derive(Debug, Clone, Copy)]
+struct GroupFacts {
+    coordinator: BrokerId,
+    is_reached: bool,
+    may_read: bool,
+}
+
+async fn ask_group(
+    home: &Connection,
+    name: &str,
+    reached: &Reached,
+    options: &ClientOptions,
+) -> Result<GroupFacts, ClientError> {
+    let about = || format!("group {name}");
+    let request = match home.version_of::<FindCoordinatorRequest>(i16::MAX)? >= FIND_SEVERAL_FROM {
+        true => FindCoordinatorRequest { coordinator_keys: vec![name.into()], ..Default::default() },
+        false => FindCoordinatorRequest { key: name.into(), ..Default::default() },
+    };
+    let answer = home.call(&request).await?;
+    let (code, node) = match answer.coordinators.first() {
+        Some(found) => (found.error_code, found.node_id),
+        None => (answer.error_code, answer.node_id),
+    };
+    BrokerError::check(code, about, None)?;
+    let coordinator = BrokerId(node);
+    let Some(connection) = reached.get(&coordinator) else {
+        return Ok(GroupFacts { coordinator, is_reached: false, may_read: false });
+    };
+    let groups = vec![name.into()];
+    let request = DescribeGroupsRequest { groups, include_authorized_operations: true, ..Default::default() };
+    let version = connection.version_of::<DescribeGroupsRequest>(DESCRIBES_ABSENT)?;
+    let answer = connection.start(&request, version, options.bootstrap_timeout)?.answer().await?;
+    let (code, operations) =
+        answer.groups.first().map_or((0, UNTOLD), |group| (group.error_code, group.authorized_operations));
+    BrokerError::check(code, about, None)?;
+    let may_read = operations == UNTOLD || has(operations, Operation::Read);
+    Ok(GroupFacts { coordinator, is_reached: true, may_read })
+}
+
+fn judge_group(name: &str, who: Option<&str>, outcome: Result<GroupFacts, ClientError>) -> Finding {
+    let step = format!("group {name}");
+    let forbidden = || {
+        let remedy = grant(who, "read", &format!("group:{name}"));
+        Finding::failed(step.clone(), "you may not read with it", Some(remedy))
+    };
+    match outcome {
+        Ok(GroupFacts { coordinator, is_reached: false, .. }) => {
+            Finding::failed(step, format!("its coordinator, broker {coordinator}, cannot be reached"), None)
+        }
+        Ok(GroupFacts { may_read: false, .. }) => forbidden(),
+        Ok(GroupFacts { coordinator, .. }) => {
+            Finding::ok(step, format!("you may read with it; broker {coordinator} coordinates"))
+        }
+        Err(error) if error.code() == Some(ErrorCode::GroupAuthorizationFailed) => forbidden(),
+        Err(error) => Finding::failed(step, error.to_string(), None),
+    }
+}
+
+/// Whether an operation is among those that a broker names by their bits.
+fn has(operations: i32, operation: Operation) -> bool {
+    operations >> operation.id() & 1 == 1
+}
+
+#[cfg(test)]
+mod tests {
+    use klamm_protocol::messages::metadata_response::MetadataResponsePartition;
+
+    use super::*;
+
+    #[test]
+    fn a_topic_needs_leaders_that_can_be_reached() {
+        let topic = |leaders: &[i32]| {
+            let partition = |(index, leader): (usize, &i32)| MetadataResponsePartition {
+                partition_index: index as i32,
+                leader_id: *leader,
+                ..Default::default()
+            };
+            let partitions = leaders.iter().enumerate().map(partition).collect();
+            MetadataResponseTopic { partitions, ..Default::default() }
+        };
+        let judged =
+            |leaders: &[i32]| judge_leaders("t", None, &topic(leaders), &BTreeSet::from([BrokerId(1)]));
+        assert!(judged(&[1, 1]).is_ok);
+        assert!(judged(&[1, -1]).found.ends_with("without a leader: 1"));
+        assert!(judged(&[2, 1, 2]).found.ends_with("cannot be reached: 0, 2"));
+        let failed = |code: ErrorCode| {
+            judge_leaders(
+                "t",
+                None,
+                &MetadataResponseTopic { error_code: code.code(), ..topic(&[]) },
+                &BTreeSet::new(),
+            )
+        };
+        let missing = failed(ErrorCode::UnknownTopicOrPartition);
+        assert!(missing.remedy.unwrap().contains("klamm topics create t"));
+        let hidden = failed(ErrorCode::TopicAuthorizationFailed);
+        assert!(hidden.remedy.unwrap().contains("klamm acls allow WHO describe topic:t"));
+    }
+
+    #[test]
+    fn a_group_needs_a_coordinator_that_can_be_reached_and_the_right_to_read() {
+        let facts = GroupFacts { coordinator: BrokerId(2), is_reached: true, may_read: true };
+        assert!(judge_group("g", None, Ok(facts)).is_ok);
+        let far = judge_group("g", None, Ok(GroupFacts { is_reached: false, ..facts }));
+        assert!(!far.is_ok && far.found.contains("broker 2"), "{far:?}");
+        let refusal =
+            BrokerError { code: ErrorCode::GroupAuthorizationFailed, about: "g".to_owned(), message: None };
+        for outcome in [Ok(GroupFacts { may_read: false, ..facts }), Err(refusal.into())] {
+            assert!(
+                judge_group("g", None, outcome).remedy.unwrap().contains("klamm acls allow WHO read group:g")
+            );
+        }
+    }
+
+    #[test]
+    fn who_consumes_has_to_read() {
+        let bits = |operations: &[Operation]| operations.iter().map(|it| 1 << it.id()).sum();
+        let (reads, writes) = (bits(&[Operation::Read]), bits(&[Operation::Write, Operation::Describe]));
+        let is_ok = |operations, consumes| judge_rights("t", None, operations, consumes).is_ok;
+        assert_eq!([is_ok(reads, true), is_ok(writes, true), is_ok(0, true)], [true, false, false]);
+        assert_eq!([is_ok(reads, false), is_ok(writes, false), is_ok(0, false)], [true, true, false]);
+    }
+}

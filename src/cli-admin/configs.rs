@@ -1,0 +1,300 @@
+//! `klamm configs`: read and change the configurations a cluster keeps, and say where each value comes from.
+//!
+//! The configurations of users, clients and addresses are quotas, which Kafka keeps behind an
+//! API of their own: `klamm quotas` has the requests.
+
+use std::collections::BTreeMap;
+
+use clap::Subcommand;
+use klamm_cli_base::args::{Connection, Target};
+use klamm_cli_base::configs::{
+    Change, ConfigView, Entity, Home, Operation, alter, views_of, views_of_quotas,
+};
+use klamm_cli_base::denial::explain;
+use klamm_cli_base::directory::Directory;
+use klamm_cli_base::exit::{Exit, block_on, usage};
+use klamm_cli_base::output::{Output, Table};
+use klamm_cli_base::partitions::no_such_topic;
+use klamm_cli_base::queries;
+use klamm_cli_base::quotas;
+use klamm_client::{BrokerError, Cluster};
+use klamm_config::suggest;
+use klamm_config::table::KEYS;
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use klamm_types::plural;
+
+/// Read and change configurations.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  klamm configs get topic:orders
+  klamm configs set topic:orders retention.ms=86400000
+  klamm configs unset topic:orders retention.ms")]
+pub struct Args {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    Get(GetArgs),
+    Set(SetArgs),
+    Unset(UnsetArgs),
+}
+
+/// Show configurations and where each value comes from.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  klamm configs get topic:orders
+  klamm configs get topic:orders retention.ms segment.bytes --json
+  klamm configs get broker:1 --all
+  klamm configs get topic:orders -d /var/lib/klamm")]
+struct GetArgs {
+    /// topic:NAME, broker:ID, broker (all brokers), group:NAME, client:NAME, user:NAME,
+    /// user:NAME/client:NAME, ip:ADDRESS, client-metrics:NAME or broker-logger:ID
+    #[arg(value_name = "ENTITY")]
+    entity: Entity,
+
+    /// Keys to show [default: those that are set]
+    #[arg(value_name = "KEY")]
+    keys: Vec<String>,
+
+    /// Also keys with their default value
+    #[arg(short, long)]
+    all: bool,
+
+    /// One JSON object a line, with synonyms and documentation
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    connection: Connection,
+}
+
+/// Set configurations while brokers run.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  klamm configs set topic:orders retention.ms=7d segment.bytes=100MiB
+  klamm configs set topic:orders cleanup.policy+=compact
+  klamm configs set broker log.retention.ms=86400000
+  klamm configs set user:alice producer_byte_rate=1048576")]
+struct SetArgs {
+    /// topic:NAME, broker:ID, broker (all brokers), group:NAME, client:NAME, user:NAME,
+    /// user:NAME/client:NAME, ip:ADDRESS, client-metrics:NAME or broker-logger:ID
+    #[arg(value_name = "ENTITY")]
+    entity: Entity,
+
+    /// KEY=VALUE sets, KEY+=VALUE adds to a list, KEY-=VALUE removes from a list. Durations and sizes may have a unit: 7d, 1GiB
+    #[arg(required = true, value_name = "KEY=VALUE")]
+    changes: Vec<Change>,
+
+    #[command(flatten)]
+    how: How,
+}
+
+/// How a change is made and told.
+#[derive(Debug, clap::Args)]
+struct How {
+    /// Only ask the cluster whether it would accept this
+    #[arg(long)]
+    validate_only: bool,
+
+    /// One JSON object for each change: entity, key, operation, value, applied
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    connection: Connection,
+}
+
+/// Remove configurations, so that the broker's setting or the default applies again.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  klamm configs unset topic:orders retention.ms
+  klamm configs unset broker log.retention.ms --validate-only")]
+struct UnsetArgs {
+    /// topic:NAME, broker:ID, broker (all brokers), group:NAME, client:NAME, user:NAME,
+    /// user:NAME/client:NAME, ip:ADDRESS, client-metrics:NAME or broker-logger:ID
+    #[arg(value_name = "ENTITY")]
+    entity: Entity,
+
+    /// Keys to remove
+    #[arg(required = true, value_name = "KEY")]
+    keys: Vec<String>,
+
+    #[command(flatten)]
+    how: How,
+}
+
+/// Runs the action.
+///
+/// # Errors
+/// Where the cluster or the directory cannot be asked, or refuses.
+pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
+    match args.action {
+        Action::Get(args) => get(&args, output),
+        Action::Set(SetArgs { entity, changes, how }) => change(&entity, &changes, &how, output),
+        Action::Unset(UnsetArgs { entity, keys, how }) => {
+            let removals =
+                keys.into_iter().map(|key| Change { key, operation: Operation::Delete, value: None });
+            change(&entity, &removals.collect::<Vec<_>>(), &how, output)
+        }
+    }
+}
+
+fn get(args: &GetArgs, output: &mut Output) -> anyhow::Result<Exit> {
+    match args.connection.target()? {
+        Target::Dir(dir) => {
+            let configs = Directory::open(&dir)?.configs(&args.entity)?;
+            print(args, configs, output)
+        }
+        Target::Cluster(_) => block_on(0, async {
+            let cluster = args.connection.cluster(output).await?;
+            let configs = match args.entity.home() {
+                Home::Quotas(holder) => views_of_quotas(quotas::of(&cluster, holder).await?),
+                Home::Configs(_) => ask(&cluster, args).await?,
+            };
+            print(args, configs, output)
+        }),
+    }
+}
+
+async fn ask(cluster: &Cluster, args: &GetArgs) -> anyhow::Result<Vec<ConfigView>> {
+    let Home::Configs(resource_type) = args.entity.home() else { return Ok(Vec::new()) };
+    let keys = args.keys.iter().map(|key| key.as_str().into()).collect::<Vec<_>>();
+    let resource = DescribeConfigsResource {
+        resource_type,
+        resource_name: args.entity.name().unwrap_or_default().into(),
+        configuration_keys: (!keys.is_empty()).then_some(keys),
+        ..Default::default()
+    };
+    let results = queries::configs(cluster, args.entity.broker(), vec![resource], args.json).await?;
+    let mut views = Vec::new();
+    for result in &results {
+        let about = || args.entity.to_string();
+        if ErrorCode::from_wire(result.error_code) == ErrorCode::UnknownTopicOrPartition {
+            anyhow::bail!(no_such_topic(&result.resource_name));
+        }
+        BrokerError::check(result.error_code, about, result.error_message.as_deref())
+            .map_err(|error| explain(error, cluster.options(), "describe-configs", &about()))?;
+        views.extend(views_of(result));
+    }
+    Ok(views)
+}
+
+/// A change of a quota: its value, or none where it is removed.
+fn quota_change(change: &Change) -> anyhow::Result<(&str, Option<f64>)> {
+    let value = match (change.operation, change.value.as_deref()) {
+        (Operation::Delete, _) => None,
+        (Operation::Set, Some(text)) => {
+            Some(crate::quotas::limit(&change.key, text).map_err(anyhow::Error::msg)?)
+        }
+        _ => anyhow::bail!("{}: a quota is a number, not a list", change.key),
+    };
+    Ok((&change.key, value))
+}
+
+/// The same in few words, for people.
+fn source_words(source: &'static str) -> &'static str {
+    match source {
+        "DYNAMIC_TOPIC_CONFIG" => "this topic",
+        "DYNAMIC_BROKER_CONFIG" => "this broker",
+        "DYNAMIC_DEFAULT_BROKER_CONFIG" => "all brokers",
+        "STATIC_BROKER_CONFIG" => "the broker's file",
+        "DEFAULT_CONFIG" => "default",
+        "DYNAMIC_BROKER_LOGGER_CONFIG" => "this logger",
+        "DYNAMIC_CLIENT_METRICS_CONFIG" => "this subscription",
+        "DYNAMIC_GROUP_CONFIG" => "this group",
+        "QUOTA" => "quota",
+        _ => "unknown",
+    }
+}
+
+fn print(args: &GetArgs, mut configs: Vec<ConfigView>, output: &mut Output) -> anyhow::Result<Exit> {
+    let mut failed = false;
+    if args.keys.is_empty() {
+        configs.retain(|config| args.all || config.source != "DEFAULT_CONFIG");
+    } else {
+        configs.retain(|config| args.keys.contains(&config.key));
+        for key in &args.keys {
+            if !configs.iter().any(|config| config.key == *key) {
+                failed = true;
+                let known = KEYS.iter().map(|known| known.name);
+                let entity = &args.entity;
+                match suggest(key, known) {
+                    // Brokers list some keys only where they are set.
+                    Some(same) if same == key => {
+                        output.error(format_args!("{entity} has no value for {key}"));
+                    }
+                    Some(near) => {
+                        output.error(format_args!("{entity} has no key {key}; did you mean {near}?"));
+                    }
+                    None => output.error(format_args!("{entity} has no key {key}")),
+                }
+            }
+        }
+    }
+    configs.sort_by(|a, b| a.key.cmp(&b.key));
+    let mut table = Table::new(["KEY", "VALUE", "FROM"]);
+    for config in &configs {
+        if args.json {
+            let mut object = BTreeMap::new();
+            object.insert("entity", serde_json::Value::from(args.entity.to_string()));
+            let mut object = serde_json::to_value(object)?;
+            if let (Some(object), serde_json::Value::Object(fields)) =
+                (object.as_object_mut(), serde_json::to_value(config)?)
+            {
+                object.extend(fields);
+            }
+            output.json(&object)?;
+        } else {
+            let hidden = if config.sensitive { "(hidden)" } else { "" };
+            let value = config.value.clone().unwrap_or_else(|| hidden.to_owned());
+            table.row([config.key.clone(), value, source_words(config.source).to_owned()]);
+        }
+    }
+    output.table(&table)?;
+    if configs.is_empty() && !args.json && !failed {
+        output.say(format_args!("{}: no key is set; --all shows the defaults", args.entity));
+    }
+    Ok(Exit::failed_if(failed))
+}
+
+fn change(entity: &Entity, changes: &[Change], how: &How, output: &mut Output) -> anyhow::Result<Exit> {
+    for (index, change) in changes.iter().enumerate() {
+        if changes[..index].iter().any(|other| other.key == change.key) {
+            return Err(usage(format!("{} is given twice", change.key)));
+        }
+    }
+    let validate_only = how.validate_only;
+    how.connection.for_changing(output, async |cluster, output| {
+        match entity.home() {
+            Home::Quotas(holder) => {
+                let changes = changes.iter().map(quota_change).collect::<anyhow::Result<Vec<_>>>()?;
+                quotas::change(&cluster, holder, changes, validate_only).await?;
+            }
+            Home::Configs(resource_type) => {
+                alter(&cluster, entity, resource_type, changes, validate_only).await?;
+            }
+        }
+        if how.json {
+            for change in changes {
+                output.json(&serde_json::json!({
+                    "entity": entity.to_string(),
+                    "key": change.key,
+                    "operation": change.operation.name(),
+                    "value": change.value,
+                    "applied": !validate_only,
+                }))?;
+            }
+            return Ok(Exit::Done);
+        }
+        let verb = if validate_only { "would take" } else { "took" };
+        output.say(format_args!("{entity} {verb} {}", plural(changes.len(), "change")));
+        Ok(Exit::Done)
+    })
+}

@@ -1,0 +1,210 @@
+//! The CSV of offsets, `[group,]topic,partition,offset`: written by RFC 4180, read also as spreadsheets save it.
+//!
+//! A name that a spreadsheet would take for a formula gets an apostrophe in front, and is then always quoted. So an
+//! apostrophe at the start of an unquoted cell is part of the name, as in the files of versions that quoted nothing.
+//!
+//! ```text
+//! billing      billing            =1+1     "'=1+1"
+//! billing,eu   "billing,eu"       '=1+1    "''=1+1"
+//! say "hi"     "say ""hi"""       'tis     'tis
+//! ```
+
+use std::borrow::Cow;
+use std::io::{self, Write as _};
+
+use klamm_cli_base::output::Output;
+use klamm_observe::acts;
+use klamm_types::TopicName;
+
+/// What a formula begins with.
+const FORMULA_STARTS: [char; 6] = ['=', '+', '-', '@', '\t', '\r'];
+/// Kafka's separator, and those that spreadsheets save with.
+pub(super) const SEPARATORS: [char; 3] = [',', ';', '\t'];
+
+/// One row of the file.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Row {
+    pub(super) group: Option<String>,
+    pub(super) topic: String,
+    pub(super) partition: i32,
+    pub(super) offset: i64,
+}
+
+impl Row {
+    /// The row as it is written, without its line end.
+    pub(super) fn text(&self) -> String {
+        let group = self.group.as_deref().map(|group| format!("{},", cell(group))).unwrap_or_default();
+        format!("{group}{},{},{}", cell(&self.topic), self.partition, self.offset)
+    }
+
+    /// Prints it. Control characters in a name are escaped on a terminal only: a file must have the exact name.
+    pub(super) fn print(&self, output: &mut Output) -> io::Result<()> {
+        if output.is_terminal() { output.line(self.text()) } else { writeln!(output, "{}", self.text()) }
+    }
+
+    /// Reads a line in which nothing is quoted: the group is all that stands before the last three cells.
+    pub(super) fn unquoted(line: &str) -> Option<Self> {
+        let mut cells = line.rsplitn(4, ',');
+        let (offset, partition) = (cells.next()?.parse().ok()?, cells.next()?.parse().ok()?);
+        let topic = TopicName::new(cells.next()?).ok()?.to_string();
+        Some(Self { group: cells.next().map(str::to_owned), topic, partition, offset })
+    }
+
+    /// Reads the row that `text` begins with, by the first of `separators` that fits, and returns the text behind it.
+    /// `None` for a row that has no offset to give: empty cells, or the headings.
+    pub(super) fn read<'t>(text: &'t str, separators: &[char]) -> Result<(Option<Self>, &'t str), String> {
+        let mut faults = Vec::new();
+        for &separator in separators {
+            let (mut cells, rest) = split(text, separator);
+            // A spreadsheet that took whole lines for one column quotes them.
+            if let [Cell { text: line, is_quoted: true }] = cells.as_slice()
+                && !line.contains('\n')
+            {
+                cells = split(line, separator).0;
+            }
+            match Self::of(&cells) {
+                Ok(row) => return Ok((row, rest)),
+                Err(fault) => faults.push(fault),
+            }
+        }
+        // The separator that got furthest is the file's own.
+        Err(faults.into_iter().rev().max_by_key(Fault::progress).unwrap_or(Fault::Columns).message())
+    }
+
+    fn of(cells: &[Cell]) -> Result<Option<Self>, Fault> {
+        let (group, topic, partition, offset) = match cells {
+            [] => return Ok(None),
+            [topic, partition, offset] => (None, topic, &partition.text, &offset.text),
+            [group, topic, partition, offset] => (Some(group), topic, &partition.text, &offset.text),
+            _ => return Err(Fault::Columns),
+        };
+        if partition.eq_ignore_ascii_case("partition") && offset.eq_ignore_ascii_case("offset") {
+            return Ok(None);
+        }
+        // No topic has an apostrophe of its own, so it is ours also where a spreadsheet has dropped the quotes.
+        let topic =
+            TopicName::new(unescaped(&topic.text)).map_err(|error| Fault::Topic(error.to_string()))?;
+        let group = group.map(|cell| if cell.is_quoted { unescaped(&cell.text) } else { &cell.text });
+        Ok(Some(Self {
+            group: group.map(str::to_owned),
+            topic: topic.to_string(),
+            partition: i32::try_from(number(partition)?)
+                .map_err(|_| Fault::Number(format!("{partition:?} is not a partition")))?,
+            offset: number(offset)?,
+        }))
+    }
+}
+
+/// The separator that a spreadsheet's `sep=;` line names.
+pub(super) fn named_separator(line: &str) -> Option<char> {
+    let line = line.trim_matches('"');
+    let (key, value) = line.split_once('=')?;
+    let mut characters = value.chars();
+    // When such a file is saved again, the line is padded with empty cells.
+    let separator = characters.next().filter(|&first| characters.all(|other| other == first))?;
+    (key.eq_ignore_ascii_case("sep") && separator.is_ascii() && separator != '"').then_some(separator)
+}
+
+/// A name without the apostrophe that keeps it from being a formula.
+pub(super) fn unescaped(name: &str) -> &str {
+    name.strip_prefix('\'').filter(|rest| needs_apostrophe(rest)).unwrap_or(name)
+}
+
+/// Names that look escaped already are escaped too, so that the first apostrophe can always be taken away again.
+fn needs_apostrophe(name: &str) -> bool {
+    name.trim_start_matches(['\'', ' ']).starts_with(FORMULA_STARTS)
+}
+
+fn cell(name: &str) -> Cow<'_, str> {
+    let apostrophe = if needs_apostrophe(name) { "'" } else { "" };
+    let needs_quotes = !apostrophe.is_empty()
+        || name.contains(|character| matches!(character, ',' | '"') || acts(character))
+        // Readers trim blanks, drop a byte-order mark, and take a brace for the start of JSON.
+        || name.trim() != name
+        || name.starts_with(['\u{feff}', '{'])
+        // Where `;` is the separator, a cell begins behind it.
+        || name.split(';').skip(1).any(needs_apostrophe);
+    if needs_quotes { format!("\"{apostrophe}{}\"", name.replace('"', "\"\"")).into() } else { name.into() }
+}
+
+struct Cell {
+    text: String,
+    is_quoted: bool,
+}
+
+/// The cells of the row that `text` begins with, without empty ones at its end, and the text behind the row.
+fn split(mut text: &str, separator: char) -> (Vec<Cell>, &str) {
+    let mut cells = Vec::new();
+    loop {
+        let (cell, rest) = quoted(text, separator).unwrap_or_else(|| {
+            let (cell, rest) = text.split_at(text.find([separator, '\n']).unwrap_or(text.len()));
+            (Cell { text: cell.trim().to_owned(), is_quoted: false }, rest)
+        });
+        cells.push(cell);
+        match rest.strip_prefix(separator) {
+            Some(rest) => text = rest,
+            None => {
+                cells.truncate(
+                    cells.iter().rposition(|cell| !cell.text.is_empty()).map_or(0, |last| last + 1),
+                );
+                return (cells, rest.strip_prefix('\n').unwrap_or(rest));
+            }
+        }
+    }
+}
+
+/// The quoted cell that `text` begins with. Quotes that do not enclose a whole cell are ordinary characters.
+fn quoted(text: &str, separator: char) -> Option<(Cell, &str)> {
+    let is_blank = |character| matches!(character, ' ' | '\t' | '\r') && character != separator;
+    let mut rest = text.trim_start_matches(is_blank).strip_prefix('"')?;
+    let mut content = String::new();
+    loop {
+        let (part, after) = rest.split_once('"')?;
+        content.push_str(part);
+        let Some(after) = after.strip_prefix('"') else {
+            let after = after.trim_start_matches(is_blank);
+            let is_whole = after.is_empty() || after.starts_with([separator, '\n']);
+            return is_whole.then_some((Cell { text: content, is_quoted: true }, after));
+        };
+        content.push('"');
+        rest = after;
+    }
+}
+
+/// `1,200` is not guessed at: it is 1200 in one language and 1.2 in another.
+fn number(text: &str) -> Result<i64, Fault> {
+    let is_of_format = |character: char| character.is_whitespace() || ",.'’Ee+".contains(character);
+    let is_formatted = text.starts_with(|first: char| first.is_ascii_digit())
+        && text.chars().all(|character| character.is_ascii_digit() || is_of_format(character))
+        && text.contains(is_of_format);
+    text.trim().parse().map_err(|_| match is_formatted {
+        true => Fault::Number(format!(
+            "{text:?} is not a plain number: save the column without thousands separators, decimals or exponents"
+        )),
+        false => Fault::Number(format!("{text:?} is not a number")),
+    })
+}
+
+/// Why some cells are not a row.
+enum Fault {
+    Columns,
+    Topic(String),
+    Number(String),
+}
+
+impl Fault {
+    fn progress(&self) -> u8 {
+        match self {
+            Self::Columns => 0,
+            Self::Topic(_) => 1,
+            Self::Number(_) => 2,
+        }
+    }
+
+    fn message(self) -> String {
+        match self {
+            Self::Columns => "topic,partition,offset or group,topic,partition,offset is expected".to_owned(),
+            Self::Topic(why) | Self::Number(why) => why,
+        }
+    }
+}

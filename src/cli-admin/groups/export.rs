@@ -1,0 +1,77 @@
+//! `groups export`: committed offsets as a file that `groups reset --from-file`, and Kafka's own tool, read back.
+
+use klamm_cli_base::args::Connection;
+use klamm_cli_base::exit::{Exit, block_on};
+use klamm_cli_base::output::Output;
+use klamm_cli_base::partitions::Partitions;
+use serde_json::json;
+
+use super::csv::Row;
+use super::show::{Which, views};
+use super::source::Source;
+
+/// Print the committed offsets of groups, to save them or to copy them to another cluster.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+In CSV, names are quoted by RFC 4180 where they need it. A name that a spreadsheet would take for a formula (it begins with \
+=, +, - or @) is quoted and gets an apostrophe in front. 'klamm groups reset --from-file' takes that away again; Kafka's \
+tool does not.
+
+Examples:
+  klamm groups export billing > billing.json
+  klamm groups export --all --csv > offsets.csv
+  klamm groups export billing -b old:9092 | klamm groups reset billing --from-file - --execute -b new:9092")]
+pub(super) struct ExportArgs {
+    #[command(flatten)]
+    which: Which,
+
+    /// Only these topics and partitions; may be repeated
+    #[arg(long, value_name = "TOPIC[:PARTITIONS]")]
+    topic: Vec<Partitions>,
+
+    /// Print Kafka's CSV: topic,partition,offset; with the group first where there are several
+    #[arg(long, conflicts_with = "json")]
+    csv: bool,
+
+    /// No effect: the output is JSON anyway
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    connection: Connection,
+}
+
+/// Runs the command.
+pub(super) fn run(args: &ExportArgs, output: &mut Output) -> anyhow::Result<Exit> {
+    let named = args.which.named()?;
+    block_on(0, async {
+        let source = Source::open(&args.connection, output).await?;
+        let (views, mut failed) = views(&source, named, output).await?;
+        for view in &views {
+            let (committed, some_failed) = source.committed(view, output).await?;
+            failed |= some_failed;
+            for (partition, committed) in &committed {
+                let (topic, number) = (partition.topic.as_str(), partition.partition);
+                if !args.topic.is_empty() && !args.topic.iter().any(|wanted| wanted.names(topic, number)) {
+                    continue;
+                }
+                if args.csv {
+                    // Kafka's tool expects the group's name where it is given several, and only there.
+                    let group = (views.len() > 1).then(|| view.group.clone());
+                    Row { group, topic: topic.to_owned(), partition: number, offset: committed.offset }
+                        .print(output)?;
+                } else {
+                    output.json(&json!({
+                        "group": view.group,
+                        "topic": topic,
+                        "partition": number,
+                        "offset": committed.offset,
+                        "leader_epoch": committed.leader_epoch,
+                        "metadata": committed.metadata,
+                    }))?;
+                }
+            }
+        }
+        Ok(Exit::failed_if(failed))
+    })
+}

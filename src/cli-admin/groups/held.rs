@@ -1,0 +1,79 @@
+//! Groups that have read all that is committed, and wait for an open transaction to end.
+
+use std::collections::BTreeMap;
+
+use klamm_cli_base::groups::view::Progress;
+use klamm_cli_base::queries::{LATEST, offsets_at};
+use klamm_client::Cluster;
+use klamm_types::{TopicName, TopicPartition, print_duration};
+
+use crate::transactions::ask::{Active, Described, Wanted, describe, list, producers};
+
+/// What has been open for less time is no trouble: transactions of applications come and go.
+const YOUNG_MS: i64 = 1_000;
+
+/// Names in `progress` the transactions that groups wait for, and says so in a sentence each. Clusters that cannot say
+/// (before Kafka 3.0), or do not answer now, leave it out.
+pub(super) async fn name_transactions(
+    cluster: &Cluster,
+    progress: &mut [Progress],
+    now_ms: i64,
+) -> Vec<String> {
+    let behind = progress.iter().filter(|one| one.lag.is_some_and(|lag| lag > 0));
+    let mut behind: Vec<TopicPartition> = behind.filter_map(partition_of).collect();
+    behind.sort();
+    behind.dedup();
+    let mut stable = BTreeMap::new();
+    for (partition, found) in offsets_at(cluster, &behind, LATEST, 1).await {
+        if let Some(offset) = found.ok().and_then(|found| found.offset) {
+            stable.insert(partition, offset.0);
+        }
+    }
+    let mut said = Vec::new();
+    for one in progress.iter_mut().filter(|one| one.lag.is_some_and(|lag| lag > 0)) {
+        let Some(partition) = partition_of(one) else { continue };
+        let Some(&stable) = stable.get(&partition) else { continue };
+        let from = one.current.or(one.start).unwrap_or(0);
+        if one.end.is_none_or(|end| stable >= end) || from < stable {
+            continue;
+        }
+        let Some((first, known)) = first_open(cluster, &partition).await else { continue };
+        let open_ms = now_ms - known.as_ref().and_then(|known| known.started).unwrap_or(first.last_timestamp);
+        if open_ms < YOUNG_MS {
+            continue;
+        }
+        let open_for = print_duration(std::time::Duration::from_millis(open_ms.unsigned_abs()));
+        let at = format!("group {} waits at offset {stable} of {partition} for a transaction", one.group);
+        said.push(match &known {
+            Some(known) => format!(
+                "{at} of {}, open for {open_for}; 'klamm transactions terminate {} --execute' ends it",
+                known.id, known.id
+            ),
+            None => format!(
+                "{at} of producer {}, silent for {open_for}, that no coordinator knows; 'klamm transactions find-hanging' \
+                 tells more",
+                first.producer_id
+            ),
+        });
+        one.transaction = Some(known.map_or_else(|| first.producer_id.to_string(), |known| known.id));
+    }
+    said
+}
+
+fn partition_of(one: &Progress) -> Option<TopicPartition> {
+    Some(TopicPartition::new(TopicName::new(&one.topic).ok()?, one.partition))
+}
+
+/// The transaction that began first of those that are open in a partition, and what its coordinator knows of it.
+async fn first_open(cluster: &Cluster, partition: &TopicPartition) -> Option<(Active, Option<Described>)> {
+    let (active, _) = producers(cluster, std::slice::from_ref(partition), None).await.ok()?;
+    let open = active.into_iter().filter(|one| one.start_offset.is_some());
+    let first = open.min_by_key(|one| one.start_offset)?;
+    let wanted = Wanted { producer_ids: vec![first.producer_id], ..Default::default() };
+    let (listed, _) = list(cluster, &wanted).await;
+    let known = match listed.first() {
+        Some(listed) => describe(cluster, &listed.id).await.ok()?,
+        None => None,
+    };
+    Some((first, known))
+}

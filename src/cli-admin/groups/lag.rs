@@ -1,0 +1,374 @@
+//! `groups lag`: how far groups are behind, once or again and again, and whether that is too far.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use klamm_cli_base::args::Connection;
+use klamm_cli_base::exit::{Exit, StdoutClosed, block_on};
+use klamm_cli_base::groups::view::Progress;
+use klamm_cli_base::output::{Output, Table};
+use klamm_cli_base::partitions::Partitions;
+use klamm_types::{Clock, SystemClock, parse_duration, print_duration};
+use serde_json::json;
+
+use super::held::name_transactions;
+use super::show::views;
+use super::source::Source;
+
+/// Show how far groups are behind the ends of the logs.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Where a member's partition has no committed offset, the lag counts from the beginning of the log. The lag of a group \
+without committed offsets and without assigned partitions is unknown: - in tables, null in JSON. --fail-above treats \
+it as too large. Records of open transactions count too, although readers of committed records wait for their end: a \
+transaction that holds a group back for longer than a second is named.
+
+Of a share group, CURRENT is its start offset, before which all records are finished, and LAG counts the records behind \
+it that are not, delayed ones included.
+
+BEHIND is the lag in time: how long the oldest record that the group has not read yet has been waiting, by its \
+timestamp. To find it klamm reads that record, and needs the right to read the topic; without it the time is unknown.
+
+Examples:
+  klamm groups lag
+  klamm groups lag billing --topic orders:0-3
+  klamm groups lag billing --watch 5s
+  klamm groups lag --total --json
+  klamm groups lag billing --fail-above 1000 || alert
+  klamm groups lag billing --fail-above 30s || alert")]
+pub(super) struct LagArgs {
+    /// The groups [default: all]
+    #[arg(value_name = "GROUP")]
+    groups: Vec<String>,
+
+    /// Only these topics and partitions; may be repeated
+    #[arg(long, value_name = "TOPIC[:PARTITIONS]")]
+    topic: Vec<Partitions>,
+
+    /// Print one line for each group, not for each partition
+    #[arg(long)]
+    total: bool,
+
+    /// Exit with 4 if a group is further behind than so many records, or for longer than a time (30s, 5m), or nobody
+    /// knows; may be repeated
+    #[arg(long, value_name = "N|TIME", value_parser = parse_limit, allow_negative_numbers = true)]
+    fail_above: Vec<Limit>,
+
+    /// Repeat, until interrupted or above --fail-above
+    #[arg(long, value_name = "INTERVAL", num_args = 0..=1, default_missing_value = "2s", value_parser = parse_duration)]
+    watch: Option<Duration>,
+
+    /// One JSON object a line: group, topic, partition, current, start, end, lag, member, client, host, lag_seconds,
+    /// and where the group waits for one, transaction
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    connection: Connection,
+}
+
+/// How far behind is too far.
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Limit {
+    Records(i64),
+    Time(Duration),
+}
+
+/// A number alone is one of records: a time has a unit.
+fn parse_limit(text: &str) -> Result<Limit, String> {
+    let has_unit = text.ends_with(char::is_alphabetic);
+    let records = text.parse().ok().map(Limit::Records);
+    let time = || parse_duration(text).ok().filter(|_| has_unit).map(Limit::Time);
+    records
+        .or_else(time)
+        .ok_or_else(|| "a number of records, or a time with its unit (30s, 5m), is expected".to_owned())
+}
+
+/// Runs the command.
+pub(super) fn run(args: &LagArgs, output: &mut Output) -> anyhow::Result<Exit> {
+    block_on(0, async {
+        let clock = SystemClock::new();
+        let mut source = Source::open(&args.connection, output).await?;
+        let mut exit = look(args, &source, clock.now_ms(), output).await?;
+        while let Some(interval) = args.watch
+            && exit != Exit::Condition
+        {
+            output.flush_all()?;
+            tokio::select! {
+                () = clock.wait(interval) => {}
+                closed = output.closed() => return Err(closed.into()),
+            }
+            if matches!(source, Source::Directory(_)) {
+                source = Source::open(&args.connection, output).await?;
+            }
+            exit = match look(args, &source, clock.now_ms(), output).await {
+                Ok(exit) => exit,
+                Err(error) if StdoutClosed::is_in(&error) => return Err(error),
+                // A broker that restarts is no reason to stop watching.
+                Err(error) => {
+                    output.error(format_args!("{error:#}"));
+                    Exit::Failed
+                }
+            };
+        }
+        Ok(exit)
+    })
+}
+
+async fn look(args: &LagArgs, source: &Source, now_ms: i64, output: &mut Output) -> anyhow::Result<Exit> {
+    let (views, mut failed) = views(source, &args.groups, output).await?;
+    let (progress, some_failed) = source.progress(&views, output).await?;
+    failed |= some_failed;
+    let mut all: Vec<Progress> = progress.into_iter().flatten().filter(|one| args.shows(one)).collect();
+    if let Source::Cluster(cluster) = source {
+        let held = name_transactions(cluster, &mut all, now_ms).await;
+        held.iter().for_each(|message| output.warn(message));
+    }
+    source.add_ages(&mut all, now_ms).await;
+    let mut totals: Totals<'_> = views.iter().map(|view| (view.group.as_str(), Total::default())).collect();
+    for one in &all {
+        totals.entry(&one.group).or_default().add(one);
+    }
+    let by_group = all.chunk_by(|a, b| a.group == b.group).map(|rows| (rows[0].group.as_str(), rows));
+    let by_group: BTreeMap<&str, &[Progress]> = by_group.collect();
+    if args.groups.is_empty() && !args.topic.is_empty() {
+        // Of all groups those are meant that have something to do with these topics.
+        totals.retain(|group, _| by_group.contains_key(group));
+    }
+    print(args, &all, &totals, now_ms, output)?;
+    let is_above = judge(args, &by_group, &totals, failed, output);
+    // What could not be asked may be anything: that is a failure before it is a condition.
+    Ok(if failed {
+        Exit::Failed
+    } else if is_above {
+        Exit::Condition
+    } else {
+        Exit::Done
+    })
+}
+
+/// How far each group is behind in all its partitions.
+type Totals<'a> = BTreeMap<&'a str, Total>;
+
+#[derive(Debug, Default)]
+struct Total {
+    /// The sum, where anything of it is known.
+    records: Option<i64>,
+    /// There may be more than that.
+    is_partial: bool,
+    /// The longest that is known.
+    longest: Option<Duration>,
+    /// Why it is unknown for some records how long they have waited.
+    doubt: Option<String>,
+}
+
+impl Total {
+    fn add(&mut self, one: &Progress) {
+        if one.is_unanswered {
+            self.is_partial = true;
+            self.doubt.get_or_insert_with(|| format!("{}-{} was not answered for", one.topic, one.partition));
+        }
+        let Some(lag) = one.lag else { return };
+        self.records = Some(self.records.unwrap_or(0) + lag);
+        match &one.age {
+            Some(Ok(age)) => self.longest = self.longest.max(Some(*age)),
+            Some(Err(why)) if self.doubt.is_none() => self.doubt = Some(why.clone()),
+            _ => {}
+        }
+    }
+
+    /// How many records there are to read, where that is known of all.
+    fn lag(&self) -> Option<i64> {
+        self.records.filter(|_| !self.is_partial)
+    }
+
+    /// How long the oldest record has waited, where that is known of all.
+    fn age(&self) -> Option<Duration> {
+        self.longest.filter(|_| self.doubt.is_none())
+    }
+
+    /// Why a group of this name is too far behind, or may be.
+    fn exceeds(&self, group: &str, limit: Limit) -> Option<String> {
+        match (limit, self.records, self.longest, &self.doubt) {
+            (Limit::Records(most), Some(records), ..) if records > most => {
+                Some(format!("group {group} is {records} records behind, more than {most}"))
+            }
+            (Limit::Time(most), _, Some(longest), _) if longest > most => {
+                let (longest, most) = (print_duration(longest), print_duration(most));
+                Some(format!("group {group} is {longest} behind, more than {most}"))
+            }
+            (Limit::Time(_), .., Some(why)) => {
+                Some(format!("for how long group {group} has been behind is unknown: {why}"))
+            }
+            _ => None,
+        }
+    }
+}
+
+/// Says which groups are too far behind, and of which nobody knows; true where that is too far for `--fail-above`. Where
+/// something failed, what is not known has been said.
+fn judge(
+    args: &LagArgs,
+    by_group: &BTreeMap<&str, &[Progress]>,
+    totals: &Totals<'_>,
+    has_failed: bool,
+    output: &mut Output,
+) -> bool {
+    let mut is_above = false;
+    for (group, total) in totals {
+        let of_group = || by_group.get(group).copied().unwrap_or_default().iter();
+        let lost = of_group().find(|one| one.lag.is_none() && (one.member.is_some() || one.end.is_some()));
+        let why = match (total.records, lost) {
+            (_, Some(Progress { topic, partition, current: Some(current), end: Some(end), .. })) => format!(
+                "{topic}-{partition} ends at {end}, before the committed offset {current}: its reader begins where \
+                auto.offset.reset says"
+            ),
+            (_, Some(one)) => {
+                format!("{}-{} is assigned to a member, but does not exist", one.topic, one.partition)
+            }
+            (Some(_), None) => String::new(),
+            (None, None) if of_group().next().is_some() => {
+                "it has committed offsets only for deleted partitions".to_owned()
+            }
+            (None, None) => "it has no committed offsets, and no member has a partition".to_owned(),
+        };
+        let exceeded: Vec<String> =
+            args.fail_above.iter().filter_map(|limit| total.exceeds(group, *limit)).collect();
+        if !exceeded.is_empty() {
+            is_above = true;
+            exceeded.iter().for_each(|message| output.error(message));
+        } else if !why.is_empty() && !has_failed {
+            let message = format!("the lag of group {group} is unknown: {why}");
+            match args.fail_above.is_empty() {
+                false => output.error(message),
+                true => output.warn(message),
+            }
+            is_above |= !args.fail_above.is_empty();
+        }
+    }
+    is_above
+}
+
+impl LagArgs {
+    fn shows(&self, one: &Progress) -> bool {
+        self.topic.is_empty() || self.topic.iter().any(|wanted| wanted.names(&one.topic, one.partition))
+    }
+}
+
+fn print(
+    args: &LagArgs,
+    all: &[Progress],
+    totals: &Totals<'_>,
+    now_ms: i64,
+    output: &mut Output,
+) -> anyhow::Result<()> {
+    if args.json {
+        let stamp = |mut object: serde_json::Value| {
+            if args.watch.is_some() {
+                object["time"] = json!(now_ms);
+            }
+            object
+        };
+        if args.total {
+            for (group, total) in totals {
+                let seconds = total.age().map(|age| age.as_secs_f64());
+                output.json(&stamp(json!({ "group": group, "lag": total.lag(), "lag_seconds": seconds })))?;
+            }
+        } else {
+            for one in all {
+                output.json(&stamp(serde_json::to_value(one)?))?;
+            }
+        }
+        return Ok(());
+    }
+    if args.watch.is_some() && output.is_terminal() {
+        // The cursor home, and everything behind it gone.
+        std::io::Write::write_all(output, b"\x1b[H\x1b[2J")?;
+    }
+    if args.total {
+        let mut table = Table::new(["GROUP", ">LAG", ">BEHIND"]);
+        for (group, total) in totals {
+            table.row([(*group).to_owned(), number(total.lag()), time(total.age())]);
+        }
+        return Ok(output.table(&table)?);
+    }
+    Ok(output.table(&progress_table(all, true))?)
+}
+
+/// A number that is known, or a dash.
+fn number(number: Option<i64>) -> String {
+    number.map_or_else(|| "-".to_owned(), |number| number.to_string())
+}
+
+/// A time that is known, or a dash.
+fn time(time: Option<Duration>) -> String {
+    match time {
+        Some(Duration::ZERO) => "0s".to_owned(),
+        Some(time) => print_duration(time),
+        None => "-".to_owned(),
+    }
+}
+
+/// Groups' progress as a table; where ages were looked up, with them and a total of each group.
+pub(super) fn progress_table(all: &[Progress], has_ages: bool) -> Table {
+    let headings = ["GROUP", "TOPIC", ">PARTITION", ">CURRENT", ">END", ">LAG", "MEMBER", "CLIENT", "HOST"];
+    // Behind all others: who counts columns finds them where they were.
+    let mut table = Table::new(headings.into_iter().chain(has_ages.then_some(">BEHIND")));
+    let text = |text: &Option<String>| text.clone().unwrap_or_default();
+    let mut total = Total::default();
+    for (index, one) in all.iter().enumerate() {
+        total.add(one);
+        let cells = [
+            one.group.clone(),
+            one.topic.clone(),
+            one.partition.to_string(),
+            number(one.current),
+            number(one.end),
+            number(one.lag),
+            text(&one.member),
+            text(&one.client),
+            text(&one.host).trim_start_matches('/').to_owned(),
+        ];
+        let age = one.age.as_ref().map(|age| time(age.as_ref().ok().copied()));
+        table.row(cells.into_iter().chain(age.filter(|_| has_ages)));
+        let is_last = all.get(index + 1).is_none_or(|next| next.group != one.group);
+        if has_ages && is_last {
+            let mut cells = [const { String::new() }; 10];
+            (cells[0], cells[1]) = (one.group.clone(), "(total)".to_owned());
+            (cells[5], cells[9]) = (number(total.lag()), time(total.age()));
+            table.row(cells);
+        }
+        if is_last {
+            total = Total::default();
+        }
+    }
+    table
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn limits_are_records_or_times_with_a_unit() {
+        assert_eq!(parse_limit("1000"), Ok(Limit::Records(1_000)));
+        assert_eq!(parse_limit("30s"), Ok(Limit::Time(Duration::from_secs(30))));
+        assert_eq!(parse_limit("1.5h"), Ok(Limit::Time(Duration::from_secs(5_400))));
+        for bad in ["1.5", "many", "", "30 apples", "-5s"] {
+            assert!(parse_limit(bad).is_err(), "{bad}");
+        }
+    }
+
+    #[test]
+    fn what_is_unknown_of_one_partition_is_unknown_of_all_but_never_less_than_what_is_known() {
+        let mut total =
+            Total { records: Some(5), longest: Some(Duration::from_secs(60)), ..Total::default() };
+        assert!(total.exceeds("g", Limit::Time(Duration::from_secs(61))).is_none());
+        total.doubt = Some("why".to_owned());
+        assert_eq!(total.age(), None);
+        let said = |limit| total.exceeds("g", Limit::Time(Duration::from_secs(limit))).unwrap();
+        assert_eq!(said(30), "group g is 1m behind, more than 30s");
+        assert_eq!(said(90), "for how long group g has been behind is unknown: why");
+        assert!(total.exceeds("g", Limit::Records(5)).is_none());
+    }
+}

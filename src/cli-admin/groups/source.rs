@@ -1,0 +1,416 @@
+//! Where groups are read from: a cluster or a directory. Both answer the same questions.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use klamm_cli_base::args::{Connection, Target};
+use klamm_cli_base::directory::Directory;
+use klamm_cli_base::directory::unread;
+use klamm_cli_base::groups::ask;
+use klamm_cli_base::groups::stored::Stored;
+use klamm_cli_base::groups::view::{GroupView, Listed, Progress};
+use klamm_cli_base::output::Output;
+use klamm_cli_base::queries::{EARLIEST, LATEST, Offsets, offsets_at, trouble_with};
+use klamm_client::{
+    ClientError, Cluster, Committed, CommittedOffsets, Group, Position, ShareOffsets, Topics,
+};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::in_flight::InFlight;
+use klamm_types::{TopicName, TopicPartition};
+
+/// For so long a new leader may show less than is committed: its followers' next fetches tell it.
+const END_LAGS_MAX: Duration = Duration::from_millis(500);
+
+/// What groups are read from.
+pub(super) enum Source {
+    Cluster(Cluster),
+    Directory(Box<Stored>),
+}
+
+/// Where logs begin and end. What is gone is not in it.
+pub(super) type Bounds = BTreeMap<TopicPartition, (i64, i64)>;
+
+/// Where a group stands.
+#[derive(Default)]
+struct Standing {
+    /// Of a share group, its start offsets.
+    committed: CommittedOffsets,
+    /// Of a share group, all its partitions with their lag: records behind the start offset may be finished.
+    lags: BTreeMap<TopicPartition, Option<i64>>,
+}
+
+impl Standing {
+    fn of_share_group(offsets: ShareOffsets) -> Self {
+        let mut standing = Self::default();
+        for (partition, found) in offsets {
+            standing.lags.insert(partition.clone(), found.ok().and_then(|found| found.lag));
+            if let Some(start) = found.map(|found| found.start).transpose() {
+                standing.committed.insert(
+                    partition,
+                    start.map(|offset| Committed { offset, leader_epoch: -1, ..Default::default() }),
+                );
+            }
+        }
+        standing
+    }
+}
+
+impl Source {
+    pub(super) async fn open(connection: &Connection, output: &mut Output) -> anyhow::Result<Self> {
+        match connection.target()? {
+            Target::Cluster(_) => Ok(Self::Cluster(connection.cluster(output).await?)),
+            Target::Dir(dir) => Ok(Self::Directory(Box::new(Stored::read(Directory::open(&dir)?)?))),
+        }
+    }
+
+    /// All groups; true where some broker could not be asked, which has been said.
+    pub(super) async fn list(&self, output: &mut Output) -> (Vec<Listed>, bool) {
+        match self {
+            Self::Cluster(cluster) => {
+                let (listed, troubles) = ask::list(cluster).await;
+                troubles.iter().for_each(|trouble| output.error(trouble));
+                (listed, !troubles.is_empty())
+            }
+            Self::Directory(stored) => (stored.list(), false),
+        }
+    }
+
+    /// The groups that are meant: those named, or all that consumers' commands are for.
+    pub(super) async fn names(&self, named: &[String], output: &mut Output) -> (Vec<String>, bool) {
+        if !named.is_empty() {
+            let mut seen = BTreeSet::new();
+            let names = named.iter().filter(|name| seen.insert((*name).clone())).cloned();
+            return (names.collect(), false);
+        }
+        let (listed, failed) = self.list(output).await;
+        let ours = listed
+            .into_iter()
+            .filter(|group| matches!(group.kind.as_str(), "classic" | "consumer" | "share"));
+        // Connect's workers and their like form groups too; they commit nothing there.
+        let ours = ours.filter(|group| matches!(group.protocol_type.as_str(), "" | "consumer" | "share"));
+        (ours.map(|group| group.group).collect(), failed)
+    }
+
+    pub(super) async fn describe(&self, name: &str) -> anyhow::Result<Option<GroupView>> {
+        match self {
+            Self::Cluster(cluster) => Ok(ask::describe(cluster, name).await?),
+            Self::Directory(stored) => Ok(stored.describe(name)),
+        }
+    }
+
+    /// Several groups, in the order of their names here.
+    pub(super) async fn describe_all(&self, names: &[String]) -> Vec<anyhow::Result<Option<GroupView>>> {
+        match self {
+            Self::Cluster(cluster) => {
+                let describe = |name: String| {
+                    let cluster = cluster.clone();
+                    async move { Ok(ask::describe(&cluster, &name).await?) }
+                };
+                ask::each(names.iter().cloned(), describe).await
+            }
+            Self::Directory(stored) => names.iter().map(|name| Ok(stored.describe(name))).collect(),
+        }
+    }
+
+    /// What a group has committed, or where a share group starts. Partitions whose offset cannot be read are said and left out.
+    pub(super) async fn committed(
+        &self,
+        group: &GroupView,
+        output: &mut Output,
+    ) -> anyhow::Result<(BTreeMap<TopicPartition, Committed>, bool)> {
+        let found = self.standings(std::slice::from_ref(group)).await.pop().transpose()?;
+        Ok(readable(&group.group, found.unwrap_or_default().committed, output))
+    }
+
+    async fn standings(&self, groups: &[GroupView]) -> Vec<Result<Standing, ClientError>> {
+        match self {
+            Self::Cluster(cluster) => {
+                let standing = |view: &GroupView| {
+                    let (group, is_share) = (Group::new(cluster, &view.group), view.is_share());
+                    async move {
+                        Ok(match is_share {
+                            true => Standing::of_share_group(group.share_offsets().await?),
+                            false => Standing {
+                                committed: group.committed(None, false).await?,
+                                ..Default::default()
+                            },
+                        })
+                    }
+                };
+                ask::each(groups, standing).await
+            }
+            Self::Directory(stored) => {
+                let of = |view: &GroupView| {
+                    let Some(group) = stored.groups.get(&view.group) else { return Standing::default() };
+                    if view.is_share() {
+                        return Standing::of_share_group(group.share_offsets.clone());
+                    }
+                    let offsets =
+                        group.offsets.iter().map(|(partition, one)| (partition.clone(), Ok(one.clone())));
+                    Standing { committed: offsets.collect(), ..Default::default() }
+                };
+                groups.iter().map(of).map(Ok).collect()
+            }
+        }
+    }
+
+    /// What a share group has begun and not finished, in the order of partitions.
+    pub(super) async fn in_flight(&self, group: &GroupView) -> Result<Vec<InFlight>, ClientError> {
+        let mut all = match self {
+            _ if !group.is_share() => Vec::new(),
+            Self::Cluster(cluster) => Group::new(cluster, &group.group).in_flight().await?,
+            Self::Directory(stored) => {
+                stored.groups.get(&group.group).map(|own| own.in_flight.clone()).unwrap_or_default()
+            }
+        };
+        all.sort_unstable_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
+        Ok(all)
+    }
+
+    /// Where `partitions` begin and end; those that are gone are left out, others that fail are said.
+    pub(super) async fn bounds(
+        &self,
+        partitions: &[TopicPartition],
+        output: &mut Output,
+    ) -> anyhow::Result<(Bounds, bool)> {
+        let mut existing = self.existing(partitions).await?;
+        let starts = self.offsets(&existing, EARLIEST).await;
+        // One that was waited for in vain is not waited for again.
+        existing.retain(|partition| starts.get(partition).is_some_and(Result::is_ok));
+        let mut ends = self.offsets(&existing, LATEST).await;
+        let (mut bounds, mut failed) = (Bounds::new(), false);
+        for (partition, start) in starts {
+            match (start, ends.remove(&partition)) {
+                (Ok(start), Some(Ok(end))) => {
+                    bounds.insert(partition, (start, end));
+                }
+                (Err(error), _) | (_, Some(Err(error))) => {
+                    failed = true;
+                    output.error(error);
+                }
+                (Ok(_), None) => {}
+            }
+        }
+        Ok((bounds, failed))
+    }
+
+    /// Those of `partitions` that exist: the others would be asked for in vain, again and again.
+    async fn existing(&self, partitions: &[TopicPartition]) -> anyhow::Result<Vec<TopicPartition>> {
+        let names: BTreeSet<&str> = partitions.iter().map(|partition| partition.topic.as_str()).collect();
+        let counts = self.partitions_of(&names.into_iter().collect::<Vec<_>>()).await?;
+        let exists = |partition: &&TopicPartition| {
+            counts.get(partition.topic.as_str()).is_some_and(|of| of.contains(&partition.partition))
+        };
+        Ok(partitions.iter().filter(exists).cloned().collect())
+    }
+
+    /// The partitions of those of `topics` that exist.
+    pub(super) async fn partitions_of(&self, topics: &[&str]) -> anyhow::Result<BTreeMap<String, Vec<i32>>> {
+        if topics.is_empty() {
+            return Ok(BTreeMap::new());
+        }
+        match self {
+            Self::Cluster(cluster) => {
+                let metadata = cluster.metadata(Topics::Named { names: topics, create: false }).await?;
+                let usable = metadata.topics.iter().filter(|(_, topic)| topic.error == ErrorCode::None);
+                let numbers = usable.map(|(name, topic)| {
+                    (name.clone(), topic.partitions.iter().map(|partition| partition.partition).collect())
+                });
+                Ok(numbers.collect())
+            }
+            Self::Directory(stored) => {
+                let of = |topic: &&str| Some(((*topic).to_owned(), stored.directory.partitions_of(topic)?));
+                Ok(topics.iter().filter_map(of).collect())
+            }
+        }
+    }
+
+    /// The offset at a point of each partition; the log's end where no record is that young.
+    pub(super) async fn offsets(
+        &self,
+        partitions: &[TopicPartition],
+        point: i64,
+    ) -> BTreeMap<TopicPartition, Result<i64, String>> {
+        let found: Offsets = match self {
+            Self::Cluster(cluster) => offsets_at(cluster, partitions, point, 0).await,
+            Self::Directory(stored) => {
+                let of = |partition: &TopicPartition| {
+                    stored.directory.report_damage_at(partition, point);
+                    let found = stored.directory.offset_at(partition, point);
+                    let offset = found.map(|found| found.offset.map_or(-1, |offset| offset.0));
+                    (partition.clone(), offset.map_err(|error| format!("{error:#}")))
+                };
+                return partitions.iter().map(of).collect();
+            }
+        };
+        let offset =
+            |(partition, found): (TopicPartition, Result<klamm_cli_base::queries::FoundOffset, _>)| {
+                let offset = found.map(|found| found.offset.map_or(-1, |offset| offset.0));
+                let offset = offset.map_err(|error| trouble_with(&partition, &error));
+                (partition, offset)
+            };
+        found.into_iter().map(offset).collect()
+    }
+
+    /// Where partitions end in which more is committed than they show: what they show may lag behind for a moment, after a
+    /// leader has changed, and in a directory until it is written down.
+    async fn last_ends(&self, partitions: &BTreeSet<TopicPartition>) -> BTreeMap<TopicPartition, i64> {
+        let partitions: Vec<TopicPartition> = partitions.iter().cloned().collect();
+        match self {
+            _ if partitions.is_empty() => BTreeMap::new(),
+            Self::Cluster(cluster) => {
+                cluster.options().clock.wait(END_LAGS_MAX).await;
+                let ends = self.offsets(&partitions, LATEST).await;
+                ends.into_iter().filter_map(|(partition, end)| Some((partition, end.ok()?))).collect()
+            }
+            Self::Directory(stored) => {
+                let end = |partition: TopicPartition| {
+                    let log = stored.directory.log(&partition).ok()??;
+                    Some((partition, log.log_end_offset().ok()?.0))
+                };
+                partitions.into_iter().filter_map(end).collect()
+            }
+        }
+    }
+
+    /// How far these groups are, each in every partition that it has committed or that is somebody's.
+    pub(super) async fn progress(
+        &self,
+        groups: &[GroupView],
+        output: &mut Output,
+    ) -> anyhow::Result<(Vec<Vec<Progress>>, bool)> {
+        let (mut of_groups, mut failed) = (Vec::new(), false);
+        for (group, found) in groups.iter().zip(self.standings(groups).await) {
+            failed |= found.is_err();
+            let Standing { committed, lags } =
+                found.inspect_err(|error| output.error(error)).unwrap_or_default();
+            let (committed, some_failed) = readable(&group.group, committed, output);
+            failed |= some_failed;
+            let mut partitions = partitions_of(group, &committed);
+            partitions.extend(lags.keys().cloned());
+            of_groups.push((group, partitions, committed, lags));
+        }
+        let all: BTreeSet<&TopicPartition> =
+            of_groups.iter().flat_map(|(_, partitions, ..)| partitions).collect();
+        let all: Vec<TopicPartition> = all.into_iter().cloned().collect();
+        let (mut bounds, some_failed) = self.bounds(&all, output).await?;
+        let committed = of_groups.iter().flat_map(|(_, _, committed, _)| committed);
+        let beyond = committed.filter(|(partition, committed)| {
+            bounds.get(partition).is_some_and(|(_, end)| committed.offset > *end)
+        });
+        let beyond: BTreeSet<TopicPartition> = beyond.map(|(partition, _)| partition.clone()).collect();
+        for (partition, end) in self.last_ends(&beyond).await {
+            bounds.entry(partition).and_modify(|(_, known)| *known = end.max(*known));
+        }
+        let progress = of_groups.iter().map(|(group, partitions, committed, lags)| {
+            let of = |partition| Progress {
+                is_unanswered: some_failed && !bounds.contains_key(partition),
+                ..progress_of(
+                    group,
+                    partition,
+                    committed.get(partition),
+                    lags.get(partition).copied().flatten(),
+                    &bounds,
+                )
+            };
+            partitions.iter().map(of).collect()
+        });
+        Ok((progress.collect(), failed || some_failed))
+    }
+
+    /// Looks up how long groups have let their first unread records wait.
+    pub(super) async fn add_ages(&self, progress: &mut [Progress], now_ms: i64) {
+        let positions: Vec<Option<Position>> = progress.iter().map(position_of).collect();
+        let known: Vec<Position> = positions.iter().flatten().cloned().collect();
+        let unread = match self {
+            Self::Cluster(cluster) => cluster.unread(&known).await,
+            Self::Directory(stored) => known.iter().map(|one| unread(&stored.directory, one)).collect(),
+        };
+        let mut unread = unread.into_iter();
+        for (one, position) in progress.iter_mut().zip(positions) {
+            let unread = position.and_then(|_| unread.next());
+            one.age = Some(match &unread {
+                Some(unread) => unread.age(now_ms).map_err(str::to_owned),
+                None => Err("the partition does not exist".to_owned()),
+            });
+        }
+    }
+}
+
+/// What of a group's commits could be read; the others are said.
+fn readable(
+    name: &str,
+    found: CommittedOffsets,
+    output: &mut Output,
+) -> (BTreeMap<TopicPartition, Committed>, bool) {
+    let (mut committed, mut failed) = (BTreeMap::new(), false);
+    for (partition, found) in found {
+        match found {
+            Ok(found) => {
+                committed.insert(partition, found);
+            }
+            Err(code) => {
+                failed = true;
+                let (message, code) = (code.message(), code.name());
+                output.error(format_args!("group {name}, {partition}: {message} ({code})"));
+            }
+        }
+    }
+    (committed, failed)
+}
+
+/// The partitions that a group has committed or that are somebody's in it.
+fn partitions_of(
+    group: &GroupView,
+    committed: &BTreeMap<TopicPartition, Committed>,
+) -> BTreeSet<TopicPartition> {
+    let mut partitions: BTreeSet<TopicPartition> = committed.keys().cloned().collect();
+    for (topic, numbers) in group.members.iter().flat_map(|member| &member.assignment) {
+        let Ok(topic) = TopicName::new(topic) else { continue };
+        partitions.extend(numbers.iter().map(|&number| TopicPartition::new(topic.clone(), number)));
+    }
+    partitions
+}
+
+fn position_of(one: &Progress) -> Option<Position> {
+    Some(Position {
+        partition: TopicPartition::new(TopicName::new(&one.topic).ok()?, one.partition),
+        // A share group's start offset may lag behind its last acknowledgement.
+        committed: if one.lag == Some(0) { one.end } else { one.current },
+        start: one.start?,
+        end: one.end?,
+    })
+}
+
+fn progress_of(
+    group: &GroupView,
+    partition: &TopicPartition,
+    committed: Option<&Committed>,
+    share_lag: Option<i64>,
+    bounds: &Bounds,
+) -> Progress {
+    let current = committed.map(|committed| committed.offset);
+    let position = bounds.get(partition).map(|&(start, end)| Position {
+        partition: partition.clone(),
+        committed: current,
+        start,
+        end,
+    });
+    let member = group.member_of(partition);
+    Progress {
+        group: group.group.clone(),
+        topic: partition.topic.to_string(),
+        partition: partition.partition,
+        current,
+        start: position.as_ref().map(|position| position.start),
+        end: position.as_ref().map(|position| position.end),
+        lag: position.as_ref().and_then(Position::lag).map(|lag| lag.min(share_lag.unwrap_or(lag))),
+        is_unanswered: false,
+        metadata: committed.map(|committed| committed.metadata.clone()).filter(|words| !words.is_empty()),
+        transaction: None,
+        member: member.map(|member| member.member.clone()),
+        client: member.map(|member| member.client.clone()),
+        host: member.map(|member| member.host.clone()),
+        age: None,
+    }
+}

@@ -1,0 +1,298 @@
+//! `klamm schemas`: what a registry has, and changes to it.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::Context as _;
+use clap::Subcommand;
+use klamm_cli_base::args::ClientProperties;
+use klamm_cli_base::exit::{Exit, block_on, usage};
+use klamm_cli_base::output::{Output, Table};
+use klamm_cli_base::saved;
+use klamm_cli_base::schemas::{Registry, RegistryArgs, coded};
+use klamm_client::ClientConfig;
+use klamm_schemas::Kind;
+use serde_json::{Value, json};
+
+/// List, register, check and delete schemas, on any registry that Confluent's clients know.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  klamm schemas list
+  klamm schemas register orders-value order.avsc
+  klamm schemas check orders-value order.avsc
+  klamm schemas get orders-value
+  klamm schemas delete orders-value")]
+pub struct Args {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    List(ListArgs),
+    Get(GetArgs),
+    Register(RegisterArgs),
+    Check(RegisterArgs),
+    Delete(DeleteArgs),
+}
+
+#[derive(Debug, clap::Args)]
+struct Common {
+    #[command(flatten)]
+    registry: RegistryArgs,
+
+    #[command(flatten)]
+    properties: ClientProperties,
+}
+
+/// Show the subjects, each with its versions, the id and the kind of its latest schema.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  klamm schemas list
+  klamm schemas list orders- --json
+  klamm schemas list --schemas https://schemas.example.org --schemas-user anna=env:PASSWORD")]
+struct ListArgs {
+    /// Only subjects whose names begin so
+    #[arg(value_name = "PREFIX")]
+    prefix: Option<String>,
+
+    /// Also those that are deleted, but not for good
+    #[arg(long)]
+    deleted: bool,
+
+    /// One JSON object a line, a line a version
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    common: Common,
+}
+
+/// Print a schema, by subject and version or by its id.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  klamm schemas get orders-value
+  klamm schemas get orders-value 3 > order.avsc
+  klamm schemas get --id 17 --json")]
+struct GetArgs {
+    /// The subject: TOPIC-value or TOPIC-key, usually
+    #[arg(required_unless_present = "id")]
+    subject: Option<String>,
+
+    /// The version
+    #[arg(default_value = "latest")]
+    version: String,
+
+    /// The schema with this id, as records name it
+    #[arg(long, value_name = "ID", conflicts_with = "subject")]
+    id: Option<i32>,
+
+    /// All that the registry knows of it, as one JSON object
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    common: Common,
+}
+
+/// Register a schema, or check whether it could be: exit 4 where it is not compatible.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+The kind follows from the file's name: .avsc is Avro, .json JSON Schema, .proto Protobuf.
+
+Examples:
+  klamm schemas register orders-value order.avsc
+  klamm schemas register orders-value order.proto --reference common.proto=common:1
+  klamm schemas check orders-value order.avsc && echo compatible
+  klamm schemas check orders-value - --type AVRO < order.avsc")]
+struct RegisterArgs {
+    /// The subject: TOPIC-value or TOPIC-key, usually
+    subject: String,
+
+    /// The file with the schema; - is standard input
+    file: PathBuf,
+
+    /// AVRO, JSON or PROTOBUF, where the file's name does not say it
+    #[arg(long = "type", value_name = "KIND")]
+    kind: Option<String>,
+
+    /// A schema that this one mentions, as NAME=SUBJECT:VERSION
+    #[arg(long = "reference", value_name = "NAME=SUBJECT:VERSION")]
+    references: Vec<String>,
+
+    /// Register it in the words in which the order of properties does not count
+    #[arg(long)]
+    normalize: bool,
+
+    /// Print the registry's answer as one JSON object
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    common: Common,
+}
+
+/// Delete a subject, or one of its versions. Records can still be read until it is deleted once more with --permanent.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  klamm schemas delete orders-value 2
+  klamm schemas delete orders-value
+  klamm schemas delete orders-value --permanent")]
+struct DeleteArgs {
+    /// The subject
+    subject: String,
+
+    /// Only this version
+    version: Option<String>,
+
+    /// Delete for good what has been deleted
+    #[arg(long)]
+    permanent: bool,
+
+    #[command(flatten)]
+    common: Common,
+}
+
+/// Runs the command.
+///
+/// # Errors
+/// Where the registry cannot be asked, or refuses.
+pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
+    let common = match &args.action {
+        Action::List(args) => &args.common,
+        Action::Get(args) => &args.common,
+        Action::Register(args) | Action::Check(args) => &args.common,
+        Action::Delete(args) => &args.common,
+    };
+    let config =
+        common.properties.client_config(ClientConfig::default().client.bootstrap_timeout, false, output)?;
+    let registry = common.registry.registry(&config)?;
+    block_on(0, async {
+        match &args.action {
+            Action::List(args) => list(args, &registry, output).await,
+            Action::Get(args) => get(args, &registry, output).await,
+            Action::Register(args) => register(args, &registry, output).await,
+            Action::Check(args) => check(args, &registry, output).await,
+            Action::Delete(args) => delete(args, &registry, output).await,
+        }
+    })
+}
+
+fn text<'a>(value: &'a Value, key: &str) -> &'a str {
+    value.get(key).and_then(Value::as_str).unwrap_or_default()
+}
+
+async fn list(args: &ListArgs, registry: &Registry, output: &mut Output) -> anyhow::Result<Exit> {
+    let prefix =
+        args.prefix.as_deref().map(|prefix| format!("&subjectPrefix={}", coded(prefix))).unwrap_or_default();
+    let found = registry.ask("GET", &format!("/schemas?deleted={}{prefix}", args.deleted), None).await?;
+    let versions = found.as_array().map(Vec::as_slice).unwrap_or_default();
+    if args.json {
+        for version in versions {
+            output.json(version)?;
+        }
+        return Ok(Exit::Done);
+    }
+    let mut table = Table::new(["SUBJECT", "VERSIONS", "LATEST ID", "TYPE"]);
+    for subject in versions.chunk_by(|one, other| text(one, "subject") == text(other, "subject")) {
+        let Some(latest) = subject.last() else { continue };
+        let kind = latest.get("schemaType").and_then(Value::as_str).unwrap_or(Kind::Avro.name());
+        let id = latest.get("id").and_then(Value::as_i64).unwrap_or_default();
+        let numbers: Vec<_> = subject.iter().map(|one| one["version"].to_string()).collect();
+        table.row([text(latest, "subject"), &numbers.join(","), &id.to_string(), kind]);
+    }
+    output.table(&table)?;
+    Ok(Exit::Done)
+}
+
+async fn get(args: &GetArgs, registry: &Registry, output: &mut Output) -> anyhow::Result<Exit> {
+    let path = match (&args.id, &args.subject) {
+        (Some(id), _) => format!("/schemas/ids/{id}"),
+        (None, subject) => {
+            let subject = subject.as_deref().unwrap_or_default();
+            format!("/subjects/{}/versions/{}", coded(subject), coded(&args.version))
+        }
+    };
+    let found = registry.ask("GET", &path, None).await?;
+    if args.json {
+        output.json(&found)?;
+    } else {
+        output.line(text(&found, "schema").trim_end())?;
+    }
+    Ok(Exit::Done)
+}
+
+/// What is sent of a schema.
+fn body(args: &RegisterArgs) -> anyhow::Result<Value> {
+    let schema = if args.file == Path::new("-") {
+        std::io::read_to_string(std::io::stdin()).context("standard input")?
+    } else {
+        saved::read(&args.file)?
+    };
+    let by_name = || match args.file.extension()?.to_str()? {
+        "avsc" | "avro" => Some(Kind::Avro),
+        "json" => Some(Kind::Json),
+        "proto" => Some(Kind::Protobuf),
+        _ => None,
+    };
+    let kind = args.kind.as_deref().map_or_else(by_name, Kind::of_name);
+    let kind = kind.ok_or_else(|| {
+        usage("the kind of the schema is not known: '--type AVRO', JSON or PROTOBUF says it")
+    })?;
+    let reference = |text: &String| {
+        let (name, rest) = text.split_once('=')?;
+        let (subject, version) = rest.rsplit_once(':')?;
+        Some(json!({ "name": name, "subject": subject, "version": version.parse::<i32>().ok()? }))
+    };
+    let references = args.references.iter().map(|text| {
+        reference(text)
+            .ok_or_else(|| usage(format!("'--reference {text}': NAME=SUBJECT:VERSION is expected")))
+    });
+    let references = references.collect::<anyhow::Result<Vec<_>>>()?;
+    Ok(json!({ "schema": schema, "schemaType": kind.name(), "references": references }))
+}
+
+async fn register(args: &RegisterArgs, registry: &Registry, output: &mut Output) -> anyhow::Result<Exit> {
+    let path = format!("/subjects/{}/versions?normalize={}", coded(&args.subject), args.normalize);
+    let answer = registry.ask("POST", &path, Some(&body(args)?)).await?;
+    if args.json {
+        output.json(&answer)?;
+    } else {
+        output.line(&answer["id"])?;
+    }
+    Ok(Exit::Done)
+}
+
+async fn check(args: &RegisterArgs, registry: &Registry, output: &mut Output) -> anyhow::Result<Exit> {
+    let query = format!("verbose=true&normalize={}", args.normalize);
+    let path = format!("/compatibility/subjects/{}/versions?{query}", coded(&args.subject));
+    let answer = registry.ask("POST", &path, Some(&body(args)?)).await?;
+    let is_compatible = answer.get("is_compatible") == Some(&Value::Bool(true));
+    if args.json {
+        output.json(&answer)?;
+    } else if is_compatible {
+        output.say("compatible");
+    } else {
+        for message in answer.get("messages").and_then(Value::as_array).into_iter().flatten() {
+            output.line(message.as_str().unwrap_or_default())?;
+        }
+    }
+    Ok(if is_compatible { Exit::Done } else { Exit::Condition })
+}
+
+async fn delete(args: &DeleteArgs, registry: &Registry, output: &mut Output) -> anyhow::Result<Exit> {
+    let version =
+        args.version.as_deref().map(|version| format!("/versions/{}", coded(version))).unwrap_or_default();
+    let path = format!("/subjects/{}{version}?permanent={}", coded(&args.subject), args.permanent);
+    let answer = registry.ask("DELETE", &path, None).await?;
+    let numbers = answer.as_array().map_or_else(
+        || answer.to_string(),
+        |all| all.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "),
+    );
+    let how = if args.permanent { "deleted for good" } else { "deleted; records can still be read" };
+    output.say(format_args!("{}: version {numbers} {how}", args.subject));
+    Ok(Exit::Done)
+}

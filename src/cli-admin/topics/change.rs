@@ -1,0 +1,521 @@
+//! `topics create`, `topics alter` and `topics delete`. Each topic is judged alone: one that is refused does
+//! not keep the others from being done, and the exit code says that something was refused.
+
+use anyhow::bail;
+use klamm_cli_base::args::{Connection, Target, parse_property};
+use klamm_cli_base::denial::explain;
+use klamm_cli_base::directory::Directory;
+use klamm_cli_base::exit::{Exit, block_on, usage};
+use klamm_cli_base::output::Output;
+use klamm_cli_base::topics::single_replica_warning;
+use klamm_cli_base::topics::{self as view, TopicView};
+use klamm_client::{BrokerError, Cluster, Topics};
+use klamm_config::without_unit;
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::create_partitions_request::{
+    CreatePartitionsAssignment, CreatePartitionsRequest, CreatePartitionsTopic,
+};
+use klamm_protocol::messages::create_partitions_response::CreatePartitionsTopicResult;
+use klamm_protocol::messages::create_topics_request::{
+    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
+};
+use klamm_protocol::messages::create_topics_response::CreatableTopicResult;
+use klamm_protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
+use klamm_types::{ByteSize, TopicName, plural};
+use serde_json::json;
+
+use super::{Chosen, Selection, keep};
+
+/// How long the controller may take over one request.
+const TIMEOUT_MS: i32 = 30_000;
+/// The first DeleteTopics that takes names, or ids, in a field of its own.
+const DELETE_BY_STATE_FROM: i16 = 6;
+
+/// Create topics.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  klamm topics create orders
+  klamm topics create orders returns -p 6 -r 3 --config retention.ms=7d --if-not-exists
+  klamm topics create orders --replica-assignment 1:2,2:3,3:1")]
+pub struct CreateArgs {
+    /// Topics to create
+    #[arg(required = true, value_name = "TOPIC", value_parser = parse_topic)]
+    topics: Vec<TopicName>,
+
+    /// Number of partitions [default: the broker's num.partitions]
+    #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
+    partitions: Option<i32>,
+
+    /// Replicas of each partition [default: the broker's default.replication.factor]
+    #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i16).range(1..))]
+    replication_factor: Option<i16>,
+
+    /// Brokers of each partition: 1:2,2:3 puts partition 0 on brokers 1 and 2, partition 1 on 2 and 3
+    #[arg(long, value_name = "LIST", value_parser = parse_assignment,
+          conflicts_with_all = ["partitions", "replication_factor"])]
+    replica_assignment: Option<Assignment>,
+
+    /// Set a configuration of the topics; may be repeated. Durations and sizes may have a unit: 7d, 1GiB
+    #[arg(long, value_name = "KEY=VALUE", value_parser = parse_property)]
+    config: Vec<(String, String)>,
+
+    /// Do not fail where a topic exists already
+    #[arg(long)]
+    if_not_exists: bool,
+
+    /// Only ask the cluster whether it would accept this
+    #[arg(long)]
+    validate_only: bool,
+
+    /// One JSON object a topic
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    connection: Connection,
+}
+
+/// Add partitions to topics.
+///
+/// Records with keys may go to other partitions than before. `klamm configs set topic:NAME` changes configurations.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  klamm topics alter orders -p 12
+  klamm topics alter orders -p 8 --replica-assignment 1:2,2:3")]
+pub struct AlterArgs {
+    #[command(flatten)]
+    selection: Selection,
+
+    /// New number of partitions; it can only grow
+    #[arg(short, long, required = true, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
+    partitions: i32,
+
+    /// Brokers of each new partition: 1:2,2:3
+    #[arg(long, value_name = "LIST", value_parser = parse_assignment)]
+    replica_assignment: Option<Assignment>,
+
+    /// Only ask the cluster whether it would accept this
+    #[arg(long)]
+    validate_only: bool,
+
+    /// One JSON object a topic
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    connection: Connection,
+}
+
+/// Delete topics with all their records.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  klamm topics delete orders              # shows what it would delete
+  klamm topics delete orders --execute
+  klamm topics delete -e 'test-.*' --execute")]
+pub struct DeleteArgs {
+    #[command(flatten)]
+    selection: Selection,
+
+    /// Do it; without this only what would be deleted is shown
+    #[arg(long)]
+    execute: bool,
+
+    /// Do not fail where a topic does not exist
+    #[arg(long)]
+    if_exists: bool,
+
+    /// One JSON object a topic
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    connection: Connection,
+}
+
+/// For each partition its brokers, the preferred leader first.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Assignment(Vec<Vec<i32>>);
+
+fn parse_topic(text: &str) -> Result<TopicName, klamm_types::InvalidTopicName> {
+    TopicName::new(text)
+}
+
+fn parse_assignment(text: &str) -> Result<Assignment, String> {
+    let expected =
+        || "1:2,2:3 is expected: brokers of a partition joined by ':', partitions by ','".to_owned();
+    let partitions = text.split(',').map(|partition| {
+        let brokers: Result<Vec<i32>, _> = partition.split(':').map(|broker| broker.trim().parse()).collect();
+        let brokers = brokers.map_err(|_| expected())?;
+        let doubled = brokers.iter().enumerate().any(|(index, broker)| brokers[..index].contains(broker));
+        match doubled || brokers.iter().any(|&broker| broker < 0) {
+            true => Err(format!("{partition:?} has a broker twice, or a negative id")),
+            false => Ok(brokers),
+        }
+    });
+    partitions.collect::<Result<_, _>>().map(Assignment)
+}
+
+/// Creates them.
+pub fn create(args: &CreateArgs, output: &mut Output) -> anyhow::Result<Exit> {
+    args.connection.for_writing(output, async |cluster, output| {
+        let answer = cluster.change_topics(|_| create_request(args)).await?;
+        let mut failed = false;
+        for topic in &answer.topics {
+            failed |= !report_created(args, &cluster, topic, output)?;
+        }
+        Ok(Exit::failed_if(failed))
+    })
+}
+
+fn create_request(args: &CreateArgs) -> CreateTopicsRequest {
+    let assignments: Vec<CreatableReplicaAssignment> = match &args.replica_assignment {
+        None => Vec::new(),
+        Some(Assignment(partitions)) => (0..)
+            .zip(partitions)
+            .map(|(partition_index, brokers)| CreatableReplicaAssignment {
+                partition_index,
+                broker_ids: brokers.clone(),
+                ..Default::default()
+            })
+            .collect(),
+    };
+    let configs: Vec<CreatableTopicConfig> = args
+        .config
+        .iter()
+        .map(|(name, value)| CreatableTopicConfig {
+            name: name.as_str().into(),
+            value: Some(without_unit(name, value).as_str().into()),
+            ..Default::default()
+        })
+        .collect();
+    let topics = args.topics.iter().map(|name| CreatableTopic {
+        name: name.as_str().into(),
+        num_partitions: args.partitions.unwrap_or(-1),
+        replication_factor: args.replication_factor.unwrap_or(-1),
+        assignments: assignments.clone(),
+        configs: configs.clone(),
+        ..Default::default()
+    });
+    CreateTopicsRequest {
+        topics: topics.collect(),
+        timeout_ms: TIMEOUT_MS,
+        validate_only: args.validate_only,
+        ..Default::default()
+    }
+}
+
+/// Says what became of one topic; whether it is well.
+fn report_created(
+    args: &CreateArgs,
+    cluster: &Cluster,
+    topic: &CreatableTopicResult,
+    output: &mut Output,
+) -> anyhow::Result<bool> {
+    let exists = ErrorCode::from_wire(topic.error_code) == ErrorCode::TopicAlreadyExists;
+    let kept = exists && args.if_not_exists;
+    if !kept {
+        let message = topic.error_message.as_deref();
+        if let Err(error) = BrokerError::check(topic.error_code, || format!("topic {}", topic.name), message)
+        {
+            output.error(explain(error, cluster.options(), "create", &format!("topic:{}", topic.name)));
+            return Ok(false);
+        }
+    }
+    let is_default = args.replication_factor.is_none() && args.replica_assignment.is_none();
+    if is_default
+        && !args.validate_only
+        && topic.replication_factor == 1
+        && let Some(warning) = single_replica_warning(cluster, &topic.name)
+    {
+        output.warn(warning);
+    }
+    let known = |number: i32| (number >= 0).then_some(number);
+    let (partitions, replicas) = (known(topic.num_partitions), known(topic.replication_factor.into()));
+    if args.json {
+        output.json(&json!({
+            "topic": &*topic.name,
+            "id": (!topic.topic_id.is_zero()).then(|| topic.topic_id.to_string()),
+            "created": !kept && !args.validate_only,
+            "partitions": partitions,
+            "replication_factor": replicas,
+        }))?;
+        return Ok(true);
+    }
+    let verb = match (kept, args.validate_only) {
+        (true, _) => "is there already:",
+        (_, true) => "could be created:",
+        (_, false) => "created:",
+    };
+    match (partitions, replicas) {
+        (Some(partitions), Some(replicas)) => output.say(format_args!(
+            "topic {} {verb} {}, replication factor {replicas}",
+            topic.name,
+            plural(partitions, "partition")
+        )),
+        _ => output.say(format_args!("topic {} {}", topic.name, verb.trim_end_matches(':'))),
+    }
+    Ok(true)
+}
+
+/// Adds partitions.
+pub fn alter(args: &AlterArgs, output: &mut Output) -> anyhow::Result<Exit> {
+    require_choice(&args.selection)?;
+    args.connection.for_changing(output, async |cluster, output| {
+        let (topics, missing) = chosen_topics(&cluster, &args.selection, false, output).await?;
+        if topics.is_empty() {
+            return Ok(missing);
+        }
+        let answer = cluster.change_topics(|_| alter_request(args, &topics)).await?;
+        let mut failed = missing != Exit::Done;
+        for result in &answer.results {
+            let before = topics.iter().find(|topic| topic.topic == *result.name);
+            failed |= !report_altered(
+                args,
+                &cluster,
+                result,
+                before.map_or(0, |topic| topic.partitions.len()),
+                output,
+            )?;
+        }
+        Ok(Exit::failed_if(failed))
+    })
+}
+
+fn alter_request(args: &AlterArgs, topics: &[TopicView]) -> CreatePartitionsRequest {
+    let assignments = args.replica_assignment.as_ref().map(|Assignment(partitions)| {
+        let one = |brokers: &Vec<i32>| CreatePartitionsAssignment {
+            broker_ids: brokers.clone(),
+            ..Default::default()
+        };
+        partitions.iter().map(one).collect::<Vec<_>>()
+    });
+    let topics = topics.iter().map(|topic| CreatePartitionsTopic {
+        name: topic.topic.as_str().into(),
+        count: args.partitions,
+        assignments: assignments.clone(),
+        ..Default::default()
+    });
+    CreatePartitionsRequest {
+        topics: topics.collect(),
+        timeout_ms: TIMEOUT_MS,
+        validate_only: args.validate_only,
+        ..Default::default()
+    }
+}
+
+/// Says what became of one topic; whether it is well.
+fn report_altered(
+    args: &AlterArgs,
+    cluster: &Cluster,
+    result: &CreatePartitionsTopicResult,
+    before: usize,
+    output: &mut Output,
+) -> anyhow::Result<bool> {
+    let name = &result.name;
+    let checked =
+        BrokerError::check(result.error_code, || format!("topic {name}"), result.error_message.as_deref());
+    if let Err(error) = checked {
+        output.error(explain(error, cluster.options(), "alter", &format!("topic:{name}")));
+        return Ok(false);
+    }
+    if args.json {
+        output.json(&json!({
+            "topic": &**name,
+            "partitions_before": before,
+            "partitions": args.partitions,
+            "altered": !args.validate_only,
+        }))?;
+    } else {
+        let verb = if args.validate_only { "could go from" } else { "went from" };
+        output.say(format_args!("topic {name} {verb} {before} to {}", plural(args.partitions, "partition")));
+    }
+    Ok(true)
+}
+
+/// Deletes them, or shows what would be deleted.
+pub fn delete(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<Exit> {
+    require_choice(&args.selection)?;
+    if args.execute {
+        return args.connection.for_changing(output, async |cluster, output| {
+            let (topics, missing) = chosen_topics(&cluster, &args.selection, args.if_exists, output).await?;
+            let failed = execute_deletion(args, &cluster, &topics, output).await?;
+            Ok(if failed { Exit::Failed } else { missing })
+        });
+    }
+    match args.connection.target()? {
+        // Showing needs no broker, and no lock.
+        Target::Dir(dir) => {
+            let directory = Directory::open(&dir)?;
+            let (topics, chosen) = keep(&args.selection, directory.topics()?);
+            let (mut topics, missing) = judge(topics, chosen, &args.selection, args.if_exists, output)?;
+            let troubles = directory.complete(&mut topics);
+            show_deletion(args, &topics, &troubles, output)?;
+            Ok(missing)
+        }
+        Target::Cluster(_) => block_on(0, async {
+            let cluster = args.connection.cluster(output).await?;
+            let (mut topics, missing) =
+                chosen_topics(&cluster, &args.selection, args.if_exists, output).await?;
+            let troubles = view::complete(&cluster, &mut topics).await;
+            show_deletion(args, &topics, &troubles, output)?;
+            Ok(missing)
+        }),
+    }
+}
+
+fn show_deletion<E: std::fmt::Display>(
+    args: &DeleteArgs,
+    topics: &[TopicView],
+    troubles: &[E],
+    output: &mut Output,
+) -> anyhow::Result<()> {
+    for trouble in troubles {
+        output.warn(trouble);
+    }
+    for topic in topics {
+        let sum =
+            |of: fn(&view::PartitionView) -> Option<i64>| topic.partitions.iter().filter_map(of).sum::<i64>();
+        let records = sum(|partition| Some(partition.end_offset? - partition.start_offset?));
+        let bytes = sum(|partition| partition.size_bytes);
+        if args.json {
+            output.json(&json!({
+                "topic": topic.topic,
+                "deleted": false,
+                "partitions": topic.partitions.len(),
+                "offsets": records,
+                "size_bytes": bytes,
+            }))?;
+        } else {
+            let size = ByteSize(u64::try_from(bytes).unwrap_or(0));
+            output.line(format_args!(
+                "would delete {}: {} partition(s), {records} offsets, {size}",
+                topic.topic,
+                topic.partitions.len()
+            ))?;
+        }
+    }
+    if !topics.is_empty() {
+        output.say("nothing was deleted: add --execute to delete");
+    }
+    Ok(())
+}
+
+/// By name in every version.
+fn delete_request(topics: &[TopicView], version: i16) -> DeleteTopicsRequest {
+    let names = topics.iter().map(|topic| topic.topic.as_str().into());
+    let request = DeleteTopicsRequest { timeout_ms: TIMEOUT_MS, ..Default::default() };
+    match version >= DELETE_BY_STATE_FROM {
+        true => {
+            let states = names.map(|name| DeleteTopicState { name: Some(name), ..Default::default() });
+            DeleteTopicsRequest { topics: states.collect(), ..request }
+        }
+        false => DeleteTopicsRequest { topic_names: names.collect(), ..request },
+    }
+}
+
+async fn execute_deletion(
+    args: &DeleteArgs,
+    cluster: &Cluster,
+    topics: &[TopicView],
+    output: &mut Output,
+) -> anyhow::Result<bool> {
+    if topics.is_empty() {
+        return Ok(false);
+    }
+    let answer = cluster.change_topics(|version| delete_request(topics, version)).await?;
+    let mut failed = false;
+    for result in &answer.responses {
+        let name = result.name.as_deref().unwrap_or_default();
+        let gone =
+            args.if_exists && ErrorCode::from_wire(result.error_code) == ErrorCode::UnknownTopicOrPartition;
+        let checked = match gone {
+            true => Ok(()),
+            false => BrokerError::check(
+                result.error_code,
+                || format!("topic {name}"),
+                result.error_message.as_deref(),
+            ),
+        };
+        match checked {
+            Err(error) => {
+                failed = true;
+                output.error(explain(error, cluster.options(), "delete", &format!("topic:{name}")));
+            }
+            Ok(()) if args.json => output.json(&json!({ "topic": name, "deleted": true }))?,
+            Ok(()) => output.say(format_args!("topic {name} deleted")),
+        }
+    }
+    Ok(failed)
+}
+
+/// What changes something must be told which topics: all of them is never meant by silence.
+fn require_choice(selection: &Selection) -> anyhow::Result<()> {
+    if selection.topics.is_empty() && selection.regex.is_none() {
+        return Err(usage("name the topics: 'TOPIC…', or '--regex REGEX'"));
+    }
+    Ok(())
+}
+
+/// The topics that are meant, and whether all that were named are there.
+async fn chosen_topics(
+    cluster: &Cluster,
+    selection: &Selection,
+    may_miss: bool,
+    output: &mut Output,
+) -> anyhow::Result<(Vec<TopicView>, Exit)> {
+    let existing = view::outline(&*cluster.metadata(Topics::All).await?);
+    let (topics, mut chosen) = keep(selection, existing);
+    chosen.tell_hidden(cluster).await?;
+    judge(topics, chosen, selection, may_miss, output)
+}
+
+/// Complains of what is not there, unless it `may_miss`. What is hidden may be missing, too.
+fn judge(
+    topics: Vec<TopicView>,
+    mut chosen: Chosen,
+    selection: &Selection,
+    may_miss: bool,
+    output: &mut Output,
+) -> anyhow::Result<(Vec<TopicView>, Exit)> {
+    if may_miss {
+        chosen.missing.clear();
+        for denial in chosen.hidden.drain(..) {
+            output.warn(denial);
+        }
+    }
+    let exit = chosen.complain(output);
+    if topics.is_empty() && selection.topics.is_empty() {
+        bail!("no topic matches the pattern");
+    }
+    Ok((topics, exit))
+}
+
+#[cfg(test)]
+mod tests {
+    use klamm_protocol::{Decoder, Message as _, Request as _, encode_to_bytes};
+
+    use super::*;
+
+    #[test]
+    fn topics_are_deleted_by_name_in_every_version() {
+        let topics = [TopicView { topic: "orders".to_owned(), ..Default::default() }];
+        for version in DeleteTopicsRequest::KEY.api().versions() {
+            let bytes = encode_to_bytes(&delete_request(&topics, version), version).unwrap();
+            let read = DeleteTopicsRequest::decode(&mut Decoder::new(bytes), version).unwrap();
+            let states = read.topics.iter().filter_map(|topic| topic.name.as_deref());
+            let names = read.topic_names.iter().map(|name| &**name);
+            assert_eq!(states.chain(names).collect::<Vec<_>>(), ["orders"], "version {version}");
+        }
+    }
+
+    #[test]
+    fn assignments_are_brokers_by_partition() {
+        assert_eq!(parse_assignment("1:2,2:3"), Ok(Assignment(vec![vec![1, 2], vec![2, 3]])));
+        for bad in ["", "1:1", "1,x", "-1", "1:"] {
+            assert!(parse_assignment(bad).is_err(), "{bad:?}");
+        }
+    }
+}

@@ -1,0 +1,246 @@
+//! `transactions terminate` and `transactions abort`: ending what its producer does not end.
+
+use std::str::FromStr;
+
+use anyhow::bail;
+use klamm_cli_base::args::Connection;
+use klamm_cli_base::exit::{Exit, block_on};
+use klamm_cli_base::output::Output;
+use klamm_client::{BrokerError, Cluster, Coordinator};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;
+use klamm_protocol::messages::init_producer_id_response::InitProducerIdResponse;
+use klamm_protocol::messages::write_txn_markers_request::{
+    WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
+};
+use klamm_types::{TopicName, TopicPartition};
+
+use super::ask::{self, Active};
+use super::hanging::{is_expected, known};
+use super::show::{active_table, described_table, no_such_id};
+
+/// Take back the open transactions of transactional ids, and shut their producers out.
+///
+/// The coordinator ends them as if they had outlasted their time. A producer that still has the id cannot use it any more
+/// until it begins anew.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  klamm transactions terminate import             # shows what it would end
+  klamm transactions terminate import --execute")]
+pub(super) struct TerminateArgs {
+    /// Transactional ids
+    #[arg(required = true, value_name = "ID")]
+    ids: Vec<String>,
+
+    /// Do it; without this only what would be ended is shown
+    #[arg(long)]
+    execute: bool,
+
+    /// One JSON object a line, as 'klamm transactions describe' has them
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    connection: Connection,
+}
+
+/// Runs `terminate`.
+pub(super) fn terminate(args: &TerminateArgs, output: &mut Output) -> anyhow::Result<Exit> {
+    block_on(0, async {
+        let cluster = args.connection.cluster(output).await?;
+        let (mut meant, mut failed) = (Vec::new(), false);
+        for id in &args.ids {
+            match ask::describe(&cluster, id).await? {
+                Some(one) => meant.push(one),
+                None => {
+                    failed = true;
+                    output.error(no_such_id(id));
+                }
+            }
+        }
+        if args.execute {
+            for one in &mut meant {
+                shut_out(&cluster, &one.id, one.timeout_ms).await?;
+                if let Some(now) = ask::describe(&cluster, &one.id).await? {
+                    *one = now;
+                }
+            }
+        }
+        match args.json {
+            true => meant.iter().try_for_each(|one| output.json(one))?,
+            false => output.table(&described_table(&meant))?,
+        }
+        if !args.execute && !meant.is_empty() {
+            output.say("nothing was ended; '--execute' does it");
+        }
+        Ok(Exit::failed_if(failed))
+    })
+}
+
+/// Takes the id as a new producer would; that is answered when its last transaction has come to its end.
+async fn shut_out(cluster: &Cluster, id: &str, transaction_timeout_ms: i32) -> anyhow::Result<()> {
+    let request = |_| InitProducerIdRequest {
+        transactional_id: Some(id.into()),
+        transaction_timeout_ms,
+        producer_id: -1,
+        producer_epoch: -1,
+        ..Default::default()
+    };
+    let code = |response: &InitProducerIdResponse| response.error_code;
+    let response = Coordinator::of_transactions(cluster, id).ask(request, i16::MAX, code).await?;
+    Ok(BrokerError::check(response.error_code, || format!("transactional id {id}"), None)?)
+}
+
+/// End a hanging transaction in one partition: one that its coordinator has forgotten.
+///
+/// The partition's leader writes the marker that its coordinator does not write. What the transaction wrote there does not
+/// count.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  klamm transactions find-hanging                     # shows where they begin
+  klamm transactions abort orders:0=1200              # shows what it would end
+  klamm transactions abort orders:0=1200 --execute")]
+pub(super) struct AbortArgs {
+    /// Partitions, and the offset where the transaction begins
+    #[arg(required = true, value_name = "TOPIC:PARTITION=OFFSET")]
+    places: Vec<Place>,
+
+    /// Do it; without this only what would be ended is shown
+    #[arg(long)]
+    execute: bool,
+
+    /// Also where the coordinator is going to end it, which it then cannot
+    #[arg(long)]
+    force: bool,
+
+    /// One JSON object a line, as 'klamm transactions producers' has them
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    connection: Connection,
+}
+
+/// Where a transaction begins.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Place {
+    partition: TopicPartition,
+    start_offset: i64,
+}
+
+impl FromStr for Place {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let parts = text.rsplit_once('=').and_then(|(partition, offset)| {
+            let (topic, partition) = partition.rsplit_once(':')?;
+            let (partition, start_offset): (i32, i64) = (partition.parse().ok()?, offset.parse().ok()?);
+            (partition >= 0 && start_offset >= 0).then_some((topic, partition, start_offset))
+        });
+        let (topic, partition, start_offset) =
+            parts.ok_or("TOPIC:PARTITION=OFFSET is expected, like orders:0=1200")?;
+        let topic = TopicName::new(topic).map_err(|error| error.to_string())?;
+        Ok(Self { partition: TopicPartition::new(topic, partition), start_offset })
+    }
+}
+
+/// Runs `abort`.
+pub(super) fn abort(args: &AbortArgs, output: &mut Output) -> anyhow::Result<Exit> {
+    block_on(0, async {
+        let cluster = args.connection.cluster(output).await?;
+        let (mut meant, mut failed) = (Vec::new(), false);
+        for place in &args.places {
+            match find(args, &cluster, place).await {
+                Ok(active) => meant.push((place, active)),
+                Err(error) => {
+                    failed = true;
+                    output.error(format_args!("{error:#}"));
+                }
+            }
+        }
+        if args.execute {
+            for (place, active) in &meant {
+                write_marker(&cluster, &place.partition, active).await?;
+            }
+        }
+        let active: Vec<Active> = meant.into_iter().map(|(_, active)| active).collect();
+        match args.json {
+            true => active.iter().try_for_each(|one| output.json(one))?,
+            false => output.table(&active_table(&active))?,
+        }
+        if !args.execute && !active.is_empty() {
+            output.say("nothing was ended; '--execute' does it");
+        }
+        Ok(Exit::failed_if(failed))
+    })
+}
+
+/// The producer whose transaction begins there.
+async fn find(args: &AbortArgs, cluster: &Cluster, place: &Place) -> anyhow::Result<Active> {
+    let Place { partition, start_offset } = place;
+    let (active, troubles) = ask::producers(cluster, std::slice::from_ref(partition), None).await?;
+    if let Some(trouble) = troubles.into_iter().next() {
+        return Err(trouble.into());
+    }
+    let open: Vec<Active> = active.into_iter().filter(|one| one.start_offset.is_some()).collect();
+    let Some(found) = open.iter().find(|one| one.start_offset == Some(*start_offset)) else {
+        let starts: Vec<String> =
+            open.iter().filter_map(|one| one.start_offset).map(|start| start.to_string()).collect();
+        let others = match starts.is_empty() {
+            true => "none is open there".to_owned(),
+            false => format!("open ones begin at {}", starts.join(", ")),
+        };
+        bail!("{partition}: no open transaction begins at {start_offset}; {others}");
+    };
+    let (known, _) = known(cluster, std::slice::from_ref(found)).await?;
+    if let Some(known) = known.get(&found.producer_id).filter(|known| is_expected(found, Some(known)))
+        && !args.force
+    {
+        bail!(
+            "{partition}: the transaction is that of {}, whose coordinator is going to end it; 'klamm transactions \
+             terminate {} --execute' ends it now, everywhere",
+            known.id,
+            known.id
+        );
+    }
+    Ok(found.clone())
+}
+
+async fn write_marker(cluster: &Cluster, partition: &TopicPartition, active: &Active) -> anyhow::Result<()> {
+    let topic = WritableTxnMarkerTopic {
+        name: partition.topic.as_str().into(),
+        partition_indexes: vec![partition.partition],
+        ..Default::default()
+    };
+    let marker = WritableTxnMarker {
+        producer_id: active.producer_id,
+        producer_epoch: i16::try_from(active.producer_epoch)?,
+        transaction_result: false,
+        topics: vec![topic],
+        // Where no coordinator has ended anything of this producer yet, any epoch will do.
+        coordinator_epoch: active.coordinator_epoch.max(0),
+        ..Default::default()
+    };
+    let request = WriteTxnMarkersRequest { markers: vec![marker], ..Default::default() };
+    let answer = cluster.retrying(|| cluster.to_leader(partition, &request)).await?;
+    let partitions =
+        answer.markers.iter().flat_map(|marker| &marker.topics).flat_map(|topic| &topic.partitions);
+    let code = partitions.map(|one| one.error_code).next().unwrap_or(ErrorCode::UnknownServerError.code());
+    Ok(BrokerError::check(code, || partition.to_string(), None)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_place_is_a_partition_and_an_offset() {
+        let place: Place = "orders:3=1200".parse().unwrap();
+        assert_eq!((place.partition.to_string().as_str(), place.start_offset), ("orders-3", 1200));
+        for wrong in ["orders", "orders:3", "orders=5", "orders:x=5", "orders:3=-1", "a/b:3=5"] {
+            assert!(wrong.parse::<Place>().is_err(), "{wrong}");
+        }
+    }
+}

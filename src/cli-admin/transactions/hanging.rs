@@ -1,0 +1,165 @@
+//! `transactions find-hanging`: open transactions that nobody will end (KIP-664).
+//!
+//! One hangs where it is older than any transaction may be, and its coordinator knows nothing of the partition: the
+//! producer's id belongs to no transactional id, or that one's transaction does not write there.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use klamm_cli_base::args::Connection;
+use klamm_cli_base::exit::{Exit, block_on};
+use klamm_cli_base::output::Output;
+use klamm_cli_base::partitions::{Partitions, expand_in_cluster};
+use klamm_client::{ClientError, Cluster, Topics};
+use klamm_types::{BrokerId, Clock, SystemClock, TopicName, TopicPartition, parse_duration};
+
+use super::ask::{self, Active, Described, Wanted};
+use super::show::active_table;
+
+/// Find open transactions that nobody will end.
+///
+/// They hold up whoever reads committed records, for good, and keep logs from being compacted. Exit code 3: there are
+/// some.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  klamm transactions find-hanging
+  klamm transactions find-hanging orders --json
+  klamm transactions find-hanging --longer-than 1h || alert")]
+pub(super) struct Args {
+    /// Topics and partitions; all, Kafka's own among them, where none is named
+    #[arg(value_name = "TOPIC[:PARTITIONS]")]
+    partitions: Vec<Partitions>,
+
+    /// Only those that this broker has replicas of, as it knows them
+    #[arg(long, value_name = "ID")]
+    broker: Option<i32>,
+
+    /// The longest that a transaction may take here (the brokers' transaction.max.timeout.ms)
+    #[arg(long, value_name = "DURATION", default_value = "15m", value_parser = parse_duration)]
+    longer_than: Duration,
+
+    /// One JSON object a line, as 'klamm transactions producers' has them
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    connection: Connection,
+}
+
+/// Runs the command.
+pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
+    block_on(0, async {
+        let cluster = args.connection.cluster(output).await?;
+        let (partitions, complete) = wanted(args, &cluster, output).await?;
+        let (mut open, mut troubles) =
+            ask::producers(&cluster, &partitions, args.broker.map(BrokerId)).await?;
+        let oldest =
+            SystemClock::new().now_ms() - i64::try_from(args.longer_than.as_millis()).unwrap_or(i64::MAX);
+        open.retain(|one| one.start_offset.is_some() && one.last_timestamp < oldest);
+        let (known, more_troubles) = known(&cluster, &open).await?;
+        troubles.extend(more_troubles);
+        open.retain(|one| !is_expected(one, known.get(&one.producer_id)));
+        troubles.iter().for_each(|trouble| output.error(trouble));
+        match args.json {
+            true => open.iter().try_for_each(|one| output.json(one))?,
+            false => output.table(&active_table(&open))?,
+        }
+        // Where not everybody could be asked, what looks forgotten may be known.
+        if !troubles.is_empty() || !complete {
+            return Ok(Exit::Failed);
+        }
+        if let Some(Active { topic, partition, start_offset: Some(offset), .. }) = open.first() {
+            output.say(format_args!(
+                "'klamm transactions abort {topic}:{partition}={offset} --execute' ends the first of them"
+            ));
+            return Ok(Exit::Damage);
+        }
+        Ok(Exit::Done)
+    })
+}
+
+async fn wanted(
+    args: &Args,
+    cluster: &Cluster,
+    output: &mut Output,
+) -> anyhow::Result<(Vec<TopicPartition>, bool)> {
+    let metadata = cluster.metadata(Topics::All).await?;
+    let (mut partitions, complete) = match args.partitions.is_empty() {
+        false => expand_in_cluster(cluster, &args.partitions, output).await?,
+        true => {
+            let all =
+                metadata.topics.iter().filter_map(|(name, topic)| Some((TopicName::new(name).ok()?, topic)));
+            let partitions = all.flat_map(|(name, topic)| {
+                topic.partitions.iter().map(move |one| TopicPartition::new(name.clone(), one.partition))
+            });
+            (partitions.collect(), true)
+        }
+    };
+    if let Some(broker) = args.broker.map(BrokerId) {
+        partitions.retain(|partition| {
+            let topic = metadata.topics.get(partition.topic.as_str());
+            let found = topic.and_then(|topic| topic.partition(partition.partition));
+            found.is_some_and(|found| found.replicas.contains(&broker))
+        });
+    }
+    Ok((partitions, complete))
+}
+
+/// The transactions of these producers, as far as coordinators know them; and who could not be asked.
+pub(super) async fn known(
+    cluster: &Cluster,
+    open: &[Active],
+) -> Result<(BTreeMap<i64, Described>, Vec<ClientError>), ClientError> {
+    let producers: BTreeSet<i64> = open.iter().map(|one| one.producer_id).collect();
+    let mut known = BTreeMap::new();
+    if producers.is_empty() {
+        return Ok((known, Vec::new()));
+    }
+    let wanted = Wanted { producer_ids: producers.into_iter().collect(), ..Default::default() };
+    let (listed, troubles) = ask::list(cluster, &wanted).await;
+    for one in listed {
+        if let Some(described) = ask::describe(cluster, &one.id).await? {
+            known.insert(one.producer_id, described);
+        }
+    }
+    Ok((known, troubles))
+}
+
+/// Whether the coordinator will still end the transaction in this partition.
+pub(super) fn is_expected(open: &Active, known: Option<&Described>) -> bool {
+    let partitions = known.and_then(|known| known.partitions.get(&open.topic));
+    partitions.is_some_and(|partitions| partitions.contains(&open.partition))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_transaction_hangs_where_its_coordinator_does_not_list_the_partition() {
+        let open = Active {
+            topic: "orders".to_owned(),
+            partition: 1,
+            producer_id: 7,
+            producer_epoch: 0,
+            coordinator_epoch: -1,
+            last_sequence: 0,
+            last_timestamp: 0,
+            start_offset: Some(3),
+        };
+        let writes_to = |partitions: &[i32]| Described {
+            id: "import".to_owned(),
+            state: "Ongoing".to_owned(),
+            producer_id: 7,
+            producer_epoch: 0,
+            coordinator: 1,
+            timeout_ms: 1,
+            started: Some(0),
+            partitions: BTreeMap::from([("orders".to_owned(), partitions.to_vec())]),
+        };
+        assert!(!is_expected(&open, None));
+        assert!(!is_expected(&open, Some(&writes_to(&[0, 2]))));
+        assert!(is_expected(&open, Some(&writes_to(&[0, 1]))));
+    }
+}

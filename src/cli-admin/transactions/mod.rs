@@ -1,0 +1,52 @@
+//! `klamm transactions`: who has transactions, which are open and where, and ending those that nobody ends.
+
+pub mod ask;
+mod end;
+mod hanging;
+mod show;
+
+use clap::Subcommand;
+use klamm_cli_base::exit::Exit;
+use klamm_cli_base::output::Output;
+
+/// List and describe transactions, find those that hang, and end them.
+///
+/// Whoever reads committed records reads up to the first open transaction and waits there. 'klamm groups lag' names the
+/// transaction that a group waits for; 'terminate' ends it. One that its coordinator has forgotten hangs until 'abort'.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  klamm transactions list --state ongoing
+  klamm transactions describe import
+  klamm transactions terminate import --execute
+  klamm transactions find-hanging || alert
+  klamm transactions abort orders:0=1200 --execute")]
+pub struct Args {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    List(show::ListArgs),
+    Describe(show::DescribeArgs),
+    Producers(show::ProducersArgs),
+    Terminate(end::TerminateArgs),
+    FindHanging(hanging::Args),
+    Abort(end::AbortArgs),
+}
+
+/// Runs the action.
+///
+/// # Errors
+/// Where the cluster cannot be asked at all.
+pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
+    match args.action {
+        Action::List(args) => show::list(&args, output),
+        Action::Describe(args) => show::describe(&args, output),
+        Action::Producers(args) => show::producers(&args, output),
+        Action::Terminate(args) => end::terminate(&args, output),
+        Action::FindHanging(args) => hanging::run(&args, output),
+        Action::Abort(args) => end::abort(&args, output),
+    }
+}

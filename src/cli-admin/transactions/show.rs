@@ -1,0 +1,237 @@
+//! `transactions list`, `transactions describe` and `transactions producers`.
+
+use std::time::Duration;
+
+use klamm_cli_base::args::Connection;
+use klamm_cli_base::exit::{Exit, block_on};
+use klamm_cli_base::output::{Output, Table};
+use klamm_cli_base::partitions::{Partitions, expand_in_cluster, in_words};
+use klamm_types::{BrokerId, Clock, SystemClock, duration_of_ms, parse_duration, print_duration};
+use regex::Regex;
+
+use super::ask::{self, Active, Described, Wanted};
+
+/// Kafka's states of transactional ids.
+const STATES: [&str; 8] = [
+    "Empty",
+    "Ongoing",
+    "PrepareCommit",
+    "PrepareAbort",
+    "CompleteCommit",
+    "CompleteAbort",
+    "PrepareEpochFence",
+    "Dead",
+];
+
+/// List transactional ids: who has one, and whether a transaction is open.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+States: Ongoing (open), PrepareCommit and PrepareAbort (ended, which partitions are being told), CompleteCommit and \
+CompleteAbort (over), Empty (none yet).
+
+Examples:
+  klamm transactions list
+  klamm transactions list --state ongoing --longer-than 1m
+  klamm transactions list --pattern 'etl-.*' --json")]
+pub(super) struct ListArgs {
+    /// Only ids in this state; may be repeated
+    #[arg(long, value_name = "STATE", value_parser = parse_state)]
+    state: Vec<&'static str>,
+
+    /// Only transactions that have been open for longer; asks for Kafka 3.8 or later
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    longer_than: Option<Duration>,
+
+    /// Only ids that match, as a whole
+    #[arg(long, value_name = "PATTERN", value_parser = parse_pattern)]
+    pattern: Option<Regex>,
+
+    /// One JSON object a line: id, state, producer_id, coordinator
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    connection: Connection,
+}
+
+fn parse_state(text: &str) -> Result<&'static str, String> {
+    let known = STATES.into_iter().find(|state| state.eq_ignore_ascii_case(text));
+    known.ok_or_else(|| format!("there are {}", STATES.join(", ")))
+}
+
+fn parse_pattern(text: &str) -> Result<Regex, String> {
+    Regex::new(&format!("^(?:{text})$")).map_err(|error| error.to_string())
+}
+
+/// Runs `list`.
+pub(super) fn list(args: &ListArgs, output: &mut Output) -> anyhow::Result<Exit> {
+    block_on(0, async {
+        let cluster = args.connection.cluster(output).await?;
+        let millis = |time: Duration| i64::try_from(time.as_millis()).unwrap_or(i64::MAX);
+        let wanted = Wanted {
+            states: args.state.iter().map(|&state| state.to_owned()).collect(),
+            longer_than_ms: args.longer_than.map(millis),
+            ..Default::default()
+        };
+        let (mut listed, troubles) = ask::list(&cluster, &wanted).await;
+        listed.retain(|one| args.pattern.as_ref().is_none_or(|pattern| pattern.is_match(&one.id)));
+        troubles.iter().for_each(|trouble| output.error(trouble));
+        if args.json {
+            listed.iter().try_for_each(|one| output.json(one))?;
+        } else {
+            let mut table = Table::new(["ID", "STATE", ">PRODUCER-ID", ">COORDINATOR"]);
+            for one in &listed {
+                let (producer, coordinator) = (one.producer_id.to_string(), one.coordinator.to_string());
+                table.row([one.id.as_str(), &one.state, &producer, &coordinator]);
+            }
+            output.table(&table)?;
+        }
+        Ok(Exit::failed_if(!troubles.is_empty()))
+    })
+}
+
+/// Show transactional ids and what their open transactions have written to.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  klamm transactions describe import
+  klamm transactions describe import --json | jq .partitions")]
+pub(super) struct DescribeArgs {
+    /// Transactional ids
+    #[arg(required = true, value_name = "ID")]
+    ids: Vec<String>,
+
+    /// One JSON object a line: id, state, producer_id, producer_epoch, coordinator, timeout_ms, started, partitions
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    connection: Connection,
+}
+
+/// Runs `describe`.
+pub(super) fn describe(args: &DescribeArgs, output: &mut Output) -> anyhow::Result<Exit> {
+    block_on(0, async {
+        let cluster = args.connection.cluster(output).await?;
+        let (mut described, mut failed) = (Vec::new(), false);
+        for id in &args.ids {
+            match ask::describe(&cluster, id).await? {
+                Some(one) => described.push(one),
+                None => {
+                    failed = true;
+                    output.error(no_such_id(id));
+                }
+            }
+        }
+        match args.json {
+            true => described.iter().try_for_each(|one| output.json(one))?,
+            false => output.table(&described_table(&described))?,
+        }
+        Ok(Exit::failed_if(failed))
+    })
+}
+
+/// What is said of an id that is not there.
+pub(super) fn no_such_id(id: &str) -> String {
+    format!("there is no transactional id {id}; 'klamm transactions list' shows those that there are")
+}
+
+/// Transactional ids as a table.
+pub(super) fn described_table(described: &[Described]) -> Table {
+    let now_ms = SystemClock::new().now_ms();
+    let headings =
+        ["ID", "STATE", ">PRODUCER-ID", ">EPOCH", ">COORDINATOR", ">TIMEOUT", ">OPEN-FOR", "PARTITIONS"];
+    let mut table = Table::new(headings);
+    for one in described {
+        table.row([
+            one.id.clone(),
+            one.state.clone(),
+            one.producer_id.to_string(),
+            one.producer_epoch.to_string(),
+            one.coordinator.to_string(),
+            print_millis(one.timeout_ms.into()),
+            one.started.map(|started| print_millis(now_ms - started)).unwrap_or_default(),
+            in_words(&one.partitions),
+        ]);
+    }
+    table
+}
+
+/// `3.5m`.
+pub(super) fn print_millis(millis: i64) -> String {
+    print_duration(duration_of_ms(millis))
+}
+
+/// Show the producers that partitions remember, and where their open transactions begin.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  klamm transactions producers orders:0
+  klamm transactions producers orders --open
+  klamm transactions producers orders:0 --broker 2     # as this replica knows them")]
+pub(super) struct ProducersArgs {
+    /// Topics and partitions: orders, orders:0, orders:0,2-4
+    #[arg(required = true, value_name = "TOPIC[:PARTITIONS]")]
+    partitions: Vec<Partitions>,
+
+    /// Only those with an open transaction
+    #[arg(long)]
+    open: bool,
+
+    /// Ask this broker, which has replicas of them, and not their leaders
+    #[arg(long, value_name = "ID")]
+    broker: Option<i32>,
+
+    /// One JSON object a line: topic, partition, producer_id, producer_epoch, coordinator_epoch, last_sequence,
+    /// last_timestamp, start_offset
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    connection: Connection,
+}
+
+/// Runs `producers`.
+pub(super) fn producers(args: &ProducersArgs, output: &mut Output) -> anyhow::Result<Exit> {
+    block_on(0, async {
+        let cluster = args.connection.cluster(output).await?;
+        let (partitions, complete) = expand_in_cluster(&cluster, &args.partitions, output).await?;
+        let (mut active, troubles) = ask::producers(&cluster, &partitions, args.broker.map(BrokerId)).await?;
+        active.retain(|one| !args.open || one.start_offset.is_some());
+        troubles.iter().for_each(|trouble| output.error(trouble));
+        match args.json {
+            true => active.iter().try_for_each(|one| output.json(one))?,
+            false => output.table(&active_table(&active))?,
+        }
+        Ok(Exit::failed_if(!complete || !troubles.is_empty()))
+    })
+}
+
+/// Producers as a table.
+pub(super) fn active_table(active: &[Active]) -> Table {
+    let now_ms = SystemClock::new().now_ms();
+    let mut table = Table::new([
+        "TOPIC",
+        ">PARTITION",
+        ">PRODUCER-ID",
+        ">EPOCH",
+        ">COORDINATOR-EPOCH",
+        ">LAST-SEQUENCE",
+        ">SILENT-FOR",
+        ">START-OFFSET",
+    ]);
+    for one in active {
+        let known = |number: i32| if number < 0 { String::new() } else { number.to_string() };
+        table.row([
+            one.topic.clone(),
+            one.partition.to_string(),
+            one.producer_id.to_string(),
+            one.producer_epoch.to_string(),
+            known(one.coordinator_epoch),
+            known(one.last_sequence),
+            print_millis(now_ms - one.last_timestamp),
+            one.start_offset.map(|offset| offset.to_string()).unwrap_or_default(),
+        ]);
+    }
+    table
+}

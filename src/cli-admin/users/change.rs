@@ -1,0 +1,201 @@
+//! `users add`, `users passwd` and `users delete`.
+
+use anyhow::bail;
+use klamm_cli_base::args::Connection;
+use klamm_cli_base::exit::{Exit, block_on};
+use klamm_cli_base::output::Output;
+use klamm_client::{BrokerError, Cluster};
+use klamm_protocol::messages::alter_user_scram_credentials_request::{
+    AlterUserScramCredentialsRequest, ScramCredentialDeletion, ScramCredentialUpsertion,
+};
+use klamm_security::Secret;
+use klamm_security::scram::{Hash, ITERATIONS, salted_password};
+use klamm_types::random;
+use serde_json::json;
+
+use super::password::Source;
+use super::{ScramMechanism, name, of_cluster, of_target};
+
+/// Add a user. The password is typed, or comes from a file.
+///
+/// Clients log in with the user's name and password, and SCRAM-SHA-512 or SCRAM-SHA-256 as their sasl.mechanism.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  klamm users add anna
+  klamm users add anna --password-file FILE
+  openssl rand -base64 24 | tee anna.password | klamm users add anna")]
+pub(super) struct AddArgs {
+    /// The user's name
+    #[arg(value_name = "USER")]
+    user: String,
+
+    #[command(flatten)]
+    password: Source,
+
+    /// Mechanisms that the user may log in by
+    #[arg(long, value_name = "MECHANISM", value_enum, default_values = ["SCRAM-SHA-256", "SCRAM-SHA-512"])]
+    mechanism: Vec<ScramMechanism>,
+
+    /// How often the password is hashed: more makes guessing dearer, and each login too
+    #[arg(long, value_name = "COUNT", default_value_t = *ITERATIONS.start(),
+          value_parser = clap::value_parser!(u32).range(i64::from(*ITERATIONS.start())..=i64::from(*ITERATIONS.end())))]
+    iterations: u32,
+
+    #[command(flatten)]
+    connection: Connection,
+}
+
+/// Change a user's password. Connections that are logged in stay.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  klamm users passwd anna
+  klamm users passwd anna --password-file FILE")]
+pub(super) struct PasswdArgs {
+    /// The user's name
+    #[arg(value_name = "USER")]
+    user: String,
+
+    #[command(flatten)]
+    password: Source,
+
+    #[command(flatten)]
+    connection: Connection,
+}
+
+/// Delete users: they can log in no more. Connections that are logged in stay.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  klamm users delete anna             # shows what it would delete
+  klamm users delete anna --execute")]
+pub(super) struct DeleteArgs {
+    /// Users by name
+    #[arg(required = true, value_name = "USER")]
+    users: Vec<String>,
+
+    /// Delete them; without this, only show what would be deleted
+    #[arg(long)]
+    execute: bool,
+
+    /// One JSON object a line: user, deleted
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    connection: Connection,
+}
+
+/// Adds a user who is not there.
+pub(super) fn add(args: &AddArgs, output: &mut Output) -> anyhow::Result<Exit> {
+    let Some(password) = args.password.read(output)? else { return Ok(Exit::Interrupted) };
+    args.connection.for_writing(output, async |cluster, output| {
+        let user = &args.user;
+        if of_cluster(&cluster).await?.contains_key(user) {
+            bail!("user {user} exists already: 'klamm users passwd {user}' changes the password");
+        }
+        for ScramMechanism(hash) in &args.mechanism {
+            set(&cluster, user, *hash, &password, args.iterations).await?;
+        }
+        output.say(format_args!("user {user} is added"));
+        Ok(Exit::Done)
+    })
+}
+
+/// Gives a user another password for each mechanism that there is one for.
+pub(super) fn passwd(args: &PasswdArgs, output: &mut Output) -> anyhow::Result<Exit> {
+    let Some(password) = args.password.read(output)? else { return Ok(Exit::Interrupted) };
+    args.connection.for_changing(output, async |cluster, output| {
+        let user = &args.user;
+        let Some(mechanisms) = of_cluster(&cluster).await?.remove(user) else {
+            bail!("user {user} does not exist: 'klamm users add {user}' adds one");
+        };
+        for (hash, iterations) in mechanisms {
+            set(&cluster, user, hash, &password, iterations.cast_unsigned()).await?;
+        }
+        output.say(format_args!("the password of {user} is changed"));
+        Ok(Exit::Done)
+    })
+}
+
+/// Deletes users, or shows which.
+pub(super) fn delete(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<Exit> {
+    if !args.execute {
+        return block_on(0, async {
+            let known = of_target(&args.connection, output).await?;
+            let (there, missing): (Vec<&String>, Vec<_>) =
+                args.users.iter().partition(|user| known.contains_key(*user));
+            for user in &there {
+                match args.json {
+                    true => output.json(&json!({ "user": user, "deleted": false }))?,
+                    false => output.line(format_args!("would delete user {user}"))?,
+                }
+            }
+            for user in &missing {
+                output.error(format_args!("user {user} does not exist"));
+            }
+            if !there.is_empty() {
+                output.say("nothing was deleted: add --execute to delete");
+            }
+            Ok(Exit::failed_if(!missing.is_empty()))
+        });
+    }
+    args.connection.for_changing(output, async |cluster, output| {
+        let known = of_cluster(&cluster).await?;
+        let mut failed = false;
+        for user in &args.users {
+            let Some(mechanisms) = known.get(user) else {
+                output.error(format_args!("user {user} does not exist"));
+                failed = true;
+                continue;
+            };
+            for hash in mechanisms.keys() {
+                let deletion = ScramCredentialDeletion {
+                    name: user.as_str().into(),
+                    mechanism: hash.id(),
+                    ..Default::default()
+                };
+                let deletions = vec![deletion];
+                alter(&cluster, AlterUserScramCredentialsRequest { deletions, ..Default::default() }).await?;
+            }
+            match args.json {
+                true => output.json(&json!({ "user": user, "deleted": true }))?,
+                false => output.say(format_args!("user {user} is deleted")),
+            }
+        }
+        Ok(Exit::failed_if(failed))
+    })
+}
+
+/// Sets one password; a request has each user once.
+async fn set(
+    cluster: &Cluster,
+    user: &str,
+    hash: Hash,
+    password: &Secret,
+    iterations: u32,
+) -> anyhow::Result<()> {
+    let salt = random::bytes::<16>();
+    let upsertion = ScramCredentialUpsertion {
+        name: user.into(),
+        mechanism: hash.id(),
+        iterations: iterations.cast_signed(),
+        salt: salt.to_vec().into(),
+        salted_password: salted_password(hash, password.reveal(), &salt, iterations).into(),
+        ..Default::default()
+    };
+    let upsertions = vec![upsertion];
+    alter(cluster, AlterUserScramCredentialsRequest { upsertions, ..Default::default() })
+        .await
+        .map_err(|error| error.context(name(hash)))
+}
+
+async fn alter(cluster: &Cluster, request: AlterUserScramCredentialsRequest) -> anyhow::Result<()> {
+    let answer = cluster.controller(&request).await?;
+    for result in &answer.results {
+        let about = || format!("user {}", &*result.user);
+        BrokerError::check(result.error_code, about, result.error_message.as_deref())?;
+    }
+    Ok(())
+}

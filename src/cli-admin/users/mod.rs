@@ -1,0 +1,108 @@
+//! `klamm users`: who may log in to a cluster by password (SCRAM). Passwords are hashed here: the cluster never has one.
+
+mod change;
+mod password;
+mod show;
+
+use std::collections::BTreeMap;
+
+use clap::Subcommand;
+use clap::builder::PossibleValue;
+use klamm_cli_base::args::{Connection, Target};
+use klamm_cli_base::directory::Directory;
+use klamm_cli_base::exit::Exit;
+use klamm_cli_base::output::Output;
+use klamm_client::{BrokerError, Cluster};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::describe_user_scram_credentials_request::DescribeUserScramCredentialsRequest;
+use klamm_security::Mechanism;
+use klamm_security::scram::Hash;
+
+/// Add users who log in by password (SCRAM), change their passwords, and remove them.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  klamm users add anna                     # asks for the password
+  klamm users add anna --password-file FILE
+  klamm users list
+  klamm users delete anna --execute")]
+pub struct Args {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    List(show::ListArgs),
+    Describe(show::DescribeArgs),
+    Add(change::AddArgs),
+    Passwd(change::PasswdArgs),
+    Delete(change::DeleteArgs),
+}
+
+/// Runs the action.
+///
+/// # Errors
+/// Where the cluster or the directory cannot be asked at all.
+pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
+    match args.action {
+        Action::List(args) => show::list(&args, output),
+        Action::Describe(args) => show::describe(&args, output),
+        Action::Add(args) => change::add(&args, output),
+        Action::Passwd(args) => change::passwd(&args, output),
+        Action::Delete(args) => change::delete(&args, output),
+    }
+}
+
+/// The users and how often their passwords are hashed, by mechanism.
+type Users = BTreeMap<String, BTreeMap<Hash, i32>>;
+
+/// A mechanism as an argument.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct ScramMechanism(Hash);
+
+impl clap::ValueEnum for ScramMechanism {
+    fn value_variants<'a>() -> &'a [Self] {
+        &[Self(Hash::Sha256), Self(Hash::Sha512)]
+    }
+
+    fn to_possible_value(&self) -> Option<PossibleValue> {
+        Some(PossibleValue::new(name(self.0)))
+    }
+}
+
+fn name(hash: Hash) -> &'static str {
+    Mechanism::Scram(hash).name()
+}
+
+/// Every user of the cluster, or of the directory.
+async fn of_target(connection: &Connection, output: &mut Output) -> anyhow::Result<Users> {
+    if let Target::Dir(dir) = connection.target()? {
+        let directory = Directory::open(&dir)?;
+        let credentials = directory.metadata()?.scram_credentials();
+        return Ok(collect(credentials.map(|it| (it.name.as_str(), it.mechanism, it.iterations))));
+    }
+    of_cluster(&connection.cluster(output).await?).await
+}
+
+async fn of_cluster(cluster: &Cluster) -> anyhow::Result<Users> {
+    let answer = cluster.any(&DescribeUserScramCredentialsRequest::default()).await?;
+    // A cluster without any says so by an error.
+    if ErrorCode::from_wire(answer.error_code) != ErrorCode::ResourceNotFound {
+        BrokerError::check(answer.error_code, || "users".to_owned(), answer.error_message.as_deref())?;
+    }
+    let infos = answer.results.iter().flat_map(|user| {
+        user.credential_infos.iter().map(|info| (user.user.as_str(), info.mechanism, info.iterations))
+    });
+    Ok(collect(infos))
+}
+
+fn collect<'a>(credentials: impl Iterator<Item = (&'a str, i8, i32)>) -> Users {
+    let mut users = Users::new();
+    for (user, mechanism, iterations) in credentials {
+        if let Some(hash) = Hash::from_id(mechanism) {
+            users.entry(user.to_owned()).or_default().insert(hash, iterations);
+        }
+    }
+    users
+}

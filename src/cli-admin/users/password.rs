@@ -1,0 +1,99 @@
+//! Where a new password comes from: a file, a pipe, or somebody who types it unseen. Never the command line, which
+//! others on the machine can read.
+
+use std::io::{self, BufRead as _, IsTerminal as _, Write as _};
+use std::path::PathBuf;
+
+use anyhow::{Context as _, bail};
+use klamm_cli_base::exit::usage;
+use klamm_cli_base::output::Output;
+use klamm_cli_base::saved;
+use klamm_security::Secret;
+use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcsetattr};
+
+/// `#[command(flatten)] password: Source`
+#[derive(Debug, Clone, clap::Args)]
+pub(super) struct Source {
+    /// Read the password from the first line of a file; - is standard input
+    #[arg(long, value_name = "FILE")]
+    password_file: Option<PathBuf>,
+}
+
+impl Source {
+    /// The password; `None` where whoever was to type it has interrupted.
+    pub(super) fn read(&self, output: &mut Output) -> anyhow::Result<Option<Secret>> {
+        let text = match &self.password_file {
+            Some(path) => saved::read(path)?,
+            None if io::stdin().is_terminal() => {
+                let Some(first) = typed("Password: ")? else { return Ok(None) };
+                let Some(second) = typed("Again: ")? else { return Ok(None) };
+                if first != second {
+                    return Err(usage("the two passwords differ"));
+                }
+                first
+            }
+            None => {
+                output.flush_all()?;
+                let mut line = String::new();
+                io::stdin().lock().read_line(&mut line).context("cannot read the password")?;
+                line
+            }
+        };
+        let password = text.lines().next().unwrap_or_default();
+        if password.is_empty() {
+            bail!("the password is empty");
+        }
+        if let Some(warning) = saved::password_warning(password) {
+            output.warn(warning);
+        }
+        Ok(Some(Secret::new(password)))
+    }
+}
+
+/// Ctrl-C, as a terminal sends it.
+const INTERRUPT: u8 = 3;
+
+/// The terminal as it was, once this is dropped.
+struct Restored(Termios);
+
+impl Drop for Restored {
+    fn drop(&mut self) {
+        // A terminal that is gone needs nothing.
+        let _ = tcsetattr(io::stdin(), OptionalActions::Flush, &self.0);
+    }
+}
+
+/// A line that does not show while it is typed.
+fn typed(prompt: &str) -> anyhow::Result<Option<String>> {
+    let before = tcgetattr(io::stdin()).context("cannot ask for a password here")?;
+    let mut unseen = before.clone();
+    unseen.local_modes -= LocalModes::ECHO;
+    // An interrupt ends the line instead of the process, so that the terminal is as it was.
+    unseen.local_modes -= LocalModes::ISIG;
+    unseen.special_codes[SpecialCodeIndex::VEOL] = INTERRUPT;
+    let restored = Restored(before);
+    tcsetattr(io::stdin(), OptionalActions::Flush, &unseen)?;
+    let mut terminal = io::stderr();
+    write!(terminal, "{prompt}")?;
+    terminal.flush()?;
+    let mut line = Vec::new();
+    let mut stdin = io::stdin().lock();
+    loop {
+        let available = stdin.fill_buf()?;
+        let end = available.iter().position(|byte| matches!(*byte, b'\n' | INTERRUPT));
+        let taken = end.map_or(available.len(), |end| end + 1);
+        line.extend_from_slice(&available[..taken]);
+        let is_over = end.is_some() || available.is_empty();
+        stdin.consume(taken);
+        if is_over {
+            break;
+        }
+    }
+    drop(restored);
+    writeln!(terminal)?;
+    if line.pop_if(|last| *last == INTERRUPT).is_some() {
+        return Ok(None);
+    }
+    let _ = line.pop_if(|last| *last == b'\n');
+    Ok(Some(String::from_utf8(line).context("the password is not UTF-8")?))
+}

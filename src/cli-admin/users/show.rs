@@ -1,0 +1,92 @@
+//! `users list` and `users describe`.
+
+use klamm_cli_base::args::Connection;
+use klamm_cli_base::exit::{Exit, block_on};
+use klamm_cli_base::output::{Output, Table};
+use serde_json::json;
+
+use super::{Users, name, of_target};
+
+/// List users by name.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  klamm users list
+  klamm users list -d /var/lib/klamm")]
+pub(super) struct ListArgs {
+    /// One JSON object a line: user, mechanisms
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    connection: Connection,
+}
+
+/// Show by which mechanisms users may log in, and how often their passwords are hashed.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  klamm users describe
+  klamm users describe anna bert")]
+pub(super) struct DescribeArgs {
+    /// Users by name [default: all]
+    #[arg(value_name = "USER")]
+    users: Vec<String>,
+
+    /// One JSON object a line: user, mechanisms
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    connection: Connection,
+}
+
+/// Prints the names.
+pub(super) fn list(args: &ListArgs, output: &mut Output) -> anyhow::Result<Exit> {
+    block_on(0, async {
+        let users = of_target(&args.connection, output).await?;
+        if args.json {
+            return print_json(&users, output);
+        }
+        for user in users.keys() {
+            output.line(user)?;
+        }
+        Ok(Exit::Done)
+    })
+}
+
+/// Prints a row for each mechanism of a user.
+pub(super) fn describe(args: &DescribeArgs, output: &mut Output) -> anyhow::Result<Exit> {
+    block_on(0, async {
+        let mut users = of_target(&args.connection, output).await?;
+        let missing: Vec<&String> = args.users.iter().filter(|user| !users.contains_key(*user)).collect();
+        for user in &missing {
+            output.error(format_args!("user {user} does not exist"));
+        }
+        let is_missing = !missing.is_empty();
+        users.retain(|user, _| args.users.is_empty() || args.users.contains(user));
+        if args.json {
+            print_json(&users, output)?;
+        } else if !users.is_empty() {
+            let mut table = Table::new(["USER", "MECHANISM", ">ITERATIONS"]);
+            for (user, mechanisms) in &users {
+                for (hash, iterations) in mechanisms {
+                    table.row([user.as_str(), name(*hash), &iterations.to_string()]);
+                }
+            }
+            output.table(&table)?;
+        }
+        Ok(Exit::failed_if(is_missing))
+    })
+}
+
+fn print_json(users: &Users, output: &mut Output) -> anyhow::Result<Exit> {
+    for (user, mechanisms) in users {
+        let mechanisms: Vec<_> = mechanisms
+            .iter()
+            .map(|(hash, iterations)| json!({ "mechanism": name(*hash), "iterations": iterations }))
+            .collect();
+        output.json(&json!({ "user": user, "mechanisms": mechanisms }))?;
+    }
+    Ok(Exit::Done)
+}

@@ -1,0 +1,382 @@
+//! Arguments that many commands share.
+
+use std::borrow::Cow;
+use std::ffi::{OsStr, OsString};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::builder::{PathBufValueParser, TypedValueParser};
+use clap::parser::ValueSource;
+use clap::{Arg, Command};
+use klamm_client::{Backoff, Bootstrap, ClientConfig, ClientOptions, Cluster};
+use klamm_config::properties;
+use klamm_observe::printable;
+use klamm_types::parse_duration;
+
+use crate::directory::require_log_directory;
+use crate::embedded::Embedded;
+use crate::exit::{Exit, bad_file, block_on, usage};
+use crate::output::Output;
+use crate::saved;
+
+/// Where a command that neither flag nor environment points anywhere connects to.
+const DEFAULT_BOOTSTRAP: &str = "localhost:9092";
+
+/// The heading of what says where a command works, in every help.
+pub const WHERE_TO: &str = "Where to";
+
+/// Which cluster or which directory, and how to talk to it: `#[command(flatten)] connection: Connection`.
+#[derive(Debug, Clone, clap::Args)]
+pub struct Connection {
+    /// Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]
+    #[arg(short, long, value_name = "HOST:PORT[,…]", conflicts_with = "dir", help_heading = WHERE_TO)]
+    pub bootstrap: Option<String>,
+
+    /// Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]
+    #[arg(short, long, value_name = "DIR", help_heading = WHERE_TO)]
+    pub dir: Option<PathBuf>,
+
+    /// Give up when the brokers, or the process that holds the directory, do not answer for this long
+    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = TimeoutParser,
+          help_heading = WHERE_TO)]
+    pub timeout: Timeout,
+
+    #[command(flatten)]
+    pub properties: ClientProperties,
+}
+
+/// How long a broker may take.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Timeout {
+    pub time: Duration,
+    /// Whether somebody has said so.
+    pub is_given: bool,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct TimeoutParser;
+
+impl TypedValueParser for TimeoutParser {
+    type Value = Timeout;
+
+    fn parse_ref(&self, command: &Command, arg: Option<&Arg>, value: &OsStr) -> Result<Timeout, clap::Error> {
+        let time = parse_duration.parse_ref(command, arg, value)?;
+        Ok(Timeout { time, is_given: true })
+    }
+
+    fn parse_ref_(
+        &self,
+        command: &Command,
+        arg: Option<&Arg>,
+        value: &OsStr,
+        source: ValueSource,
+    ) -> Result<Timeout, clap::Error> {
+        let is_given = source != ValueSource::DefaultValue;
+        Ok(Timeout { is_given, ..self.parse_ref(command, arg, value)? })
+    }
+}
+
+/// Client properties, from a file and one by one.
+#[derive(Debug, Clone, Default, clap::Args)]
+pub struct ClientProperties {
+    /// Read client properties from a file, as Kafka's tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]
+    #[arg(short = 'F', long, value_name = "FILE",
+          value_parser = PathBufValueParser::new().map(|path| Properties::read(&path)), help_heading = WHERE_TO)]
+    pub command_config: Option<Result<Properties, String>>,
+
+    /// Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file
+    #[arg(short = 'X', value_name = "KEY=VALUE", value_parser = parse_property, help_heading = WHERE_TO)]
+    pub x: Vec<(String, String)>,
+}
+
+/// A file of client properties, in Java's syntax.
+#[derive(Debug, Clone, Default)]
+pub struct Properties {
+    /// The brokers it names, where no flag does.
+    bootstrap: Option<String>,
+    pairs: Vec<(String, String)>,
+}
+
+impl Properties {
+    fn read(path: &Path) -> Result<Self, String> {
+        let text = saved::read(path).map_err(|error| printable(&format!("{error:#}")).into_owned())?;
+        let (bootstraps, pairs) = properties::parse(&text)
+            .map_err(|error| format!("{}: {error}", path.display()))?
+            .into_iter()
+            .partition::<Vec<_>, _>(|(key, _)| key == "bootstrap.servers");
+        Ok(Self { bootstrap: bootstraps.into_iter().next_back().map(|(_, list)| list), pairs })
+    }
+}
+
+impl ClientProperties {
+    /// The file that a flag names. It is read once, with the command line, because it may be a pipe.
+    fn named(&self) -> anyhow::Result<Option<&Properties>> {
+        let named = self.command_config.as_ref().map(Result::as_ref).transpose();
+        named.map_err(|error| bad_file(format!("'--command-config': {error}")))
+    }
+
+    /// The file that a flag names, else the environment.
+    fn file(
+        &self,
+        environment: impl Fn(&str) -> Option<OsString>,
+    ) -> anyhow::Result<Option<Cow<'_, Properties>>> {
+        if let Some(file) = self.named()? {
+            return Ok(Some(Cow::Borrowed(file)));
+        }
+        let Some(path) = environment("KLAMM_CLIENT_CONFIG") else { return Ok(None) };
+        let file = Properties::read(Path::new(&path));
+        Ok(Some(Cow::Owned(file.map_err(|error| bad_file(format!("KLAMM_CLIENT_CONFIG: {error}")))?)))
+    }
+
+    /// What they come to; what has no effect here is said. What they say of security counts where it `connects`.
+    ///
+    /// # Errors
+    /// A usage mistake for a property that does not exist, or a value that is not one of its.
+    pub fn client_config(
+        &self,
+        timeout: Duration,
+        connects: bool,
+        output: &mut Output,
+    ) -> anyhow::Result<ClientConfig> {
+        let mut config = ClientConfig::default();
+        config.client.bootstrap_timeout = timeout;
+        fn pairs(all: &[(String, String)]) -> impl Iterator<Item = (&str, &str)> {
+            all.iter().map(|(key, value)| (key.as_str(), value.as_str()))
+        }
+        let mut notes = Vec::new();
+        if let Some(file) = self.file(variable)? {
+            let outcome = config.set_all(pairs(&file.pairs));
+            notes = outcome.map_err(|error| bad_file(format!("'--command-config': {error}")))?;
+        }
+        notes.extend(config.set_all(pairs(&self.x)).map_err(|error| usage(format!("'-X': {error}")))?);
+        if connects {
+            notes.extend(config.secure().map_err(|error| usage(error.to_string()))?);
+        }
+        for note in notes {
+            output.warn(note);
+        }
+        Ok(config)
+    }
+}
+
+fn parse_bootstrap(list: &str) -> anyhow::Result<Bootstrap> {
+    Bootstrap::parse(list).map_err(|error| usage(format!("'--bootstrap': {error}")))
+}
+
+/// A variable of the environment that says something.
+fn variable(name: &str) -> Option<OsString> {
+    std::env::var_os(name).filter(|value| !value.is_empty())
+}
+
+/// What [`Connection`] points at.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Target {
+    /// A running cluster, by its bootstrap list.
+    Cluster(String),
+    Dir(PathBuf),
+}
+
+impl Connection {
+    /// The target: the flag, else the file of properties, else the environment, else [`DEFAULT_BOOTSTRAP`].
+    ///
+    /// # Errors
+    /// A usage mistake where the environment names both and no flag decides.
+    pub fn target(&self) -> anyhow::Result<Target> {
+        self.target_with(variable)
+    }
+
+    /// What `-X` and `--timeout` come to; what has no effect here is said.
+    ///
+    /// # Errors
+    /// A usage mistake for a property that does not exist, or a value that is not one of its.
+    pub fn client_config(&self, output: &mut Output) -> anyhow::Result<ClientConfig> {
+        let connects = matches!(self.target()?, Target::Cluster(_));
+        self.properties.client_config(self.timeout.time, connects, output)
+    }
+
+    /// The same for a command that asks and ends. Who says how long it may take means all of it; else a cluster gets the
+    /// time that Kafka's clients give it, but a partition without a leader may stay so.
+    fn options(&self, output: &mut Output) -> anyhow::Result<ClientOptions> {
+        let mut options = self.client_config(output)?.client;
+        options.leader_timeout.get_or_insert(self.timeout.time);
+        if self.timeout.is_given {
+            options.limit(self.timeout.time);
+        }
+        Ok(options)
+    }
+
+    /// Connects to the cluster that is meant. For commands that read; with `-d` they read the directory
+    /// themselves, and never come here.
+    ///
+    /// # Errors
+    /// Where no broker answers within the timeout.
+    pub async fn cluster(&self, output: &mut Output) -> anyhow::Result<Cluster> {
+        self.cluster_with(output, |_| ()).await
+    }
+
+    /// The same for a client that is not as patient as others.
+    ///
+    /// # Errors
+    /// Where no broker answers within the timeout.
+    pub async fn cluster_with(
+        &self,
+        output: &mut Output,
+        adjust: impl FnOnce(&mut ClientOptions),
+    ) -> anyhow::Result<Cluster> {
+        match self.target()? {
+            Target::Cluster(bootstrap) => {
+                let bootstrap = parse_bootstrap(&bootstrap)?;
+                let mut options = self.options(output)?;
+                adjust(&mut options);
+                Ok(Cluster::connect(bootstrap, options).await?)
+            }
+            Target::Dir(_) => Err(usage("this command needs a broker: name one with '-b HOST:PORT'")),
+        }
+    }
+
+    /// Runs `work`, which changes what exists, against what is meant: a cluster, or a
+    /// directory, which must be one already.
+    ///
+    /// # Errors
+    /// Where no broker answers, the directory cannot be used, or `work` fails.
+    pub fn for_changing<F>(&self, output: &mut Output, work: F) -> anyhow::Result<Exit>
+    where
+        F: AsyncFnOnce(Cluster, &mut Output) -> anyhow::Result<Exit>,
+    {
+        if let Target::Dir(dir) = self.target()? {
+            require_log_directory(&dir)?;
+        }
+        self.for_writing(output, work)
+    }
+
+    /// The same for `work` that may be the first: a directory that is none yet is formatted.
+    ///
+    /// # Errors
+    /// Where no broker answers, the directory cannot be used, or `work` fails.
+    pub fn for_writing<F>(&self, output: &mut Output, work: F) -> anyhow::Result<Exit>
+    where
+        F: AsyncFnOnce(Cluster, &mut Output) -> anyhow::Result<Exit>,
+    {
+        let threads = if matches!(self.target()?, Target::Dir(_)) { 2 } else { 0 };
+        block_on(threads, async {
+            let (cluster, embedded) = self.open(output).await?;
+            let outcome = work(cluster, output).await;
+            // What was done is to be on disk before anything is said about it.
+            if let Some(embedded) = embedded {
+                embedded.stop().await?;
+            }
+            outcome
+        })
+    }
+
+    /// Connects to the cluster that is meant, or to the broker of the directory.
+    pub async fn open(&self, output: &mut Output) -> anyhow::Result<(Cluster, Option<Embedded>)> {
+        let options = match self.target()? {
+            Target::Cluster(_) => self.options(output)?,
+            Target::Dir(_) => self.client_config(output)?.client,
+        };
+        self.connect(options).await
+    }
+
+    /// The same for a client with `options`. Whoever gets an [`Embedded`] stops it before the command ends.
+    pub async fn connect(&self, mut options: ClientOptions) -> anyhow::Result<(Cluster, Option<Embedded>)> {
+        let dir = match self.target()? {
+            Target::Cluster(list) => {
+                let bootstrap = parse_bootstrap(&list)?;
+                return Ok((Cluster::connect(bootstrap, options).await?, None));
+            }
+            Target::Dir(dir) => dir,
+        };
+        let embedded = Embedded::start(&dir, self.timeout.time).await?;
+        if options.backoff == Backoff::default() {
+            // A directory's next holder is there within milliseconds.
+            options.backoff = Backoff { first: Duration::from_millis(10), max: Duration::from_millis(200) };
+        }
+        match Cluster::connect(embedded.bootstrap.clone(), options).await {
+            Ok(cluster) => Ok((cluster, Some(embedded))),
+            Err(error) => {
+                embedded.stop().await?;
+                Err(error.into())
+            }
+        }
+    }
+
+    fn target_with(&self, environment: impl Fn(&str) -> Option<OsString>) -> anyhow::Result<Target> {
+        let named = self.properties.named()?;
+        if let Some(bootstrap) = &self.bootstrap {
+            return Ok(Target::Cluster(bootstrap.clone()));
+        }
+        if let Some(dir) = &self.dir {
+            return Ok(Target::Dir(dir.clone()));
+        }
+        if let Some(bootstrap) = named.and_then(|file| file.bootstrap.as_ref()) {
+            return Ok(Target::Cluster(bootstrap.clone()));
+        }
+        match (environment("KLAMM_BOOTSTRAP"), environment("KLAMM_DIR")) {
+            (Some(_), Some(_)) => Err(usage(
+                "KLAMM_BOOTSTRAP and KLAMM_DIR are both set: choose with '-b HOST:PORT' or '-d DIR', or unset one",
+            )),
+            (Some(bootstrap), None) => match bootstrap.into_string() {
+                Ok(bootstrap) => Ok(Target::Cluster(bootstrap)),
+                Err(_) => Err(usage("KLAMM_BOOTSTRAP is not UTF-8: HOST:PORT[,…] is expected")),
+            },
+            (None, Some(dir)) => Ok(Target::Dir(dir.into())),
+            (None, None) => {
+                let file = self.properties.file(environment)?;
+                let named = file.and_then(|file| file.bootstrap.clone());
+                Ok(Target::Cluster(named.unwrap_or_else(|| DEFAULT_BOOTSTRAP.to_owned())))
+            }
+        }
+    }
+}
+
+/// Reads `key=value`; the value may be empty and may hold further `=`.
+///
+/// # Errors
+/// A message for clap where there is no `=` or no key.
+pub fn parse_property(text: &str) -> Result<(String, String), String> {
+    match text.split_once('=') {
+        Some((key, value)) if !key.trim().is_empty() => Ok((key.trim().to_owned(), value.to_owned())),
+        _ => Err("KEY=VALUE is expected".to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn connection(bootstrap: Option<&str>, dir: Option<&str>) -> Connection {
+        Connection {
+            bootstrap: bootstrap.map(str::to_owned),
+            dir: dir.map(PathBuf::from),
+            timeout: Timeout { time: Duration::from_secs(5), is_given: false },
+            properties: ClientProperties::default(),
+        }
+    }
+
+    #[test]
+    fn flags_beat_the_environment_and_two_variables_need_one() {
+        let both = |name: &str| Some(OsString::from(if name == "KLAMM_DIR" { "/d" } else { "h:1" }));
+        let flagged = connection(None, Some("/flag")).target_with(both).unwrap();
+        assert_eq!(flagged, Target::Dir("/flag".into()));
+        let flagged = connection(Some("f:1"), None).target_with(both).unwrap();
+        assert_eq!(flagged, Target::Cluster("f:1".into()));
+        let error = connection(None, None).target_with(both).unwrap_err();
+        assert!(error.is::<crate::exit::Usage>());
+        let neither = connection(None, None).target_with(|_| None).unwrap();
+        assert_eq!(neither, Target::Cluster(DEFAULT_BOOTSTRAP.into()));
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(file.path(), "bootstrap.servers=f:1\nsecurity.protocol=SSL\n").unwrap();
+        let of_file =
+            |name: &str| (name == "KLAMM_CLIENT_CONFIG").then(|| file.path().as_os_str().to_owned());
+        assert_eq!(connection(None, None).target_with(of_file).unwrap(), Target::Cluster("f:1".into()));
+    }
+
+    #[test]
+    fn properties_are_pairs() {
+        assert_eq!(parse_property("a=b=c"), Ok(("a".into(), "b=c".into())));
+        assert_eq!(parse_property("a="), Ok(("a".into(), String::new())));
+        assert!(parse_property("=b").is_err());
+        assert!(parse_property("a").is_err());
+    }
+}

@@ -1,0 +1,69 @@
+//! `--where`: the conditions, and how many records they could not be applied to.
+
+use klamm_query::{Query, QueryError};
+use klamm_record::RecordRef;
+
+use crate::exit::usage;
+use crate::output::Output;
+
+/// Conditions that must all hold.
+#[derive(Debug, Default)]
+pub struct Conditions {
+    queries: Vec<Query>,
+    /// Records whose value was no JSON.
+    pub not_json: u64,
+    has_reported: bool,
+}
+
+impl Conditions {
+    /// # Errors
+    /// Wrong usage where one is no query.
+    pub fn compile(texts: &[String]) -> anyhow::Result<Self> {
+        let compile =
+            |text: &String| Query::compile(text).map_err(|why| usage(format!("'--where {text}': {why}")));
+        Ok(Self { queries: texts.iter().map(compile).collect::<Result<_, _>>()?, ..Self::default() })
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.queries.is_empty()
+    }
+
+    /// Whether all hold. None does for a value that is no JSON, which is counted.
+    ///
+    /// # Errors
+    /// Where the record or a query exceeds a limit.
+    pub fn holds(&mut self, topic: &str, record: &RecordRef<'_>) -> Result<bool, QueryError> {
+        for query in &self.queries {
+            match query.test(topic, record) {
+                Ok(true) => {}
+                Err(QueryError::NotJson) => {
+                    self.not_json += 1;
+                    return Ok(false);
+                }
+                other => return other,
+            }
+        }
+        Ok(true)
+    }
+
+    /// Warns of the values that were no JSON since the last report.
+    pub fn report(&mut self, output: &mut Output) {
+        let more = if self.has_reported { " more" } else { "" };
+        let left_out = match std::mem::take(&mut self.not_json) {
+            0 => return,
+            1 => format!("1{more} record whose value is"),
+            count => format!("{count}{more} records whose values are"),
+        };
+        self.has_reported = true;
+        output.warn(format_args!(
+            "'--where' left out {left_out} not JSON; '--schemas' decodes Avro and Protobuf"
+        ));
+    }
+
+    /// The same for a command that follows its topics, and may never end: only the first time that there were any.
+    pub fn report_early(&mut self, output: &mut Output) {
+        if !self.has_reported {
+            self.report(output);
+        }
+    }
+}

@@ -1,0 +1,295 @@
+//! Whether a directory has what a command asks of it, and where that is if not: lost, on another disk, or on another broker.
+
+use std::path::Path;
+
+use anyhow::bail;
+use klamm_storage::checkpoint::{HIGH_WATERMARK_FILE, META_PROPERTIES_FILE};
+use klamm_storage::reader::{DirectoryReader, LogReader, PartitionFolder};
+use klamm_storage::{Damage, DamageKind, RealDisk};
+use klamm_types::{Offset, TopicName, TopicPartition, plural};
+
+use super::Directory;
+use super::findings::{Finding, Severity};
+use crate::queries::{EARLIEST, LATEST};
+
+/// Refuses a partition's folder in the place of a log directory, and names the one that it is in.
+///
+/// # Errors
+/// Where `dir` is one.
+pub fn refuse_partition_folder(dir: &Path) -> anyhow::Result<()> {
+    let Ok(path) = dir.canonicalize() else { return Ok(()) };
+    let (Some(folder), Some(parent)) = (PartitionFolder::parse(&path), path.parent()) else { return Ok(()) };
+    let has_segments = LogReader::in_folder(RealDisk::new(), dir).segments().is_ok_and(|all| !all.is_empty());
+    if !has_segments || dir.join(META_PROPERTIES_FILE).exists() {
+        return Ok(());
+    }
+    let as_typed = dir.parent().filter(|typed| typed.canonicalize().is_ok_and(|typed| typed == parent));
+    let (dir, parent) = (dir.display(), as_typed.unwrap_or(parent).display());
+    bail!("{dir} is the folder of partition {}, not a log directory: use '-d {parent}'", folder.partition)
+}
+
+/// Refuses what no broker has used.
+///
+/// # Errors
+/// Where `dir` is no log directory, or cannot be read.
+pub fn require_log_directory(dir: &Path) -> anyhow::Result<()> {
+    let reader = DirectoryReader::open(RealDisk::new(), dir)?;
+    if reader.meta_properties()?.is_none() && reader.folders()?.is_empty() {
+        refuse_partition_folder(dir)?;
+        bail!("{} is not a log directory: it has neither meta.properties nor partitions", dir.display());
+    }
+    Ok(())
+}
+
+/// Why a partition has no folder here.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Whereabouts {
+    OtherBrokers,
+    OtherDirectory,
+    Lost,
+    /// It has never had a record here, or is just being created or deleted.
+    NotCreated,
+}
+
+impl Directory {
+    /// Reports what is missing of `partitions`: records, folders, and folders on this node's other disks.
+    pub fn report_damage(&self, partitions: &[TopicPartition]) {
+        for partition in partitions {
+            self.findings_from(partition, Offset::ZERO).iter().for_each(Finding::report);
+        }
+    }
+
+    /// The same for a command that says by itself which partitions are not here.
+    pub fn report_damage_in_logs(&self, partitions: &[TopicPartition]) {
+        for partition in partitions.iter().filter(|partition| self.has_folder(partition)) {
+            self.report_damage(std::slice::from_ref(partition));
+        }
+    }
+
+    /// Reports what makes the offset at a point of `ListOffsets` wrong.
+    pub fn report_damage_at(&self, partition: &TopicPartition, point: i64) {
+        let Ok(Some(log)) = self.log(partition) else { return };
+        let damage = match point {
+            EARLIEST => log.damage_at_start(),
+            LATEST => log.damage_at_end(),
+            _ => return,
+        };
+        damage.iter().flatten().for_each(|damage| Finding::of(damage).report());
+    }
+
+    /// What is missing of a partition from an offset on, as far as the ends of its segments tell.
+    pub(crate) fn findings_from(&self, partition: &TopicPartition, from: Offset) -> Vec<Finding> {
+        let found = self.log(partition).and_then(|log| match log {
+            Some(log) => {
+                let damage = log.damage_from(from)?;
+                Ok(damage
+                    .iter()
+                    .map(Finding::of)
+                    .chain(self.unknown_high_watermark(partition, &log))
+                    .collect())
+            }
+            None => Ok(match self.whereabouts(partition) {
+                Whereabouts::Lost | Whereabouts::OtherDirectory => vec![self.absence(partition)],
+                Whereabouts::OtherBrokers | Whereabouts::NotCreated => Vec::new(),
+            }),
+        });
+        match found {
+            Ok(found) => found,
+            // A writer has just deleted it.
+            Err(_) if !self.has_folder(partition) => Vec::new(),
+            Err(error) => vec![Finding::new(Severity::Failure, format!("{partition}: {error:#}"))],
+        }
+    }
+
+    /// The same, with the corrupt batches that a broker's start may cut off, and would tell no consumer of.
+    pub(crate) fn findings_before_start(&self, partition: &TopicPartition, from: Offset) -> Vec<Finding> {
+        let mut found = self.findings_from(partition, from);
+        if let Ok(Some(log)) = self.log(partition) {
+            found.extend(log.damage_before_recovery(from).iter().flatten().map(Finding::of));
+        }
+        found
+    }
+
+    /// Without its high watermark, nothing of a replica counts as committed.
+    pub(crate) fn unknown_high_watermark(
+        &self,
+        partition: &TopicPartition,
+        log: &LogReader,
+    ) -> Option<Finding> {
+        if !self.is_replicated(partition) || self.high_watermarks.contains_key(partition) {
+            return None;
+        }
+        let (start, end) = (log.log_start_offset().ok()?, log.log_end_offset().ok()?);
+        let severity = if self.reader.is_clean().ok()? { Severity::Damage } else { Severity::Warning };
+        let text = format!(
+            "{}: it has no high watermark of {partition}, so that offsets {start} to {} are not known to be \
+            committed and are left out. Ask a broker with -b, or read the files with 'klamm dump-segment'",
+            self.path().join(HIGH_WATERMARK_FILE).display(),
+            end + -1
+        );
+        (start < end).then(|| Finding::new(severity, text))
+    }
+
+    /// The partitions of the topics that `is_meant` which are in this directory, or should be.
+    pub fn own_partitions(&self, is_meant: impl Fn(&str) -> bool) -> Vec<TopicPartition> {
+        let mut own: Vec<TopicPartition> =
+            self.current_folders().map(|folder| folder.partition.clone()).collect();
+        for topic in self.image.iter().flat_map(|image| image.topics().iter()) {
+            let all = topic.partitions.keys().map(|number| TopicPartition::new(topic.name.clone(), *number));
+            own.extend(all.filter(|partition| self.whereabouts(partition) == Whereabouts::Lost));
+        }
+        own.retain(|partition| is_meant(partition.topic.as_str()));
+        own.sort();
+        own.dedup();
+        own
+    }
+
+    /// The partitions of a coordinator's topic that are here. Reports the others, and records missing at the logs' ends.
+    ///
+    /// # Errors
+    /// Where nothing says whether there is such a topic.
+    pub(crate) fn coordinator_partitions(&self, topic: &str) -> anyhow::Result<Vec<TopicPartition>> {
+        let name = TopicName::new(topic)?;
+        let Some(numbers) = self.partitions_of(topic) else {
+            return if self.meta.is_some() { self.metadata().map(|_| Vec::new()) } else { Ok(Vec::new()) };
+        };
+        self.report_partitions_elsewhere(topic);
+        let all = numbers.into_iter().map(|number| TopicPartition::new(name.clone(), number));
+        let (here, absent): (Vec<_>, Vec<_>) = all.partition(|partition| self.has_folder(partition));
+        for partition in &here {
+            self.report_damage_at(partition, EARLIEST);
+            self.report_damage_at(partition, LATEST);
+        }
+        for whereabouts in [Whereabouts::Lost, Whereabouts::OtherDirectory, Whereabouts::OtherBrokers] {
+            let mut those = absent.iter().filter(|partition| self.whereabouts(partition) == whereabouts);
+            let Some(first) = those.next() else { continue };
+            let subject =
+                format!("the groups in {} of {topic} are left out", plural(1 + those.count(), "partition"));
+            self.absence(first).about(&subject).report();
+        }
+        Ok(here)
+    }
+
+    /// Why a partition has no folder here, and what to do.
+    pub fn absence(&self, partition: &TopicPartition) -> Finding {
+        let not_here = format!("{partition} is not in {}", self.path().display());
+        match self.whereabouts(partition) {
+            Whereabouts::OtherBrokers => Finding::new(
+                Severity::Warning,
+                format!("{not_here}, but on other brokers: ask the cluster with -b"),
+            ),
+            Whereabouts::OtherDirectory => Finding::new(
+                Severity::Failure,
+                format!(
+                    "{not_here}, but in another log directory of this node: name that with -d, or ask the node with -b"
+                ),
+            ),
+            Whereabouts::Lost => {
+                let lost = Offset::ZERO..self.reader.recovery_point(partition).unwrap_or_default();
+                let folder = self.path().join(partition.to_string());
+                Finding::of(&Damage::new(
+                    DamageKind::Missing,
+                    &folder,
+                    lost,
+                    "the partition's folder is gone",
+                ))
+            }
+            Whereabouts::NotCreated => Finding::new(Severity::Warning, not_here),
+        }
+    }
+
+    fn has_folder(&self, partition: &TopicPartition) -> bool {
+        self.path().join(partition.to_string()).exists()
+    }
+
+    fn whereabouts(&self, partition: &TopicPartition) -> Whereabouts {
+        let (Some(registered), Some(node)) = (self.registration(partition), self.node()) else {
+            return Whereabouts::NotCreated;
+        };
+        let assigned = registered.directory_of(node.0);
+        let had_records = self.reader.recovery_point(partition).is_some_and(|point| point > Offset::ZERO);
+        if !registered.replicas.contains(&node.0) {
+            Whereabouts::OtherBrokers
+        } else if !assigned.is_reserved()
+            && self.meta.as_ref().and_then(|meta| meta.directory_id) != Some(assigned)
+        {
+            Whereabouts::OtherDirectory
+        } else if had_records && !self.reader.is_in_use().unwrap_or(true) {
+            Whereabouts::Lost
+        } else {
+            Whereabouts::NotCreated
+        }
+    }
+
+    pub(super) fn lacks_metadata(&self) -> String {
+        let path = self.path().display();
+        if self.is_metadata_damaged {
+            return format!("the metadata log in {path} cannot be read");
+        }
+        format!(
+            "{path} has no metadata log, which a node keeps in its first log directory: name that with -d, or ask the \
+            node with -b"
+        )
+    }
+
+    /// Without the metadata, nothing says how many partitions a topic has.
+    pub(super) fn report_partitions_unknown(&self, topic: &str, here: &[i32]) {
+        if self.meta.is_none() || (here.is_empty() && TopicName::new(topic).is_ok_and(|it| it.is_internal()))
+        {
+            return;
+        }
+        let subject = match here {
+            [] => format!("topic {topic} may be in another log directory"),
+            _ => format!("topic {topic} may have partitions in other log directories, which are left out"),
+        };
+        Finding::new(Severity::Warning, self.lacks_metadata()).about(&subject).report();
+    }
+
+    /// For a command that is about all of a topic: without the metadata, a number that is left out shows that
+    /// a partition is elsewhere.
+    pub fn report_partitions_elsewhere(&self, topic: &str) {
+        let here = self.current_folders().filter(|folder| folder.partition.topic.as_str() == topic);
+        let absent = (0..).zip(here).find(|(number, folder)| folder.partition.partition != *number);
+        if let Some((number, _)) = absent.filter(|_| self.image.is_none() && self.meta.is_some()) {
+            let text =
+                format!("{topic}-{number} is not in {}: the result is incomplete", self.path().display());
+            Finding::new(Severity::Failure, text).report();
+        }
+    }
+
+    /// Says that a list of the topics is incomplete: without a metadata log, or with one that lacks topics which have folders.
+    pub(super) fn report_unlisted_topics(&self) -> anyhow::Result<()> {
+        let Some(image) = &self.image else {
+            let is_empty = self.current_folders().next().is_none();
+            let severity = if is_empty && self.has_served()? { Severity::Failure } else { Severity::Warning };
+            if self.meta.is_some() {
+                Finding::new(severity, self.lacks_metadata())
+                    .about("only the partitions that are here are known")
+                    .report();
+            }
+            return Ok(());
+        };
+        let mut unlisted =
+            self.current_folders().filter(|it| image.topic(it.partition.topic.as_str()).is_none());
+        let Some(first) = unlisted.next() else { return Ok(()) };
+        // A deleted topic's folders go a moment after it, or with the next start.
+        if self.is_metadata_damaged || (!self.reader.is_in_use()? && first.path.exists()) {
+            let severity = if self.is_metadata_damaged { Severity::Damage } else { Severity::Warning };
+            let text = format!(
+                "{}: the metadata log has no topic {}: it was deleted, or the metadata log is incomplete. 'klamm \
+                dump-segment' reads the folder",
+                first.path.display(),
+                first.partition.topic
+            );
+            Finding::new(severity, text).report();
+        }
+        Ok(())
+    }
+
+    /// Whether a broker has run here: a directory that was only formatted has no topics, rightly.
+    fn has_served(&self) -> anyhow::Result<bool> {
+        Ok(self.reader.is_clean()?
+            || self.reader.is_in_use()?
+            || self.path().join(HIGH_WATERMARK_FILE).exists())
+    }
+}

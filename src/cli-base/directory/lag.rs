@@ -1,0 +1,41 @@
+//! The age of the oldest record that a group has not read, from the files of a log directory.
+
+use std::sync::Arc;
+
+use klamm_client::{Assignment, Position, Pulled, Unread};
+use klamm_types::{TopicPartition, Uuid};
+
+use super::{Directory, PartitionReader};
+
+const READ_ONE_BYTES: usize = 4 << 10;
+
+/// What somebody at `position` has still to read, by the rules of [`klamm_client::Cluster::unread`].
+pub fn unread(directory: &Arc<Directory>, position: &Position) -> Unread {
+    let first = || first_unread(directory, &position.partition, (position.offset(), position.end));
+    position.unread().unwrap_or_else(|| first().unwrap_or_else(|error| Unread::Unknown(format!("{error:#}"))))
+}
+
+fn first_unread(
+    directory: &Arc<Directory>,
+    partition: &TopicPartition,
+    (start, end): (i64, i64),
+) -> anyhow::Result<Unread> {
+    let assignment = Assignment {
+        partition: partition.clone(),
+        topic_id: Uuid::ZERO,
+        start,
+        start_epoch: None,
+        end: Some(end),
+    };
+    let mut reader = PartitionReader::open(directory, assignment, READ_ONE_BYTES)?;
+    // What open transactions wrote waits too.
+    for is_committed_only in [true, false] {
+        while let Some(pulled) = reader.read(is_committed_only)? {
+            let Pulled::Data(fetched) = pulled else { continue };
+            if let Some(written_ms) = fetched.first_timestamp().map_err(|(_, error)| error)? {
+                return Ok(Unread::since(written_ms));
+            }
+        }
+    }
+    Ok(Unread::Nothing)
+}

@@ -1,0 +1,58 @@
+//! The cluster's metadata as a directory has it.
+
+use std::path::Path;
+
+use anyhow::Context as _;
+use klamm_metadata::snapshot::{SnapshotId, SnapshotName};
+use klamm_metadata::{Image, Replay};
+use klamm_record::Batch;
+use klamm_storage::Disk;
+use klamm_storage::disk::read_small;
+use klamm_storage::reader::LogReader;
+use klamm_types::Offset;
+
+/// How much of the metadata log is read at once.
+const METADATA_READ_BYTES: usize = 1 << 20;
+
+/// The latest snapshot, and what the log has behind it. A running broker may delete the snapshot that was just
+/// found: then there is a newer one.
+pub fn read_image(disk: &dyn Disk, log: &LogReader) -> anyhow::Result<Image> {
+    const ATTEMPTS: usize = 3;
+    let mut attempt = 1;
+    loop {
+        let read = read_replay(disk, log);
+        match read {
+            Err(_) if attempt < ATTEMPTS => attempt += 1,
+            read => return Ok(read?.finish()),
+        }
+    }
+}
+
+fn read_replay(disk: &dyn Disk, log: &LogReader) -> anyhow::Result<Replay> {
+    let folder = log.folder().display().to_string();
+    let mut replay = Replay::default();
+    if let Some(id) = latest_snapshot(disk, log.folder())? {
+        let path = log.folder().join(id.file_name());
+        let named = || path.display().to_string();
+        let bytes = read_small(disk, &path).with_context(named)?.with_context(named)?;
+        replay.load_snapshot(id, bytes.into()).with_context(named)?;
+    }
+    let mut cursor = log.cursor(replay.end_offset());
+    while let Some(mut bytes) = cursor.read(METADATA_READ_BYTES, Offset(i64::MAX))? {
+        while !bytes.is_empty() {
+            let batch = Batch::first(&bytes).with_context(|| folder.clone())?;
+            bytes = bytes.slice(batch.bytes.len()..);
+            replay.take(&batch).with_context(|| folder.clone())?;
+        }
+    }
+    Ok(replay)
+}
+
+fn latest_snapshot(disk: &dyn Disk, folder: &Path) -> anyhow::Result<Option<SnapshotId>> {
+    let entries = disk.list(folder).with_context(|| folder.display().to_string())?;
+    let whole = entries.iter().filter_map(|entry| match SnapshotName::parse(&entry.name)? {
+        SnapshotName::Whole(id) => Some(id),
+        SnapshotName::Part(_) | SnapshotName::Deleted(_) => None,
+    });
+    Ok(whole.max())
+}

@@ -1,0 +1,503 @@
+//! Reading a log directory in place of a cluster (`-d`): no lock, nothing written, beside a running broker.
+//!
+//! What brokers agreed on comes from the metadata log, what they keep from the partitions' own files. Where a
+//! directory holds no metadata log (it is not the first of its broker), the folders' names have to do. In a
+//! quorum of several, the last records of the metadata log may not be committed yet.
+//!
+//! What is damaged or elsewhere is said on stderr as it is found, and decides the exit code: see [`findings`].
+
+mod checks;
+mod findings;
+mod lag;
+mod metadata;
+mod records;
+mod transactions;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
+
+use anyhow::{Context, bail};
+pub use checks::{refuse_partition_folder, require_log_directory};
+pub use findings::{Finding, Severity, with_findings};
+use klamm_config::{BrokerConfig, DescribedConfig, TopicConfig};
+use klamm_metadata::{ConfigResource, ConfigResourceType, Image, PartitionRegistration};
+use klamm_record::{BatchError, BatchHeader};
+use klamm_storage::checkpoint::{HIGH_WATERMARK_FILE, LOG_START_OFFSET_FILE, MetaProperties};
+use klamm_storage::reader::{CleanupPolicy, DirectoryReader, FolderKind, LogReader, PartitionFolder};
+use klamm_storage::{Damage, DamageKind, Disk, METADATA_TOPIC, RealDisk, StorageError};
+use klamm_types::{BrokerId, LeaderEpoch, Offset, TopicName, TopicPartition};
+pub use lag::unread;
+pub use metadata::read_image;
+pub use records::{PartitionReader, added_readers, note_whole_topics};
+
+use crate::configs::{ConfigView, Entity, Home, SynonymView, views_of_quotas};
+use crate::output::Output;
+use crate::partitions::no_such_topic;
+use crate::queries::{EARLIEST, FoundOffset, LATEST, LogDir, MAX_TIMESTAMP, ReplicaSize};
+use crate::quotas::{Holder, Quotas};
+use crate::topics::{PartitionView, TopicView};
+
+/// An opened log directory.
+#[derive(Debug)]
+pub struct Directory {
+    reader: DirectoryReader,
+    meta: Option<MetaProperties>,
+    folders: Vec<PartitionFolder>,
+    image: Option<Image>,
+    is_metadata_damaged: bool,
+    /// By the dynamic broker settings.
+    compacts_by_default: OnceLock<bool>,
+    high_watermarks: BTreeMap<TopicPartition, Offset>,
+}
+
+impl Directory {
+    /// Opens `dir` for reading.
+    ///
+    /// # Errors
+    /// Where it is no log directory, or what it holds cannot be read.
+    pub fn open(dir: &Path) -> anyhow::Result<Self> {
+        let disk: Arc<dyn Disk> = RealDisk::new();
+        require_log_directory(dir)?;
+        let reader = DirectoryReader::open(Arc::clone(&disk), dir)?;
+        let (meta, folders) = (reader.meta_properties()?, reader.folders()?);
+        let high_watermarks = reader.checkpoint(HIGH_WATERMARK_FILE)?;
+        let mut directory = Self {
+            reader,
+            meta,
+            folders,
+            image: None,
+            is_metadata_damaged: false,
+            compacts_by_default: OnceLock::new(),
+            high_watermarks,
+        };
+        let metadata_log = TopicName::new(METADATA_TOPIC).map(|topic| TopicPartition::new(topic, 0))?;
+        let Some(log) = directory.reader.log(&metadata_log)? else { return Ok(directory) };
+        let damage = match read_image(&*disk, &log) {
+            Ok(image) => {
+                let is_blank = image.topics().iter().next().is_none();
+                directory.image = Some(image);
+                // A partition's folder is created only after its topic's record is on the disk.
+                if is_blank && directory.current_folders().next().is_some() && log.segments()?.is_empty() {
+                    let nothing = Offset::ZERO..Offset::ZERO;
+                    Some(Damage::new(DamageKind::Missing, log.folder(), nothing, "it has no segment"))
+                } else {
+                    log.damage_at_end()?
+                }
+            }
+            // The partitions can still be read, by their folders.
+            Err(error) => match error.downcast_ref() {
+                Some(StorageError::Damaged(damage)) => Some((**damage).clone()),
+                _ => return Err(error),
+            },
+        };
+        if let Some(damage) = damage {
+            directory.is_metadata_damaged = true;
+            Finding::of(&damage).about("the cluster's metadata is incomplete").report();
+        }
+        Ok(directory)
+    }
+
+    /// Where it is.
+    #[must_use]
+    pub fn path(&self) -> &Path {
+        self.reader.path()
+    }
+
+    /// The node whose directory it is.
+    #[must_use]
+    pub fn node(&self) -> Option<BrokerId> {
+        self.meta.as_ref()?.node_id.map(BrokerId)
+    }
+
+    /// What the cluster agreed on; `None` where the directory holds no metadata log.
+    #[must_use]
+    pub fn image(&self) -> Option<&Image> {
+        self.image.as_ref()
+    }
+
+    /// The log of a partition; `None` where it is not here.
+    ///
+    /// # Errors
+    /// Where its files cannot be read.
+    pub fn log(&self, partition: &TopicPartition) -> anyhow::Result<Option<LogReader>> {
+        let topic = partition.topic.as_str();
+        let is_tiered = self.image.as_ref().is_some_and(|image| image.is_tiered(topic));
+        let is_alone = self.meta.is_some()
+            && self.image.as_ref().is_some_and(|image| image.brokers().iter().count() == 1);
+        let log = self.reader.log(partition)?;
+        Ok(log
+            .map(|log| log.of_topic(self.cleanup_policy(&partition.topic), is_tiered).on_lone_node(is_alone)))
+    }
+
+    fn cleanup_policy(&self, topic: &TopicName) -> CleanupPolicy {
+        let is_compacted = self.image.as_ref().map(|image| {
+            match image.configs(&ConfigResource::topic(topic.as_str())).get("cleanup.policy") {
+                Some(policy) => policy.contains("compact"),
+                None => *self.compacts_by_default.get_or_init(|| {
+                    let broker =
+                        image.broker_config(&BrokerConfig::default(), self.node().map(|node| node.0));
+                    broker.topic_defaults.cleanup_policy.compact
+                }),
+            }
+        });
+        match is_compacted {
+            _ if topic.is_internal() => CleanupPolicy::Compact,
+            Some(true) => CleanupPolicy::Compact,
+            // A whole log directory has the cleaner's checkpoint; a copy of some folders has nothing to go by.
+            None if self.meta.is_none() => CleanupPolicy::Unknown,
+            _ => CleanupPolicy::Delete,
+        }
+    }
+
+    /// Says of which of `partitions` Kafka has moved records to remote storage, where nothing here reads them.
+    ///
+    /// # Errors
+    /// Where the partitions' files cannot be read.
+    pub fn warn_of_remote<'a>(
+        &self,
+        partitions: impl IntoIterator<Item = &'a TopicPartition>,
+        output: &mut Output,
+    ) -> anyhow::Result<()> {
+        let Some(image) = &self.image else { return Ok(()) };
+        for partition in partitions.into_iter().filter(|it| image.is_tiered(it.topic.as_str())) {
+            let Some(log) = self.log(partition)? else { continue };
+            let first = log.log_start_offset()?;
+            let starts = self.reader.checkpoint(LOG_START_OFFSET_FILE)?;
+            if starts.get(partition).is_none_or(|start| *start < first) && first > Offset::ZERO {
+                output.warn(format_args!(
+                    "{partition}: records before offset {first} are in remote storage, which klamm does not read yet"
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// The offset that reading ends at: behind the last whole batch, or, where other brokers have replicas,
+    /// the high watermark as it was last written down.
+    ///
+    /// # Errors
+    /// Where the log cannot be read.
+    pub fn end_offset(&self, partition: &TopicPartition, log: &LogReader) -> anyhow::Result<Offset> {
+        let end = log.log_end_offset()?;
+        if !self.is_replicated(partition) {
+            return Ok(end);
+        }
+        let high_watermark = self.high_watermarks.get(partition).copied().unwrap_or(Offset::ZERO);
+        Ok(high_watermark.min(end).max(log.log_start_offset()?))
+    }
+
+    /// As [`Directory::end_offset`], for a reader that follows: with the high watermark as it is written down now.
+    ///
+    /// # Errors
+    /// Where the log or the checkpoint cannot be read.
+    pub fn current_end_offset(&self, partition: &TopicPartition, log: &LogReader) -> anyhow::Result<Offset> {
+        if !self.is_replicated(partition) {
+            return Ok(log.log_end_offset()?);
+        }
+        let high_watermark = self.reader.checkpoint(HIGH_WATERMARK_FILE)?.get(partition).copied();
+        Ok(high_watermark.unwrap_or_default().min(log.log_end_offset()?).max(log.log_start_offset()?))
+    }
+
+    fn is_replicated(&self, partition: &TopicPartition) -> bool {
+        self.registration(partition).is_some_and(|registered| registered.replicas.len() > 1)
+    }
+
+    fn registration(&self, partition: &TopicPartition) -> Option<&PartitionRegistration> {
+        self.image.as_ref()?.partition(partition.topic.as_str(), partition.partition)
+    }
+
+    /// The topics there are, in order.
+    ///
+    /// # Errors
+    /// Where the id of a topic cannot be read.
+    pub fn topics(&self) -> anyhow::Result<Vec<TopicView>> {
+        self.report_unlisted_topics()?;
+        match &self.image {
+            Some(image) => Ok(self.topics_of_image(image)),
+            None => self.topics_of_folders(),
+        }
+    }
+
+    fn topics_of_image(&self, image: &Image) -> Vec<TopicView> {
+        let topics = image.topics().iter().map(|topic| TopicView {
+            topic: topic.name.to_string(),
+            id: Some(topic.id.to_string()),
+            internal: topic.name.is_internal(),
+            partitions: topic
+                .partitions
+                .iter()
+                .map(|(&partition, registered)| PartitionView {
+                    partition,
+                    leader: (registered.leader >= 0).then_some(registered.leader),
+                    leader_epoch: Some(registered.leader_epoch),
+                    replicas: registered.replicas.clone(),
+                    isr: registered.isr.clone(),
+                    elr: registered.eligible_leader_replicas.clone(),
+                    ..Default::default()
+                })
+                .collect(),
+            ..Default::default()
+        });
+        let mut topics: Vec<TopicView> = topics.collect();
+        topics.sort_by(|a, b| a.topic.cmp(&b.topic));
+        topics
+    }
+
+    /// Without a metadata log, this node is all that is known of who has the partitions.
+    fn topics_of_folders(&self) -> anyhow::Result<Vec<TopicView>> {
+        let mut topics: Vec<TopicView> = Vec::new();
+        let node: Vec<i32> = self.node().map(|node| node.0).into_iter().collect();
+        for folder in self.current_folders() {
+            let name = &folder.partition.topic;
+            if topics.last().is_none_or(|last| last.topic != name.as_str()) {
+                let id = self.log(&folder.partition)?.map(|log| log.topic_id()).transpose()?.flatten();
+                topics.push(TopicView {
+                    topic: name.to_string(),
+                    id: id.map(|id| id.to_string()),
+                    internal: name.is_internal(),
+                    ..Default::default()
+                });
+            }
+            if let Some(topic) = topics.last_mut() {
+                topic.partitions.push(PartitionView {
+                    partition: folder.partition.partition,
+                    replicas: node.clone(),
+                    ..Default::default()
+                });
+            }
+        }
+        Ok(topics)
+    }
+
+    fn current_folders(&self) -> impl Iterator<Item = &PartitionFolder> {
+        let current = self.folders.iter().filter(|folder| folder.kind == FolderKind::Current);
+        current.filter(|folder| folder.partition.topic.as_str() != METADATA_TOPIC)
+    }
+
+    /// Adds offsets and sizes of the partitions that are here, and configurations; returns what could not be
+    /// read.
+    pub fn complete(&self, topics: &mut [TopicView]) -> Vec<anyhow::Error> {
+        let mut troubles = Vec::new();
+        for topic in topics {
+            let Ok(name) = TopicName::new(&topic.topic) else { continue };
+            if let Some(image) = &self.image {
+                let overrides = image.configs(&ConfigResource::topic(&topic.topic));
+                topic.min_insync_replicas = self.min_insync_replicas(&overrides);
+                topic.configs =
+                    overrides.iter().map(|(key, value)| (key.clone(), Some(value.clone()))).collect();
+            }
+            for view in &mut topic.partitions {
+                let partition = TopicPartition::new(name.clone(), view.partition);
+                if let Err(error) = self.complete_partition(&partition, view) {
+                    troubles.push(error.context(partition.to_string()));
+                }
+            }
+        }
+        troubles
+    }
+
+    fn complete_partition(&self, partition: &TopicPartition, view: &mut PartitionView) -> anyhow::Result<()> {
+        let Some(log) = self.log(partition)? else { return Ok(()) };
+        view.start_offset = Some(log.log_start_offset()?.0);
+        view.end_offset = Some(self.end_offset(partition, &log)?.0);
+        view.size_bytes = Some(i64::try_from(log.size_bytes()?)?);
+        Ok(())
+    }
+
+    /// The partitions of a topic; `None` where there is no such topic.
+    #[must_use]
+    pub fn partitions_of(&self, topic: &str) -> Option<Vec<i32>> {
+        if let Some(known) = self.image.as_ref().and_then(|image| image.topic(topic)) {
+            return Some(known.partitions.keys().copied().collect::<Vec<_>>()).filter(|all| !all.is_empty());
+        }
+        let folders = self.current_folders().filter(|folder| folder.partition.topic.as_str() == topic);
+        let here: Vec<i32> = folders.map(|folder| folder.partition.partition).collect();
+        if self.image.is_none() {
+            self.report_partitions_unknown(topic, &here);
+        } else if !here.is_empty() {
+            // A failure to look is no reason to hide the answer.
+            let _ = self.report_unlisted_topics();
+        }
+        (!here.is_empty() && (self.image.is_none() || self.is_metadata_damaged)).then_some(here)
+    }
+
+    /// The offset at a time, or at one of `ListOffsets`' names for a point.
+    ///
+    /// # Errors
+    /// Where the partition is not here, or its files cannot be read.
+    pub fn offset_at(&self, partition: &TopicPartition, timestamp: i64) -> anyhow::Result<FoundOffset> {
+        let log = self.log(partition)?;
+        let log = log.with_context(|| self.absence(partition).text)?;
+        // The batches have the epochs too.
+        let epochs = log.leader_epochs().unwrap_or_default();
+        let end = self.end_offset(partition, &log)?;
+        let known = |offset: Offset, epoch: Option<LeaderEpoch>, timestamp_ms: Option<i64>| FoundOffset {
+            offset: Some(offset),
+            timestamp_ms,
+            leader_epoch: epoch,
+        };
+        let found = match timestamp {
+            EARLIEST => {
+                let start = log.log_start_offset()?;
+                let listed = epochs.iter().rev().find(|(_, from)| *from <= start).map(|(epoch, _)| *epoch);
+                return Ok(known(start, epoch_of_batch_at(&log, start)?.or(listed), None));
+            }
+            LATEST => {
+                let listed = epochs.last().map(|(epoch, _)| *epoch);
+                return Ok(known(end, listed.max(epoch_of_batch_at(&log, end + (-1))?), None));
+            }
+            MAX_TIMESTAMP => log.max_timestamp()?,
+            time => log.offset_for_timestamp(time)?,
+        };
+        let found = found.filter(|found| found.offset < end);
+        // What is missing just before the record may have been the answer.
+        let answer = found.map_or(end, |found| found.offset);
+        let is_before = |damage: &&Damage| (damage.offsets.start..=damage.offsets.end).contains(&answer);
+        log.damage_from(Offset::ZERO)?
+            .iter()
+            .filter(is_before)
+            .for_each(|damage| Finding::of(damage).report());
+        Ok(match found {
+            Some(found) => known(found.offset, Some(found.leader_epoch), Some(found.timestamp_ms)),
+            None => FoundOffset { offset: None, timestamp_ms: None, leader_epoch: None },
+        })
+    }
+
+    /// The directory as a whole.
+    ///
+    /// # Errors
+    /// Where the files cannot be read.
+    pub fn log_dir(&self) -> anyhow::Result<LogDir> {
+        let space = self.reader.space()?;
+        let mut replicas = Vec::new();
+        for folder in &self.folders {
+            let is_future = folder.kind == FolderKind::Future;
+            let is_metadata = folder.partition.topic.as_str() == METADATA_TOPIC;
+            if is_metadata || !(is_future || folder.kind == FolderKind::Current) {
+                continue;
+            }
+            let log = LogReader::in_folder(RealDisk::new(), &folder.path);
+            replicas.push(ReplicaSize {
+                partition: folder.partition.clone(),
+                size_bytes: i64::try_from(log.size_bytes()?)?,
+                offset_lag: self.future_lag(folder, &log)?,
+                is_future,
+            });
+        }
+        Ok(LogDir {
+            broker: self.node(),
+            path: absolute(self.reader.path()).display().to_string(),
+            error: None,
+            total_bytes: i64::try_from(space.total_bytes).ok(),
+            usable_bytes: i64::try_from(space.usable_bytes).ok(),
+            is_cordoned: false,
+            replicas,
+        })
+    }
+
+    /// How far a replica that is on its way in is behind the one it will replace; both may be here.
+    fn future_lag(&self, folder: &PartitionFolder, log: &LogReader) -> anyhow::Result<i64> {
+        if folder.kind != FolderKind::Future {
+            return Ok(0);
+        }
+        match self.log(&folder.partition)? {
+            Some(current) => Ok((current.log_end_offset()? - log.log_end_offset()?).max(0)),
+            None => Ok(0),
+        }
+    }
+
+    /// Who has quotas, and which.
+    ///
+    /// # Errors
+    /// Where the directory holds no metadata log.
+    pub fn quotas(&self) -> anyhow::Result<Vec<(Holder, Quotas)>> {
+        let set = self.metadata()?.client_quotas().iter();
+        Ok(set.map(|(entity, quotas)| (Holder::new(entity.clone()), quotas.clone())).collect())
+    }
+
+    /// What the cluster agreed on.
+    ///
+    /// # Errors
+    /// Where the directory holds no metadata log.
+    pub fn metadata(&self) -> anyhow::Result<&Image> {
+        self.image.as_ref().with_context(|| self.lacks_metadata())
+    }
+
+    /// The configurations of an entity. What a broker's own file says is not in its directory.
+    ///
+    /// # Errors
+    /// Where the directory holds no metadata log, or the entity does not exist.
+    pub fn configs(&self, entity: &Entity) -> anyhow::Result<Vec<ConfigView>> {
+        let image = self.metadata()?;
+        let name = entity.name().unwrap_or_default();
+        let kind = match entity.home() {
+            Home::Quotas(holder) => {
+                let set = image.client_quotas().get(holder.parts()).cloned();
+                return Ok(views_of_quotas(set.unwrap_or_default()));
+            }
+            Home::Configs(type_id) => ConfigResourceType::from_id(type_id),
+        };
+        let own = kind.map(|kind| image.configs(&ConfigResource::new(kind, name))).unwrap_or_default();
+        let described = match kind {
+            Some(ConfigResourceType::Topic) => {
+                anyhow::ensure!(image.topic(name).is_some(), no_such_topic(name));
+                self.broker_config(image, None)?.describe_topic(&own)
+            }
+            Some(ConfigResourceType::Broker) if name.is_empty() => {
+                self.broker_config(image, None)?.describe_cluster_default()
+            }
+            Some(ConfigResourceType::Broker) => self.broker_config(image, Some(name))?.describe(),
+            Some(ConfigResourceType::Group) => self.broker_config(image, None)?.describe_group(&own),
+            Some(ConfigResourceType::ClientMetrics) => klamm_config::describe_client_metrics(&own),
+            _ => bail!("only a running broker has {entity}: ask it with -b HOST:PORT"),
+        };
+        Ok(described.into_iter().map(view_of).collect())
+    }
+
+    /// A broker of which nothing is known but what was set while it ran.
+    fn broker_config(&self, image: &Image, broker: Option<&str>) -> anyhow::Result<BrokerConfig> {
+        Ok(image.broker_config(&BrokerConfig::default(), broker.map(str::parse).transpose()?))
+    }
+
+    fn min_insync_replicas(&self, overrides: &BTreeMap<String, String>) -> Option<usize> {
+        let config = self.broker_config(self.image.as_ref()?, None).ok()?;
+        usize::try_from(TopicConfig::resolve(&config, overrides).min_insync_replicas).ok()
+    }
+}
+
+fn absolute(path: &Path) -> PathBuf {
+    path.canonicalize().unwrap_or_else(|_| path.to_owned())
+}
+
+fn view_of(described: DescribedConfig) -> ConfigView {
+    let synonyms = described.synonyms.into_iter().map(|synonym| SynonymView {
+        key: synonym.name,
+        value: synonym.value,
+        source: synonym.source.name(),
+    });
+    ConfigView {
+        key: described.name,
+        value: described.value,
+        source: described.source.name(),
+        read_only: described.read_only,
+        sensitive: described.is_sensitive,
+        synonyms: synonyms.collect(),
+        documentation: Some(described.documentation),
+    }
+}
+
+/// The epoch of the batch that holds `offset`. A running broker lists an epoch with its first flush: until then
+/// the batches alone tell.
+fn epoch_of_batch_at(log: &LogReader, offset: Offset) -> anyhow::Result<Option<LeaderEpoch>> {
+    let bytes = match log.cursor(offset).read(1, Offset(i64::MAX)) {
+        // Whoever reads there is told.
+        Err(StorageError::Damaged(_)) => None,
+        read => read?,
+    };
+    match bytes.as_deref().map(BatchHeader::parse).transpose() {
+        // Messages of before Kafka 0.11 have no epoch.
+        Err(BatchError::OldMagic { .. }) => Ok(None),
+        header => Ok(header?.map(|header| header.leader_epoch)),
+    }
+}

@@ -1,0 +1,336 @@
+//! One partition's records as a consumer would get them, with a notice for all that is missing among them.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use anyhow::Context as _;
+use bytes::Bytes;
+use klamm_client::{Assignment, ConsumeError, Fetched, Pulled, in_batches};
+use klamm_record::{BatchHeader, batches};
+use klamm_storage::reader::{LogCursor, LogReader};
+use klamm_storage::{Damage, DamageKind, RealDisk, StorageError};
+use klamm_types::{Offset, TopicName, TopicPartition, Uuid};
+
+use super::transactions::{Fate, Fates};
+use super::{Directory, Finding, Severity};
+
+/// One partition being read.
+pub struct PartitionReader {
+    directory: Arc<Directory>,
+    assignment: Assignment,
+    topic: Arc<str>,
+    log: LogReader,
+    /// Of the log that was opened: another id in its folder is another topic's.
+    topic_id: Option<Uuid>,
+    cursor: LogCursor,
+    position: i64,
+    read_bytes: usize,
+    fates: Fates,
+    stage: Stage,
+    /// To be said before anything more is read.
+    notices: VecDeque<Finding>,
+    /// All partitions of its topic are read: so are those that a new topic of that name has besides.
+    is_of_whole_topic: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    Opened,
+    Reading,
+    /// It has come to the log's end once, which has been checked.
+    CaughtUp,
+    /// It waits for a new topic of the same name.
+    Deleted,
+}
+
+impl PartitionReader {
+    /// Reads `read_bytes` at a time.
+    ///
+    /// # Errors
+    /// Where the partition is not in the directory.
+    pub fn open(
+        directory: &Arc<Directory>,
+        assignment: Assignment,
+        read_bytes: usize,
+    ) -> anyhow::Result<Self> {
+        let partition = &assignment.partition;
+        let log = directory.log(partition)?.with_context(|| directory.absence(partition).text)?;
+        Ok(Self::on(directory, log, assignment, read_bytes))
+    }
+
+    fn on(directory: &Arc<Directory>, log: LogReader, assignment: Assignment, read_bytes: usize) -> Self {
+        Self {
+            directory: Arc::clone(directory),
+            topic: assignment.partition.topic.as_str().into(),
+            topic_id: log.topic_id().ok().flatten(),
+            cursor: log.cursor(Offset(assignment.start)),
+            log,
+            position: assignment.start,
+            read_bytes,
+            assignment,
+            fates: Fates::default(),
+            stage: Stage::Opened,
+            notices: VecDeque::new(),
+            is_of_whole_topic: false,
+        }
+    }
+
+    /// What comes next; `None` where a reader that follows has to wait.
+    pub fn next(&mut self, is_committed_only: bool) -> Option<Pulled> {
+        let next = self.advance(is_committed_only);
+        next.unwrap_or_else(|error| Some(Pulled::Failed(self.partition(), error)))
+    }
+
+    fn partition(&self) -> TopicPartition {
+        self.assignment.partition.clone()
+    }
+
+    fn advance(&mut self, is_committed_only: bool) -> Result<Option<Pulled>, ConsumeError> {
+        match self.stage {
+            Stage::Deleted => return self.reopen(),
+            Stage::Opened => self.check_start(),
+            Stage::Reading | Stage::CaughtUp => {}
+        }
+        loop {
+            if let Some(notice) = self.take_notice() {
+                return Ok(Some(notice));
+            }
+            let follows = self.assignment.end.is_none();
+            let read = self.read(is_committed_only);
+            // Only now: what was read may be the new topic's.
+            if (follows || !matches!(read, Ok(None))) && self.is_replaced() {
+                return self.note_deletion();
+            }
+            match read? {
+                Some(pulled) => return Ok(Some(pulled)),
+                None if !self.notices.is_empty() => {}
+                None if self.stage == Stage::Reading => self.check_end(),
+                // A bounded range ends where nothing more is to be seen: what an open transaction hides is not read.
+                None => return Ok((!follows).then(|| Pulled::Ended(self.partition()))),
+            }
+        }
+    }
+
+    fn take_notice(&mut self) -> Option<Pulled> {
+        // `--tail` reads the same records more than once.
+        let Finding { severity, text } =
+            std::iter::from_fn(|| self.notices.pop_front()).find(Finding::is_news)?;
+        Some(match severity {
+            Severity::Warning => Pulled::Warning(self.partition(), text),
+            Severity::Damage => Pulled::Damage(self.partition(), text),
+            Severity::Failure => Pulled::Failure(self.partition(), text),
+        })
+    }
+
+    fn check_start(&mut self) {
+        self.stage = Stage::Reading;
+        if self.log.log_start_offset().is_ok_and(|start| self.position <= start.0) {
+            let damage = self.log.damage_at_start();
+            self.note(damage);
+        }
+        self.notices.extend(self.directory.unknown_high_watermark(&self.assignment.partition, &self.log));
+    }
+
+    fn check_end(&mut self) {
+        self.stage = Stage::CaughtUp;
+        let damage = self.log.damage_at_end();
+        let log_end = self.directory.end_offset(&self.assignment.partition, &self.log);
+        if self.assignment.end.is_none_or(|end| log_end.is_ok_and(|log_end| end >= log_end.0)) {
+            self.note(damage);
+        }
+    }
+
+    fn note(&mut self, checked: Result<Option<Damage>, StorageError>) {
+        match checked {
+            Ok(damage) => self.notices.extend(damage.as_ref().map(Finding::of)),
+            Err(_) if self.is_replaced() => {}
+            Err(error) => self.notices.push_back(Finding::new(Severity::Failure, error.to_string())),
+        }
+    }
+
+    /// The next batches, or a jump; `None` at the end, for now.
+    ///
+    /// # Errors
+    /// The files cannot be read, or a batch is corrupt.
+    pub fn read(&mut self, is_committed_only: bool) -> Result<Option<Pulled>, ConsumeError> {
+        let end = match self.assignment.end {
+            Some(end) => end,
+            None => {
+                self.directory
+                    .current_end_offset(&self.assignment.partition, &self.log)
+                    .map_err(unreadable)?
+                    .0
+            }
+        };
+        if self.position >= end {
+            return self.follow_truncation(end);
+        }
+        let bytes = match self.cursor.read(self.read_bytes, Offset(end)) {
+            Ok(Some(bytes)) => bytes,
+            Ok(None) => {
+                // A repair may have put another file in the place of the one that is open.
+                self.cursor.seek(Offset(self.position));
+                return self.follow_retention(end);
+            }
+            Err(StorageError::Damaged(damage)) => return self.pass(&damage).map(|()| None),
+            Err(error) => return Err(unreadable(error)),
+        };
+        let offset = self.position;
+        let bytes = in_batches(&bytes).map_err(|source| ConsumeError::Damaged { offset, source })?;
+        let first = batches(&bytes).next().and_then(Result::ok).map(|batch| batch.header.base_offset.0);
+        match first.filter(|first| *first > offset).map(|first| self.follow_retention(first)).transpose()? {
+            Some(Some(jumped)) => Ok(Some(jumped)),
+            _ => Ok(self.visible(&bytes, end, is_committed_only)?.map(Pulled::Data)),
+        }
+    }
+
+    /// Goes on behind missing records. Behind a corrupt batch that is for the user to decide.
+    fn pass(&mut self, damage: &Damage) -> Result<(), ConsumeError> {
+        self.position = self.cursor.next_offset().0;
+        if damage.kind == DamageKind::Corrupt {
+            let (partition, offset) = (self.assignment.partition.partition, self.position);
+            return Err(unreadable(format_args!(
+                "{damage}. To read on behind it: -p {partition} -o {offset}"
+            )));
+        }
+        self.notices.push_back(Finding::of(damage));
+        Ok(())
+    }
+
+    /// Jumps to the log's start where retention has overtaken the reader, which has found nothing before `found`.
+    fn follow_retention(&mut self, found: i64) -> Result<Option<Pulled>, ConsumeError> {
+        let start = self.log.log_start_offset().map_err(unreadable)?.0;
+        Ok((self.position < start).then(|| self.jump(start.min(found))))
+    }
+
+    /// Jumps back where a recovery or a new leader has cut off records that were read.
+    fn follow_truncation(&mut self, end: i64) -> Result<Option<Pulled>, ConsumeError> {
+        if self.assignment.end.is_some() || self.position == end {
+            return Ok(None);
+        }
+        let log_end = self.log.log_end_offset().map_err(unreadable)?.0;
+        Ok((log_end < self.position).then(|| self.jump(log_end)))
+    }
+
+    fn jump(&mut self, to: i64) -> Pulled {
+        self.cursor.seek(Offset(to));
+        self.fates = Fates::default();
+        Pulled::Jumped { partition: self.partition(), from: std::mem::replace(&mut self.position, to), to }
+    }
+
+    /// The batches that may be seen, with those of their transactions that were aborted. The position moves behind them.
+    fn visible(
+        &mut self,
+        bytes: &Bytes,
+        end: i64,
+        is_committed_only: bool,
+    ) -> Result<Option<Fetched>, ConsumeError> {
+        let (mut whole, mut aborted, from) = (0, Vec::new(), self.position);
+        for batch in batches(bytes) {
+            let header =
+                batch.map_err(|source| ConsumeError::Damaged { offset: self.position, source })?.header;
+            if is_committed_only && header.is_transactional() && !header.is_control() {
+                match self.fate(&header, Offset(end))? {
+                    Fate::Open => break,
+                    Fate::Aborted => aborted.push((header.producer_id.0, header.base_offset.0)),
+                    Fate::Committed => {}
+                }
+            }
+            whole += header.size();
+            self.position = self.position.max(header.next_offset().0);
+        }
+        if whole < bytes.len() {
+            // The rest is read again once its transaction has ended.
+            self.cursor.seek(Offset(self.position));
+        }
+        Ok((whole > 0).then(|| Fetched {
+            topic: Arc::clone(&self.topic),
+            partition: self.assignment.partition.partition,
+            from,
+            end,
+            batches: bytes.slice(..whole),
+            log_start: -1,
+            last_stable: -1,
+            high_watermark: end,
+            aborted,
+        }))
+    }
+
+    fn fate(&mut self, header: &BatchHeader, end: Offset) -> Result<Fate, ConsumeError> {
+        let fate = self.fates.of(header, &self.log, end, &mut self.notices).map_err(unreadable)?;
+        if fate != Fate::Open || self.assignment.end.is_none() {
+            return Ok(fate);
+        }
+        // The marker may lie behind the range that is read.
+        let end = self.directory.end_offset(&self.assignment.partition, &self.log).map_err(unreadable)?;
+        self.fates.of(header, &self.log, end, &mut self.notices).map_err(unreadable)
+    }
+
+    /// Whether the folder is gone, or is another topic's.
+    fn is_replaced(&mut self) -> bool {
+        let current = self.log.topic_id().ok().flatten();
+        self.topic_id = self.topic_id.or(current);
+        self.topic_id != current || (current.is_none() && !self.log.folder().exists())
+    }
+
+    fn note_deletion(&mut self) -> Result<Option<Pulled>, ConsumeError> {
+        let now = Directory::open(self.directory.path()).map_err(unreadable)?;
+        let topic = now.image().and_then(|image| image.topic(&self.topic));
+        if topic.is_some_and(|topic| Some(topic.id) == self.topic_id) {
+            return Err(unreadable(now.absence(&self.assignment.partition).text));
+        }
+        if self.assignment.end.is_some() {
+            return Err(unreadable("the topic was deleted while it was read"));
+        }
+        self.stage = Stage::Deleted;
+        let deleted = "the topic was deleted; if it is created again, it is read from its beginning";
+        Ok(self.reopen()?.or_else(|| Some(Pulled::Warning(self.partition(), deleted.to_owned()))))
+    }
+
+    /// Begins with the new topic, once there is one.
+    fn reopen(&mut self) -> Result<Option<Pulled>, ConsumeError> {
+        let Ok(Some(topic_id)) = self.log.topic_id() else { return Ok(None) };
+        let directory = Arc::new(Directory::open(self.directory.path()).map_err(unreadable)?);
+        let assignment = Assignment { start: 0, ..self.assignment.clone() };
+        // It may be gone again.
+        let Ok(reader) = Self::open(&directory, assignment, self.read_bytes) else { return Ok(None) };
+        *self = Self { is_of_whole_topic: self.is_of_whole_topic, ..reader };
+        Ok(Some(Pulled::MadeAgain { partition: self.partition(), topic_id }))
+    }
+
+    /// A reader of another partition of this topic, whose folder may not be there yet.
+    fn waiting_for(&self, number: i32) -> Self {
+        let partition = TopicPartition::new(self.assignment.partition.topic.clone(), number);
+        let log = LogReader::in_folder(RealDisk::new(), &self.directory.path().join(partition.to_string()));
+        let assignment = Assignment { partition, ..self.assignment.clone() };
+        Self {
+            stage: Stage::Deleted,
+            is_of_whole_topic: true,
+            ..Self::on(&self.directory, log, assignment, self.read_bytes)
+        }
+    }
+}
+
+/// Tells readers whether all partitions of their topic are read.
+pub fn note_whole_topics(readers: &mut [PartitionReader]) {
+    for same in readers.chunk_by_mut(|one, other| one.topic == other.topic) {
+        let is_whole =
+            same[0].directory.partitions_of(&same[0].topic).is_some_and(|all| all.len() == same.len());
+        same.iter_mut().for_each(|reader| reader.is_of_whole_topic = is_whole);
+    }
+}
+
+/// Readers for the partitions that a topic which was created again has besides. Each begins once its folder is there.
+pub fn added_readers(topic: &TopicName, readers: &[PartitionReader]) -> Vec<PartitionReader> {
+    let own = || readers.iter().filter(|reader| reader.assignment.partition.topic == *topic);
+    let Some(model) = own().find(|reader| reader.is_of_whole_topic && reader.stage == Stage::Opened) else {
+        return Vec::new();
+    };
+    let read: BTreeSet<i32> = own().map(|reader| reader.assignment.partition.partition).collect();
+    let all = model.directory.partitions_of(topic.as_str()).unwrap_or_default();
+    all.into_iter().filter(|number| !read.contains(number)).map(|number| model.waiting_for(number)).collect()
+}
+
+fn unreadable(error: impl std::fmt::Display) -> ConsumeError {
+    ConsumeError::Unreadable(format!("{error:#}"))
+}

@@ -1,0 +1,60 @@
+//! The broker behind `-d DIR`, as commands see it.
+//!
+//! The binary installs the function that starts it. So no command crate depends on the broker, and they compile beside it.
+
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use klamm_client::Bootstrap;
+use klamm_types::Boxed;
+
+/// Starts the broker of a directory, or finds the process that runs it.
+pub type Start = fn(StartOptions) -> Boxed<'static, anyhow::Result<Embedded>>;
+
+static START: OnceLock<Start> = OnceLock::new();
+
+/// The first call counts.
+pub fn install(start: Start) {
+    START.get_or_init(|| start);
+}
+
+pub struct StartOptions {
+    pub dir: PathBuf,
+    /// How long the process that holds the directory may be silent.
+    pub timeout: Duration,
+    /// Whether the broker must run in this process and listen on a TCP port too.
+    pub listen: bool,
+}
+
+/// The broker of a log directory, in this process or in another. Dropping it leaves the directory clean too.
+pub struct Embedded {
+    pub bootstrap: Bootstrap,
+    /// The TCP address, if [`StartOptions::listen`] was set.
+    pub address: Option<String>,
+    pub stop: Boxed<'static, anyhow::Result<()>>,
+}
+
+impl Embedded {
+    /// Formats the directory if it is new.
+    pub async fn start(dir: &Path, timeout: Duration) -> anyhow::Result<Self> {
+        Self::with(StartOptions { dir: dir.to_owned(), timeout, listen: false }).await
+    }
+
+    /// Starts the broker in this process on a free port, and returns its address.
+    pub async fn listening(dir: &Path, timeout: Duration) -> anyhow::Result<(Self, String)> {
+        let mut embedded = Self::with(StartOptions { dir: dir.to_owned(), timeout, listen: true }).await?;
+        let address = embedded.address.take().context("the broker has no TCP listener")?;
+        Ok((embedded, address))
+    }
+
+    async fn with(options: StartOptions) -> anyhow::Result<Self> {
+        START.get().context("this program has no embedded broker")?(options).await
+    }
+
+    /// Everything that was acknowledged is on disk when this returns.
+    pub async fn stop(self) -> anyhow::Result<()> {
+        self.stop.await
+    }
+}

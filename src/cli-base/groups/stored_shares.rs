@@ -1,0 +1,68 @@
+//! How far share groups are, as a directory's `__share_group_state` has it. Locks are not written down.
+
+use anyhow::Context as _;
+use klamm_client::ShareOffset;
+use klamm_coordinator::share::state::{Shard, replay};
+use klamm_coordinator::share::{Progress, ShareKey};
+use klamm_protocol::in_flight::{InFlight, Unfinished};
+use klamm_types::TopicPartition;
+
+use super::stored::{READ_BYTES, Stored};
+use crate::directory::{Directory, Finding};
+use crate::queries::LATEST;
+
+const STATE_TOPIC: &str = "__share_group_state";
+
+/// Adds to the share groups what the partitions of the topic have that are here.
+pub fn add(stored: &mut Stored) -> anyhow::Result<()> {
+    let Stored { directory, groups } = stored;
+    let mut shard = Shard::default();
+    let has_state = groups.values().any(|group| !group.shared.is_empty());
+    for partition in if has_state { directory.coordinator_partitions(STATE_TOPIC)? } else { Vec::new() } {
+        read(directory, &partition, &mut shard).with_context(|| partition.to_string())?;
+    }
+    for (name, group) in groups {
+        for &(topic_id, number) in &group.shared {
+            let state = shard.state(&ShareKey { group: name.as_str().into(), topic_id, partition: number });
+            let topic = directory.image().and_then(|image| image.topic_by_id(topic_id));
+            let (Some(state), Some(topic)) = (state, topic) else { continue };
+            let (partition, progress) = (TopicPartition::new(topic.name.clone(), number), &state.progress);
+            let start = (progress.start_offset >= 0).then_some(progress.start_offset);
+            let end = directory.offset_at(&partition, LATEST).ok().and_then(|found| found.offset);
+            let finished = i64::from(progress.complete_count.max(0));
+            let lag = start.zip(end).map(|(start, end)| (end.0 - start - finished).max(0));
+            group.in_flight.push(in_flight(&partition, progress));
+            group.share_offsets.insert(partition, Ok(ShareOffset { start, lag }));
+        }
+    }
+    Ok(())
+}
+
+fn read(directory: &Directory, partition: &TopicPartition, shard: &mut Shard) -> anyhow::Result<()> {
+    let Some(log) = directory.log(partition)? else { return Ok(()) };
+    let (start, end) = (log.log_start_offset()?, directory.end_offset(partition, &log)?);
+    let mut cursor = log.cursor(start);
+    while let Some(bytes) = cursor.read_intact(READ_BYTES, end, |damage| Finding::of(&damage).report())? {
+        replay(shard, &bytes, start)?;
+    }
+    Ok(())
+}
+
+fn in_flight(partition: &TopicPartition, progress: &Progress) -> InFlight {
+    let records =
+        progress.batches.iter().filter(|batch| !batch.state.is_finished()).map(|batch| Unfinished {
+            first: batch.first,
+            last: batch.last,
+            state: batch.state as i8,
+            delivery_count: batch.delivery_count,
+            ..Default::default()
+        });
+    InFlight {
+        topic: partition.topic.as_str().into(),
+        partition: partition.partition,
+        delayed: 0,
+        next_due_ms: -1,
+        first_due_offset: progress.start_offset,
+        records: records.collect(),
+    }
+}

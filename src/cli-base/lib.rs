@@ -1,0 +1,20 @@
+//! What commands share: connection arguments, output, exit codes, record formats, and reading a cluster or a log directory.
+
+pub mod args;
+pub mod brokers;
+pub mod conditions;
+pub mod configs;
+pub mod denial;
+pub mod directory;
+pub mod embedded;
+pub mod exit;
+pub mod format;
+pub mod groups;
+pub mod output;
+pub mod partitions;
+pub mod queries;
+pub mod quotas;
+pub mod runtime;
+pub mod saved;
+pub mod schemas;
+pub mod topics;

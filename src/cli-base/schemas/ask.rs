@@ -1,0 +1,170 @@
+//! Questions to a registry of schemas.
+
+use std::sync::Arc;
+
+use anyhow::Context as _;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use klamm_client::{Answered, ClientConfig, Cluster, Question, TlsClient, Url};
+use klamm_config::REGISTRY_URL;
+use klamm_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use klamm_types::Clock;
+use serde_json::Value;
+
+use crate::args::{Connection, Target};
+use crate::exit::usage;
+use crate::output::Output;
+use crate::queries::configs;
+
+/// Where a registry is looked for that nothing names.
+pub(crate) const DEFAULT_REGISTRY: &str = "http://localhost:8081";
+/// DescribeConfigs' number of a broker.
+const BROKER: i8 = 4;
+/// What an answer may have.
+const ANSWER_BYTES_MAX: usize = 256 << 20;
+
+/// Where the registry is, and as whom it is asked.
+#[derive(Debug, Clone, Default, clap::Args)]
+pub struct RegistryArgs {
+    /// Registry of schemas; 'auto' asks the broker for it [env: KLAMM_SCHEMAS]
+    #[arg(long = "schemas", value_name = "URL", help_heading = crate::args::WHERE_TO)]
+    url: Option<String>,
+
+    /// Log in to the registry; SOURCE of the password is file:PATH or env:VARIABLE
+    #[arg(long = "schemas-user", value_name = "NAME=SOURCE", help_heading = crate::args::WHERE_TO)]
+    user: Option<String>,
+}
+
+/// What a registry says no with.
+#[derive(Debug, thiserror::Error)]
+#[error("{message} ({code})")]
+pub struct Refused {
+    pub code: u64,
+    message: String,
+}
+
+/// A registry to ask. It does not connect before the first question.
+pub struct Registry {
+    url: Url,
+    tls: Option<Arc<TlsClient>>,
+    authorization: Option<String>,
+    clock: Arc<dyn Clock>,
+}
+
+impl RegistryArgs {
+    /// Whether a registry is named, by the flag or the environment.
+    pub fn named(&self) -> Option<String> {
+        self.url.clone().or_else(|| std::env::var("KLAMM_SCHEMAS").ok().filter(|url| !url.is_empty()))
+    }
+
+    /// The same, where 'auto' has become what the cluster's brokers say.
+    pub async fn resolved(&self, connection: &Connection, output: &mut Output) -> anyhow::Result<Self> {
+        if self.named().as_deref() != Some("auto") {
+            return Ok(self.clone());
+        }
+        let url = told(&connection.cluster(output).await?).await?.ok_or_else(|| {
+            usage(format!("'--schemas auto': no broker says where its registry is ({REGISTRY_URL}); name it with '--schemas URL'"))
+        })?;
+        Ok(Self { url: Some(url), ..self.clone() })
+    }
+
+    /// As [`Self::resolved`], for a command that needs the fields of records: where none is named, the brokers' counts.
+    pub async fn found(&self, connection: &Connection, output: &mut Output) -> anyhow::Result<Self> {
+        if self.named().is_some() || matches!(connection.target()?, Target::Dir(_)) {
+            return self.resolved(connection, output).await;
+        }
+        // Who may not read the brokers' configuration gets the default.
+        let url = told(&connection.cluster(output).await?).await.unwrap_or_default();
+        Ok(Self { url, ..self.clone() })
+    }
+
+    /// The registry that is meant, [`DEFAULT_REGISTRY`] where nothing names one.
+    pub fn registry(&self, config: &ClientConfig) -> anyhow::Result<Registry> {
+        let text = self.named().unwrap_or_else(|| DEFAULT_REGISTRY.to_owned());
+        let url: Url = text.parse().map_err(|why| usage(format!("'--schemas {text}': {why}")))?;
+        let tls = if url.has_tls {
+            Some(config.tls_for_others().map_err(|error| usage(error.to_string()))?)
+        } else {
+            None
+        };
+        let authorization = self.user.as_deref().map(login).transpose()?;
+        Ok(Registry { url, tls, authorization, clock: Arc::clone(&config.client.clock) })
+    }
+}
+
+/// Where the brokers say that their registry is.
+async fn told(cluster: &Cluster) -> anyhow::Result<Option<String>> {
+    for (broker, about) in &cluster.latest().brokers {
+        let resource = DescribeConfigsResource {
+            resource_type: BROKER,
+            resource_name: broker.to_string().into(),
+            configuration_keys: Some(vec![REGISTRY_URL.into()]),
+            ..Default::default()
+        };
+        let results = configs(cluster, Some(*broker), vec![resource], false).await?;
+        let said = results.into_iter().flat_map(|result| result.configs).find(|it| &*it.name == REGISTRY_URL);
+        if let Some(url) = said.and_then(|config| config.value).filter(|url| !url.is_empty()) {
+            return Ok(Some(at_host(&url, &about.host)));
+        }
+    }
+    Ok(None)
+}
+
+/// A registry that listens on all addresses of a broker is reached where the broker is.
+fn at_host(url: &str, host: &str) -> String {
+    let host = if host.contains(':') { format!("://[{host}]:") } else { format!("://{host}:") };
+    url.replacen("://0.0.0.0:", &host, 1).replacen("://[::]:", &host, 1)
+}
+
+fn login(text: &str) -> anyhow::Result<String> {
+    let wrong = || usage("'--schemas-user': NAME=file:PATH or NAME=env:VARIABLE is expected");
+    let (name, source) = text.split_once('=').ok_or_else(wrong)?;
+    let password = if let Some(path) = source.strip_prefix("file:") {
+        crate::saved::read(path.as_ref())?
+    } else {
+        let variable = source.strip_prefix("env:").ok_or_else(wrong)?;
+        std::env::var(variable).map_err(|_| usage(format!("'--schemas-user': {variable} is not set")))?
+    };
+    Ok(format!("Basic {}", STANDARD.encode(format!("{name}:{}", password.trim_end_matches(['\r', '\n'])))))
+}
+
+/// A name as a step of a path.
+pub fn coded(name: &str) -> String {
+    let mut coded = String::with_capacity(name.len());
+    for byte in name.bytes() {
+        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
+            coded.push(char::from(byte));
+        } else {
+            coded += &format!("%{byte:02X}");
+        }
+    }
+    coded
+}
+
+impl Registry {
+    /// What the registry answers; its refusals are errors in its words.
+    pub async fn ask(&self, method: &str, path: &str, body: Option<&Value>) -> anyhow::Result<Value> {
+        let mut fields = vec![("Accept", "application/vnd.schemaregistry.v1+json, application/json")];
+        if let Some(authorization) = &self.authorization {
+            fields.push(("Authorization", authorization));
+        }
+        let body = body.map(ToString::to_string).unwrap_or_default();
+        if !body.is_empty() {
+            fields.push(("Content-Type", "application/vnd.schemaregistry.v1+json"));
+        }
+        let question = Question { method, path, fields: &fields, body: body.as_bytes() };
+        let answered = self.url.ask(&question, self.tls.as_ref(), ANSWER_BYTES_MAX, &*self.clock).await;
+        let Answered { status, body, .. } = answered.with_context(|| {
+            format!("the registry {} cannot be asked; '--schemas URL' names another one, 'klamm registry' starts one", self.url)
+        })?;
+        let answer: Value = serde_json::from_slice(&body).unwrap_or(Value::Null);
+        if (200..300).contains(&status) {
+            return Ok(answer);
+        }
+        let code = answer.get("error_code").and_then(Value::as_u64).unwrap_or(u64::from(status));
+        match answer.get("message").and_then(Value::as_str) {
+            Some(message) => Err(Refused { code, message: message.to_owned() }.into()),
+            None => anyhow::bail!("the registry {} answers {code}", self.url),
+        }
+    }
+}

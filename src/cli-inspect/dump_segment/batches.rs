@@ -1,0 +1,286 @@
+//! One file of batches, dumped: its batches, their records, and what is damaged among them.
+
+use std::sync::Arc;
+
+use klamm_cli_base::output::Output;
+use klamm_cli_base::schemas::Decoded;
+use klamm_record::{BatchError, BatchRef, LegacyMessage, MAGIC, RecordRef, Scratch};
+use klamm_storage::disk::DiskFile;
+use klamm_storage::inspect::{LogWalk, OffsetIndexFile, RawBatch, Step};
+use klamm_types::Offset;
+
+use crate::dump_segment::coverage::{Coverage, Seen};
+use crate::dump_segment::files::{Dump, Fault, LIMITS};
+use crate::dump_segment::lines::{BatchLine, Target};
+use crate::dump_segment::restore::Omission;
+
+/// Dumps `target`. The files that are `following` it may have the markers of its transactions.
+pub(super) fn log(
+    dump: &mut Dump<'_>,
+    target: &Target,
+    following: &[Target],
+    coverage: &mut Coverage,
+) -> Result<(), Fault> {
+    let file = target.open(&*dump.disk)?;
+    let mut walk = LogWalk::new(
+        Arc::clone(&file),
+        first_position(dump, target, &file),
+        dump.max_bytes.unwrap_or(u64::MAX),
+    )?;
+    if let Some((folder, base)) = coverage.folder_of(target) {
+        walk = walk.within(base, folder.logs_after(base).next());
+    }
+    let mut scratch = std::mem::take(&mut dump.scratch);
+    let mut log = Log {
+        dump,
+        target,
+        following,
+        coverage,
+        order: Order::default(),
+        seen: Seen::default(),
+        has_repeats: false,
+    };
+    while let Some(step) = walk.next()? {
+        match step {
+            Step::Entry { raw, is_intact } => {
+                log.entry(&raw, is_intact, &mut scratch)?;
+                log.dump.progress.iter().for_each(|bar| bar.inc(raw.bytes.len() as u64));
+            }
+            Step::Unreadable(bytes) => {
+                if bytes.is_torn() && log.dump.max_bytes.is_none() {
+                    log.dump.lines.trailing(log.dump.output, target, bytes.count).map_err(Fault::Output)?;
+                }
+                if bytes.is_tail
+                    && (file.len()? > bytes.position + bytes.count || log.coverage.is_active(target))
+                {
+                    log.dump.output.warn(format_args!("{target}: {bytes}; the file is being written"));
+                } else {
+                    log.damage(format_args!("{bytes}"));
+                    log.omit(Omission::Unreadable, bytes.count);
+                }
+            }
+        }
+    }
+    let Log { order, seen, .. } = log;
+    order.tell(target, dump.output);
+    if seen.has_record_without_key && target.is_renamed && !seen.is_damaged && !order.gaps.is_empty() {
+        dump.damage(format_args!(
+            "{target}: offsets are missing, in a log that is not compacted: it has records without keys"
+        ));
+    }
+    dump.scratch = scratch;
+    coverage.add(target, seen);
+    Ok(())
+}
+
+/// Where to begin for the first offset that is asked for: by the index beside the log, if the log agrees with it.
+fn first_position(dump: &Dump<'_>, target: &Target, file: &Arc<dyn DiskFile>) -> u64 {
+    let find = || {
+        let (base, first) = (target.segment()?, dump.range.first_offset()?);
+        let index = OffsetIndexFile::read(&*dump.disk, &target.path.with_extension("index"), base).ok()?;
+        let position = index.position_before(first);
+        match LogWalk::new(Arc::clone(file), position, u64::MAX).ok()?.next().ok()?? {
+            Step::Entry { raw, is_intact: true } if raw.frame().ok()?.base_offset <= first => Some(position),
+            _ => None,
+        }
+    };
+    find().unwrap_or(0)
+}
+
+struct Log<'a, 'o> {
+    dump: &'a mut Dump<'o>,
+    target: &'a Target,
+    following: &'a [Target],
+    coverage: &'a Coverage,
+    order: Order,
+    seen: Seen,
+    /// It has offsets that another log of its folder has too.
+    has_repeats: bool,
+}
+
+impl Log<'_, '_> {
+    fn damage(&mut self, what: std::fmt::Arguments<'_>) {
+        self.seen.is_damaged = true;
+        self.dump.damage(format_args!("{}: {what}", self.target));
+    }
+
+    /// Counts what a restore leaves out; false where the dump is none, and shows everything.
+    fn omit(&mut self, why: Omission, count: u64) -> bool {
+        self.dump.restore.as_mut().map(|restore| restore.count(why, count)).is_some()
+    }
+
+    fn entry(&mut self, raw: &RawBatch<'_>, is_intact: bool, scratch: &mut Scratch) -> Result<(), Fault> {
+        let position = raw.position;
+        let read = match raw.frame() {
+            Ok(frame) if frame.magic == MAGIC => raw
+                .batch()
+                .map(|batch| self.batch(&BatchLine { position, batch, is_valid: is_intact }, scratch)),
+            Ok(_) => LegacyMessage::first(raw.bytes).map(|message| self.legacy(position, &message, scratch)),
+            Err(error) => Err(error),
+        };
+        if let Err(error) = read.unwrap_or_else(|error| Ok(Err(error)))? {
+            self.damage(format_args!("position {position}: {error}"));
+            self.omit(Omission::Unreadable, raw.bytes.len() as u64);
+        }
+        Ok(())
+    }
+
+    fn batch(
+        &mut self,
+        line: &BatchLine<'_>,
+        scratch: &mut Scratch,
+    ) -> Result<Result<(), BatchError>, Fault> {
+        let BatchLine { position, batch, is_valid } = *line;
+        let is_repeated = is_valid && self.place(position, &batch);
+        let is_wanted = self.dump.range.may_touch(&batch.header);
+        if is_wanted {
+            self.dump.lines.batch(self.dump.output, self.target, line).map_err(Fault::Output)?;
+        }
+        if !is_valid && let Err(error) = batch.check_crc() {
+            self.damage(format_args!("position {position}: {error}"));
+            // The count may be as wrong as anything in the header.
+            let count =
+                batch.header.record_count.clamp(1, i32::try_from(batch.bytes.len()).unwrap_or(i32::MAX));
+            if is_wanted && self.omit(Omission::Corrupt, count.unsigned_abs().into()) {
+                return Ok(Ok(()));
+            }
+        }
+        if !is_wanted || !self.dump.deep {
+            return Ok(Ok(()));
+        }
+        let omission = self.dump.restore.as_mut().and_then(|restore| match is_repeated {
+            true => Some(Omission::Repeated),
+            false => {
+                restore.omission(&*self.dump.disk, &batch.header, self.target, self.following, self.coverage)
+            }
+        });
+        let mut records = match batch.records(&LIMITS, scratch) {
+            Ok(records) => records,
+            Err(error) => return Ok(Err(error)),
+        };
+        while let Some(record) = records.next() {
+            let record = match record {
+                Ok(record) => record,
+                Err(error) => return Ok(Err(error)),
+            };
+            self.order.record(record.offset);
+            self.seen.has_record_without_key |= record.key.is_none() && self.dump.restore.is_some();
+            match omission {
+                _ if !self.dump.range.has_record(record.offset, record.timestamp_ms) => {}
+                Some(why) => _ = self.omit(why, (!batch.header.is_control()).into()),
+                None => self.record(line, &record)?,
+            }
+        }
+        Ok(Ok(()))
+    }
+
+    /// Compares the offsets of an intact batch with those before it; true where another log of the folder had them.
+    fn place(&mut self, position: u64, batch: &BatchRef<'_>) -> bool {
+        let base = batch.header.base_offset;
+        self.seen.batch(&batch.header);
+        if let Some(last) = self.order.batch(batch) {
+            self.damage(format_args!("position {position}: offset {base} follows {last}"));
+        }
+        let Some((folder, named)) = self.coverage.folder_of(self.target) else { return false };
+        let is_repeated = folder.has_had(named, &batch.header);
+        if is_repeated && !std::mem::replace(&mut self.has_repeats, true) {
+            self.damage(format_args!(
+                "position {position}: another segment of the folder has offset {base} too"
+            ));
+        } else if position == 0 && base < named {
+            self.damage(format_args!("it begins with offset {base}, but its name says {named}"));
+        }
+        is_repeated
+    }
+
+    fn record(&mut self, line: &BatchLine<'_>, record: &RecordRef<'_>) -> Result<(), Fault> {
+        let Self { dump, target, .. } = self;
+        let offset = record.offset;
+        let decoded = match dump.decoder.as_mut().map(|decoder| decoder.decode(record)).transpose() {
+            Ok(decoded) => decoded.unwrap_or_default(),
+            // It is shown as it is.
+            Err(why) => {
+                dump.failed(format_args!("{target}: offset {offset}: {why}"));
+                Decoded::default()
+            }
+        };
+        let record = decoded.over(record);
+        let topic = target.partition.as_ref().map_or("", |partition| partition.topic.as_str());
+        match dump.conditions.as_mut().map_or(Ok(true), |conditions| conditions.holds(topic, &record)) {
+            Ok(true) => dump.lines.record(dump.output, target, line, &record).map_err(Fault::Output)?,
+            Ok(false) => {}
+            Err(error) if error.is_of_record() => {
+                dump.failed(format_args!("{target}: offset {offset}: {error}"));
+            }
+            Err(error) => {
+                return Err(Fault::Condition(anyhow::anyhow!("{target}: offset {offset}: {error}")));
+            }
+        }
+        Ok(())
+    }
+
+    fn legacy(
+        &mut self,
+        position: u64,
+        message: &LegacyMessage<'_>,
+        scratch: &mut Scratch,
+    ) -> Result<Result<(), BatchError>, Fault> {
+        let is_valid = message.is_valid();
+        if is_valid {
+            self.seen.legacy(self.target.segment().unwrap_or(message.offset), message.offset);
+        }
+        if !self.dump.range.has_record(message.offset, message.timestamp_ms) {
+            return Ok(Ok(()));
+        }
+        self.dump
+            .lines
+            .legacy_batch(self.dump.output, self.target, position, message)
+            .map_err(Fault::Output)?;
+        if !is_valid {
+            self.damage(format_args!("position {position}: CRC-32 mismatch"));
+        }
+        if !self.dump.deep || (!is_valid && self.omit(Omission::Corrupt, 1)) {
+            return Ok(Ok(()));
+        }
+        let mut printed = Ok(());
+        let read = message.for_each(&LIMITS, scratch, |inner| {
+            if printed.is_ok() {
+                printed = self.dump.lines.legacy_record(self.dump.output, self.target, inner);
+            }
+        });
+        printed.map_err(Fault::Output)?;
+        Ok(read)
+    }
+}
+
+/// The offsets of one log, in the order in which they come by.
+#[derive(Default)]
+struct Order {
+    last_of_batch: Option<Offset>,
+    last_record: Option<Offset>,
+    gaps: Vec<(Offset, Offset)>,
+}
+
+impl Order {
+    /// Notes a batch; the offset that it should come after, where it does not.
+    fn batch(&mut self, batch: &BatchRef<'_>) -> Option<Offset> {
+        let last = self.last_of_batch.replace(batch.header.last_offset());
+        last.filter(|&last| batch.header.base_offset <= last)
+    }
+
+    fn record(&mut self, offset: Offset) {
+        let last = self.last_record.replace(offset);
+        self.gaps.extend(last.filter(|last| last.next() != offset).map(|last| (last, offset)));
+    }
+
+    /// Says where offsets are missing: cleaning leaves such gaps, and so does loss.
+    fn tell(&self, target: &Target, output: &mut Output) {
+        if self.gaps.is_empty() {
+            return;
+        }
+        output.say(format_args!("Non-consecutive offsets in {target}"));
+        for (last, next) in &self.gaps {
+            output.say(format_args!("  {last} is followed by {next}"));
+        }
+    }
+}

@@ -1,0 +1,392 @@
+//! Whether the logs that were dumped are all there should be. A missing, emptied or shortened segment has no damage
+//! in its own bytes: it shows only in the offsets of its neighbours, in indexes that are left, and in checkpoints.
+
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use klamm_cli_base::output::Output;
+use klamm_record::BatchHeader;
+use klamm_storage::disk::{Access, Disk};
+use klamm_storage::inspect::{Content, OffsetIndexFile};
+use klamm_storage::place::{Suffix, file_name};
+use klamm_storage::reader::{FolderKind, LogReader, PartitionFolder};
+use klamm_storage::verify::{Compaction, Facts, Known, Severity, State, is_log_directory, state_of};
+use klamm_types::{Offset, TopicPartition};
+
+use crate::dump_segment::lines::Target;
+use crate::dump_segment::runs::Runs;
+use crate::dump_segment::targets::first_intact;
+use crate::verify::known;
+
+const RESTORE: &str = "restore them from a backup or another replica";
+
+/// What was seen in one log.
+#[derive(Debug, Default)]
+pub(super) struct Seen {
+    offsets: Runs,
+    shows_compaction: bool,
+    /// Compaction leaves no such record.
+    pub(super) has_record_without_key: bool,
+    pub(super) is_damaged: bool,
+}
+
+impl Seen {
+    /// Notes an intact batch.
+    pub(super) fn batch(&mut self, header: &BatchHeader) {
+        self.offsets.add(header.base_offset..header.next_offset());
+        self.shows_compaction |= Compaction::shows_in(header);
+    }
+
+    /// Notes an intact message of an old format, of which only the last offset is known.
+    pub(super) fn legacy(&mut self, base: Offset, last: Offset) {
+        self.offsets.add(self.offsets.end().unwrap_or(base)..last.next());
+    }
+}
+
+/// See the module.
+pub(super) struct Coverage {
+    disk: Arc<dyn Disk>,
+    folders: BTreeMap<PathBuf, Folder>,
+}
+
+/// A folder of segments.
+#[derive(Debug, Default)]
+pub(super) struct Folder {
+    /// The base offsets of its logs, dumped or not.
+    logs: BTreeSet<Offset>,
+    /// The base offsets of its indexes.
+    indexes: BTreeSet<Offset>,
+    /// Files of other names, which were not dumped.
+    others: BTreeSet<PathBuf>,
+    dumped: BTreeMap<Offset, Seen>,
+    offsets: Runs,
+}
+
+impl Folder {
+    fn list(disk: &dyn Disk, path: &Path) -> Self {
+        let mut folder = Self::default();
+        let entries = disk.list(if path.as_os_str().is_empty() { Path::new(".") } else { path });
+        for entry in entries.unwrap_or_default().into_iter().filter(|entry| !entry.is_folder) {
+            match Content::of(&entry.name) {
+                Some(Content::Log(base)) => _ = folder.logs.insert(base),
+                Some(Content::OffsetIndex(base) | Content::TimeIndex(base)) => {
+                    _ = folder.indexes.insert(base);
+                }
+                None if !Content::is_set_aside(&entry.name) => {
+                    _ = folder.others.insert(path.join(entry.name));
+                }
+                _ => {}
+            }
+        }
+        folder
+    }
+
+    /// The base offsets of the logs behind that of `base`.
+    pub(super) fn logs_after(&self, base: Offset) -> impl Iterator<Item = Offset> {
+        self.logs.range(base..).copied().filter(move |next| *next > base)
+    }
+
+    /// Whether a log other than that of `base` has had all offsets of this batch.
+    pub(super) fn has_had(&self, base: Offset, header: &BatchHeader) -> bool {
+        self.offsets.contains(&(header.base_offset..header.next_offset())) && !self.dumped.contains_key(&base)
+    }
+
+    fn is_whole(&self) -> bool {
+        self.logs.iter().all(|base| self.dumped.contains_key(base))
+    }
+}
+
+impl Coverage {
+    /// Nothing is dumped yet of `targets`, some of which were found in the folders `listed`.
+    pub(super) fn new(disk: Arc<dyn Disk>, listed: &[PathBuf], targets: &[Target]) -> Self {
+        let of_segments = targets.iter().filter(|target| target.segment().is_some()).map(Target::folder);
+        let mut folders = BTreeMap::new();
+        for path in listed.iter().map(PathBuf::as_path).chain(of_segments) {
+            folders.entry(path.to_owned()).or_insert_with(|| Folder::list(&*disk, path));
+        }
+        for target in targets {
+            folders.get_mut(target.folder()).map(|folder| folder.others.remove(&target.path));
+        }
+        Self { disk, folders }
+    }
+
+    /// The folder of a segment that has its own name, and its base offset.
+    pub(super) fn folder_of(&self, target: &Target) -> Option<(&Folder, Offset)> {
+        self.folders.get(target.folder()).zip(target.segment())
+    }
+
+    /// Whether it is the last segment of a partition in a log directory that is in use.
+    pub(super) fn is_active(&self, target: &Target) -> bool {
+        let is_last = self.folder_of(target).is_some_and(|(folder, base)| folder.logs.last() == Some(&base));
+        is_last
+            && state_of(&*self.disk, &target.folder().join("..")).is_ok_and(|state| state == State::Running)
+    }
+
+    /// Whether the log directory around a segment says that its topic is compacted.
+    pub(super) fn is_compacted(&self, target: &Target) -> bool {
+        let directory = Directory::read(&self.disk, &target.folder().join(".."));
+        let (facts, known) =
+            (directory.as_ref().map(|it| &it.facts), directory.as_ref().and_then(Directory::known));
+        Compaction::of(target.partition.as_ref(), facts, known).is_compacted == Some(true)
+    }
+
+    /// Takes what was seen in a log that was read to its end.
+    pub(super) fn add(&mut self, target: &Target, mut seen: Seen) {
+        let Some((folder, base)) = self.folders.get_mut(target.folder()).zip(target.segment()) else {
+            return;
+        };
+        folder.offsets.add_all(std::mem::take(&mut seen.offsets));
+        folder.dumped.insert(base, seen);
+    }
+
+    /// Says which of the `wanted` offsets are missing; true where that is damage.
+    pub(super) fn report(&self, wanted: &Range<Offset>, output: &mut Output) -> bool {
+        let mut directories: BTreeMap<PathBuf, Option<Directory>> = BTreeMap::new();
+        let mut findings = Vec::new();
+        for (path, folder) in &self.folders {
+            findings.extend(Directory::read(&self.disk, path).iter().flat_map(Directory::missing_partitions));
+            let named =
+                std::path::absolute(path.join(".")).ok().and_then(|path| PartitionFolder::parse(&path));
+            let directory = named.as_ref().and_then(|named| named.path.parent()).and_then(|parent| {
+                directories
+                    .entry(parent.to_owned())
+                    .or_insert_with(|| Directory::read(&self.disk, parent))
+                    .as_ref()
+            });
+            let partition =
+                named.filter(|named| named.kind == FolderKind::Current).map(|named| named.partition);
+            findings.extend(Check { disk: &self.disk, path, folder, directory, partition, wanted }.run());
+        }
+        for (severity, what) in &findings {
+            match severity {
+                Severity::Damage => output.error(what),
+                Severity::Note => output.warn(what),
+            }
+        }
+        findings.iter().any(|(severity, _)| *severity == Severity::Damage)
+    }
+}
+
+type Finding = (Severity, String);
+
+/// A log directory.
+struct Directory {
+    disk: Arc<dyn Disk>,
+    facts: Facts,
+    /// The metadata log is read only where something seems to be missing.
+    known: OnceCell<Option<Known>>,
+}
+
+impl Directory {
+    fn read(disk: &Arc<dyn Disk>, path: &Path) -> Option<Self> {
+        is_log_directory(&**disk, path).ok().filter(|is_one| *is_one)?;
+        let facts = Facts::read(&**disk, path, None).ok()?;
+        Some(Self { disk: Arc::clone(disk), facts, known: OnceCell::new() })
+    }
+
+    fn known(&self) -> Option<&Known> {
+        let read = || known::read(&self.disk, self.facts.path()).map(|(known, _)| known);
+        self.known.get_or_init(read).as_ref().filter(|known| !known.is_unreadable)
+    }
+
+    fn missing_partitions(&self) -> Vec<Finding> {
+        let finding = |partition: &TopicPartition| {
+            let path = self.facts.path().join(partition.to_string());
+            let is_gone = matches!(self.disk.stat(&path), Ok(None));
+            let is_due = || match self.facts.state() {
+                State::Clean => true,
+                State::Running => false,
+                _ => self.known().is_some_and(|known| self.facts.is_home_of(partition, known)),
+            };
+            let what = format!(
+                "{}: the folder is missing, and the partition's records with it: {RESTORE}",
+                path.display()
+            );
+            (is_gone && is_due()).then_some((Severity::Damage, what))
+        };
+        self.facts.partitions().filter_map(finding).collect()
+    }
+}
+
+/// One folder, compared with what was dumped of it.
+struct Check<'a> {
+    disk: &'a Arc<dyn Disk>,
+    path: &'a Path,
+    folder: &'a Folder,
+    directory: Option<&'a Directory>,
+    partition: Option<TopicPartition>,
+    wanted: &'a Range<Offset>,
+}
+
+impl Check<'_> {
+    fn run(&self) -> Vec<Finding> {
+        let (mut findings, mut told) = (Vec::new(), Runs::default());
+        let mut missing = self.gaps();
+        // In a directory that is in use, the folder's files change while they are read.
+        let is_settled = self.folder.is_whole() && self.state() != State::Running;
+        let start = if is_settled { self.start() } else { None };
+        if is_settled {
+            missing.extend(self.ends(start));
+        }
+        for (severity, place, offsets) in missing {
+            let (first, last) = (offsets.start, offsets.end + -1);
+            findings.push((severity, format!("{place}: offsets {first} to {last} are missing: {RESTORE}")));
+            told.add(offsets);
+        }
+        if is_settled {
+            findings.extend(self.leftovers(start.unwrap_or(Offset::ZERO), &told));
+            findings.extend(self.indexed_end().filter(|_| findings.is_empty()));
+        }
+        findings
+    }
+
+    fn state(&self) -> State {
+        self.directory.map_or(State::Copy, |directory| directory.facts.state())
+    }
+
+    /// How bad something is that a crash amid a deletion leaves too.
+    fn severity(&self) -> Severity {
+        if self.state() == State::Unclean { Severity::Note } else { Severity::Damage }
+    }
+
+    fn file(&self, base: Offset, suffix: Suffix) -> PathBuf {
+        self.path.join(file_name(base, suffix))
+    }
+
+    fn size(&self, base: Offset, suffix: Suffix) -> u64 {
+        self.disk.stat(&self.file(base, suffix)).ok().flatten().map_or(0, |stat| stat.len)
+    }
+
+    fn clipped(&self, offsets: Range<Offset>) -> Range<Offset> {
+        offsets.start.max(self.wanted.start)..offsets.end.min(self.wanted.end)
+    }
+
+    /// What is missing between the beginning of each dumped log and that of the next one in the folder.
+    fn gaps(&self) -> Vec<(Severity, String, Range<Offset>)> {
+        let Self { folder, .. } = self;
+        let mut gaps = Vec::new();
+        for &base in folder.dumped.keys() {
+            let next = folder.logs_after(base).next();
+            let span = self.clipped(base..next.or(folder.offsets.end()).unwrap_or(base));
+            for gap in folder.offsets.gaps(span) {
+                let is_at_end =
+                    |next: &Offset| folder.offsets.first_from(gap.start).is_none_or(|it| it >= *next);
+                gaps.push((base, next.filter(is_at_end), gap));
+            }
+        }
+        if gaps.is_empty() {
+            return Vec::new();
+        }
+        let known = self.directory.and_then(Directory::known);
+        let compaction = Compaction::of(self.partition.as_ref(), self.directory.map(|it| &it.facts), known);
+        let is_never = compaction.is_compacted == Some(false)
+            || (compaction.is_compacted.is_none()
+                && folder.dumped.values().any(|seen| seen.has_record_without_key));
+        // Where compaction is possible, a gap inside an undamaged log is a trace of it, and so is a log left empty.
+        let with_traces = gaps.iter().filter(|(base, next, _)| match next {
+            None => !folder.dumped[base].is_damaged,
+            Some(_) => compaction.is_compacted == Some(true) && self.size(*base, Suffix::Log) == 0,
+        });
+        let with_traces = with_traces.filter(|_| !is_never).map(|(base, ..)| *base);
+        let shown = folder.dumped.iter().filter(|(_, seen)| seen.shows_compaction).map(|(base, _)| *base);
+        let traces_to = with_traces
+            .chain(shown)
+            .max()
+            .map_or(Offset::ZERO, |base| folder.logs_after(base).next().unwrap_or(Offset(i64::MAX)));
+        let judge = |(base, next, gap): (Offset, Option<Offset>, Range<Offset>)| {
+            let log = self.file(base, Suffix::Log).display().to_string();
+            let Some(next) = next else { return Some((compaction.judge(gap.end, traces_to)?, log, gap)) };
+            let is_empty = self.size(base, Suffix::Log) == 0;
+            if is_empty && self.size(base, Suffix::TimeIndex) > 0 && self.state() != State::Running {
+                return Some((Severity::Damage, format!("{log} is empty, but its index is not"), gap));
+            }
+            // One log alone has too few traces to tell by.
+            if compaction.is_compacted.is_none() && !is_never && !folder.dumped.contains_key(&next) {
+                return None;
+            }
+            let next = file_name(next, Suffix::Log);
+            let place =
+                if is_empty { format!("{log} is empty") } else { format!("{log} is followed by {next}") };
+            Some((compaction.judge(gap.end, traces_to)?, place, gap))
+        };
+        gaps.into_iter().filter_map(judge).collect()
+    }
+
+    /// Where the log should begin. Retention moves the start of the first leader epoch with the log's.
+    fn start(&self) -> Option<Offset> {
+        let listed = self.directory.and_then(|it| it.facts.log_start(self.partition.as_ref()?));
+        let epochs = LogReader::in_folder(Arc::clone(self.disk), &self.path.join(".")).leader_epochs();
+        listed.max(epochs.ok().and_then(|epochs| Some(epochs.first()?.1)))
+    }
+
+    /// What is missing before the first log and behind the last.
+    fn ends(&self, start: Option<Offset>) -> Vec<(Severity, String, Range<Offset>)> {
+        let (Some(directory), Some(partition)) = (self.directory, &self.partition) else { return Vec::new() };
+        let (folder, path) = (self.folder, self.path.display());
+        let mut missing = Vec::new();
+        let mut add = |severity, place: String, offsets| {
+            let gaps = folder.offsets.gaps(self.clipped(offsets));
+            missing.extend(gaps.into_iter().map(|gap| (severity, place.clone(), gap)));
+        };
+        let is_local =
+            || directory.known().and_then(|known| known.topic(partition)).is_some_and(|it| !it.is_tiered);
+        if let (Some(start), Some(&first)) = (start, folder.logs.first())
+            && start < first
+            && is_local()
+        {
+            add(Severity::Damage, format!("{path} should begin with offset {start}"), start..first);
+        }
+        if let Some(flushed) = directory.facts.recovery_point(partition) {
+            let end = folder.offsets.end().max(folder.logs.last().copied()).or(start).unwrap_or(Offset::ZERO);
+            add(Severity::Damage, format!("{path} was flushed up to offset {flushed}"), end..flushed);
+        }
+        missing
+    }
+
+    /// An index that leads beyond the end of the last log: a power cut may have kept the one and not the other.
+    fn indexed_end(&self) -> Option<Finding> {
+        let (&base, _) = self.folder.dumped.last_key_value().filter(|(_, seen)| !seen.is_damaged)?;
+        let index = OffsetIndexFile::read(&**self.disk, &self.file(base, Suffix::OffsetIndex), base).ok()?;
+        let last = index.entries.last().filter(|last| last.position > 0)?.offset;
+        let end = self.folder.offsets.end().unwrap_or(base).max(base);
+        let log = self.file(base, Suffix::Log);
+        let what = format!(
+            "{} ends before offset {end}, but its index has offset {last}: a crash or an incomplete copy has taken its end",
+            log.display()
+        );
+        (last >= end && self.wanted.end > end).then_some((Severity::Note, what))
+    }
+
+    /// Indexes without their log, and logs under other names, whose offsets no dumped log had.
+    fn leftovers(&self, start: Offset, told: &Runs) -> Vec<Finding> {
+        let is_missed = |offset: Offset| {
+            offset >= start
+                && self.wanted.contains(&offset)
+                && !self.folder.offsets.contains(&(offset..offset.next()))
+        };
+        let orphans = self.folder.indexes.difference(&self.folder.logs).copied();
+        let orphans =
+            orphans.filter(|base| is_missed(*base) && !told.contains(&(*base..base.next()))).map(|base| {
+                let log = self.file(base, Suffix::Log);
+                let what = format!(
+                    "{} is missing, but its indexes are not: its records are lost here; {RESTORE}",
+                    log.display()
+                );
+                (self.severity(), what)
+            });
+        let others = self.folder.others.iter().filter(|_| !self.folder.logs.is_empty());
+        let renamed = others.filter_map(|path| {
+            let file = self.disk.open(path, Access::Read).ok()?;
+            let base = first_intact(&file, 1).ok()??;
+            let what = format!(
+                "{} has batches from offset {base} on that no segment of its folder has: name the file to dump it",
+                path.display()
+            );
+            is_missed(base).then_some((Severity::Damage, what))
+        });
+        orphans.chain(renamed).collect()
+    }
+}

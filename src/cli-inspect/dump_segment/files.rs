@@ -1,0 +1,333 @@
+//! From paths to lines: reads each file by its kind, and keeps count of what is wrong.
+
+use std::fmt;
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use indicatif::ProgressBar;
+use klamm_cli_base::conditions::Conditions;
+use klamm_cli_base::exit::Exit;
+use klamm_cli_base::output::Output;
+use klamm_cli_base::schemas::Decoder;
+use klamm_record::{InflateLimits, Scratch, advance_sequence};
+use klamm_storage::checkpoint;
+use klamm_storage::disk::Disk;
+use klamm_storage::inspect::{Content, TransactionIndexFile};
+use klamm_storage::producer_snapshot;
+use klamm_storage::verify::RegularFiles;
+use klamm_types::Offset;
+
+use crate::dump_segment::KafkaOptions;
+use crate::dump_segment::coverage::Coverage;
+use crate::dump_segment::json::JsonLines;
+use crate::dump_segment::lines::{Field, Lines, Target};
+use crate::dump_segment::range::Range;
+use crate::dump_segment::restore::Restore;
+use crate::dump_segment::targets::Found;
+use crate::dump_segment::text::KafkaLines;
+use crate::dump_segment::{batches, indexes};
+
+/// A batch that a broker took may inflate far: memory is taken for one record at a time.
+pub(super) const LIMITS: InflateLimits = InflateLimits { floor_bytes: 4 << 30, ratio: 1_000 };
+/// No small file of Kafka's is larger: a checkpoint has a line a partition.
+const SMALL_FILE_BYTES_MAX: u64 = 256 << 20;
+
+/// Below this a progress bar would only flicker.
+const PROGRESS_BYTES_MIN: u64 = 64 << 20;
+
+/// A bar over all that the logs among `targets` hold, where that is long work.
+pub(super) fn progress(disk: &dyn Disk, targets: &[Target], output: &Output) -> Option<ProgressBar> {
+    let logs = targets.iter().filter(|target| target.content.holds_batches());
+    let total: u64 = logs.filter_map(|log| disk.stat(&log.path).ok()?).map(|stat| stat.len).sum();
+    (total >= PROGRESS_BYTES_MIN).then(|| output.progress_bytes(total, "reading"))
+}
+
+/// One run of the command.
+pub(super) struct Dump<'o> {
+    pub(super) disk: Arc<dyn Disk>,
+    pub(super) lines: Box<dyn Lines>,
+    pub(super) output: &'o mut Output,
+    pub(super) verify_index_only: bool,
+    pub(super) index_sanity_check: bool,
+    pub(super) deep: bool,
+    /// A folder stands for its logs alone: entries of other files would pass for records.
+    only_batches: bool,
+    pub(super) max_bytes: Option<u64>,
+    pub(super) range: Range,
+    /// Reads records by their schemas.
+    pub(super) decoder: Option<Decoder>,
+    /// `--where`.
+    pub(super) conditions: Option<Conditions>,
+    /// Where records are printed without what tells good ones from bad ones.
+    pub(super) restore: Option<Restore>,
+    pub(super) scratch: Scratch,
+    /// Only where stdout is no terminal: there the lines themselves show that it goes on.
+    pub(super) progress: Option<ProgressBar>,
+    is_damaged: bool,
+    has_failed: bool,
+}
+
+/// How things are printed.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Form {
+    pub(super) json: bool,
+    /// Control characters are not escaped on a terminal either.
+    pub(super) raw: bool,
+}
+
+impl<'o> Dump<'o> {
+    pub(super) fn new(
+        disk: Arc<dyn Disk>,
+        options: &KafkaOptions,
+        Form { json, raw }: Form,
+        range: Range,
+        output: &'o mut Output,
+    ) -> Self {
+        let records = options.records(output.is_terminal() && !raw);
+        let deep = options.deep_iteration || records.contents;
+        let lines: Box<dyn Lines> =
+            if json { Box::new(JsonLines::new(records, deep)) } else { Box::new(KafkaLines::new(records)) };
+        Self {
+            disk: RegularFiles::on(disk),
+            lines,
+            output,
+            verify_index_only: options.verify_index_only,
+            index_sanity_check: options.index_sanity_check,
+            deep,
+            only_batches: json && deep && !options.verify_index_only && !options.index_sanity_check,
+            max_bytes: options.max_bytes,
+            range,
+            decoder: None,
+            conditions: None,
+            restore: (json && deep && records.skip_metadata).then(Restore::default),
+            scratch: Scratch::new(),
+            progress: None,
+            is_damaged: false,
+            has_failed: false,
+        }
+    }
+
+    pub(super) fn run(mut self, paths: &[PathBuf]) -> anyhow::Result<Exit> {
+        let found = Found::at(&*self.disk, paths, self.only_batches, self.output);
+        for path in &found.ignored {
+            self.output.say(format_args!("Ignoring unknown file {}", path.display()));
+        }
+        if !self.output.is_terminal() {
+            self.progress = progress(&*self.disk, &found.targets, self.output);
+        }
+        let mut coverage = Coverage::new(Arc::clone(&self.disk), &found.folders, &found.targets);
+        for (index, target) in found.targets.iter().enumerate() {
+            self.lines.begin(self.output, target)?;
+            let dumped = match target.content.holds_batches() {
+                true => batches::log(&mut self, target, &found.targets[index + 1..], &mut coverage),
+                false => self.content(target),
+            };
+            match dumped {
+                Err(Fault::Output(error)) => return Err(error.into()),
+                Err(Fault::Condition(error)) => return Err(error),
+                Err(Fault::File(error)) => self.failed(format_args!("{target}: {error}")),
+                Ok(()) => {}
+            }
+        }
+        self.progress.iter().for_each(ProgressBar::finish_and_clear);
+        if self.max_bytes.is_none() {
+            self.is_damaged |= coverage.report(&self.range.offsets(), self.output);
+        }
+        if let Some(restore) = &self.restore {
+            self.is_damaged |= restore.report(self.output);
+        }
+        if let Some(conditions) = &mut self.conditions {
+            conditions.report(self.output);
+        }
+        Ok(if self.is_damaged { Exit::Damage } else { Exit::failed_if(self.has_failed || found.has_failed) })
+    }
+
+    fn content(&mut self, target: &Target) -> Result<(), Fault> {
+        match target.content {
+            Content::OffsetIndex(base) => indexes::offset_index(self, target, base),
+            Content::TimeIndex(base) => indexes::time_index(self, target, base),
+            Content::TransactionIndex(base) => self.transaction_index(target, base),
+            Content::ProducerSnapshot(_) => self.producer_snapshot(target),
+            _ => self.small_file(target),
+        }
+    }
+
+    fn transaction_index(&mut self, target: &Target, base: Offset) -> Result<(), Fault> {
+        let index = TransactionIndexFile::read(&*self.disk, &target.path, base)?;
+        for entry in &index.entries {
+            self.print(
+                target,
+                &[
+                    ("version", Field::Number(0)),
+                    ("producerId", Field::Number(entry.producer_id.0)),
+                    ("firstOffset", Field::Number(entry.first_offset.0)),
+                    ("lastOffset", Field::Number(entry.last_offset.0)),
+                    ("lastStableOffset", Field::Number(entry.last_stable_offset.0)),
+                ],
+            )?;
+        }
+        if index.is_damaged {
+            self.damage(format_args!(
+                "{target}: entry {} is torn, unknown or out of order",
+                index.entries.len()
+            ));
+        }
+        Ok(())
+    }
+
+    fn producer_snapshot(&mut self, target: &Target) -> Result<(), Fault> {
+        let bytes = self.small_bytes(target)?;
+        let entries = match producer_snapshot::parse(&bytes) {
+            Ok(entries) => entries,
+            Err(why) => {
+                self.damage(format_args!("{target}: the snapshot is corrupt: {why}"));
+                return Ok(());
+            }
+        };
+        for entry in entries {
+            let mut fields = vec![
+                ("producerId", Field::Number(entry.producer_id.0)),
+                ("producerEpoch", Field::Number(entry.epoch.0.into())),
+                ("coordinatorEpoch", Field::Number(entry.coordinator_epoch.into())),
+                (
+                    "currentTxnFirstOffset",
+                    Field::Optional(entry.transaction_first_offset.map(|offset| offset.0)),
+                ),
+                ("lastTimestamp", Field::Number(entry.timestamp_ms)),
+            ];
+            if entry.last_sequence >= 0 || entry.last_offset.0 >= 0 {
+                let first_sequence = advance_sequence(entry.last_sequence, -entry.offset_delta);
+                fields.extend([
+                    ("firstSequence", Field::Number(first_sequence.into())),
+                    ("lastSequence", Field::Number(entry.last_sequence.into())),
+                    ("lastOffset", Field::Number(entry.last_offset.0)),
+                    ("offsetDelta", Field::Number(entry.offset_delta.into())),
+                    ("timestamp", Field::Number(entry.timestamp_ms)),
+                ]);
+            }
+            self.print(target, &fields)?;
+        }
+        Ok(())
+    }
+
+    /// Checkpoints and properties: a line an entry.
+    fn small_file(&mut self, target: &Target) -> Result<(), Fault> {
+        let bytes = self.small_bytes(target)?;
+        match small_entries(target.content, &bytes) {
+            Ok(entries) => {
+                for entry in entries {
+                    let fields: Vec<_> =
+                        entry.iter().map(|(name, field)| (name.as_str(), field.clone())).collect();
+                    self.print(target, &fields)?;
+                }
+            }
+            Err(why) => self.damage(format_args!("{target}: {why}")),
+        }
+        Ok(())
+    }
+
+    fn small_bytes(&self, target: &Target) -> Result<Vec<u8>, Fault> {
+        let file = target.open(&*self.disk)?;
+        let len = file.len()?;
+        if len > SMALL_FILE_BYTES_MAX {
+            return Err(io::Error::other(format!("{len} bytes are too many for such a file")).into());
+        }
+        let mut bytes = vec![0; len as usize];
+        let filled = file.read_at(&mut bytes, 0)?;
+        bytes.truncate(filled);
+        Ok(bytes)
+    }
+
+    pub(super) fn print(&mut self, target: &Target, fields: &[(&str, Field)]) -> Result<(), Fault> {
+        self.lines.entry(self.output, target, fields).map_err(Fault::Output)
+    }
+
+    pub(super) fn damage(&mut self, what: fmt::Arguments<'_>) {
+        self.is_damaged = true;
+        self.output.error(what);
+    }
+
+    pub(super) fn failed(&mut self, what: fmt::Arguments<'_>) {
+        self.has_failed = true;
+        self.output.error(what);
+    }
+}
+
+/// Why a file was not dumped to its end.
+pub(super) enum Fault {
+    /// Stdout takes no more: the command ends.
+    Output(io::Error),
+    /// `--where` cannot be decided for any record: the command ends.
+    Condition(anyhow::Error),
+    /// The file cannot be read: the next one is dumped.
+    File(io::Error),
+}
+
+impl From<io::Error> for Fault {
+    fn from(error: io::Error) -> Self {
+        Self::File(error)
+    }
+}
+
+impl From<io::ErrorKind> for Fault {
+    fn from(kind: io::ErrorKind) -> Self {
+        Self::File(kind.into())
+    }
+}
+
+type SmallEntry = Vec<(String, Field)>;
+
+/// The entries of a small text file.
+fn small_entries(content: Content, bytes: &[u8]) -> Result<Vec<SmallEntry>, String> {
+    let number = |name: &str, value: i64| (name.to_owned(), Field::Number(value));
+    let text = |name: &str, value: String| (name.to_owned(), Field::Text(value));
+    let wrong = |error: checkpoint::CheckpointError| error.to_string();
+    Ok(match content {
+        Content::LeaderEpochs => checkpoint::parse_epochs(bytes)
+            .map_err(wrong)?
+            .into_iter()
+            .map(|(epoch, start)| vec![number("epoch", epoch.0.into()), number("startOffset", start.0)])
+            .collect(),
+        // The cleaner's checkpoint is made empty.
+        Content::Offsets if bytes.is_empty() => Vec::new(),
+        Content::Offsets => checkpoint::parse_offsets(bytes)
+            .map_err(wrong)?
+            .into_iter()
+            .map(|(partition, offset)| {
+                vec![
+                    text("topic", partition.topic.to_string()),
+                    number("partition", partition.partition.into()),
+                    number("offset", offset.0),
+                ]
+            })
+            .collect(),
+        Content::PartitionMetadata => {
+            let topic_id = checkpoint::parse_partition_metadata(bytes).map_err(wrong)?;
+            vec![vec![number("version", 0), text("topicId", topic_id.to_string())]]
+        }
+        Content::QuorumState | Content::CleanShutdown => vec![json_entry(bytes)?],
+        Content::MetaProperties => vec![property_entry(bytes)?],
+        _ => Vec::new(),
+    })
+}
+
+fn json_entry(bytes: &[u8]) -> Result<SmallEntry, String> {
+    let object: serde_json::Map<String, serde_json::Value> =
+        serde_json::from_slice(bytes).map_err(|error| format!("not a JSON object: {error}"))?;
+    let field = |value: serde_json::Value| match value {
+        serde_json::Value::String(text) => Field::Text(text),
+        other => other.as_i64().map_or_else(|| Field::Text(other.to_string()), Field::Number),
+    };
+    Ok(object.into_iter().map(|(name, value)| (name, field(value))).collect())
+}
+
+fn property_entry(bytes: &[u8]) -> Result<SmallEntry, String> {
+    checkpoint::MetaProperties::parse(bytes).map_err(|error| error.to_string())?;
+    let text = String::from_utf8_lossy(bytes);
+    let lines = text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
+    Ok(lines
+        .filter_map(|line| line.split_once('='))
+        .map(|(name, value)| (name.trim().to_owned(), Field::Text(value.trim().to_owned())))
+        .collect())
+}

@@ -1,0 +1,256 @@
+//! `klamm dump-segment`: what the files of a log directory hold, in Kafka's own lines.
+//!
+//! Reads only. Damage is said on stderr with file and position, the rest is dumped all the same, and the exit
+//! code is 3.
+
+mod batches;
+mod coverage;
+mod decode;
+mod files;
+mod indexes;
+mod java_json;
+mod java_text;
+mod json;
+mod lines;
+mod range;
+mod restore;
+mod runs;
+mod summary;
+mod targets;
+mod text;
+mod transactions;
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use klamm_cli_base::conditions::Conditions;
+use klamm_cli_base::exit::{Exit, usage};
+use klamm_cli_base::output::Output;
+use klamm_cli_base::runtime::Runtime;
+use klamm_cli_base::schemas::{Decoder, RegistryArgs};
+use klamm_client::ClientConfig;
+use klamm_storage::{Disk, RealDisk};
+use klamm_types::{Clock, SystemClock};
+
+pub use crate::dump_segment::decode::DecoderClass;
+use crate::dump_segment::decode::RecordDecoder;
+use crate::dump_segment::files::{Dump, Form};
+use crate::dump_segment::lines::RecordOptions;
+use crate::dump_segment::range::{Bound, Range};
+use crate::verify::paths;
+
+/// Show the content of the files of a log directory.
+///
+/// Reads Kafka's files, klamm's or Apache Kafka's: .log, .index, .timeindex, .txnindex, .snapshot, metadata
+/// snapshots, checkpoints, partition.metadata, meta.properties, quorum-state. A folder stands for all files in
+/// it. The default output is that of kafka-dump-log, whose options are accepted. Nothing is locked or written; a
+/// directory may be in use.
+///
+/// A file of another name, a pipe, and - for standard input are recognised by their content. A pipe is copied to a
+/// temporary file first.
+///
+/// Damage goes to stderr, and the exit code is 3: a wrong checksum, a malformed or incomplete batch, an index entry that
+/// points to the wrong place, offsets missing from a folder that compaction cannot explain. The dump goes on at the next
+/// intact batch.
+///
+/// With --print-data-log --skip-record-metadata --json the output is input for 'klamm produce --json'. It leaves out
+/// records of corrupt batches, of aborted transactions and of those that are still open, and counts them on stderr. Use
+/// 'set -o pipefail' to see the exit code.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  klamm dump-segment /var/lib/klamm/orders-0/00000000000000000000.log --print-data-log
+  klamm dump-segment /var/lib/klamm/orders-0 --summary
+  klamm dump-segment -d /var/lib/klamm orders --summary
+  zcat segment.log.gz | klamm dump-segment - --print-data-log
+  klamm dump-segment /var/lib/klamm/orders-0 --deep-iteration --from 1000 --to 1010
+  klamm dump-segment /var/lib/klamm/orders-0 --print-data-log --json --from @-15m | jq .value
+  klamm dump-segment /var/lib/klamm/orders-0 --print-data-log --schemas http://localhost:8081 --where '.id == 7'
+  klamm dump-segment /backup/orders-0/*.log --print-data-log --skip-record-metadata --json |
+    klamm produce --json orders
+  klamm dump-segment --cluster-metadata-decoder --files /var/lib/klamm/__cluster_metadata-0/00000000000000000000.log")]
+pub struct Args {
+    /// Files, folders of files, or - for standard input; with -d also topics, and paths in that directory [default: all of it]
+    #[arg(value_name = "PATH")]
+    paths: Vec<PathBuf>,
+
+    /// The same, separated by commas
+    #[arg(long, value_name = "FILE,…", value_delimiter = ',')]
+    files: Vec<PathBuf>,
+
+    /// The log directory to read [env: KLAMM_DIR]
+    #[arg(short, long, value_name = "DIR")]
+    dir: Option<PathBuf>,
+
+    /// One JSON object a line: batches, or their records with --deep-iteration or --print-data-log; then a folder stands
+    /// for its logs alone
+    #[arg(long)]
+    json: bool,
+
+    /// Do not escape control characters in records on a terminal; pipes and files never get them escaped
+    #[arg(long)]
+    raw: bool,
+
+    /// A table of segments instead of their content
+    #[arg(long, conflicts_with_all = ["deep_iteration", "print_data_log"])]
+    summary: bool,
+
+    /// Only records from this offset or time on; a time of day such as @09:30 is today, in UTC
+    #[arg(long, value_name = "OFFSET|@TIME", allow_hyphen_values = true)]
+    from: Option<String>,
+
+    /// Only records before this offset or time
+    #[arg(long, value_name = "OFFSET|@TIME", allow_hyphen_values = true)]
+    to: Option<String>,
+
+    /// With --deep-iteration or --print-data-log, only records for which this holds, in jq's language; see 'klamm consume'
+    #[arg(long = "where", value_name = "CONDITION", conflicts_with = "summary")]
+    conditions: Vec<String>,
+
+    #[command(flatten)]
+    registry: RegistryArgs,
+
+    #[command(flatten)]
+    kafka: KafkaOptions,
+}
+
+/// The options of kafka-dump-log.
+#[derive(Debug, Default, clap::Args)]
+#[command(next_help_heading = "Options of kafka-dump-log")]
+struct KafkaOptions {
+    /// Show records too
+    #[arg(long)]
+    deep_iteration: bool,
+
+    /// Show records with keys and values
+    #[arg(long)]
+    print_data_log: bool,
+
+    /// Show only keys and values of records, and no control records
+    #[arg(long)]
+    skip_record_metadata: bool,
+
+    /// Stop after so many bytes of each log
+    #[arg(long, value_name = "BYTES")]
+    max_bytes: Option<u64>,
+
+    /// Compare indexes with their logs, show nothing of them
+    #[arg(long)]
+    verify_index_only: bool,
+
+    /// Only check indexes as a broker does at its start
+    #[arg(long)]
+    index_sanity_check: bool,
+
+    /// No effect: klamm reads batches of any size
+    #[arg(long, value_name = "BYTES", hide_short_help = true)]
+    max_message_size: Option<u64>,
+
+    /// How keys are read: StringDecoder, IntegerDecoder, LongDecoder or hex
+    #[arg(long, value_name = "CLASS", num_args = 0..=1, default_missing_value = "string")]
+    key_decoder_class: Option<DecoderClass>,
+
+    /// How values are read: StringDecoder, IntegerDecoder, LongDecoder or hex
+    #[arg(long, value_name = "CLASS", num_args = 0..=1, default_missing_value = "string")]
+    value_decoder_class: Option<DecoderClass>,
+
+    /// The log is one of __consumer_offsets
+    #[arg(long, group = "decoder")]
+    offsets_decoder: bool,
+
+    /// The log is one of __transaction_state
+    #[arg(long, group = "decoder")]
+    transaction_log_decoder: bool,
+
+    /// The log or snapshot is one of __cluster_metadata
+    #[arg(long, group = "decoder")]
+    cluster_metadata_decoder: bool,
+
+    /// The log is one of __share_group_state
+    #[arg(long, group = "decoder")]
+    share_group_state_decoder: bool,
+
+    /// The log is one of __remote_log_metadata
+    #[arg(long, group = "decoder")]
+    remote_log_metadata_decoder: bool,
+}
+
+impl KafkaOptions {
+    fn decoder(&self) -> RecordDecoder {
+        if self.offsets_decoder {
+            RecordDecoder::Coordinator { family: "group_records" }
+        } else if self.transaction_log_decoder {
+            RecordDecoder::Coordinator { family: "transaction_records" }
+        } else if self.share_group_state_decoder {
+            RecordDecoder::Coordinator { family: "share_state_records" }
+        } else if self.cluster_metadata_decoder {
+            RecordDecoder::ClusterMetadata
+        } else if self.remote_log_metadata_decoder {
+            RecordDecoder::RemoteLogMetadata
+        } else {
+            RecordDecoder::Plain {
+                key: self.key_decoder_class.unwrap_or_default(),
+                value: self.value_decoder_class.unwrap_or_default(),
+            }
+        }
+    }
+
+    fn records(&self, escapes: bool) -> RecordOptions {
+        let decoder = self.decoder();
+        let any_class = self.key_decoder_class.is_some() || self.value_decoder_class.is_some();
+        let is_plain = matches!(decoder, RecordDecoder::Plain { .. });
+        RecordOptions {
+            contents: self.print_data_log || any_class || !is_plain,
+            skip_metadata: self.skip_record_metadata,
+            decoder,
+            escapes,
+        }
+    }
+}
+
+/// Dumps every file that the arguments name.
+///
+/// # Errors
+/// Wrong usage, or stdout that takes no more. What is wrong with a file is said, and shows in the exit.
+pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
+    let now_ms = SystemClock::new().now_ms();
+    let bound = |text: &Option<String>| {
+        text.as_deref().map(|text| Bound::parse(text, now_ms)).transpose().map_err(usage)
+    };
+    let range = Range { from: bound(&args.from)?, to: bound(&args.to)? };
+    let names: Vec<PathBuf> = args.paths.into_iter().chain(args.files).collect();
+    let paths = paths::resolve(args.dir.as_slice(), &names);
+    if paths.is_empty() {
+        return Err(usage("name files or folders, or a log directory with '-d DIR'"));
+    }
+    if args.summary {
+        return summary::run(&paths, args.json, output);
+    }
+    let conditions = Conditions::compile(&args.conditions)?;
+    let runtime = Runtime::new(1)?;
+    let registry =
+        args.registry.named().map(|_| args.registry.registry(&ClientConfig::default())).transpose()?;
+    let mut dump =
+        Dump::new(RealDisk::new(), &args.kafka, Form { json: args.json, raw: args.raw }, range, output);
+    dump.conditions = Some(conditions).filter(|conditions| !conditions.is_empty());
+    dump.decoder = registry.map(|registry| Decoder::new(registry, runtime.handle().clone()));
+    dump.run(&paths)
+}
+
+/// Dumps a file or folder on `disk` with everything in it, records and their contents too, which are read by what the
+/// folder's topic is.
+///
+/// # Errors
+/// Stdout that takes no more.
+pub fn dump_all(disk: Arc<dyn Disk>, path: &Path, json: bool, output: &mut Output) -> anyhow::Result<Exit> {
+    let is_of = |topic: &str| path.to_string_lossy().contains(topic);
+    let options = KafkaOptions {
+        print_data_log: true,
+        offsets_decoder: is_of("__consumer_offsets"),
+        transaction_log_decoder: is_of("__transaction_state"),
+        share_group_state_decoder: is_of("__share_group_state"),
+        cluster_metadata_decoder: is_of("__cluster_metadata"),
+        ..KafkaOptions::default()
+    };
+    Dump::new(disk, &options, Form { json, raw: false }, Range::default(), output).run(&[path.to_owned()])
+}

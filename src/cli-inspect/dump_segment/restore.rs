@@ -1,0 +1,95 @@
+//! The form of the dump that `produce --json` takes. Its lines do not say whether a record is valid or committed, so
+//! it has only those that are, and the others are counted.
+
+use std::collections::BTreeMap;
+
+use klamm_cli_base::output::Output;
+use klamm_record::BatchHeader;
+use klamm_storage::Disk;
+
+use crate::dump_segment::coverage::Coverage;
+use crate::dump_segment::lines::Target;
+use crate::dump_segment::transactions::{Outcome, Outcomes};
+
+/// Why something is left out.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Omission {
+    Corrupt,
+    /// Counted in bytes.
+    Unreadable,
+    Repeated,
+    Undecided,
+    Aborted,
+    Open,
+}
+
+impl Omission {
+    fn reason(self) -> &'static str {
+        match self {
+            Self::Corrupt => "of corrupt batches; without --skip-record-metadata they are shown as they are",
+            Self::Unreadable => "in which no records can be read",
+            Self::Repeated => "that an earlier segment of the same folder has too",
+            Self::Undecided => "of transactions whose commit or abort marker may be among what is lost",
+            Self::Aborted => "of aborted transactions",
+            Self::Open => "of transactions that are still open; if the log has later segments, name them too",
+        }
+    }
+}
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(super) struct Restore {
+    /// Of the log that is being dumped, once it has shown a transaction.
+    outcomes: Outcomes,
+    omitted: BTreeMap<Omission, u64>,
+}
+
+impl Restore {
+    /// Why the records of an intact batch of `log` are left out.
+    pub(super) fn omission(
+        &mut self,
+        disk: &dyn Disk,
+        header: &BatchHeader,
+        log: &Target,
+        following: &[Target],
+        coverage: &Coverage,
+    ) -> Option<Omission> {
+        if !header.is_transactional() || header.is_control() {
+            return None;
+        }
+        if !self.outcomes.covers(log) {
+            let later =
+                coverage.folder_of(log).into_iter().flat_map(|(folder, base)| folder.logs_after(base));
+            self.outcomes = Outcomes::read(disk, log, later, following, || coverage.is_compacted(log));
+        }
+        match self.outcomes.of(header) {
+            Outcome::Committed => None,
+            Outcome::Aborted => Some(Omission::Aborted),
+            Outcome::Open => Some(Omission::Open),
+            Outcome::Unknown => Some(Omission::Undecided),
+        }
+    }
+
+    pub(super) fn count(&mut self, why: Omission, count: u64) {
+        *self.omitted.entry(why).or_default() += count;
+    }
+
+    /// Says what was left out; true where damage is the reason for some of it.
+    pub(super) fn report(&self, output: &mut Output) -> bool {
+        let mut is_damaged = false;
+        for (&why, &count) in self.omitted.iter().filter(|(_, count)| **count > 0) {
+            let unit = if why == Omission::Unreadable { "byte" } else { "record" };
+            let plural = if count == 1 { "" } else { "s" };
+            let message = format!("left out {count} {unit}{plural} {}", why.reason());
+            match why {
+                Omission::Aborted => output.say(message),
+                Omission::Open => output.warn(message),
+                _ => {
+                    is_damaged = true;
+                    output.error(message);
+                }
+            }
+        }
+        is_damaged
+    }
+}

@@ -1,0 +1,223 @@
+//! From paths to the files that are dumped. In a folder, files are known by their names. A file or a pipe that is named
+//! itself is known by its content, where its name is not one of Kafka's.
+
+use std::fs::{File, OpenOptions};
+use std::io::{self, IsTerminal as _, Read};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use klamm_cli_base::output::Output;
+use klamm_record::{BatchFrame, FRAME_SIZE, MAGIC};
+use klamm_storage::disk::{Access, Disk, DiskFile};
+use klamm_storage::inspect::{Content, LogWalk, Step};
+use klamm_storage::{checkpoint, producer_snapshot};
+use klamm_types::{Offset, TopicPartition, random};
+
+use crate::dump_segment::lines::Target;
+
+/// A pipe that has no batch in so many bytes is given up: it may never end.
+const PIPE_PROBE_BYTES: u64 = 128 << 20;
+/// A file that is larger is not taken for a checkpoint or a snapshot by its content.
+const SMALL_PROBE_BYTES: u64 = 16 << 20;
+/// How compressed files begin, and what unpacks them.
+const PACKED: [(&[u8], &str); 5] = [
+    (b"\x1f\x8b", "zcat"),
+    (b"\x28\xb5\x2f\xfd", "zstdcat"),
+    (b"\xfd7zXZ", "xzcat"),
+    (b"BZh", "bzcat"),
+    (b"\x04\x22\x4d\x18", "lz4cat"),
+];
+
+/// What some paths come to.
+#[derive(Debug, Default)]
+pub(super) struct Found {
+    /// In the order in which they are read.
+    pub(super) targets: Vec<Target>,
+    /// The folders that were listed.
+    pub(super) folders: Vec<PathBuf>,
+    /// Files in them whose names are not Kafka's.
+    pub(super) ignored: Vec<PathBuf>,
+    /// Some path cannot be dumped, which was said.
+    pub(super) has_failed: bool,
+}
+
+impl Found {
+    /// Finds the files. With `only_batches`, a folder stands for its logs alone.
+    pub(super) fn at(disk: &dyn Disk, paths: &[PathBuf], only_batches: bool, output: &mut Output) -> Self {
+        let mut found = Self::default();
+        for path in paths {
+            let before = found.targets.len();
+            let is_folder = path.as_os_str() != "-" && (path.is_dir() || disk.list(path).is_ok());
+            if is_folder {
+                found.folder(disk, path, output);
+            } else {
+                match named(disk, path) {
+                    Ok(target) => found.targets.push(target),
+                    Err(why) => found.fail(why, output),
+                }
+                continue;
+            }
+            let mut added = found.targets.split_off(before);
+            if added.is_empty() {
+                found.fail(format!("{}: it has no files of a log directory", path.display()), output);
+            }
+            added.retain(|target| !only_batches || target.content.holds_batches());
+            found.targets.append(&mut added);
+        }
+        found
+    }
+
+    fn folder(&mut self, disk: &dyn Disk, folder: &Path, output: &mut Output) {
+        let mut entries = match disk.list(folder) {
+            Ok(entries) => entries,
+            Err(error) => return self.fail(format!("{}: {error}", folder.display()), output),
+        };
+        entries.sort_by(|a, b| a.name.cmp(&b.name));
+        self.folders.push(folder.to_owned());
+        let partition = partition_of(folder);
+        let (mut files, mut folders) = (Vec::new(), Vec::new());
+        for entry in entries {
+            let path = folder.join(&entry.name);
+            match Content::of(&entry.name) {
+                Some(Content::Lock) => {}
+                Some(_) if disk.is_special(&path).unwrap_or(false) => {
+                    self.fail(format!("{}: not a regular file", path.display()), output);
+                }
+                Some(content) => files.push(Target::new(path, content, partition.clone())),
+                None if entry.is_folder => folders.push(path),
+                None if Content::is_socket(&entry.name) => {}
+                None => self.ignored.push(path),
+            }
+        }
+        files.sort_by_key(|target| target.content.place());
+        self.targets.append(&mut files);
+        for folder in folders {
+            self.folder(disk, &folder, output);
+        }
+    }
+
+    fn fail(&mut self, why: String, output: &mut Output) {
+        self.has_failed = true;
+        output.error(why);
+    }
+}
+
+fn partition_of(folder: &Path) -> Option<TopicPartition> {
+    TopicPartition::from_dir_name(std::path::absolute(folder).ok()?.file_name()?.to_str()?)
+}
+
+/// A file or a pipe that was named itself.
+fn named(disk: &dyn Disk, path: &Path) -> Result<Target, String> {
+    let is_stdin = path.as_os_str() == "-";
+    let shown = if is_stdin { "standard input".into() } else { path.to_string_lossy() };
+    let failed = |error: io::Error| format!("{shown}: {error}");
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let by_name = Content::of(&name);
+    let partition = std::path::absolute(path).ok().and_then(|path| partition_of(path.parent()?));
+    let partition = partition.filter(|_| !is_stdin);
+    let is_stream = is_stdin || disk.is_special(path).map_err(failed)?;
+    if !is_stream && let Some(content) = by_name.filter(|content| content.holds_batches()) {
+        return Ok(Target::new(path.to_owned(), content, partition));
+    }
+    let file = match is_stream {
+        true if is_stdin && io::stdin().is_terminal() => {
+            return Err("standard input is a terminal: pipe a segment into it, or name a file".to_owned());
+        }
+        true if is_stdin => spool(disk, &mut io::stdin().lock()),
+        true => File::open(path).and_then(|mut stream| spool(disk, &mut stream)),
+        false => disk.open(path, Access::Read),
+    };
+    let file = file.map_err(failed)?;
+    // Indexes are read by their path, which a pipe gives only once.
+    let hint = Content::of_renamed(&name).filter(|content| !is_stream || content.holds_batches());
+    match identify(&file, hint).map_err(failed)? {
+        Ok(content) => Ok(Target {
+            is_renamed: is_stream || Some(content) != by_name,
+            copy: is_stream.then_some(file),
+            ..Target::new(path.to_owned(), content, partition)
+        }),
+        Err(why) if is_stream => Err(format!("{shown}: {why}")),
+        Err(why) => Err(format!("Ignoring unknown file {shown}: {why}")),
+    }
+}
+
+/// Copies a pipe into a temporary file without a name: damage and transactions have a log read more than once.
+fn spool(disk: &dyn Disk, stream: &mut dyn Read) -> io::Result<Arc<dyn DiskFile>> {
+    let folder = std::env::temp_dir();
+    let in_folder = |error: io::Error| {
+        io::Error::other(format!("it cannot be copied into {} (TMPDIR): {error}", folder.display()))
+    };
+    let path = folder.join(format!("klamm-{}", random::id()));
+    let mut copy =
+        OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path).map_err(in_folder)?;
+    let file = disk.open(&path, Access::Read);
+    std::fs::remove_file(&path).map_err(in_folder)?;
+    let file = file.map_err(in_folder)?;
+    let probed = io::copy(&mut stream.take(PIPE_PROBE_BYTES), &mut copy).map_err(in_folder)?;
+    if probed == PIPE_PROBE_BYTES {
+        if first_intact(&file, u64::MAX)?.is_none() {
+            return Err(io::Error::other(format!("its first {probed} bytes hold no record batch")));
+        }
+        io::copy(stream, &mut copy).map_err(in_folder)?;
+    }
+    Ok(file)
+}
+
+/// What a file is; or why it is none of Kafka's. `hint` is what is left of its name.
+fn identify(file: &Arc<dyn DiskFile>, hint: Option<Content>) -> io::Result<Result<Content, String>> {
+    let len = file.len()?;
+    let mut head = vec![0; if len <= SMALL_PROBE_BYTES { len as usize } else { FRAME_SIZE }];
+    let filled = file.read_at(&mut head, 0)?;
+    head.truncate(filled);
+    if let Some((_, tool)) = PACKED.iter().find(|(magic, _)| head.starts_with(magic)) {
+        return Ok(Err(format!("it is compressed; try '{tool} FILE | klamm dump-segment -'")));
+    }
+    let content = match hint {
+        Some(content) if content.holds_batches() => Some(content),
+        Some(content) => Some(first_intact(file, 1)?.map_or(content, Content::Log)),
+        None => match first_intact(file, u64::MAX)? {
+            Some(base) => Some(Content::Log(base)),
+            None => small_content(&head).or_else(|| damaged_log(&head)),
+        },
+    };
+    Ok(content.ok_or_else(|| match len {
+        0 => "it is empty".to_owned(),
+        _ => "it has no record batches, and is no checkpoint or snapshot; an index is read only under its own name, \
+              which has its base offset"
+            .to_owned(),
+    }))
+}
+
+/// The base offset of the first intact batch within so many steps.
+pub(super) fn first_intact(file: &Arc<dyn DiskFile>, steps_max: u64) -> io::Result<Option<Offset>> {
+    let mut walk = LogWalk::new(Arc::clone(file), 0, u64::MAX)?;
+    for _ in 0..steps_max {
+        match walk.next()? {
+            Some(Step::Entry { raw, is_intact: true }) => {
+                return Ok(raw.frame().ok().map(|it| it.base_offset));
+            }
+            Some(_) => {}
+            None => break,
+        }
+    }
+    Ok(None)
+}
+
+/// A log whose only batch is corrupt or cut still begins like one.
+fn damaged_log(head: &[u8]) -> Option<Content> {
+    let frame = BatchFrame::parse(head).ok()?;
+    (frame.magic == MAGIC && frame.base_offset >= Offset::ZERO).then_some(Content::Log(frame.base_offset))
+}
+
+fn small_content(bytes: &[u8]) -> Option<Content> {
+    let is_properties = checkpoint::MetaProperties::parse(bytes).is_ok_and(|meta| meta.cluster_id.is_some());
+    let kinds = [
+        (producer_snapshot::parse(bytes).is_ok(), Content::ProducerSnapshot(Offset::ZERO)),
+        (checkpoint::parse_epochs(bytes).is_ok(), Content::LeaderEpochs),
+        (checkpoint::parse_offsets(bytes).is_ok(), Content::Offsets),
+        (checkpoint::parse_partition_metadata(bytes).is_ok(), Content::PartitionMetadata),
+        (is_properties, Content::MetaProperties),
+    ];
+    kinds.into_iter().find_map(|(fits, content)| (fits && !bytes.is_empty()).then_some(content))
+}

@@ -1,0 +1,181 @@
+//! `klamm verify`: whether the files of a log directory are sound, every byte of them; with `-b`, whether the replicas
+//! in a cluster hold the same (`replicas/`).
+//!
+//! Reads only, unless it is to repair; a directory may be in use. What a running broker changes under the reader is
+//! looked at again before it is called damage.
+
+pub(crate) mod known;
+mod pass;
+pub(crate) mod paths;
+mod repair;
+mod replicas;
+mod report;
+mod workers;
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use klamm_cli_base::args::ClientProperties;
+use klamm_cli_base::exit::{Exit, usage};
+use klamm_cli_base::output::Output;
+use klamm_storage::{Disk, RealDisk};
+use klamm_types::{TopicName, parse_duration};
+
+pub use crate::verify::pass::{Checked, Pass};
+
+/// Check every byte of log directories, or compare the replicas in a cluster.
+///
+/// Takes any directory of klamm or Apache Kafka: stopped cleanly, killed or in use. Checks all batches (checksum,
+/// offsets, counts, records), leader epochs, producers' sequences, index entries, aborted transactions, snapshots,
+/// checkpoints and names. A partition's folder or a single file may be given too.
+///
+/// Give all directories of a node at once: they are compared with each other and with the metadata log in one of them.
+/// Without the metadata log, missing partitions cannot be found.
+///
+/// Prints one finding a line: file, position, offset, the fault, and how recovery or --repair handles it. Damage is
+/// what the next start does not fix, or fixes by deleting records. In a directory that was stopped cleanly, every fault
+/// is damage. Notes are faults that the next start fixes: bytes after the last complete batch, indexes that were not
+/// truncated. In a compacted log, a changed base offset cannot be found where the order is still right.
+///
+/// --repair does what recovery does, but never deletes an intact batch: it replaces only the corrupt batch by an empty
+/// one, and so it does for offsets that the only copy of a partition has lost. It keeps everything that it removes
+/// in .kept files. Where the partition has other replicas, it is better to
+/// delete its folder and let the broker fetch them.
+///
+/// With -b, klamm reads each replica from its own broker, and compares them from the first common offset to the high
+/// watermark. All replicas must have the same batches, byte for byte, with valid checksums. This works with Kafka's
+/// brokers too, while clients read and write.
+///
+/// Replicas of a compacted topic are cleaned independently. Of these, records at the same offset must be the same, and
+/// all replicas must have the last record of each key. Records in remote storage are not compared. A topic that was
+/// compacted earlier may show differences that are no damage.
+///
+/// Exit code 3: damage was found, or is left after a repair; replicas differ. 1: something could not be checked, such
+/// as a replica whose broker is down.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  klamm verify /var/lib/klamm
+  klamm verify /data/1 /data/2 --json | jq 'select(.severity == \"damage\")'
+  klamm verify /var/lib/klamm/orders-0
+  klamm verify -d /var/lib/klamm orders
+  klamm verify /backup/orders-0/00000000000000000000.log && echo sound
+  klamm verify /var/lib/klamm --repair
+  klamm verify -b kafka1:9092
+  klamm verify -b kafka1:9092 orders payments --json")]
+pub struct Args {
+    /// Log directories, folders of partitions, or files in one; with -b or -d topics [default: all]
+    #[arg(value_name = "PATH|TOPIC")]
+    paths: Vec<PathBuf>,
+
+    /// A log directory to check; repeat it for several disks [env: KLAMM_DIR]
+    #[arg(short, long, value_name = "DIR", conflicts_with = "bootstrap")]
+    dir: Vec<PathBuf>,
+
+    /// Compare the replicas in this cluster
+    #[arg(short, long, value_name = "HOST:PORT[,…]", conflicts_with = "repair")]
+    bootstrap: Option<String>,
+
+    /// One JSON object a line: a finding, or the summary of a directory
+    #[arg(long)]
+    json: bool,
+
+    /// Repair what can be repaired, and keep what is removed in .kept files. No other process may use the directories
+    #[arg(long)]
+    repair: bool,
+
+    /// Do not show notes; with -b, nor partitions without a difference
+    #[arg(short, long)]
+    quiet: bool,
+
+    /// Number of threads [default: the number of cores]; with -b, partitions at a time [default: 8]
+    #[arg(short = 'j', long, value_name = "N")]
+    threads: Option<usize>,
+
+    /// With -b: give up when no broker answers for this long
+    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse_duration)]
+    timeout: Duration,
+
+    #[command(flatten)]
+    properties: ClientProperties,
+}
+
+/// Checks what the arguments name.
+///
+/// # Errors
+/// Wrong usage, or stdout that takes no more.
+pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
+    if args.threads == Some(0) {
+        return Err(usage("'--threads': at least one thread has to read"));
+    }
+    if let Some(bootstrap) = &args.bootstrap {
+        return compare(args, bootstrap, output);
+    }
+    if let Some(bootstrap) = meant_cluster(args) {
+        output.say(format_args!("no such files: comparing topics of {bootstrap} (KLAMM_BOOTSTRAP)"));
+        return compare(args, &bootstrap, output);
+    }
+    let paths = paths::resolve(&args.dir, &args.paths);
+    if paths.is_empty() {
+        return Err(usage(
+            "name what to check: paths, a log directory with '-d DIR', or a cluster with '-b HOST:PORT'",
+        ));
+    }
+    if args.dir.is_empty() && args.paths.is_empty() && bootstrap_of_environment().is_some() {
+        return Err(usage(
+            "KLAMM_BOOTSTRAP and KLAMM_DIR are both set: choose with '-b HOST:PORT' or '-d DIR', or unset one",
+        ));
+    }
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    let threads = args.threads.unwrap_or(cores);
+    let shown = report::Shown { json: args.json, quiet: args.quiet };
+    if args.repair {
+        let real: Arc<dyn Disk> = RealDisk::new();
+        return repair::run(&real, &paths, threads, shown, output);
+    }
+    let mut pass = Pass::new(threads);
+    for path in &paths {
+        pass.add(path);
+    }
+    let checked = pass.run(output);
+    report::conclude(&checked, &pass, shown, output)
+}
+
+/// Mends what can be mended in a log directory on `disk`, or in a partition's folder, and checks it again.
+///
+/// # Errors
+/// The directory is in use, or the disk failed.
+pub fn repair(disk: &Arc<dyn Disk>, path: &Path, output: &mut Output) -> anyhow::Result<Exit> {
+    repair::run(disk, &[path.to_owned()], 1, report::Shown { json: false, quiet: true }, output)
+}
+
+/// Where the environment names a cluster, names that could be topics and are no files are its topics.
+fn meant_cluster(args: &Args) -> Option<String> {
+    let is_topic =
+        |path: &PathBuf| !path.exists() && path.to_str().is_some_and(|name| TopicName::new(name).is_ok());
+    let are_topics = !args.paths.is_empty() && args.paths.iter().all(is_topic);
+    bootstrap_of_environment().filter(|_| !args.repair && args.dir.is_empty() && are_topics)
+}
+
+fn bootstrap_of_environment() -> Option<String> {
+    std::env::var("KLAMM_BOOTSTRAP").ok().filter(|list| !list.is_empty())
+}
+
+/// The other half of the command: replicas in a cluster.
+fn compare(args: &Args, bootstrap: &str, output: &mut Output) -> anyhow::Result<Exit> {
+    let topics: Vec<String> = args.paths.iter().map(|topic| topic.display().to_string()).collect();
+    for topic in &topics {
+        TopicName::new(topic).map_err(|error| usage(format!("{topic:?}: '-b' takes topics: {error}")))?;
+    }
+    let wish = replicas::Wish {
+        bootstrap,
+        topics: &topics,
+        properties: &args.properties,
+        timeout: args.timeout,
+        at_once: args.threads,
+        json: args.json,
+        quiet: args.quiet,
+    };
+    replicas::run(wish, output)
+}

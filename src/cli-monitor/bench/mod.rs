@@ -1,0 +1,171 @@
+//! `klamm bench`: what a broker can do, measured from outside. Batches are encoded before the clock runs, one
+//! thread drives one blocking socket, and what is sent again is patched in place: so that the broker is what
+//! is measured, and any Kafka can be measured alike.
+//!
+//! `run.rs` drives prepared lanes and takes the time; `produce.rs`, `consume.rs`, `latency.rs`, `transactions.rs`, `share.rs`
+//! and `connect.rs` are the lanes; `wire.rs` is the socket, `template.rs` the request encoded beforehand, `report.rs` what is printed.
+
+mod connect;
+mod consume;
+mod latency;
+mod process;
+mod produce;
+mod report;
+mod run;
+mod setup;
+mod share;
+mod template;
+mod transactions;
+mod wire;
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Subcommand;
+use klamm_cli_base::args::{ClientProperties, Connection, Target, Timeout, WHERE_TO};
+use klamm_cli_base::embedded::Embedded;
+use klamm_cli_base::exit::Exit;
+use klamm_cli_base::output::Output;
+use klamm_types::{ByteSize, parse_duration};
+use report::Report;
+
+/// How long a run takes that nothing else ends.
+const DURATION_DEFAULT: Duration = Duration::from_secs(10);
+
+/// Measure a broker: throughput, latency, processor time and memory.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  klamm bench produce events --batch 128 --record-size 100 --depth 8 --pid \"$(pgrep -n klamm)\"
+  klamm bench produce events -d /tmp/events --duration 5s
+  klamm bench consume events --repeat --duration 10s --json
+  klamm bench latency events --rate 1000 --end-to-end
+  klamm bench transactions events -c 16
+  klamm bench share events -c 16
+  klamm bench connect events -c 8 -F client.properties")]
+pub struct Args {
+    #[command(subcommand)]
+    bench: Bench,
+}
+
+#[derive(Debug, Subcommand)]
+enum Bench {
+    Produce(produce::Args),
+    Consume(consume::Args),
+    Latency(latency::Args),
+    Transactions(transactions::Args),
+    Share(share::Args),
+    Connect(connect::Args),
+}
+
+/// What they share.
+#[derive(Debug, Clone, clap::Args)]
+struct Shared {
+    /// Existing topics; connections are distributed over all their partitions
+    #[arg(required = true, value_name = "TOPIC")]
+    topics: Vec<String>,
+
+    /// Number of connections, each with its own thread
+    #[arg(short, long, value_name = "N", default_value_t = 1, value_parser = at_least_one)]
+    connections: usize,
+
+    /// How long to run, without the warm-up [default: 10s, unless another end is given]
+    #[arg(short = 't', long, value_name = "DURATION", value_parser = parse_duration)]
+    duration: Option<Duration>,
+
+    /// How long to run before counting
+    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = parse_duration)]
+    warm_up: Duration,
+
+    /// Touch so much memory first and give it back: on virtual machines fresh memory costs more than a broker
+    #[arg(long, value_name = "SIZE")]
+    warm_memory: Option<ByteSize>,
+
+    /// Report the processor time and memory of this process, the broker; may be repeated
+    #[arg(long, value_name = "PID")]
+    pid: Vec<u32>,
+
+    /// One JSON object
+    #[arg(long)]
+    json: bool,
+
+    /// Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]
+    #[arg(short, long, value_name = "HOST:PORT[,…]", conflicts_with = "dir", help_heading = WHERE_TO)]
+    bootstrap: Option<String>,
+
+    /// Measure a broker in this process on a log directory [env: KLAMM_DIR]
+    #[arg(short, long, value_name = "DIR", help_heading = WHERE_TO)]
+    dir: Option<PathBuf>,
+
+    /// Give up when no broker answers for this long
+    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse_duration,
+          help_heading = WHERE_TO)]
+    timeout: Duration,
+
+    #[command(flatten)]
+    properties: ClientProperties,
+}
+
+impl Shared {
+    fn connection(&self) -> Connection {
+        Connection {
+            bootstrap: self.bootstrap.clone(),
+            dir: self.dir.clone(),
+            timeout: Timeout { time: self.timeout, is_given: true },
+            properties: self.properties.clone(),
+        }
+    }
+}
+
+/// Runs the one that was asked for.
+///
+/// # Errors
+/// Where the broker cannot be reached, refuses, or breaks off.
+pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
+    let shared = args.bench.shared();
+    let json = shared.json;
+    let report = match shared.connection().target()? {
+        Target::Cluster(_) => args.bench.run(output)?,
+        Target::Dir(dir) => {
+            let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
+            let (embedded, address) = runtime.block_on(Embedded::listening(&dir, shared.timeout))?;
+            (shared.bootstrap, shared.dir) = (Some(address), None);
+            let report = args.bench.run(output);
+            runtime.block_on(embedded.stop())?;
+            report?
+        }
+    };
+    report.print(json, output)?;
+    Ok(Exit::Done)
+}
+
+impl Bench {
+    fn shared(&mut self) -> &mut Shared {
+        match self {
+            Self::Produce(args) => &mut args.shared,
+            Self::Consume(args) => &mut args.shared,
+            Self::Latency(args) => &mut args.shared,
+            Self::Transactions(args) => &mut args.shared,
+            Self::Share(args) => &mut args.shared,
+            Self::Connect(args) => &mut args.shared,
+        }
+    }
+
+    fn run(&self, output: &mut Output) -> anyhow::Result<Report> {
+        match self {
+            Self::Produce(args) => produce::run(args, output),
+            Self::Consume(args) => consume::run(args, output),
+            Self::Latency(args) => latency::run(args, output),
+            Self::Transactions(args) => transactions::run(args, output),
+            Self::Share(args) => share::run(args, output),
+            Self::Connect(args) => connect::run(args, output),
+        }
+    }
+}
+
+fn at_least_one(text: &str) -> Result<usize, String> {
+    match text.parse() {
+        Ok(number) if number > 0 => Ok(number),
+        _ => Err("a number above 0 is expected".to_owned()),
+    }
+}

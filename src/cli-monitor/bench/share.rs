@@ -1,0 +1,230 @@
+//! `klamm bench share`: records through a share group whose members accept them all. A member accepts whole ranges with
+//! its next fetch, and looks into records only for their stamps.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anyhow::{bail, ensure};
+use klamm_cli_base::groups::delete_group;
+use klamm_cli_base::output::Output;
+use klamm_cli_base::runtime::Runtime;
+use klamm_client::{
+    Acknowledge, AcquireMode, Acquired, BrokerError, ConsumerOptions, Group, ShareConsumer, ShareEvent,
+};
+use klamm_types::{ByteSize, TopicName, TopicPartition, random};
+use tokio::sync::watch;
+
+use super::latency::stamping_senders;
+use super::report::{Report, histogram};
+use super::run::{Lane, Meter, Plan, Taken, drive};
+use super::setup::{EARLIEST, LATEST, Place, RETRY_PAUSE, UNCOMMITTED, offset_at, pause, places};
+use super::{DURATION_DEFAULT, Shared, at_least_one};
+
+/// How long the members may take to get their partitions.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long they wait for records that are missing.
+const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(30);
+/// With `--rate`, what was sent last has so long to arrive.
+const LAST_ARRIVAL: Duration = Duration::from_millis(200);
+
+/// Measure a share group: records a second, or the time from produce to delivery.
+#[derive(Debug, clap::Args)]
+#[command(mut_arg("connections", |arg| arg.help("Number of members, each with its own thread")))]
+#[command(after_help = "\
+The members join a new group before the clock runs, and accept what the topics hold, to their end or for --duration. \
+The group is deleted afterwards.
+
+Examples:
+  klamm bench produce jobs --records 10000000 && klamm bench share jobs -c 16
+  klamm bench share jobs --max-records 1 --record-limit -t 5s
+  klamm bench share jobs -c 4 --rate 1000 --warm-up 2s --json")]
+pub struct Args {
+    #[command(flatten)]
+    pub(super) shared: Shared,
+
+    /// Records that a member asks for at once
+    #[arg(long, value_name = "N", default_value_t = 500, value_parser = at_least_one)]
+    max_records: usize,
+
+    /// Take no more than --max-records; without it, brokers give whole batches
+    #[arg(long)]
+    record_limit: bool,
+
+    /// Begin at the end, produce so many records a second, and measure how long each takes to a member
+    #[arg(long, value_name = "N", value_parser = at_least_one)]
+    rate: Option<usize>,
+
+    /// With --rate, bytes in a record's value, at least 8
+    #[arg(short = 's', long, value_name = "SIZE", default_value = "100", requires = "rate")]
+    record_size: ByteSize,
+}
+
+/// Prepares the group and its members, drives them, and deletes the group.
+///
+/// # Errors
+/// Where the broker cannot be reached, refuses, or breaks off.
+pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Report> {
+    let places = places(&args.shared.connection(), &args.shared.topics, output)?;
+    let (starts, backlog) = starts(args, &places)?;
+    let (name, origin) = (format!("klamm-bench-{}", random::id()), Instant::now());
+    let senders = match args.rate {
+        Some(rate) => stamping_senders(&args.shared, &places, (rate, args.record_size), origin)?,
+        None => Vec::new(),
+    };
+    let left = Arc::new(watch::Sender::new(if args.rate.is_some() { u64::MAX } else { backlog }));
+    let members = (0..args.shared.connections).map(|_| Member::new(args, &name, &left, origin));
+    let mut members = members.collect::<anyhow::Result<Vec<_>>>()?;
+    let report = join(&mut members, &starts).and_then(|()| {
+        let mut lanes: Vec<Box<dyn Lane + '_>> = senders;
+        lanes.extend(members.iter_mut().map(|member| Box::new(member) as Box<dyn Lane + '_>));
+        drive(
+            "share",
+            &args.shared,
+            args.shared.duration.or(args.rate.map(|_| DURATION_DEFAULT)),
+            lanes,
+            output,
+        )
+    });
+    while let Some(Member { runtime, group, consumer, .. }) = members.pop() {
+        runtime.block_on(consumer.close()).iter().for_each(|why| output.warn(why));
+        if members.is_empty()
+            && let Err(error) = runtime.block_on(delete_group(group.cluster(), &name))
+        {
+            output.warn(error);
+        }
+    }
+    let report = report?;
+    let seconds = report.seconds - args.rate.map_or(0.0, |_| LAST_ARRIVAL.as_secs_f64());
+    Ok(Report { connections: args.shared.connections, seconds, ..report })
+}
+
+/// Where the group begins, and how many offsets follow.
+fn starts(args: &Args, places: &[Place]) -> anyhow::Result<(Vec<(TopicPartition, i64)>, u64)> {
+    let (mut starts, mut backlog) = (Vec::new(), 0);
+    for place in places {
+        let mut wire = place.connect(args.shared.timeout)?;
+        let end = offset_at(&mut wire, place, LATEST, UNCOMMITTED)?;
+        let start =
+            if args.rate.is_some() { end } else { offset_at(&mut wire, place, EARLIEST, UNCOMMITTED)? };
+        starts.push((TopicPartition::new(TopicName::new(&place.topic)?, place.partition), start));
+        backlog += end.abs_diff(start);
+    }
+    ensure!(
+        backlog > 0 || args.rate.is_some(),
+        "the topics are empty: fill them with 'klamm bench produce', or use '--rate N'"
+    );
+    Ok((starts, backlog))
+}
+
+/// Makes the group, and lets the members send heartbeats until all have partitions of one assignment.
+fn join(members: &mut [Member<'_>], starts: &[(TopicPartition, i64)]) -> anyhow::Result<()> {
+    let Member { runtime, group, .. } = &members[0];
+    for (partition, code) in runtime.block_on(group.alter_share_offsets(starts))? {
+        BrokerError::check(code.code(), || partition.to_string(), None)?;
+    }
+    let begun = Instant::now();
+    loop {
+        let epochs = members.iter_mut().map(|member| member.runtime.block_on(member.consumer.heartbeat()));
+        let epochs = epochs.collect::<Result<Vec<_>, _>>()?;
+        if epochs.iter().all(|epoch| epoch.is_some() && *epoch == epochs[0]) {
+            return Ok(());
+        }
+        ensure!(begun.elapsed() < JOIN_TIMEOUT, "the coordinator does not give all members partitions");
+        pause(RETRY_PAUSE);
+    }
+}
+
+/// One member with connections of its own.
+struct Member<'a> {
+    args: &'a Args,
+    runtime: Runtime,
+    group: Group,
+    consumer: ShareConsumer,
+    /// Offsets that no member has had yet. The others are woken only when there are none.
+    left: Arc<watch::Sender<u64>>,
+    origin: Instant,
+}
+
+impl<'a> Member<'a> {
+    fn new(
+        args: &'a Args,
+        name: &str,
+        left: &Arc<watch::Sender<u64>>,
+        origin: Instant,
+    ) -> anyhow::Result<Self> {
+        let runtime = Runtime::new(0)?;
+        let mut connection = args.shared.connection();
+        // A cluster's first share group waits for two internal topics.
+        connection.timeout.is_given = false;
+        let group = Group::new(&runtime.block_on(connection.cluster(&mut Output::nowhere()))?, name);
+        let mode = if args.record_limit { AcquireMode::RecordLimit } else { AcquireMode::BatchOptimized };
+        let consumer = ShareConsumer::new(&group, &args.shared.topics, &ConsumerOptions::default(), mode);
+        Ok(Self { args, runtime, group, consumer, left: Arc::clone(left), origin })
+    }
+
+    /// The next records; `None` where the run is over.
+    fn fetch(&mut self, deadline: Option<Instant>) -> anyhow::Result<Option<Vec<Acquired>>> {
+        loop {
+            let mut left = self.left.subscribe();
+            let before = *left.borrow();
+            let patience =
+                deadline.map_or(ARRIVAL_TIMEOUT, |at| at.saturating_duration_since(Instant::now()));
+            if before == 0 || patience.is_zero() {
+                return Ok(None);
+            }
+            let event = self.runtime.block_on(async {
+                tokio::select! {
+                    event = self.consumer.next(self.args.max_records) => Some(event),
+                    _ = left.changed() => None,
+                    () = self.group.cluster().clock().wait(patience) => None,
+                }
+            });
+            match event.transpose()? {
+                Some(ShareEvent::Acquired(all)) => return Ok(Some(all)),
+                Some(ShareEvent::Trouble(why) | ShareEvent::Unconfirmed(why)) => bail!(why),
+                None => ensure!(
+                    deadline.is_some() || *left.borrow() < before,
+                    "{before} offsets are not delivered"
+                ),
+            }
+        }
+    }
+}
+
+impl Lane for &mut Member<'_> {
+    fn run(&mut self, plan: &Plan, meter: &Meter) -> anyhow::Result<Taken> {
+        let (mut latency, mut end_to_end) = (histogram()?, histogram()?);
+        let is_stamped = self.args.rate.is_some();
+        let deadline = plan.deadline.map(|at| if is_stamped { at + LAST_ARRIVAL } else { at });
+        let mut asked = Instant::now();
+        while let Some(all) = self.fetch(deadline)? {
+            let (now, mut records) = (Instant::now(), 0);
+            for acquired in all.iter().filter(|_| is_stamped && meter.is_counting()) {
+                let read = self.consumer.read(acquired, &mut |_, record, _, _| {
+                    if let Some(stamp) = record.value.and_then(<[u8]>::first_chunk) {
+                        let arrived = (now - self.origin).as_nanos() as u64;
+                        end_to_end
+                            .saturating_record(arrived.saturating_sub(u64::from_be_bytes(*stamp)).max(1));
+                    }
+                });
+                read.map_err(|(_, error)| error)?;
+            }
+            for (span, _) in all.iter().flat_map(|acquired| &acquired.spans) {
+                self.consumer.acknowledge(*span, Acknowledge::Accept);
+                records += span.count();
+            }
+            // At a rate the senders count.
+            if !is_stamped
+                && meter.count(records, all.iter().map(|one| one.fetched.batches.len() as u64).sum())
+            {
+                latency.saturating_record((now - asked).as_nanos() as u64);
+            }
+            self.left.send_if_modified(|left| {
+                *left = left.saturating_sub(records);
+                *left == 0
+            });
+            asked = now;
+        }
+        Ok(Taken { latency, end_to_end: Some(end_to_end) })
+    }
+}

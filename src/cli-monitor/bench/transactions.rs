@@ -1,0 +1,252 @@
+//! `klamm bench transactions`: on each connection one transaction after the other, each with one batch.
+//!
+//! ```text
+//! transaction.version 2   Produce, which adds its partition ─ EndTxn, which answers with the next epoch
+//! before                  AddPartitionsToTxn ─ Produce ─ EndTxn
+//! ```
+
+use std::time::{Duration, Instant};
+
+use anyhow::Context;
+use klamm_cli_base::output::Output;
+use klamm_client::transaction_versions::{ADD_PARTITIONS_MAX, END_EXPLICIT_MAX, FEATURE, IMPLICIT_FROM};
+use klamm_client::{Address, BrokerError};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::add_partitions_to_txn_request::{
+    AddPartitionsToTxnRequest, AddPartitionsToTxnTopic,
+};
+use klamm_protocol::messages::api_versions_request::ApiVersionsRequest;
+use klamm_protocol::messages::end_txn_request::EndTxnRequest;
+use klamm_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
+use klamm_record::Codec;
+use klamm_types::{ByteSize, ProducerEpoch, ProducerId};
+
+use super::produce::{Prepared, Shape, producer_state};
+use super::report::{Report, histogram};
+use super::run::{Lane, Meter, Plan, Taken, drive};
+use super::setup::{Place, RETRY_PAUSE, pause, places};
+use super::template::{next_sequence, set_correlation_id};
+use super::wire::Wire;
+use super::{Shared, at_least_one};
+
+/// The last FindCoordinator for one key.
+const FIND_ONE_MAX: i16 = 3;
+/// What it calls transactional ids.
+const OF_TRANSACTIONS: i8 = 1;
+/// How long a client waits before it asks again whether its last transaction is over.
+const ASK_AGAIN: Duration = Duration::from_millis(1);
+
+/// Write transactions, one after the other on each connection.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+A transaction is one batch, acknowledged by all replicas in sync, and its commit. Each connection has a partition and a
+transactional id of its own, which begins with 'klamm-bench-'. Records and bytes of aborted transactions are counted, too.
+
+Examples:
+  klamm bench transactions events
+  klamm bench transactions events -c 16 --pid \"$(pgrep -n klamm)\"
+  klamm bench transactions events --batch 1000 --abort-every 3 -n 3000")]
+pub struct Args {
+    #[command(flatten)]
+    pub(super) shared: Shared,
+
+    /// Stop after this many transactions on each connection
+    #[arg(short = 'n', long, value_name = "N", conflicts_with_all = ["duration", "warm_up"])]
+    transactions: Option<u64>,
+
+    /// Records in a transaction
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = at_least_one)]
+    batch: usize,
+
+    /// Bytes in a record's value
+    #[arg(short = 's', long, value_name = "SIZE", default_value = "100")]
+    record_size: ByteSize,
+
+    /// Abort each N-th transaction instead of committing it
+    #[arg(long, value_name = "N", value_parser = at_least_one)]
+    abort_every: Option<usize>,
+}
+
+/// Prepares the lanes and drives them.
+///
+/// # Errors
+/// Where the broker cannot be reached, refuses, or breaks off.
+pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Report> {
+    let places = places(&args.shared.connection(), &args.shared.topics, output)?;
+    let lanes = (0..args.shared.connections)
+        .map(|index| {
+            let place = &places[index % places.len()];
+            let id = format!("klamm-bench-{}-{index}", place.topic);
+            Ok(Box::new(Transactor::prepare(args, place, id)?) as Box<dyn Lane>)
+        })
+        .collect::<anyhow::Result<Vec<_>>>()?;
+    let duration = match (args.shared.duration, args.transactions) {
+        (None, None) => Some(super::DURATION_DEFAULT),
+        (duration, _) => duration,
+    };
+    drive("transactions", &args.shared, duration, lanes, output)
+}
+
+/// One connection with a transactional id.
+struct Transactor {
+    id: String,
+    place: Place,
+    prepared: Prepared,
+    /// The connection to the id's coordinator, where that is another broker than the partition's leader.
+    coordinator: Option<Wire>,
+    /// Whether Produce adds partitions.
+    is_implicit: bool,
+    quota: Option<u64>,
+    abort_every: Option<u64>,
+}
+
+impl Transactor {
+    fn prepare(args: &Args, place: &Place, id: String) -> anyhow::Result<Self> {
+        let timeout = args.shared.timeout;
+        let mut leader = place.connect(timeout)?;
+        let address = coordinator_of(&id, &mut leader, timeout)?;
+        let mut coordinator = match address == place.address {
+            true => None,
+            false => Some(Wire::connect(&address, &place.security, timeout)?),
+        };
+        let producer = producer_state(coordinator.as_mut().unwrap_or(&mut leader), Some(&id), timeout)?;
+        let shape = Shape {
+            records: args.batch,
+            key_bytes: 0,
+            value_bytes: usize::try_from(args.record_size.0)?,
+            codec: Codec::None,
+            acks: -1,
+            idempotent: true,
+        };
+        let is_implicit = adds_implicitly(&mut leader)?;
+        let prepared = Prepared::by(producer, Some(&id), &shape, place, leader)?;
+        let abort_every = args.abort_every.map(|every| every as u64);
+        let place = place.clone();
+        Ok(Self { id, place, prepared, coordinator, is_implicit, quota: args.transactions, abort_every })
+    }
+
+    /// Tells the coordinator which partition comes.
+    fn add_partition(&mut self) -> anyhow::Result<()> {
+        let producer = self.prepared.producer;
+        let request = AddPartitionsToTxnRequest {
+            v3_and_below_transactional_id: self.id.as_str().into(),
+            v3_and_below_producer_id: producer.id.0,
+            v3_and_below_producer_epoch: producer.epoch.0,
+            v3_and_below_topics: vec![AddPartitionsToTxnTopic {
+                name: self.place.topic.as_str().into(),
+                partitions: vec![self.place.partition],
+                ..Default::default()
+            }],
+            ..Default::default()
+        };
+        let wire = self.coordinator.as_mut().unwrap_or(&mut self.prepared.wire);
+        let version = wire.version::<AddPartitionsToTxnRequest>(ADD_PARTITIONS_MAX)?;
+        when_the_last_is_over(|| {
+            let answer = wire.call_version(&request, version)?;
+            let topic = answer.results_by_topic_v3_and_below.first();
+            let partition = topic.and_then(|topic| topic.results_by_partition.first());
+            let partition = partition.context("AddPartitionsToTxn was answered with nothing")?;
+            Ok(BrokerError::check(partition.partition_error_code, || self.id.clone(), None)?)
+        })
+    }
+
+    /// Writes the batch.
+    fn produce(&mut self, correlation_id: &mut i32) -> anyhow::Result<()> {
+        let Prepared { wire, template, producer, patch, answers } = &mut self.prepared;
+        if let Some(patch) = patch {
+            patch.set(&mut template.frame[template.batch_at..][..template.batch_bytes], *producer);
+        }
+        producer.base_sequence = next_sequence(producer.base_sequence, template.records);
+        when_the_last_is_over(|| {
+            *correlation_id = correlation_id.wrapping_add(1);
+            set_correlation_id(&mut template.frame, *correlation_id);
+            wire.send(&template.frame)?;
+            answers.wait(wire, *correlation_id)
+        })
+    }
+
+    /// Commits or aborts; a new epoch begins its sequences anew.
+    fn end(&mut self, committed: bool) -> anyhow::Result<()> {
+        let producer = &mut self.prepared.producer;
+        let request = EndTxnRequest {
+            transactional_id: self.id.as_str().into(),
+            producer_id: producer.id.0,
+            producer_epoch: producer.epoch.0,
+            committed,
+            ..Default::default()
+        };
+        let wire = self.coordinator.as_mut().unwrap_or(&mut self.prepared.wire);
+        let version =
+            wire.version::<EndTxnRequest>(if self.is_implicit { i16::MAX } else { END_EXPLICIT_MAX })?;
+        let answer = wire.call_version(&request, version)?;
+        BrokerError::check(answer.error_code, || self.id.clone(), None)?;
+        if answer.producer_id >= 0 {
+            (producer.id, producer.epoch) =
+                (ProducerId(answer.producer_id), ProducerEpoch(answer.producer_epoch));
+            producer.base_sequence = 0;
+        }
+        Ok(())
+    }
+}
+
+impl Lane for Transactor {
+    fn run(&mut self, plan: &Plan, meter: &Meter) -> anyhow::Result<Taken> {
+        let mut latency = histogram()?;
+        let mut correlation_id = 0;
+        let mut ended = 0;
+        loop {
+            let begun_at = Instant::now();
+            if plan.is_over(begun_at) || self.quota.is_some_and(|quota| ended >= quota) {
+                return Ok(Taken { latency, end_to_end: None });
+            }
+            if !self.is_implicit {
+                self.add_partition()?;
+            }
+            self.produce(&mut correlation_id)?;
+            ended += 1;
+            self.end(self.abort_every.is_none_or(|every| ended % every != 0))?;
+            let template = &self.prepared.template;
+            if meter.count(u64::from(template.records), template.batch_bytes as u64) {
+                latency.saturating_record(begun_at.elapsed().as_nanos() as u64);
+            }
+        }
+    }
+}
+
+/// Asks again while the coordinator is busy with the end of the transaction before.
+fn when_the_last_is_over(mut ask: impl FnMut() -> anyhow::Result<()>) -> anyhow::Result<()> {
+    loop {
+        let answered = ask();
+        let refusal = answered.as_ref().err().and_then(|error| error.downcast_ref::<BrokerError>());
+        if refusal.is_none_or(|refusal| refusal.code != ErrorCode::ConcurrentTransactions) {
+            return answered;
+        }
+        pause(ASK_AGAIN);
+    }
+}
+
+/// The broker that coordinates the transactional id; the first one asked for waits until its topic is there.
+fn coordinator_of(id: &str, wire: &mut Wire, timeout: Duration) -> anyhow::Result<Address> {
+    let begun = Instant::now();
+    let request = FindCoordinatorRequest { key: id.into(), key_type: OF_TRANSACTIONS, ..Default::default() };
+    let version = wire.version::<FindCoordinatorRequest>(FIND_ONE_MAX)?;
+    loop {
+        let answer = wire.call_version(&request, version)?;
+        if ErrorCode::from_wire(answer.error_code).is_retriable() && begun.elapsed() < timeout {
+            pause(RETRY_PAUSE);
+            continue;
+        }
+        BrokerError::check(answer.error_code, || id.to_owned(), answer.error_message.as_deref())?;
+        return Address::from_metadata(&answer.host, answer.port).context("the coordinator has no address");
+    }
+}
+
+fn adds_implicitly(wire: &mut Wire) -> anyhow::Result<bool> {
+    let answer = wire.call(&ApiVersionsRequest {
+        client_software_name: "klamm".into(),
+        client_software_version: env!("CARGO_PKG_VERSION").into(),
+        ..Default::default()
+    })?;
+    let mut features = answer.finalized_features.iter();
+    Ok(features.any(|feature| &*feature.name == FEATURE && feature.max_version_level >= IMPLICIT_FROM))
+}

@@ -1,0 +1,137 @@
+//! `klamm metrics`: a cluster's topics and groups as Prometheus reads them, printed once or served.
+
+mod page;
+mod scrapes;
+mod survey;
+
+use std::time::Duration;
+
+use klamm_cli_base::args::{Connection, Target};
+use klamm_cli_base::exit::{Exit, block_on, usage};
+use klamm_cli_base::format::terminal::escape_text;
+use klamm_cli_base::output::Output;
+use klamm_client::{Bootstrap, ClientOptions, Cluster};
+use regex::Regex;
+use scrapes::Scrapes;
+use survey::Survey;
+
+/// Print or serve metrics of any Kafka cluster for Prometheus, by the names of kafka_exporter.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Brokers, topics, partitions and consumer groups have the names and labels of kafka_exporter, so its dashboards and \
+alerts go on working. Besides, klamm_consumergroup_lag_seconds is how long the oldest record that a group has not read \
+yet has been waiting; to find it klamm reads that record, and needs the right to read the topic.
+
+With --listen, each request for /metrics asks the cluster anew, and requests at the same time share an answer. While no \
+broker can be reached the answer is 503, and Prometheus' own metric up is 0. /health says that klamm runs.
+
+Examples:
+  klamm metrics -b kafka1:9092
+  klamm metrics -b kafka1:9092 --listen :9308
+  klamm metrics --groups '^billing' --exclude-topics '^__' --topic-config retention.ms
+  klamm metrics > kafka.prom.new && mv kafka.prom.new /var/lib/node_exporter/kafka.prom")]
+pub struct Args {
+    /// Serve the metrics over HTTP until stopped, instead of printing them; without a host, on all addresses
+    #[arg(long, value_name = "[HOST]:PORT", value_parser = parse_listen)]
+    listen: Option<String>,
+
+    #[command(flatten)]
+    chosen: Chosen,
+
+    #[command(flatten)]
+    connection: Connection,
+}
+
+fn parse_listen(text: &str) -> Result<String, String> {
+    let port = text.rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok());
+    port.map(|_| text.to_owned()).ok_or_else(|| "[HOST]:PORT is expected, as in :9308".to_owned())
+}
+
+/// What of a cluster is looked at.
+#[derive(Debug, Clone, Default, clap::Args)]
+struct Chosen {
+    /// Only topics whose name matches this pattern
+    #[arg(long, value_name = "PATTERN")]
+    topics: Option<Regex>,
+
+    /// No topics whose name matches this pattern
+    #[arg(long, value_name = "PATTERN")]
+    exclude_topics: Option<Regex>,
+
+    /// Only groups whose name matches this pattern
+    #[arg(long, value_name = "PATTERN")]
+    groups: Option<Regex>,
+
+    /// No groups whose name matches this pattern
+    #[arg(long, value_name = "PATTERN")]
+    exclude_groups: Option<Regex>,
+
+    /// Show this setting of each topic too; may be repeated
+    #[arg(long, value_name = "KEY,…", value_delimiter = ',')]
+    topic_config: Vec<String>,
+}
+
+impl Chosen {
+    fn has_topic(&self, name: &str) -> bool {
+        passes(name, self.topics.as_ref(), self.exclude_topics.as_ref())
+    }
+
+    fn has_group(&self, name: &str) -> bool {
+        passes(name, self.groups.as_ref(), self.exclude_groups.as_ref())
+    }
+}
+
+fn passes(name: &str, only: Option<&Regex>, without: Option<&Regex>) -> bool {
+    only.is_none_or(|only| only.is_match(name)) && !without.is_some_and(|without| without.is_match(name))
+}
+
+/// Prints the page, or serves it.
+///
+/// # Errors
+/// Where no broker answers, or the address cannot be listened at.
+pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
+    let (bootstrap, options) = where_to(&args.connection, output)?;
+    match &args.listen {
+        Some(address) => {
+            scrapes::serve(address, Scrapes::new(bootstrap, options, args.chosen.clone()), output)
+        }
+        None => block_on(0, async {
+            let cluster = Cluster::connect(bootstrap, options).await?;
+            let survey = Survey::of(&cluster, &args.chosen).await?;
+            survey.troubles.iter().for_each(|trouble| output.error(trouble));
+            let page = page::text(&survey).into_bytes();
+            // Prometheus' format has no escapes for control characters: whoever parses the page needs them as they are.
+            let page = if output.is_terminal() { escape_text(&page) } else { page.as_slice().into() };
+            std::io::Write::write_all(output, &page)?;
+            Ok(Exit::failed_if(!survey.troubles.is_empty()))
+        }),
+    }
+}
+
+/// The cluster that is meant, and a client whose patience with each broker is `--timeout`: Prometheus waits for seconds.
+fn where_to(connection: &Connection, output: &mut Output) -> anyhow::Result<(Bootstrap, ClientOptions)> {
+    let Target::Cluster(bootstrap) = connection.target()? else {
+        return Err(usage("this command needs a broker: name one with '-b HOST:PORT'"));
+    };
+    let bootstrap = Bootstrap::parse(&bootstrap).map_err(|error| usage(format!("'--bootstrap': {error}")))?;
+    let mut options = connection.client_config(output)?.client;
+    let patience = connection.timeout.time.max(Duration::from_millis(1));
+    for timeout in [&mut options.connect_timeout, &mut options.request_timeout, &mut options.api_timeout] {
+        *timeout = patience.min(*timeout);
+    }
+    Ok((bootstrap, options))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_passes_that_is_wanted_and_not_excluded() {
+        let pattern = |text| Regex::new(text).ok();
+        let chosen = Chosen { topics: pattern("^or"), exclude_topics: pattern("s$"), ..Default::default() };
+        let names = ["order", "orders", "for", "x"];
+        assert_eq!(names.map(|name| chosen.has_topic(name)), [true, false, false, false]);
+        assert_eq!(names.map(|name| chosen.has_group(name)), [true; 4]);
+    }
+}

@@ -1,0 +1,169 @@
+//! The page over HTTP. Each scrape asks the cluster anew, and those that come while one is asking get its answer.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use anyhow::Context as _;
+use klamm_cli_base::exit::{Exit, Signals, block_on};
+use klamm_cli_base::output::Output;
+use klamm_client::{Bootstrap, ClientError, ClientOptions, Cluster};
+use klamm_observe::exposition::CONTENT_TYPE;
+use klamm_observe::pages::{self, Page, Pages};
+use klamm_observe::shared::Shared;
+use parking_lot::Mutex;
+use tokio::net::TcpListener;
+use tokio::sync::OnceCell;
+
+use super::survey::Survey;
+use super::{Chosen, page};
+
+/// Where the metrics are.
+const METRICS: &str = "/metrics";
+
+/// What is served.
+pub(super) struct Scrapes {
+    bootstrap: Bootstrap,
+    options: ClientOptions,
+    chosen: Chosen,
+    /// There once a broker has answered.
+    cluster: OnceCell<Cluster>,
+    page: Shared<Page>,
+    /// What failed in the last round: it is logged once.
+    troubles: Mutex<BTreeSet<String>>,
+}
+
+impl Scrapes {
+    pub(super) fn new(bootstrap: Bootstrap, options: ClientOptions, chosen: Chosen) -> Self {
+        Self {
+            bootstrap,
+            options,
+            chosen,
+            cluster: OnceCell::new(),
+            page: Shared::default(),
+            troubles: Mutex::default(),
+        }
+    }
+
+    async fn ask(&self) -> Page {
+        match self.survey().await {
+            Ok(survey) => {
+                self.log(&survey.troubles);
+                Page { status: 200, content_type: CONTENT_TYPE, text: page::text(&survey) }
+            }
+            Err(error) => {
+                self.log(&BTreeSet::from([error.to_string()]));
+                Page::line(503, error)
+            }
+        }
+    }
+
+    async fn survey(&self) -> Result<Survey, ClientError> {
+        let connect = || Cluster::connect(self.bootstrap.clone(), self.options.clone());
+        Survey::of(self.cluster.get_or_try_init(connect).await?, &self.chosen).await
+    }
+
+    fn log(&self, troubles: &BTreeSet<String>) {
+        let mut last = self.troubles.lock();
+        troubles.difference(&last).for_each(|trouble| tracing::warn!("{trouble}"));
+        if troubles.is_empty() && !last.is_empty() {
+            tracing::info!("all brokers answer again");
+        }
+        last.clone_from(troubles);
+    }
+}
+
+impl Pages for Scrapes {
+    async fn page(&self, path: &str) -> Option<Page> {
+        match path {
+            METRICS => Some(self.page.get(self.ask()).await),
+            // The second is what kafka_exporter calls it.
+            "/health" | "/healthz" => Some(Page::line(200, "healthy")),
+            "/" => Some(Page::line(200, format_args!("the metrics are at {METRICS}"))),
+            _ => None,
+        }
+    }
+}
+
+/// Serves until a signal comes.
+pub(super) fn serve(address: &str, scrapes: Scrapes, output: &mut Output) -> anyhow::Result<Exit> {
+    klamm_observe::log_to_stderr("info");
+    block_on(0, async {
+        let mut signals = Signals::all()?;
+        let listener = listen(address).await.with_context(|| format!("cannot listen on {address}"))?;
+        output.say(format_args!(
+            "metrics of {} at http://{}{METRICS}",
+            scrapes.bootstrap,
+            listener.local_addr()?
+        ));
+        let clock = Arc::clone(&scrapes.options.clock);
+        let mut serving = std::pin::pin!(pages::serve(listener, Arc::new(scrapes), clock));
+        loop {
+            tokio::select! {
+                () = &mut serving => return Ok(Exit::Failed),
+                asked = signals.next_of_service() => if let Some(exit) = asked { return Ok(exit) },
+            }
+        }
+    })
+}
+
+/// Listens at `HOST:PORT`, or at all addresses of `:PORT`.
+async fn listen(address: &str) -> std::io::Result<TcpListener> {
+    let Some(port) = address.strip_prefix(':') else { return TcpListener::bind(address).await };
+    match TcpListener::bind(format!("[::]:{port}")).await {
+        // A machine may have no IPv6.
+        Err(error) if error.kind() != std::io::ErrorKind::AddrInUse => {
+            TcpListener::bind(format!("0.0.0.0:{port}")).await
+        }
+        bound => bound,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    use klamm_protocol::ApiKey;
+    use klamm_protocol::messages::list_groups_response::ListGroupsResponse;
+    use klamm_protocol::messages::list_offsets_response::ListOffsetsResponse;
+    use klamm_test_support::mock_broker::{Asked, Reply, kafka_2_4};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn scrapes_at_the_same_time_share_one_round_and_later_ones_ask_anew() {
+        let rounds = Arc::<AtomicUsize>::default();
+        let count = Arc::clone(&rounds);
+        let script = move |asked: Asked| -> Reply {
+            match asked.key() {
+                ApiKey::ListGroups => {
+                    count.fetch_add(1, Ordering::SeqCst);
+                    asked.answer(&ListGroupsResponse::default())
+                }
+                _ => asked.answer(&ListOffsetsResponse::default()),
+            }
+        };
+        let bootstrap = Bootstrap::Dial(kafka_2_4(script));
+        let scrapes = Scrapes::new(bootstrap, ClientOptions::default(), Chosen::default());
+        let (a, b, c) = tokio::join!(scrapes.page(METRICS), scrapes.page(METRICS), scrapes.page("/healthz"));
+        assert_eq!((a.as_ref(), c.unwrap().status), (b.as_ref(), 200));
+        let text = a.unwrap().text;
+        assert!(text.contains("\nkafka_broker_info{id=\"1\",address=\"old:9092\"} 1\n"), "{text}");
+        assert_eq!(rounds.load(Ordering::SeqCst), 1);
+        scrapes.page(METRICS).await.unwrap();
+        assert_eq!(rounds.load(Ordering::SeqCst), 2);
+        assert!(scrapes.page("/other").await.is_none());
+    }
+
+    #[tokio::test]
+    async fn a_cluster_that_cannot_be_reached_is_unavailable_and_asked_again() {
+        let folder = tempfile::tempdir().unwrap();
+        let bootstrap = Bootstrap::parse(&format!("unix:{}", folder.path().join("b").display())).unwrap();
+        let options =
+            ClientOptions { bootstrap_timeout: std::time::Duration::ZERO, ..ClientOptions::default() };
+        let scrapes = Scrapes::new(bootstrap, options, Chosen::default());
+        for _ in 0..2 {
+            let page = scrapes.page(METRICS).await.unwrap();
+            assert!(page.status == 503 && page.text.starts_with("no broker answers"), "{page:?}");
+        }
+    }
+}

@@ -1,0 +1,183 @@
+//! One round of questions to a cluster.
+//!
+//! The rounds are few: the metadata, then all coordinators at once, then all leaders. A broker that does not answer costs
+//! its own figures, and is asked no second time. Offsets of groups are asked for before the ends of the partitions, so that
+//! no group seems to be ahead of its topic.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use klamm_cli_base::queries::{EARLIEST, LATEST, Offsets, configs, offsets_within};
+use klamm_client::{
+    ClientError, Cluster, ClusterMetadata, CoordinatedGroup, Position, TopicMetadata, Topics, Unread,
+};
+use klamm_metadata::ConfigResourceType;
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use klamm_types::{BrokerId, TopicName, TopicPartition};
+use tokio::task::JoinSet;
+
+use super::Chosen;
+
+/// The settings of so many topics are in one request.
+const TOPICS_MAX: usize = 500;
+
+/// What a cluster has told.
+#[derive(Debug, Default)]
+pub(super) struct Survey {
+    pub(super) cluster: Arc<ClusterMetadata>,
+    /// Those that are looked at.
+    pub(super) topics: Vec<Arc<TopicMetadata>>,
+    /// Where partitions begin and end.
+    pub(super) bounds: BTreeMap<TopicPartition, (i64, i64)>,
+    /// Topic, key and value.
+    pub(super) configs: Vec<(String, String, String)>,
+    pub(super) groups: Vec<CoordinatedGroup>,
+    /// By the places in which groups are: how long they have let the next record wait.
+    pub(super) ages: BTreeMap<(TopicPartition, i64), Duration>,
+    /// What could not be found out.
+    pub(super) troubles: BTreeSet<String>,
+}
+
+impl Survey {
+    /// Asks for everything that is `chosen`.
+    ///
+    /// # Errors
+    /// Where no broker answers.
+    pub(super) async fn of(cluster: &Cluster, chosen: &Chosen) -> Result<Self, ClientError> {
+        let metadata = cluster.metadata(Topics::All).await?;
+        let topics = metadata.topics.values().filter(|topic| chosen.has_topic(&topic.name));
+        let topics = topics.filter(|topic| topic.error == ErrorCode::None).cloned().collect();
+        let mut survey = Self { cluster: Arc::clone(&metadata), topics, ..Default::default() };
+        let silent = survey.ask_coordinators(cluster, chosen).await;
+        survey.ask_leaders(cluster, &silent).await;
+        if !chosen.topic_config.is_empty() {
+            survey.ask_for_configs(cluster, &chosen.topic_config).await;
+        }
+        survey.look_at_ages(cluster).await;
+        Ok(survey)
+    }
+
+    /// Asks all brokers for their groups; returns those that did not answer.
+    async fn ask_coordinators(&mut self, cluster: &Cluster, chosen: &Chosen) -> BTreeSet<BrokerId> {
+        let (mut running, mut silent) = (JoinSet::new(), BTreeSet::new());
+        for &broker in self.cluster.brokers.keys() {
+            let (cluster, chosen) = (cluster.clone(), chosen.clone());
+            running.spawn(
+                async move { (broker, cluster.groups_of(broker, |name| chosen.has_group(name)).await) },
+            );
+        }
+        for (broker, found) in running.join_all().await {
+            match found {
+                Ok(found) => {
+                    self.groups.extend(found.groups);
+                    self.troubles.extend(found.troubles.iter().map(ToString::to_string));
+                }
+                Err(error) => {
+                    if matches!(error, ClientError::Connection(_)) {
+                        silent.insert(broker);
+                    }
+                    self.troubles.insert(error.to_string());
+                }
+            }
+        }
+        self.groups.sort_by(|a, b| a.name.cmp(&b.name));
+        silent
+    }
+
+    /// Asks all leaders but the silent ones where their partitions begin and end.
+    async fn ask_leaders(&mut self, cluster: &Cluster, silent: &BTreeSet<BrokerId>) {
+        let mut by_leader: BTreeMap<BrokerId, Vec<TopicPartition>> = BTreeMap::new();
+        for topic in &self.topics {
+            let Ok(name) = TopicName::new(&topic.name) else { continue };
+            for partition in &topic.partitions {
+                // One without a leader has nobody to ask.
+                let leader = partition.leader.filter(|leader| self.cluster.brokers.contains_key(leader));
+                if let Some(leader) = leader.filter(|leader| !silent.contains(leader)) {
+                    let partition = TopicPartition::new(name.clone(), partition.partition);
+                    by_leader.entry(leader).or_default().push(partition);
+                }
+            }
+        }
+        let mut running = JoinSet::new();
+        for partitions in by_leader.into_values() {
+            let cluster = cluster.clone();
+            running.spawn(async move {
+                // Who leads by now is looked up once more; nobody is waited for.
+                let at = |point| offsets_within(&cluster, &partitions, (point, 0), Duration::ZERO);
+                tokio::join!(at(EARLIEST), at(LATEST))
+            });
+        }
+        for (starts, ends) in running.join_all().await {
+            self.take_bounds(starts, &ends);
+        }
+    }
+
+    fn take_bounds(&mut self, starts: Offsets, ends: &Offsets) {
+        for (partition, start) in starts {
+            let end = ends.get(&partition).cloned();
+            match (start, end) {
+                (Ok(start), Some(Ok(end))) => {
+                    if let (Some(start), Some(end)) = (start.offset, end.offset) {
+                        self.bounds.insert(partition, (start.0, end.0));
+                    }
+                }
+                (Err(error), _) | (_, Some(Err(error))) => {
+                    self.troubles.insert(error.to_string());
+                }
+                (Ok(_), None) => {}
+            }
+        }
+    }
+
+    async fn ask_for_configs(&mut self, cluster: &Cluster, keys: &[String]) {
+        for topics in self.topics.chunks(TOPICS_MAX) {
+            let resources = topics.iter().map(|topic| DescribeConfigsResource {
+                resource_type: ConfigResourceType::Topic.id(),
+                resource_name: topic.name.as_str().into(),
+                configuration_keys: Some(keys.iter().map(|key| key.as_str().into()).collect()),
+                ..Default::default()
+            });
+            let described = match configs(cluster, None, resources.collect(), false).await {
+                Ok(described) => described,
+                Err(error) => {
+                    self.troubles.insert(error.to_string());
+                    continue;
+                }
+            };
+            for topic in described {
+                let name = topic.resource_name.to_string();
+                if let Err(error) = klamm_client::BrokerError::check(
+                    topic.error_code,
+                    || format!("the settings of topic {name}"),
+                    topic.error_message.as_deref(),
+                ) {
+                    self.troubles.insert(error.to_string());
+                }
+                let known = topic.configs.into_iter().filter_map(|config| {
+                    let value = config.value.filter(|value| !value.is_empty())?;
+                    Some((name.clone(), config.name.to_string(), value.to_string()))
+                });
+                self.configs.extend(known);
+            }
+        }
+    }
+
+    /// Looks up the first unread records. Who may not read a topic has no ages of it, which is no trouble: all else is there.
+    async fn look_at_ages(&mut self, cluster: &Cluster) {
+        let committed = self.groups.iter().flat_map(|group| &group.committed);
+        let positions = committed.filter_map(|(partition, &offset)| {
+            let &(start, end) = self.bounds.get(partition)?;
+            Some(Position { partition: partition.clone(), committed: Some(offset), start, end })
+        });
+        let positions: Vec<Position> = positions.collect();
+        let unread: Vec<Unread> = cluster.unread(&positions).await;
+        let now_ms = cluster.options().clock.now_ms();
+        for (position, unread) in positions.into_iter().zip(unread) {
+            if let (Some(offset), Ok(age)) = (position.committed, unread.age(now_ms)) {
+                self.ages.insert((position.partition, offset), age);
+            }
+        }
+    }
+}

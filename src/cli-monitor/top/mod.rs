@@ -1,0 +1,118 @@
+//! `klamm top`: a cluster as it lives, in the terminal.
+//!
+//! `watch.rs` asks the cluster and keeps `model.rs`, what is known. `lists.rs` makes of it what there is to see, `view.rs`
+//! takes the keys, `draw.rs` draws in a `frame.rs`, and `screen.rs` has the terminal. `report.rs` prints the same for programs.
+
+mod draw;
+mod figures;
+mod frame;
+mod keys;
+mod lists;
+mod model;
+mod page;
+mod report;
+mod screen;
+#[cfg(test)]
+mod tests;
+mod view;
+mod watch;
+
+use std::time::Duration;
+
+use klamm_cli_base::args::Connection;
+use klamm_cli_base::exit::{Exit, block_on};
+use klamm_cli_base::output::Output;
+use klamm_types::parse_duration;
+use watch::Watch;
+
+/// How long a broker may be silent before another one is asked.
+const PATIENCE: Duration = Duration::from_secs(2);
+/// So many rounds are left out at most before the first one that is printed.
+const UNMEASURED_MAX: u64 = 5;
+
+/// Watch a cluster live: brokers, topics by rate, groups by lag, replicas that are not in sync.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Keys: arrows or j and k choose a row, Enter looks into it, Esc goes back, Tab goes to the next list, s sorts by the next \
+column, r turns the order around, / filters by name, u lists what is not in sync, p pauses, ? helps, q quits.
+Rates are those between two rounds of questions. BYTES/S and SIZE are what the leaders store. LAG counts records, \
+BEHIND is how long the oldest unread one has been waiting, and a group's RECORDS/S are those that it commits.
+Where stdout is no terminal, plain tables are printed, once unless -c says more.
+
+Examples:
+  klamm top
+  klamm top -b kafka1:9092 -i 5s
+  klamm top -c 1 | grep -A99 ^GROUP
+  klamm top --json | jq '.groups[] | select(.lag > 10000)'")]
+pub struct Args {
+    /// Time between two rounds
+    #[arg(short, long, value_name = "DURATION", default_value = "2s", value_parser = parse_interval)]
+    interval: Duration,
+
+    /// Print so many rounds and end, without taking over the terminal
+    #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    count: Option<u64>,
+
+    /// One JSON object a line and round, until interrupted or -c
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    connection: Connection,
+}
+
+fn parse_interval(text: &str) -> Result<Duration, String> {
+    match parse_duration(text) {
+        Ok(interval) if interval < Duration::from_millis(100) => Err("100ms is the shortest".to_owned()),
+        outcome => outcome.map_err(|error| error.to_string()),
+    }
+}
+
+/// Watches the cluster.
+///
+/// # Errors
+/// Where no broker answers at the beginning. Later that is shown.
+pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
+    block_on(0, async {
+        let cluster = args.connection.cluster_with(output, |options| {
+            options.patience = PATIENCE;
+            options.limit(args.connection.timeout.time);
+        });
+        let watch = Watch::new(cluster.await?, args.interval);
+        let is_printed = args.json || args.count.is_some() || !output.is_terminal();
+        let shown =
+            async { if is_printed { print(args, &watch, output).await } else { screen::show(&watch).await } };
+        tokio::select! {
+            exit = shown => exit,
+            never = watch.clone().run() => match never {},
+        }
+    })
+}
+
+/// Prints rounds. The first one is left out, and those after it in which nobody knows yet how fast everything is.
+async fn print(args: &Args, watch: &Watch, output: &mut Output) -> anyhow::Result<Exit> {
+    let mut rounds = watch.rounds();
+    let count = args.count.unwrap_or(if args.json { u64::MAX } else { 1 });
+    rounds
+        .wait_for(|&round| (round > 1 && watch.model().lock().is_measured()) || round > UNMEASURED_MAX)
+        .await?;
+    for printed in 0..count {
+        if printed > 0 {
+            tokio::select! {
+                changed = rounds.changed() => changed?,
+                closed = output.closed() => return Err(closed.into()),
+            }
+        }
+        let model = watch.model().lock();
+        if args.json {
+            output.json(&report::as_json(&model, watch.now_ms()))?;
+        } else {
+            if printed > 0 {
+                output.line("")?;
+            }
+            report::print(&model, output)?;
+        }
+        output.flush_all()?;
+    }
+    Ok(Exit::Done)
+}

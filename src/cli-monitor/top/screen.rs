@@ -1,0 +1,239 @@
+//! The terminal: taken over, drawn on, and given back as it was, however the program ends.
+
+use std::fs::File;
+use std::io::{self, IsTerminal as _, Write as _};
+use std::{fmt, panic, thread};
+
+use crossterm::cursor::{Hide, MoveTo, Show};
+use crossterm::style::{Attribute, Color, Print, SetAttribute, SetForegroundColor};
+use crossterm::terminal::{
+    self, BeginSynchronizedUpdate, Clear, ClearType, EndSynchronizedUpdate, EnterAlternateScreen,
+    LeaveAlternateScreen,
+};
+use crossterm::{Command as _, execute, queue};
+use klamm_cli_base::exit::{Exit, Signals};
+use nix::sys::signal::{Signal as Number, killpg};
+use nix::unistd::{getpgrp, getsid};
+use ratatui_core::buffer::{Buffer, Cell};
+use ratatui_core::layout::Rect;
+use ratatui_core::style::{Modifier, Style};
+use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::sync::mpsc;
+
+use super::draw::{TROUBLE, draw, is_roomy};
+use super::keys::{self, Key};
+use super::lists::List;
+use super::model::Model;
+use super::view::{Asked, View};
+use super::watch::Watch;
+
+/// Shows the cluster until somebody quits.
+///
+/// # Errors
+/// Where the terminal cannot be drawn on.
+pub async fn show(watch: &Watch) -> anyhow::Result<Exit> {
+    let mut signals = Signals::all()?;
+    let (mut resized, mut stopped) = (listen(Number::SIGWINCH)?, listen(Number::SIGTSTP)?);
+    let mut continued = listen(Number::SIGCONT)?;
+    let mut rounds = watch.rounds();
+    let mut typed = read_keys()?;
+    let mut screen = Screen::take()?;
+    let mut view = View::default();
+    loop {
+        screen.show(watch, &view)?;
+        let asked = tokio::select! {
+            exit = signals.next() => return Ok(exit),
+            keys = typed.recv() => match keys {
+                Some(keys) => press(watch, &mut view, &keys, &screen),
+                // The terminal is gone.
+                None => return Ok(Exit::Done),
+            },
+            _ = rounds.changed() => Asked::Draw,
+            _ = resized.recv() => Asked::Draw,
+            _ = stopped.recv() => Asked::Suspend,
+            // It was stopped without being asked, and others have used the terminal since.
+            _ = continued.recv() => {
+                screen.enter()?;
+                Asked::Draw
+            }
+        };
+        match asked {
+            Asked::Draw => {}
+            Asked::Quit => return Ok(Exit::Done),
+            Asked::Suspend => screen.stand_aside(&mut continued).await?,
+        }
+    }
+}
+
+fn listen(number: Number) -> io::Result<Signal> {
+    signal(SignalKind::from_raw(number as i32))
+}
+
+/// What is typed, read by a thread of its own: nothing else waits for it. Where stdin is no terminal, as in a pipe, the keys
+/// come from the one that the process belongs to.
+fn read_keys() -> io::Result<mpsc::UnboundedReceiver<Vec<Key>>> {
+    let mut terminal: Box<dyn io::Read + Send> = match io::stdin().is_terminal() {
+        true => Box::new(io::stdin()),
+        false => Box::new(File::open("/dev/tty")?),
+    };
+    let (sender, receiver) = mpsc::unbounded_channel();
+    thread::spawn(move || {
+        let mut bytes = [0; 256];
+        loop {
+            match terminal.read(&mut bytes) {
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                Ok(count) if count > 0 && sender.send(keys::read(&bytes[..count])).is_ok() => {}
+                _ => return,
+            }
+        }
+    });
+    Ok(receiver)
+}
+
+/// Takes keys, each on what the ones before it have made of the screen.
+fn press(watch: &Watch, view: &mut View, keys: &[Key], screen: &Screen) -> Asked {
+    let model = watch.model().lock();
+    for &key in keys {
+        let asked = view.press(key, &arranged(&model, view, screen.shown.area));
+        if asked != Asked::Draw {
+            return asked;
+        }
+    }
+    Asked::Draw
+}
+
+/// The lists of the page, as they are shown on such a screen.
+fn arranged<'a>(model: &'a Model, view: &View, screen: Rect) -> Vec<List<'a>> {
+    let mut lists = model.lists(view.page(), is_roomy(screen));
+    view.arrange(&mut lists);
+    lists
+}
+
+/// A terminal that shows our screen until this is dropped. A panic gives it back before it is said.
+struct Screen {
+    shown: Buffer,
+}
+
+impl Screen {
+    fn take() -> io::Result<Self> {
+        let say = panic::take_hook();
+        panic::set_hook(Box::new(move |panic| {
+            leave();
+            say(panic);
+        }));
+        let mut screen = Self { shown: Buffer::default() };
+        screen.enter()?;
+        Ok(screen)
+    }
+
+    /// Takes the terminal, whatever others have done to it.
+    fn enter(&mut self) -> io::Result<()> {
+        terminal::enable_raw_mode()?;
+        self.shown = Buffer::default();
+        execute!(io::stdout(), EnterAlternateScreen, Hide)
+    }
+
+    fn show(&mut self, watch: &Watch, view: &View) -> anyhow::Result<()> {
+        let (width, height) = terminal::size()?;
+        let mut buffer = Buffer::empty(Rect::new(0, 0, width, height));
+        {
+            let model = watch.model().lock();
+            let lists = arranged(&model, view, buffer.area);
+            watch.wish(view.wish(&lists));
+            draw(&model, view, &lists, &mut buffer);
+        }
+        let changes = changes(&self.shown, &buffer)?;
+        if !changes.is_empty() {
+            let mut stdout = io::stdout().lock();
+            queue!(stdout, BeginSynchronizedUpdate, Print(changes), EndSynchronizedUpdate)?;
+            stdout.flush()?;
+        }
+        self.shown = buffer;
+        Ok(())
+    }
+
+    /// Stops until the shell continues us. Where no shell could, nothing happens.
+    async fn stand_aside(&mut self, continued: &mut Signal) -> io::Result<()> {
+        if getsid(None).is_ok_and(|session| session == getpgrp()) {
+            return Ok(());
+        }
+        leave();
+        killpg(getpgrp(), Number::SIGSTOP)?;
+        continued.recv().await;
+        self.enter()
+    }
+}
+
+impl Drop for Screen {
+    fn drop(&mut self) {
+        leave();
+    }
+}
+
+/// Gives the terminal back. Where it is gone there is nothing to give.
+fn leave() {
+    let _ = execute!(io::stdout(), Show, LeaveAlternateScreen);
+    let _ = terminal::disable_raw_mode();
+}
+
+/// What a terminal is told that shows `before`, to show `now`.
+fn changes(before: &Buffer, now: &Buffer) -> Result<String, fmt::Error> {
+    let mut out = String::new();
+    let blank = Buffer::empty(now.area);
+    let before = if before.area == now.area {
+        before
+    } else {
+        Clear(ClearType::All).write_ansi(&mut out)?;
+        &blank
+    };
+    let (mut style, mut next) = (Cell::EMPTY.style(), None);
+    for (x, y, cell) in before.diff(now) {
+        if next != Some((x, y)) {
+            MoveTo(x, y).write_ansi(&mut out)?;
+        }
+        if cell.style() != style {
+            style = cell.style();
+            dress(style, &mut out)?;
+        }
+        out.push_str(cell.symbol());
+        next = Some((x + 1, y));
+    }
+    if style != Cell::EMPTY.style() {
+        SetAttribute(Attribute::Reset).write_ansi(&mut out)?;
+    }
+    Ok(out)
+}
+
+/// Lets what follows stand out. Colours are the terminal's own, but for what is wrong: that is red.
+fn dress(style: Style, out: &mut String) -> fmt::Result {
+    let attributes = [
+        (Modifier::BOLD, Attribute::Bold),
+        (Modifier::DIM, Attribute::Dim),
+        (Modifier::UNDERLINED, Attribute::Underlined),
+        (Modifier::REVERSED, Attribute::Reverse),
+    ];
+    SetAttribute(Attribute::Reset).write_ansi(out)?;
+    for (_, attribute) in attributes.into_iter().filter(|(modifier, _)| style.has_modifier(*modifier)) {
+        SetAttribute(attribute).write_ansi(out)?;
+    }
+    // Where NO_COLOR is set this says nothing.
+    if style.fg == TROUBLE.fg { SetForegroundColor(Color::DarkRed).write_ansi(out) } else { Ok(()) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_what_has_changed_is_sent() {
+        let mut before = Buffer::empty(Rect::new(0, 0, 6, 3));
+        before.set_string(0, 0, "same", Style::new());
+        let mut now = before.clone();
+        now.set_string(0, 1, "new", Style::new().add_modifier(Modifier::BOLD));
+        now.set_string(0, 2, "\u{6f22}!", Style::new());
+        let sent = changes(&before, &now).unwrap();
+        assert_eq!(sent, "\x1b[2;1H\x1b[0m\x1b[1mnew\x1b[3;1H\x1b[0m\u{6f22}\x1b[3;3H!");
+        assert_eq!(changes(&now, &now).unwrap(), "");
+        assert!(changes(&Buffer::default(), &now).unwrap().starts_with("\x1b[2J"));
+    }
+}

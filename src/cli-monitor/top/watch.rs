@@ -1,0 +1,460 @@
+//! Asks a cluster again and again, and keeps the [`Model`] that it comes to.
+//!
+//! A round asks every broker at once, each for what it alone knows. One that is slow holds up nobody: the round ends
+//! without it, and it is asked again when it has answered. What takes long is asked for seldom, so that a cluster of any
+//! size spends a small share of its time on us.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use klamm_cli_base::groups;
+use klamm_cli_base::queries::{self, EARLIEST, LATEST};
+use klamm_client::{ClientError, Cluster, Position, Topics, Url};
+use klamm_config::METRICS_LISTENER;
+use klamm_metadata::ConfigResourceType;
+use klamm_protocol::Str;
+use klamm_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use klamm_protocol::messages::describe_quorum_request::{DescribeQuorumRequest, PartitionData, TopicData};
+use klamm_protocol::messages::list_groups_request::ListGroupsRequest;
+use klamm_protocol::messages::list_offsets_request::{
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
+};
+use klamm_types::{BrokerId, Clock};
+use parking_lot::Mutex;
+use tokio::sync::{Notify, watch};
+use tokio::task::JoinSet;
+
+use super::model::{Model, Silence};
+use super::page::Page;
+
+const METADATA_LOG: &str = "__cluster_metadata";
+/// The first answer of a round is late after this, or so many times what the one before it took: the others are asked
+/// without it.
+const LATE: Duration = Duration::from_millis(500);
+const LATE_TIMES: u32 = 3;
+/// Of a broker's time a question may take one part in so many.
+const SHARE: u32 = 20;
+/// The beginnings of logs move seldom.
+const STARTS_EVERY: Duration = Duration::from_secs(10);
+/// The second round comes soon: before it nobody knows how fast anything is.
+const FIRST_ROUND: Duration = Duration::from_secs(1);
+/// Where a broker serves its metrics changes with a restart alone, and a page that does not come soon is left out.
+const CONFIG_EVERY: Duration = Duration::from_secs(60);
+const PAGE_PATIENCE: Duration = Duration::from_secs(1);
+/// The page of a broker with some ten thousand partitions.
+const PAGE_BYTES_MAX: usize = 64 << 20;
+/// So many partitions are looked into for the age of what groups have not read.
+const POSITIONS_MAX: usize = 500;
+/// So many groups, or a tenth of all, are asked about in a round, and at first so many.
+const GROUPS_AT_LEAST: usize = 20;
+const GROUPS_AT_FIRST: usize = 200;
+
+/// What somebody looks at: that is asked about in every round.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Wish {
+    /// The groups on the screen.
+    pub groups: Vec<String>,
+    /// The group whose members are shown.
+    pub members_of: Option<String>,
+    pub is_paused: bool,
+}
+
+/// A cluster under observation. The clones share what is known.
+#[derive(Clone)]
+pub struct Watch {
+    cluster: Cluster,
+    clock: Arc<dyn Clock>,
+    interval: Duration,
+    model: Arc<Mutex<Model>>,
+    wish: Arc<Mutex<Wish>>,
+    wished: Arc<Notify>,
+    rounds: Arc<watch::Sender<u64>>,
+}
+
+impl Watch {
+    /// Begins when [`Watch::run`] is polled.
+    #[must_use]
+    pub fn new(cluster: Cluster, interval: Duration) -> Self {
+        let clock = Arc::clone(&cluster.options().clock);
+        let (model, wish, wished) = Default::default();
+        Self { cluster, clock, interval, model, wish, wished, rounds: Arc::new(watch::Sender::new(0)) }
+    }
+
+    /// What is known by now.
+    #[must_use]
+    pub fn model(&self) -> &Mutex<Model> {
+        &self.model
+    }
+
+    /// The time of day, in milliseconds since the Unix epoch.
+    #[must_use]
+    pub fn now_ms(&self) -> i64 {
+        self.clock.now_ms()
+    }
+
+    /// Changes with every round: how many have ended.
+    #[must_use]
+    pub fn rounds(&self) -> watch::Receiver<u64> {
+        self.rounds.subscribe()
+    }
+
+    /// Says what is looked at.
+    pub fn wish(&self, wish: Wish) {
+        let mut known = self.wish.lock();
+        if *known != wish {
+            let is_urgent = known.members_of != wish.members_of || known.is_paused != wish.is_paused;
+            *known = wish;
+            if is_urgent {
+                self.wished.notify_one();
+            }
+        }
+    }
+
+    /// Asks, round after round, for as long as it is polled.
+    pub async fn run(self) -> Infallible {
+        let (mut idle, mut busy): (BTreeMap<BrokerId, Questions>, BTreeSet<BrokerId>) = Default::default();
+        let (mut running, mut first) = (JoinSet::new(), First::new(self.now_ms()));
+        let (mut every, mut ages) = (self.interval.min(FIRST_ROUND), Turn::default());
+        loop {
+            let begun = self.clock.elapsed();
+            let is_answered = first.ask(&self).await;
+            let deadline = self.clock.elapsed() + every.max(FIRST_ROUND);
+            for &id in self.cluster.latest().brokers.keys() {
+                if busy.insert(id) {
+                    running.spawn(idle.remove(&id).unwrap_or_default().put(self.clone(), id, every));
+                }
+            }
+            while !running.is_empty() {
+                tokio::select! {
+                    answered = running.join_next() => if let Some(Ok((id, questions))) = answered {
+                        busy.remove(&id);
+                        idle.insert(id, questions);
+                    },
+                    () = self.clock.wait_until(deadline) => break,
+                }
+            }
+            {
+                let mut model = self.model.lock();
+                for &id in &busy {
+                    model.hear_broker(id, Some("it does not answer".to_owned()));
+                }
+                if is_answered || model.brokers.values().any(|broker| broker.state() == "up") {
+                    first.answered_ms = self.now_ms();
+                    model.silence = None;
+                    model.sum_up();
+                } else {
+                    let (since_ms, until_ms) = (first.answered_ms, self.now_ms());
+                    model.hear_nothing(Silence { since_ms, until_ms, why: first.why.clone() });
+                }
+            }
+            if self.model.lock().silence.is_none() {
+                let asked = self.clock.elapsed();
+                if ages.is_due(asked) {
+                    self.ask_for_ages().await;
+                    ages.took(asked, self.clock.elapsed(), self.interval);
+                }
+                self.ask_members().await;
+            }
+            self.rounds.send_modify(|round| *round += 1);
+            self.rest(begun + every).await;
+            every = self.interval;
+        }
+    }
+
+    /// Waits for the next round; what is newly wished for is not left to that.
+    async fn rest(&self, until: Duration) {
+        loop {
+            let is_paused = self.wish.lock().is_paused;
+            tokio::select! {
+                () = self.clock.wait_until(until), if !is_paused => return,
+                () = self.wished.notified() => {
+                    self.ask_members().await;
+                    self.rounds.send_modify(|_| ());
+                }
+            }
+        }
+    }
+
+    /// Who leads the metadata log. Metadata names any broker there, which would hand on what only the controller decides.
+    async fn ask_for_controller(&self) {
+        let log = PartitionData::default();
+        let topic =
+            TopicData { topic_name: METADATA_LOG.into(), partitions: vec![log], ..Default::default() };
+        let request = DescribeQuorumRequest { topics: vec![topic], ..Default::default() };
+        let answer = tokio::select! {
+            answer = self.cluster.any(&request) => answer,
+            () = self.clock.wait(FIRST_ROUND) => return,
+        };
+        if let Ok(answer) = answer {
+            let log = answer.topics.first().and_then(|topic| topic.partitions.first());
+            let leader = log.filter(|log| log.error_code == 0 && log.leader_id >= 0);
+            self.model.lock().controller = leader.map(|log| BrokerId(log.leader_id));
+        }
+    }
+
+    /// How long the records have been waiting that groups have not read yet.
+    async fn ask_for_ages(&self) {
+        let shown = self.wish.lock().groups.clone();
+        let (names, positions): (Vec<String>, Vec<Position>) =
+            self.model.lock().positions(&shown, POSITIONS_MAX).into_iter().unzip();
+        let unread = tokio::select! {
+            unread = self.cluster.unread(&positions) => unread,
+            () = self.clock.wait(FIRST_ROUND) => return,
+        };
+        let (now_ms, mut model) = (self.clock.now_ms(), self.model.lock());
+        for ((name, position), unread) in names.iter().zip(&positions).zip(unread) {
+            let age = unread.age(now_ms).ok();
+            model.hear_behind(name, position, age.map(|age| age.as_secs_f64()));
+        }
+    }
+
+    async fn ask_members(&self) {
+        let Some(name) = self.wish.lock().members_of.clone() else { return };
+        tokio::select! {
+            found = groups::describe(&self.cluster, &name) => if let Ok(Some(view)) = found {
+                self.model.lock().hear_members(&name, view.members);
+            },
+            // A coordinator that is silent holds up no round.
+            () = self.clock.wait(FIRST_ROUND) => {}
+        }
+    }
+}
+
+/// The first question of a round, which any broker can answer.
+struct First {
+    /// It may be under way for several rounds.
+    asked: JoinSet<Result<(), ClientError>>,
+    /// When it was put, and how long the last answer took.
+    begun: Duration,
+    usual: Duration,
+    /// When any question was answered for the last time, in milliseconds since the Unix epoch.
+    answered_ms: i64,
+    /// Why this one was not.
+    why: String,
+}
+
+impl First {
+    /// For a cluster that has answered just now.
+    fn new(answered_ms: i64) -> Self {
+        let (begun, usual, why) = (Duration::ZERO, Duration::ZERO, "the connection is lost".to_owned());
+        Self { asked: JoinSet::new(), begun, usual, answered_ms, why }
+    }
+
+    /// Puts it, or waits on for its answer; whether that is there before it is late.
+    async fn ask(&mut self, watch: &Watch) -> bool {
+        let clock = &watch.clock;
+        let now = clock.elapsed();
+        if self.asked.is_empty() {
+            self.begun = now;
+            let (cluster, model) = (watch.cluster.clone(), Arc::clone(&watch.model));
+            self.asked.spawn(async move {
+                let metadata = cluster.metadata(Topics::All).await?;
+                model.lock().hear_metadata(&metadata);
+                Ok(())
+            });
+        }
+        let answer = tokio::select! {
+            answer = self.asked.join_next() => answer,
+            () = clock.wait_until(now + LATE.max(self.usual * LATE_TIMES)) => return false,
+        };
+        match answer {
+            Some(Ok(Ok(()))) => {
+                self.usual = clock.elapsed().saturating_sub(self.begun);
+                watch.ask_for_controller().await;
+                return true;
+            }
+            Some(Ok(Err(ClientError::NoBroker { why, .. }))) => self.why = why,
+            Some(Ok(Err(error))) => self.why = error.to_string(),
+            _ => {}
+        }
+        false
+    }
+}
+
+/// When something is to be asked again.
+#[derive(Debug, Clone, Copy, Default)]
+struct Turn {
+    next: Duration,
+    /// Whether it was asked more than once: before that nobody knows how fast anything is.
+    is_known: bool,
+}
+
+impl Turn {
+    /// Whether it is time. A round may begin a little early.
+    fn is_due(self, now: Duration) -> bool {
+        now + Duration::from_millis(100) >= self.next
+    }
+
+    /// The answer to the question that was put at `begun` came at `now`.
+    fn took(&mut self, begun: Duration, now: Duration, least: Duration) {
+        let share = if std::mem::replace(&mut self.is_known, true) { (now - begun) * SHARE } else { least };
+        self.next = begun + least.max(share);
+    }
+}
+
+/// What one broker is asked for, and when.
+#[derive(Debug, Clone, Default)]
+struct Questions {
+    ends: Turn,
+    starts: Turn,
+    dirs: Turn,
+    groups: Turn,
+    config: Turn,
+    page: Turn,
+    /// Where its page of metrics is.
+    metrics: Option<Url>,
+}
+
+impl Questions {
+    /// Puts those that are due.
+    async fn put(mut self, watch: Watch, id: BrokerId, every: Duration) -> (BrokerId, Self) {
+        let outcome = self.put_to(&watch, id, every).await;
+        let silence = outcome.err().map(|error| error.to_string());
+        watch.model.lock().hear_broker(id, silence);
+        (id, self)
+    }
+
+    async fn put_to(&mut self, watch: &Watch, id: BrokerId, every: Duration) -> Result<(), ClientError> {
+        let Watch { cluster, clock, model, .. } = watch;
+        let begun = clock.elapsed();
+        if self.starts.is_due(begun) {
+            let request = led_by(&model.lock(), id, EARLIEST);
+            let answer = cluster.send(id, &request).await?;
+            model.lock().hear_starts(&answer);
+            self.starts.took(begun, clock.elapsed(), STARTS_EVERY);
+        }
+        let begun = clock.elapsed();
+        if self.dirs.is_due(begun) {
+            let dirs = allowed(queries::log_dirs(cluster, id, None).await)?;
+            let now = clock.elapsed();
+            model.lock().hear_dirs(now, id, &dirs.unwrap_or_default());
+            self.dirs.took(begun, now, every);
+        }
+        let begun = clock.elapsed();
+        if self.ends.is_due(begun) {
+            let request = led_by(&model.lock(), id, LATEST);
+            let answer = cluster.send(id, &request).await?;
+            let now = clock.elapsed();
+            model.lock().hear_ends(now, &answer);
+            self.ends.took(begun, now, every);
+        }
+        let begun = clock.elapsed();
+        if self.groups.is_due(begun) {
+            watch.ask_for_groups(id).await?;
+            self.groups.took(begun, clock.elapsed(), every);
+        }
+        let begun = clock.elapsed();
+        if self.config.is_due(begun) {
+            self.metrics = metrics_of(cluster, id).await?;
+            self.config.took(begun, clock.elapsed(), CONFIG_EVERY);
+        }
+        let begun = clock.elapsed();
+        if let Some(url) = self.metrics.as_ref().filter(|_| self.page.is_due(begun)) {
+            tokio::select! {
+                page = url.get(None, PAGE_BYTES_MAX, &**clock) => if let Ok(page) = page {
+                    let page = Page::read(&String::from_utf8_lossy(&page));
+                    model.lock().hear_page(clock.elapsed(), id, page);
+                },
+                () = clock.wait(PAGE_PATIENCE) => {}
+            }
+            self.page.took(begun, clock.elapsed(), every);
+        }
+        Ok(())
+    }
+}
+
+/// Where a broker of klamm serves metrics. Nobody else's host is asked than the one where the broker itself is.
+async fn metrics_of(cluster: &Cluster, id: BrokerId) -> Result<Option<Url>, ClientError> {
+    let resource = DescribeConfigsResource {
+        resource_type: ConfigResourceType::Broker.id(),
+        resource_name: id.to_string().into(),
+        configuration_keys: Some(vec![METRICS_LISTENER.into()]),
+        ..Default::default()
+    };
+    let results =
+        allowed(queries::configs(cluster, Some(id), vec![resource], false).await)?.unwrap_or_default();
+    let values =
+        results.iter().flat_map(|result| &result.configs).filter(|config| *config.name == *METRICS_LISTENER);
+    let port =
+        values.filter_map(|config| config.value.as_deref()?.rsplit(':').next()?.parse::<u16>().ok()).next();
+    let latest = cluster.latest();
+    let host = latest.brokers.get(&id).map(|broker| broker.host.as_str());
+    Ok(host.zip(port).and_then(|(host, port)| {
+        let host = if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
+        format!("http://{host}:{port}/metrics").parse().ok()
+    }))
+}
+
+/// An answer; `None` where the broker answers that we may not know, or that it does not.
+fn allowed<T>(answer: Result<T, ClientError>) -> Result<Option<T>, ClientError> {
+    match answer {
+        Err(ClientError::Broker(_)) => Ok(None),
+        answer => answer.map(Some),
+    }
+}
+
+/// Where the logs begin or end that a broker leads.
+fn led_by(model: &Model, leader: BrokerId, timestamp: i64) -> ListOffsetsRequest {
+    let topics = model.topics.iter().filter_map(|(name, topic)| {
+        let led = topic.known.partitions.iter().filter(|partition| partition.leader == Some(leader));
+        let partition = |partition: i32| ListOffsetsPartition {
+            partition_index: partition,
+            timestamp,
+            ..Default::default()
+        };
+        let partitions: Vec<_> = led.map(|known| partition(known.partition)).collect();
+        (!partitions.is_empty()).then(|| ListOffsetsTopic {
+            name: name.as_str().into(),
+            partitions,
+            ..Default::default()
+        })
+    });
+    ListOffsetsRequest { replica_id: -1, topics: topics.collect(), timeout_ms: 5_000, ..Default::default() }
+}
+
+impl Watch {
+    /// The groups that a broker coordinates, and what some of them have committed.
+    async fn ask_for_groups(&self, id: BrokerId) -> Result<(), ClientError> {
+        let answer = self.cluster.send(id, &ListGroupsRequest::default()).await?;
+        if answer.error_code != 0 {
+            return Ok(());
+        }
+        let (shares, chosen): (Vec<Str>, Vec<Str>) = {
+            let mut model = self.model.lock();
+            model.hear_groups(id, &answer.groups);
+            let is_share = |name: &Str| model.groups.get(&**name).is_some_and(|group| group.is_share);
+            choose(&model, id, &self.wish.lock().groups).into_iter().partition(is_share)
+        };
+        for (name, found) in self.cluster.share_offsets_in(id, &shares).await? {
+            if let Ok(found) = found {
+                self.model.lock().hear_share_offsets(self.clock.elapsed(), &name, &found);
+            }
+        }
+        let committed = self.cluster.committed_in(id, &chosen).await?;
+        let (now, mut model) = (self.clock.elapsed(), self.model.lock());
+        for (name, found) in committed {
+            // What a group may not be asked for stays unknown.
+            let Ok(found) = found else { continue };
+            let offsets =
+                found.into_iter().filter_map(|(one, committed)| Some((one, committed.ok()?.offset)));
+            model.hear_committed(now, &name, &offsets.collect::<Vec<_>>());
+        }
+        Ok(())
+    }
+}
+
+/// The groups that are asked about now: those on the screen, and of the others those that were not for longest.
+fn choose(model: &Model, coordinator: BrokerId, shown: &[String]) -> Vec<Str> {
+    let ours = model
+        .groups
+        .iter()
+        .filter(|(_, group)| group.coordinator == Some(coordinator) && (group.has_offsets || group.is_share));
+    let (mut chosen, mut others): (Vec<_>, Vec<_>) = ours.partition(|(name, _)| shown.contains(name));
+    let unheard = others.iter().filter(|(_, group)| group.heard.is_none()).count().min(GROUPS_AT_FIRST);
+    others.sort_by_key(|(_, group)| group.heard);
+    others.truncate(unheard.max(others.len() / 10).max(GROUPS_AT_LEAST));
+    chosen.append(&mut others);
+    chosen.into_iter().map(|(name, _)| name.as_str().into()).collect()
+}

@@ -1,0 +1,329 @@
+//! `consume` without a group: the partitions and offsets that the flags name.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use klamm_cli_base::args::Target;
+use klamm_cli_base::exit::Exit;
+use klamm_cli_base::output::Output;
+use klamm_cli_base::runtime::Runtime;
+use klamm_client::{Assignment, ClientConfig, Consumer, Fetched, Pulled};
+use klamm_types::{Clock, SystemClock, TopicName, TopicPartition, Uuid};
+
+use super::filter::Filter;
+use super::print::{Faulty, Printer};
+use super::range::Range;
+use super::source::{Source, Span, is_among};
+use super::tail::Tail;
+use super::{Args, Interrupt, Notices, Wish, wish};
+
+/// How often a following reader asks whether its topics have other partitions, and how long it waits for the answer.
+const LOOK_AT_TOPICS: Duration = Duration::from_secs(5);
+const LOOK_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// Runs the command.
+pub(super) fn run(
+    args: &Args,
+    mut config: ClientConfig,
+    printer: &mut Printer,
+    output: &mut Output,
+) -> anyhow::Result<Exit> {
+    let clock: Arc<dyn Clock> = SystemClock::new();
+    for name in &config.only_in_groups {
+        output.warn(format_args!("{name} has no effect without '-g GROUP'"));
+    }
+    if args.connection.timeout.is_given {
+        config.client.leader_timeout = Some(args.connection.timeout.time);
+    }
+    config.consumer.is_patient = !args.connection.timeout.is_given;
+    let wish = wish(args, clock.now_ms())?;
+    printer.selection.filters.extend(wish.range.window().map(Filter::Stamped));
+    if printer.is_done() {
+        return Ok(Exit::Done);
+    }
+    let runtime = Runtime::new(2)?;
+    let _inside = runtime.enter();
+    let notices = Notices::new(&config.client, None);
+    let source = match args.connection.target()? {
+        Target::Cluster(list) => runtime.block_on(Source::cluster(&list, config))?,
+        Target::Dir(dir) => Source::directory(&dir, config.consumer.isolation, Arc::clone(&clock))?,
+    };
+    let mut work = Work {
+        runtime: &runtime,
+        source,
+        interrupt: Interrupt::listen(&runtime, false),
+        idle: args.idle,
+        idle_since: clock.elapsed(),
+        clock,
+        notices,
+        skipped: Vec::new(),
+        output,
+    };
+    let outcome = work.run(&wish, printer);
+    let flushed = work.output.flush_all();
+    let exit = if work.interrupt.is_set() { Exit::Interrupted } else { work.notices.exit() };
+    runtime.shutdown_timeout(Duration::ZERO);
+    outcome?;
+    flushed?;
+    Ok(exit)
+}
+
+struct Work<'a> {
+    runtime: &'a Runtime,
+    source: Source,
+    clock: Arc<dyn Clock>,
+    interrupt: Arc<Interrupt>,
+    idle: Option<Duration>,
+    /// When the last records were dealt with.
+    idle_since: Duration,
+    notices: Notices,
+    /// Partitions that were offline at the start, and are not read.
+    skipped: Vec<TopicPartition>,
+    output: &'a mut Output,
+}
+
+/// What comes next.
+enum Next {
+    Pulled(Pulled),
+    /// It is time to look at the topics.
+    Time,
+    /// There is, or shall be, no more.
+    Enough,
+}
+
+/// Where each partition that is read stands; `None` for one that has failed.
+type Places = BTreeMap<TopicPartition, Option<Assignment>>;
+
+impl Work<'_> {
+    fn run(&mut self, wish: &Wish, printer: &mut Printer) -> anyhow::Result<()> {
+        let mut found = self.runtime.block_on(self.source.partitions(&wish.topics, &wish.partitions))?;
+        if let Source::Directory { directory, .. } = &self.source {
+            directory.warn_of_remote(&found, self.output)?;
+        }
+        let mut assignments = self.take_offline(wish, &mut found);
+        if let Some(count) = wish.tail {
+            return self.tail(wish, &found, count, printer);
+        }
+        for span in self.runtime.block_on(self.source.spans(found, &wish.range))? {
+            let Span { partition, earliest, latest, start, end, .. } = &span;
+            if start < earliest {
+                self.output.warn(format_args!(
+                    "{partition}: offset {start} is already deleted: the log begins at {earliest}"
+                ));
+            } else if start > latest {
+                anyhow::bail!("{partition}: offset {start} does not exist yet: the log ends at {latest}");
+            }
+            assignments.push(span.assignment(*start.max(earliest), end.or(wish.ends.then_some(*latest))));
+        }
+        self.print_all(wish, assignments, printer)
+    }
+
+    /// Takes the offline partitions out of `found`, so that they do not hold up the others. They are errors, except for
+    /// a reader that follows from the beginning: it needs no offsets, and gets assignments that wait for them.
+    fn take_offline(&mut self, wish: &Wish, found: &mut Vec<TopicPartition>) -> Vec<Assignment> {
+        let offline = self.runtime.block_on(self.source.offline(found));
+        found.retain(|partition| !offline.contains_key(partition));
+        let is_patient = matches!(&self.source, Source::Cluster { options, .. } if options.is_patient);
+        if is_patient && !wish.ends && wish.tail.is_none() && wish.range == Range::default() {
+            return offline.into_keys().map(|partition| from_beginning(partition, Uuid::default())).collect();
+        }
+        for (partition, error) in offline {
+            self.output.error(error);
+            self.notices.fail();
+            self.skipped.push(partition);
+        }
+        Vec::new()
+    }
+
+    /// Prints what comes until everything ended, enough came, or nobody wants more.
+    fn print_all(
+        &mut self,
+        wish: &Wish,
+        assignments: Vec<Assignment>,
+        printer: &mut Printer,
+    ) -> anyhow::Result<()> {
+        let mut places: Places =
+            assignments.iter().map(|one| (one.partition.clone(), Some(one.clone()))).collect();
+        places.extend(self.skipped.iter().map(|partition| (partition.clone(), None)));
+        let mut consumer = self.start(assignments)?;
+        let mut look_at = if wish.ends { Duration::MAX } else { self.clock.elapsed() + LOOK_AT_TOPICS };
+        while !printer.is_done() {
+            match self.next(&mut consumer, look_at)? {
+                Next::Pulled(pulled) => {
+                    if let Pulled::Data(fetched) = &pulled {
+                        self.print(fetched, printer)?;
+                    }
+                    if !wish.ends && matches!(pulled, Pulled::MadeAgain { .. }) {
+                        look_at = Duration::ZERO;
+                    }
+                    self.say(&pulled);
+                    advance(&mut places, pulled);
+                }
+                Next::Time => {
+                    printer.selection.conditions.report_early(self.output);
+                    if self.look_at_topics(wish, &mut places) {
+                        // The old one first: it holds connections that the new one uses.
+                        drop(consumer);
+                        consumer = self.source.start(places.values().flatten().cloned().collect())?;
+                    }
+                    look_at = self.clock.elapsed() + LOOK_AT_TOPICS;
+                }
+                Next::Enough => break,
+            }
+        }
+        Ok(())
+    }
+
+    fn start(&mut self, assignments: Vec<Assignment>) -> anyhow::Result<Consumer> {
+        self.idle_since = self.clock.elapsed();
+        self.source.start(assignments)
+    }
+
+    fn print(&mut self, fetched: &Fetched, printer: &mut Printer) -> anyhow::Result<()> {
+        let printed = printer.print(fetched, self.output);
+        printed.map_err(|error| self.notices.explain(error, fetched, self.output))
+    }
+
+    /// Before a wait the reader gets all there is.
+    fn next(&mut self, consumer: &mut Consumer, look_at: Duration) -> anyhow::Result<Next> {
+        if self.interrupt.is_set() {
+            return Ok(Next::Enough);
+        }
+        if self.clock.elapsed() >= look_at {
+            return Ok(Next::Time);
+        }
+        if let Some(pulled) = consumer.try_next() {
+            return Ok(Next::Pulled(pulled));
+        }
+        self.output.flush_all()?;
+        let idle_at = self.idle.map_or(Duration::MAX, |idle| self.idle_since.saturating_add(idle));
+        let Self { runtime, clock, interrupt, output, .. } = self;
+        runtime.block_on(async {
+            tokio::select! {
+                biased;
+                pulled = consumer.next() => Ok(pulled.map_or(Next::Enough, Next::Pulled)),
+                () = interrupt.came() => Ok(Next::Enough),
+                closed = output.closed() => Err(closed.into()),
+                () = clock.wait_until(idle_at), if idle_at != Duration::MAX => Ok(Next::Enough),
+                () = clock.wait_until(look_at), if look_at != Duration::MAX => Ok(Next::Time),
+            }
+        })
+    }
+
+    fn say(&mut self, pulled: &Pulled) {
+        self.notices.say(pulled, self.output);
+        if matches!(pulled, Pulled::Data(_)) {
+            self.idle_since = self.clock.elapsed();
+        }
+    }
+
+    /// Adds the partitions that topics have gained, and drops those that a topic which was created again lacks. Whether
+    /// there were any.
+    fn look_at_topics(&mut self, wish: &Wish, places: &mut Places) -> bool {
+        let Self { runtime, source, clock, .. } = self;
+        let topics = runtime.block_on(async {
+            tokio::select! {
+                topics = source.partition_counts(&wish.topics) => topics,
+                () = clock.wait(LOOK_TIMEOUT) => Vec::new(),
+            }
+        });
+        let mut has_changed = false;
+        for (topic, topic_id, count) in topics {
+            let before = places.len();
+            places.retain(|partition, place| {
+                let is_of_another = place.as_ref().is_some_and(|place| place.topic_id != topic_id);
+                !(partition.topic == topic && partition.partition >= count && is_of_another)
+            });
+            has_changed |= places.len() < before;
+            for number in (0..count).filter(|number| is_among(&wish.partitions, *number)) {
+                let partition = TopicPartition::new(topic.clone(), number);
+                places.entry(partition.clone()).or_insert_with(|| {
+                    has_changed = true;
+                    Some(from_beginning(partition, topic_id))
+                });
+            }
+        }
+        has_changed
+    }
+
+    /// The last records of all partitions, then what follows.
+    fn tail(
+        &mut self,
+        wish: &Wish,
+        found: &[TopicPartition],
+        count: usize,
+        printer: &mut Printer,
+    ) -> anyhow::Result<()> {
+        let back = Range::before_end(i64::try_from(count).unwrap_or(i64::MAX));
+        let spans = self.runtime.block_on(self.source.spans(found.to_vec(), &back))?;
+        let (mut tail, mut faulty) = (Tail::new(count), Faulty::new());
+        let bounds = |span: &Span| (span.partition.clone(), (span.earliest, span.latest));
+        let bounds: BTreeMap<_, _> = spans.iter().map(bounds).collect();
+        let mut round: Vec<Assignment> =
+            spans.iter().map(|span| span.assignment(span.start, Some(span.latest))).collect();
+        while !round.is_empty() && !self.interrupt.is_set() {
+            tail.begin(round.iter().map(|assignment| assignment.partition.clone()));
+            self.collect((&mut tail, &mut faulty), round.clone(), printer)?;
+            round.retain_mut(|assignment| {
+                let &(earliest, latest) = bounds.get(&assignment.partition).unwrap_or(&(0, 0));
+                match tail.further_back(assignment, earliest, latest) {
+                    Some(start) => {
+                        assignment.start = start;
+                        true
+                    }
+                    None => false,
+                }
+            });
+        }
+        for fetched in tail.into_fetched() {
+            self.print(&fetched, printer)?;
+        }
+        if wish.ends || printer.is_done() {
+            return Ok(());
+        }
+        self.print_all(wish, spans.iter().map(|span| span.assignment(span.latest, None)).collect(), printer)
+    }
+
+    fn collect(
+        &mut self,
+        (tail, faulty): (&mut Tail, &mut Faulty),
+        round: Vec<Assignment>,
+        printer: &mut Printer,
+    ) -> anyhow::Result<()> {
+        let mut consumer = self.start(round)?;
+        while let Next::Pulled(pulled) = self.next(&mut consumer, Duration::MAX)? {
+            if let Pulled::Data(fetched) = &pulled {
+                let taken = printer.collect(fetched, (tail, faulty), self.output);
+                taken.map_err(|error| self.notices.explain(error, fetched, self.output))?;
+            }
+            self.say(&pulled);
+        }
+        Ok(())
+    }
+}
+
+fn from_beginning(partition: TopicPartition, topic_id: Uuid) -> Assignment {
+    Assignment { partition, topic_id, start: 0, start_epoch: None, end: None }
+}
+
+/// Keeps `places` such that a new consumer would go on where the present one is.
+fn advance(places: &mut Places, pulled: Pulled) {
+    let (partition, (start, epoch)) = match pulled {
+        Pulled::Data(fetched) => {
+            let Ok(topic) = TopicName::new(&fetched.topic) else { return };
+            (TopicPartition::new(topic, fetched.partition), fetched.next_position())
+        }
+        Pulled::Jumped { partition, to, .. } => (partition, (to, -1)),
+        Pulled::MadeAgain { partition, topic_id } => {
+            return drop(places.insert(partition.clone(), Some(from_beginning(partition, topic_id))));
+        }
+        Pulled::Ended(partition) | Pulled::Failed(partition, _) => {
+            return drop(places.insert(partition, None));
+        }
+        Pulled::Delayed(..) | Pulled::Warning(..) | Pulled::Damage(..) | Pulled::Failure(..) => return,
+    };
+    if let Some(Some(place)) = places.get_mut(&partition) {
+        (place.start, place.start_epoch) = (start, Some(epoch).filter(|epoch| *epoch >= 0));
+    }
+}

@@ -1,0 +1,675 @@
+//! `consume -g`: records as a member of a consumer group.
+//!
+//! Begins where the group has committed, else where `auto.offset.reset` says. Commits what stdout has taken: every
+//! `auto.commit.interval.ms`, before a partition goes to another member, and at the end, whatever ends it. With
+//! `--commit before` an offset is committed before its record is written: at most once, instead of at least once.
+//! SIGINT, SIGTERM and SIGHUP leave the group, so that others go on at once.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::bail;
+use klamm_cli_base::exit::{Exit, StdoutClosed};
+use klamm_cli_base::output::Output;
+use klamm_cli_base::queries::{EARLIEST, LATEST, offsets_at};
+use klamm_cli_base::runtime::Runtime;
+use klamm_client::{
+    Bootstrap, ClientConfig, ClientError, Cluster, Committed, ConsumeError, Consumer, Fetched, Group,
+    IsolationLevel, Membership, MembershipEvent, OffsetReset, Pulled, Subscription, Topics,
+};
+use klamm_protocol::ErrorCode;
+use klamm_types::{Clock, TopicName, TopicPartition, random};
+
+use super::positions::Positions;
+use super::print::{Pause, PrintError, Printer};
+use super::subscription::{partitions_of, subscription};
+use super::{Args, CommitWhen, Interrupt, Joining, Notices, membership_failure};
+
+/// How long the last commit may take, at least.
+const LAST_COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
+/// How often a commit is tried again that came while the group was between two generations.
+const COMMIT_AGAIN: Duration = Duration::from_millis(100);
+/// How long the end waits for a reader to take what is written, and how often it looks.
+const READER_TIMEOUT: Duration = Duration::from_secs(5);
+const LOOK_AT_READER: Duration = Duration::from_millis(2);
+/// So long records are written before the group, signals and commits have their turn.
+const WRITE_TURN: Duration = Duration::from_millis(500);
+/// How long a member waits before it asks again where its new partitions begin.
+const BEGIN_AGAIN: Duration = Duration::from_secs(1);
+/// How often a member without partitions looks whether the others are done, with `-e`.
+const LOOK_AT_OTHERS: Duration = Duration::from_secs(1);
+
+/// Runs the command.
+pub(super) fn run(
+    args: &Args,
+    group: &str,
+    mut config: ClientConfig,
+    printer: &mut Printer,
+    output: &mut Output,
+) -> anyhow::Result<Exit> {
+    let subscription = subscription(&args.topics, config.group.excludes_internal)?;
+    let runtime = Runtime::new(2)?;
+    let _inside = runtime.enter();
+    let joining =
+        runtime.block_on(Joining::open(&args.connection, &mut config, (group, &subscription), args.exit))?;
+    let outcome = take_part(args, (&runtime, &joining), subscription, config, printer, output);
+    let closed = runtime.block_on(joining.close());
+    runtime.shutdown_timeout(Duration::ZERO);
+    // Commits that may not be on disk matter more than a reader that has left.
+    closed.and(outcome)
+}
+
+/// Joins, reads and leaves.
+fn take_part(
+    args: &Args,
+    (runtime, joining): (&Runtime, &Joining),
+    subscription: Subscription,
+    config: ClientConfig,
+    printer: &mut Printer,
+    output: &mut Output,
+) -> anyhow::Result<Exit> {
+    let commit = args.commit.unwrap_or(match config.group.commits {
+        true => CommitWhen::After,
+        false => CommitWhen::Never,
+    });
+    runtime.block_on(joining.check_topics(&subscription))?;
+    let interrupt = Interrupt::listen(runtime, true);
+    let (cluster, group) = (joining.cluster.clone(), joining.group.clone());
+    let membership = Membership::join(
+        &group,
+        subscription.clone(),
+        &config.group,
+        &config.consumer.rack,
+        &random::id().to_string(),
+    );
+    let clock = Arc::clone(&cluster.options().clock);
+    let commit_from = clock.elapsed() + config.group.commit_interval;
+    let mut member = Member {
+        runtime,
+        notices: Notices::new(&config.client, Some(group.id())),
+        is_patient: joining.is_patient,
+        cluster,
+        group,
+        membership,
+        subscription,
+        config,
+        commit,
+        ends: args.exit,
+        idle: args.idle,
+        idle_since: clock.elapsed(),
+        positions: Positions::default(),
+        unbegun: Vec::new(),
+        begin_at: None,
+        uncommitted: BTreeMap::new(),
+        consumer: None,
+        unprinted: None,
+        others_end: None,
+        has_settled: false,
+        commit_from,
+        interrupt: Arc::clone(&interrupt),
+        clock,
+        output,
+    };
+    let outcome = if printer.is_done() { Ok(()) } else { member.read(printer) };
+    let exit = match member.finish(outcome) {
+        // Whoever interrupts a pipeline interrupts its reader too.
+        Err(error) if interrupt.is_set() && StdoutClosed::is_in(&error) => Exit::Done,
+        finished => finished?,
+    };
+    Ok(if interrupt.is_set() && interrupt.exit() == Exit::Interrupted { Exit::Interrupted } else { exit })
+}
+
+/// What comes next.
+enum Next {
+    Event(MembershipEvent),
+    Pulled(Pulled),
+    /// It is time to commit, or to look at the others or at the reader.
+    Time,
+    Enough,
+}
+
+struct Member<'a> {
+    runtime: &'a Runtime,
+    cluster: Cluster,
+    group: Group,
+    membership: Membership,
+    subscription: Subscription,
+    config: ClientConfig,
+    commit: CommitWhen,
+    ends: bool,
+    idle: Option<Duration>,
+    /// When something came last.
+    idle_since: Duration,
+    positions: Positions,
+    /// Partitions that are ours and whose start is not known yet, and when to ask again after a failure.
+    unbegun: Vec<TopicPartition>,
+    begin_at: Option<Duration>,
+    /// Offsets of which it has been said that they are not committed.
+    uncommitted: BTreeMap<TopicPartition, i64>,
+    consumer: Option<Consumer>,
+    /// What was fetched and is not printed to its end.
+    unprinted: Option<Fetched>,
+    /// Where partitions ended when this member had none, with `-e`.
+    others_end: Option<BTreeMap<TopicPartition, i64>>,
+    has_settled: bool,
+    commit_from: Duration,
+    notices: Notices,
+    is_patient: bool,
+    interrupt: Arc<Interrupt>,
+    clock: Arc<dyn Clock>,
+    output: &'a mut Output,
+}
+
+impl Member<'_> {
+    /// Reads and prints until enough came, or nobody wants more.
+    fn read(&mut self, printer: &mut Printer) -> anyhow::Result<()> {
+        loop {
+            let next = self.next()?;
+            self.membership.works();
+            match next {
+                Next::Event(event) => self.heed(event)?,
+                Next::Pulled(pulled) => {
+                    if !matches!(pulled, Pulled::Delayed(..)) {
+                        self.idle_since = self.clock.elapsed();
+                    }
+                    self.take(pulled, printer)?;
+                }
+                Next::Time => self.check_reader()?,
+                Next::Enough => return Ok(()),
+            }
+            if self.begin_at.is_some_and(|at| self.clock.elapsed() >= at) {
+                self.begin_unbegun()?;
+            }
+            if printer.is_done() || self.is_at_end()? {
+                return Ok(());
+            }
+            if self.commit == CommitWhen::After && self.clock.elapsed() >= self.commit_from {
+                self.flush()?;
+                self.commit_written(|_| true);
+                if !self.ends {
+                    printer.selection.conditions.report_early(self.output);
+                }
+            }
+        }
+    }
+
+    fn next(&mut self) -> anyhow::Result<Next> {
+        if self.interrupt.is_set() {
+            return Ok(Next::Enough);
+        }
+        if let Some(event) = self.membership.try_next() {
+            return Ok(Next::Event(event));
+        }
+        if let Some(rest) = self.unprinted.take() {
+            return Ok(Next::Pulled(Pulled::Data(rest)));
+        }
+        self.consumer.take_if(|consumer| consumer.is_over());
+        if let Some(pulled) = self.consumer.as_mut().and_then(Consumer::try_next) {
+            return Ok(Next::Pulled(pulled));
+        }
+        self.flush()?;
+        self.membership.waits();
+        let has_uncommitted =
+            self.commit == CommitWhen::After && !self.positions.to_commit(|_| true).is_empty();
+        let now = self.clock.elapsed();
+        let looks_at_others = self.ends && self.has_settled && self.positions.is_empty();
+        let looks = [
+            looks_at_others.then_some(now + LOOK_AT_OTHERS),
+            has_uncommitted.then_some(self.commit_from),
+            self.begin_at,
+        ];
+        let until = looks.into_iter().flatten().min();
+        let patience = self.idle.map_or(Duration::MAX, |idle| self.idle_since.saturating_add(idle));
+        let Self { runtime, membership, consumer, clock, interrupt, output, .. } = self;
+        Ok(runtime.block_on(async {
+            tokio::select! {
+                biased;
+                event = membership.next() => Next::Event(event),
+                pulled = pulled(consumer) => Next::Pulled(pulled),
+                () = interrupt.came() => Next::Enough,
+                _ = output.closed() => Next::Time,
+                () = clock.wait_until(patience), if patience != Duration::MAX => Next::Enough,
+                () = clock.wait_until(until.unwrap_or(Duration::MAX)) => Next::Time,
+            }
+        }))
+    }
+
+    /// Everything that was read is written, or it is an error.
+    fn flush(&mut self) -> anyhow::Result<()> {
+        self.output.flush_all()?;
+        self.positions.written(self.output.accepted_bytes());
+        self.check_reader()
+    }
+
+    /// A reader that has left ends the command, as it would with the next record.
+    fn check_reader(&mut self) -> anyhow::Result<()> {
+        let reader = self.output.reader();
+        if reader.is_gone {
+            self.positions.take_back(reader.taken_bytes);
+            return Err(StdoutClosed.into());
+        }
+        Ok(())
+    }
+
+    /// Waits a little until the reader has taken what stdout has: it may be about to leave.
+    fn wait_for_reader(&mut self) -> anyhow::Result<()> {
+        let deadline = self.clock.elapsed() + READER_TIMEOUT;
+        while self.output.reader().taken_bytes < self.output.accepted_bytes() {
+            self.check_reader()?;
+            if self.clock.elapsed() >= deadline {
+                return Ok(());
+            }
+            let clock = Arc::clone(&self.clock);
+            self.runtime.block_on(clock.wait(LOOK_AT_READER));
+        }
+        self.check_reader()
+    }
+
+    fn heed(&mut self, event: MembershipEvent) -> anyhow::Result<()> {
+        match event {
+            MembershipEvent::Assigned(partitions) => {
+                self.has_settled = true;
+                self.others_end = None;
+                self.unbegun.extend(partitions);
+                self.begin_unbegun()?;
+            }
+            MembershipEvent::Revoked(partitions) => {
+                self.flush()?;
+                if self.commit == CommitWhen::After {
+                    let gone: BTreeSet<&TopicPartition> = partitions.iter().collect();
+                    self.commit_written(|partition| gone.contains(partition));
+                }
+                self.give_up(&partitions);
+                self.membership.released();
+            }
+            MembershipEvent::Lost(partitions) => {
+                let uncommitted = self.positions.to_commit(|partition| partitions.contains(partition));
+                self.output.warn(lost(self.group.id(), &partitions, uncommitted.len()));
+                self.give_up(&partitions);
+            }
+            MembershipEvent::Failed(error) => return Err(membership_failure(&self.group, error)),
+        }
+        Ok(())
+    }
+
+    fn give_up(&mut self, partitions: &[TopicPartition]) {
+        self.positions.remove(partitions);
+        self.unbegun.retain(|partition| !partitions.contains(partition));
+        self.restart();
+    }
+
+    /// Starts reading the new partitions; later, where the cluster does not say now where they begin.
+    fn begin_unbegun(&mut self) -> anyhow::Result<()> {
+        let (partitions, has_warned) = (std::mem::take(&mut self.unbegun), self.begin_at.take().is_some());
+        if partitions.is_empty() {
+            return Ok(());
+        }
+        match self.begin(&partitions) {
+            Ok(()) => self.restart(),
+            Err(error) if self.is_patient && error.downcast_ref().is_some_and(ClientError::is_retriable) => {
+                if !has_warned {
+                    self.output.warn(format_args!("{error:#}; klamm keeps trying"));
+                }
+                (self.unbegun, self.begin_at) = (partitions, Some(self.clock.elapsed() + BEGIN_AGAIN));
+            }
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+
+    /// Reading goes on with what is ours now, where it stood.
+    fn restart(&mut self) {
+        // The old one first: it holds connections that the new one uses.
+        self.consumer = None;
+        self.unprinted = None;
+        let assignments = self.positions.assignments();
+        if !assignments.is_empty() {
+            self.consumer = Some(Consumer::start(&self.cluster, &self.config.consumer, assignments));
+        }
+    }
+
+    /// Finds where partitions that are ours now begin, and with `-e` end.
+    fn begin(&mut self, partitions: &[TopicPartition]) -> anyhow::Result<()> {
+        let names: BTreeSet<&str> = partitions.iter().map(|partition| partition.topic.as_str()).collect();
+        let names: Vec<&str> = names.into_iter().collect();
+        let which = Topics::Named { names: &names, create: false };
+        let metadata = self.runtime.block_on(self.cluster.metadata(which))?;
+        let topic_of = |partition: &TopicPartition| {
+            let topic = metadata.topics.get(partition.topic.as_str())?;
+            topic.partition(partition.partition).map(|_| topic.id)
+        };
+        let committed = self.runtime.block_on(self.group.committed(Some(partitions), true))?;
+        let mut starts: BTreeMap<TopicPartition, ((i64, i32), Option<i64>)> = BTreeMap::new();
+        let (mut fresh, mut made_again) = (Vec::new(), Vec::new());
+        for partition in partitions {
+            match (committed.get(partition), topic_of(partition)) {
+                (Some(Ok(found)), _) => {
+                    let start = (found.offset, found.leader_epoch);
+                    starts.insert(partition.clone(), (start, Some(found.offset)));
+                }
+                (Some(Err(code)), _) => bail!("{partition}: {} ({})", code.message(), code.name()),
+                // Gone since it was shared out: the consumer waits for it.
+                (None, None) => drop(starts.insert(partition.clone(), ((0, -1), None))),
+                (None, Some(id))
+                    if self.positions.knows_another(&partition.topic, id)
+                        || self.notices.is_gone(&partition.topic) =>
+                {
+                    made_again.push(partition.clone());
+                }
+                (None, Some(_)) => fresh.push(partition.clone()),
+            }
+        }
+        let point = match (self.config.consumer.offset_reset, fresh.first()) {
+            (OffsetReset::Latest, _) => LATEST,
+            (OffsetReset::None, Some(partition)) => bail!(
+                "{partition}: group {} has no committed offset (auto.offset.reset=none); set one with 'klamm groups \
+                reset'",
+                self.group.id()
+            ),
+            _ => EARLIEST,
+        };
+        for (partitions, point) in [(fresh, point), (made_again, EARLIEST)] {
+            for (partition, offset) in self.offsets(&partitions, point)? {
+                starts.insert(partition, ((offset, -1), None));
+            }
+        }
+        let ends = if self.ends { self.offsets(partitions, LATEST)? } else { BTreeMap::new() };
+        for (partition, (start, committed)) in starts {
+            let (topic_id, end) = (topic_of(&partition).unwrap_or_default(), ends.get(&partition).copied());
+            self.notices.found(&partition.topic);
+            self.positions.add(partition, topic_id, start, committed, end);
+        }
+        Ok(())
+    }
+
+    fn offsets(
+        &self,
+        partitions: &[TopicPartition],
+        point: i64,
+    ) -> anyhow::Result<BTreeMap<TopicPartition, i64>> {
+        let isolation = i8::from(self.config.consumer.isolation == IsolationLevel::ReadCommitted);
+        let found = self.runtime.block_on(offsets_at(&self.cluster, partitions, point, isolation));
+        let mut offsets = BTreeMap::new();
+        for (partition, outcome) in found {
+            let found = outcome.map_err(|error| match error {
+                ClientError::Offline { .. } => error.into(),
+                error => anyhow::Error::from(error).context(partition.to_string()),
+            })?;
+            offsets.insert(partition, found.offset.map_or(0, |offset| offset.0));
+        }
+        Ok(offsets)
+    }
+
+    fn take(&mut self, pulled: Pulled, printer: &mut Printer) -> anyhow::Result<()> {
+        // What a pattern found may go again.
+        if let Pulled::Failed(partition, _) = &pulled
+            && !self.subscription.topics.contains(partition.topic.as_str())
+            && self.is_of_the_past(partition)
+        {
+            self.positions.remove(std::slice::from_ref(partition));
+            return Ok(());
+        }
+        if let Pulled::Failed(
+            _,
+            ConsumeError::Client(error @ ClientError::Offline { is_permanent: true, .. }),
+        ) = pulled
+        {
+            return Err(error.into());
+        }
+        self.notices.say(&pulled, self.output);
+        match pulled {
+            Pulled::Data(fetched) => self.print(fetched, printer)?,
+            Pulled::Ended(partition) | Pulled::Failed(partition, _) => self.positions.ended(&partition),
+            Pulled::Jumped { partition, to, .. } => self.positions.read(&partition, (to, -1)),
+            Pulled::MadeAgain { partition, topic_id } => {
+                self.positions.begin_anew(&partition, topic_id);
+                self.membership.look();
+            }
+            _ => self.membership.look(),
+        }
+        Ok(())
+    }
+
+    /// Whether what was read of a partition is of a topic that is no more: there is nothing to commit it to.
+    fn is_of_the_past(&mut self, partition: &TopicPartition) -> bool {
+        let which = Topics::Named { names: &[partition.topic.as_str()], create: false };
+        let Ok(metadata) = self.runtime.block_on(self.cluster.metadata(which)) else { return false };
+        match metadata.topics.get(partition.topic.as_str()) {
+            Some(topic) if topic.error != ErrorCode::UnknownTopicOrPartition => {
+                let read = self.positions.topic_ids().get(&partition.topic).copied().unwrap_or_default();
+                topic.error == ErrorCode::None && !read.is_zero() && topic.id != read
+            }
+            _ => {
+                self.notices.deleted(&partition.topic, self.output);
+                true
+            }
+        }
+    }
+
+    /// Prints what was fetched, or the first part of it: a reader that takes its time keeps nobody else waiting.
+    fn print(&mut self, fetched: Fetched, printer: &mut Printer) -> anyhow::Result<()> {
+        let topic = TopicName::new(&fetched.topic)?;
+        let partition = TopicPartition::new(topic, fetched.partition);
+        if !self.positions.has(&partition) {
+            return Ok(());
+        }
+        if self.commit == CommitWhen::Before {
+            let position = printer
+                .foresee(&fetched)
+                .map_err(|error| self.notices.explain(error, &fetched, self.output))?;
+            if !self.commit_ahead(&partition, position) {
+                // Another member's by now, most likely: what is ours is said next, and this is read again.
+                self.restart();
+                return Ok(());
+            }
+        }
+        let until = self.clock.elapsed() + WRITE_TURN;
+        let is_due = || self.interrupt.is_set() || self.clock.elapsed() >= until;
+        // What is committed already is printed, whatever comes.
+        let pause: Option<Pause<'_>> = if self.commit == CommitWhen::Before { None } else { Some(&is_due) };
+        let outcome = printer.print_until(&fetched, self.output, pause);
+        if !matches!(outcome, Err(PrintError::Output(_)))
+            && let Some(position) = printer.position
+        {
+            self.positions.read(&partition, position);
+        }
+        outcome.map_err(|error| self.notices.explain(error, &fetched, self.output))?;
+        if printer.has_paused
+            && let Some((from, _)) = printer.position
+        {
+            self.unprinted = Some(Fetched { from, ..fetched });
+        }
+        Ok(())
+    }
+
+    /// Commits an offset whose records are not written yet; false where that is refused.
+    fn commit_ahead(&mut self, partition: &TopicPartition, (offset, leader_epoch): (i64, i32)) -> bool {
+        let committed = Committed { offset, leader_epoch, ..Default::default() };
+        let due = BTreeMap::from([(partition.clone(), committed)]);
+        let refused = self.send_commit(&due, self.config.client.api_timeout);
+        if refused.is_empty() {
+            return true;
+        }
+        self.wait_for_the_group();
+        false
+    }
+
+    /// Between two generations nothing can be committed: waits for the news a little.
+    fn wait_for_the_group(&mut self) {
+        let clock = Arc::clone(&self.clock);
+        self.runtime.block_on(clock.wait(COMMIT_AGAIN));
+    }
+
+    /// Commits what is written, and says what could not be.
+    fn commit_written(&mut self, meant: impl Fn(&TopicPartition) -> bool) {
+        self.commit_from = self.clock.elapsed() + self.config.group.commit_interval;
+        let due = self.positions.to_commit(meant);
+        if due.is_empty() {
+            return;
+        }
+        for (partition, why) in self.send_commit(&due, self.config.client.api_timeout) {
+            // While the broker is away the same commit fails every few seconds.
+            let offset = due.get(&partition).map_or(0, |committed| committed.offset);
+            if self.uncommitted.insert(partition.clone(), offset) != Some(offset) {
+                self.output.warn(not_committed(&partition, &due, &why));
+            }
+        }
+    }
+
+    /// Commits; what is returned was refused, with the reason. Between two generations it is tried again.
+    fn send_commit(
+        &mut self,
+        due: &BTreeMap<TopicPartition, Committed>,
+        patience: Duration,
+    ) -> Vec<(TopicPartition, String)> {
+        let deadline = self.clock.elapsed() + patience;
+        let mut left = due.clone();
+        loop {
+            let (identity, topic_ids) = (self.membership.identity(), self.positions.topic_ids());
+            if !identity.is_member() {
+                let why = || "this member is no longer in the group".to_owned();
+                return left.into_keys().map(|partition| (partition, why())).collect();
+            }
+            let outcome = {
+                let Self { runtime, group, clock, .. } = self;
+                runtime.block_on(async {
+                    tokio::select! {
+                        outcome = group.commit(&identity, &left, &topic_ids) => outcome.map_err(|error| error.to_string()),
+                        () = clock.wait_until(deadline) => Err("the coordinator did not answer in time".to_owned()),
+                    }
+                })
+            };
+            let outcomes = match outcome {
+                Ok(outcomes) => outcomes,
+                Err(why) => return left.into_keys().map(|partition| (partition, why.clone())).collect(),
+            };
+            for (partition, code) in &outcomes {
+                if *code == ErrorCode::None
+                    && let Some(committed) = left.remove(partition)
+                {
+                    self.positions.committed(partition, committed.offset);
+                }
+            }
+            let is_unknown = |code: &ErrorCode| {
+                matches!(code, ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId)
+            };
+            left.retain(|partition, _| {
+                !(outcomes.get(partition).is_some_and(is_unknown) && self.is_of_the_past(partition))
+            });
+            let between = |code: &ErrorCode| {
+                matches!(code, ErrorCode::RebalanceInProgress | ErrorCode::StaleMemberEpoch)
+            };
+            let is_between = left.keys().any(|partition| outcomes.get(partition).is_some_and(between));
+            // A classic group that rebalances takes commits again only after this member has joined: it must hear.
+            let may_wait =
+                (is_between && self.commit != CommitWhen::Before) || self.membership.identity() != identity;
+            if left.is_empty() || !may_wait || self.clock.elapsed() >= deadline {
+                let why = |partition: &TopicPartition| match outcomes.get(partition) {
+                    Some(code) => format!("{} ({})", code.message(), code.name()),
+                    None => "the coordinator did not answer for it".to_owned(),
+                };
+                return left.keys().map(|partition| (partition.clone(), why(partition))).collect();
+            }
+            self.wait_for_the_group();
+        }
+    }
+
+    /// With `-e`: whether everything that is ours is read to its end; where nothing is, whether the others are done.
+    /// Without it whether nothing of what is ours can be read on.
+    fn is_at_end(&mut self) -> anyhow::Result<bool> {
+        if !self.ends {
+            return Ok(self.unbegun.is_empty() && !self.positions.is_empty() && self.positions.have_ended());
+        }
+        if !self.has_settled {
+            return Ok(false);
+        }
+        if !self.positions.is_empty() {
+            return Ok(self.positions.have_ended());
+        }
+        if self.commit == CommitWhen::Never {
+            return Ok(true);
+        }
+        let ends = match self.others_end.take() {
+            Some(ends) => ends,
+            None => self.ends_of_all()?,
+        };
+        let partitions: Vec<TopicPartition> = ends.keys().cloned().collect();
+        let committed = self.runtime.block_on(self.group.committed(Some(&partitions), false))?;
+        let starts = self.offsets(&partitions, EARLIEST)?;
+        let is_done = ends.iter().all(|(partition, end)| {
+            let start = starts.get(partition).copied().unwrap_or(0);
+            let done =
+                committed.get(partition).and_then(|found| found.as_ref().ok()).map(|found| found.offset);
+            done.unwrap_or(start).max(start) >= *end
+        });
+        self.others_end = Some(ends);
+        Ok(is_done)
+    }
+
+    /// Where every partition that is subscribed to ends now.
+    fn ends_of_all(&self) -> anyhow::Result<BTreeMap<TopicPartition, i64>> {
+        let partitions = self.runtime.block_on(partitions_of(&self.cluster, &self.subscription))?;
+        self.offsets(&partitions, LATEST)
+    }
+
+    fn last_commit_timeout(&self) -> Duration {
+        let options = self.cluster.options();
+        let least = match self.cluster.bootstrap() {
+            // A holder of the directory that does not answer is an error of its own, so this only waits for busy ones.
+            Bootstrap::Dial(_) => options.api_timeout,
+            Bootstrap::Addresses(_) => LAST_COMMIT_TIMEOUT,
+        };
+        least.max(options.bootstrap_timeout)
+    }
+
+    /// The end, however it came: what stdout took is committed, and the group is left.
+    fn finish(mut self, outcome: anyhow::Result<()>) -> anyhow::Result<Exit> {
+        self.membership.works();
+        let flushed = self.flush().and_then(|()| self.wait_for_reader());
+        if flushed.is_err() {
+            // As far as a reader took it, what was flushed before counts.
+            let reader = self.output.reader();
+            self.positions.take_back(reader.taken_bytes);
+        }
+        if self.commit == CommitWhen::After {
+            let due = self.positions.to_commit(|_| true);
+            for (partition, why) in self.send_commit(&due, self.last_commit_timeout()) {
+                self.notices.fail();
+                self.output.error(not_committed(&partition, &due, &why));
+            }
+        }
+        self.consumer = None;
+        self.runtime.block_on(self.membership.leave());
+        outcome?;
+        flushed?;
+        Ok(self.notices.exit())
+    }
+}
+
+/// What a consumer pulls; never where there is none.
+async fn pulled(consumer: &mut Option<Consumer>) -> Pulled {
+    if let Some(consumer) = consumer
+        && let Some(pulled) = consumer.next().await
+    {
+        return pulled;
+    }
+    std::future::pending().await
+}
+
+fn not_committed(partition: &TopicPartition, due: &BTreeMap<TopicPartition, Committed>, why: &str) -> String {
+    let offset = due.get(partition).map_or(0, |committed| committed.offset);
+    format!(
+        "{partition}: offset {offset} is not committed, so the group will read the printed records again: {why}"
+    )
+}
+
+fn lost(group: &str, partitions: &[TopicPartition], uncommitted: usize) -> String {
+    let names: Vec<String> = partitions.iter().map(ToString::to_string).collect();
+    let again = if uncommitted > 0 {
+        "; the group may read records again that were printed since the last commit"
+    } else {
+        ""
+    };
+    format!("group {group} has assigned {} to other members{again}", names.join(", "))
+}

@@ -1,0 +1,327 @@
+//! `klamm consume`: records from topics to standard output.
+//!
+//! Starts at the beginning and follows, unless told otherwise; shows committed records; creates no topic. With
+//! `-e` it ends where the log ended when it began, exactly, whatever markers and holes stand there.
+
+mod assigned;
+mod directory;
+mod filter;
+mod group;
+mod interrupt;
+mod joining;
+mod notices;
+mod positions;
+mod print;
+mod range;
+mod source;
+mod subscription;
+mod tail;
+
+use std::time::Duration;
+
+use filter::Filter;
+pub(crate) use interrupt::Interrupt;
+pub(crate) use joining::{Joining, membership_failure};
+use klamm_cli_base::args::Connection;
+use klamm_cli_base::conditions::Conditions;
+use klamm_cli_base::exit::{Exit, usage};
+use klamm_cli_base::format::escape::unescape;
+use klamm_cli_base::format::output::OutputFormat;
+use klamm_cli_base::format::{JSON, has_no_verb};
+use klamm_cli_base::output::Output;
+use klamm_cli_base::partitions::parse_ranges;
+use klamm_cli_base::runtime::Runtime;
+use klamm_cli_base::schemas::{Decoder, RegistryArgs};
+use klamm_client::IsolationLevel;
+use klamm_types::{TopicName, parse_duration};
+pub(crate) use notices::Notices;
+pub(crate) use print::Look;
+use print::{Printer, Selection};
+use range::Range;
+pub(crate) use source::read_to_end;
+pub(crate) use subscription::{partitions_of, subscription};
+
+use crate::audit::{AuditArgs, Auditor, Side};
+
+/// Print the records of topics.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Formats (-f): %s or %v value, %k key, %h headers (%h{…} each: %k %v), %t topic, %p partition, %o offset,
+%T timestamp, %S %K %H lengths and count, %e %x %y leader epoch, producer id and epoch, %i number;
+fields of JSON and encodings in braces: %s{.price} %k{hex} %s{base64} %v{json} %T{rfc3339} %T{strftime[%F]} %K{big32} %o{hex16}
+
+TIME: a date (2026-01-01, 20260101), a time today (09:30, 18:00:05) or both (2026-01-01T09:30), in UTC unless an offset
+follows (09:30+01:00); seconds or milliseconds since 1970; now, or relative to it (-15m).
+
+Without -e, consume follows its topics. It warns and waits while the broker is away or a topic is deleted, reads a topic
+that is created again from its beginning, and ends when its own reader does. With --timeout and without a group it gives
+up instead of waiting.
+
+--where and fields of JSON take values that are nested up to 5000 levels deep. A deeper record is reported and left out.
+
+Exit codes: 0 done, 1 failed or a record was left out, 3 damage was found, 130 interrupted.
+
+Examples:
+  klamm consume orders -e
+  klamm consume orders -o -10 -e -f '%T{rfc3339} %k: %s\\n'
+  klamm consume orders -o @-15m --grep 'k:^user-7$' --json
+  klamm consume orders -o '@2026-01-01T00:00:00Z:@2026-01-02T00:00:00Z'
+  klamm consume orders -o @09:30:@10:00
+  klamm consume orders --tail 20
+  klamm consume orders -e --schemas http://localhost:8081 --where '.amount > 100' -f '%k %s{.amount}\\n'
+  klamm consume orders -g billing --json | ./bill
+  klamm consume '^orders-' -g audit -e -X group.protocol=consumer
+  klamm consume orders -g billing --audit audit | ./bill
+  klamm consume picture -c 1 -D '' > picture.png
+  klamm consume orders -e -d /var/lib/kafka
+  klamm consume orders -g nightly -e -d DIR      # goes on where the last run stopped")]
+pub struct Args {
+    /// The topics; with -g also patterns: ^orders-.*
+    #[arg(required = true)]
+    topics: Vec<String>,
+
+    /// Read as a member of this consumer group: begin at its committed offsets, commit what was printed
+    #[arg(short, long, value_name = "GROUP", conflicts_with_all = ["partitions", "offset", "tail"])]
+    group: Option<String>,
+
+    /// With -g, when to commit: after records are printed (at least once), before (at most once), or never
+    #[arg(long, value_name = "WHEN", requires = "group")]
+    commit: Option<CommitWhen>,
+
+    /// Read only these partitions: 0,2-4
+    #[arg(short, long, value_name = "LIST")]
+    partitions: Option<String>,
+
+    /// Where to begin and end: beginning, end, N, -N, N:M, @TIME, @TIME:@TIME [default: beginning]
+    #[arg(short, long, value_name = "RANGE", allow_hyphen_values = true)]
+    offset: Vec<String>,
+
+    /// Stop at the current end of the topics
+    #[arg(short, long)]
+    exit: bool,
+
+    /// Stop after so many records
+    #[arg(short = 'c', long, value_name = "N")]
+    count: Option<u64>,
+
+    /// Begin with the last N records of all partitions together, in order of their timestamps
+    #[arg(long, value_name = "N", conflicts_with = "offset", allow_negative_numbers = true, value_parser = last)]
+    tail: Option<usize>,
+
+    /// Stop when no record arrived for this long
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    idle: Option<Duration>,
+
+    /// Print records by a format string; 'json' is --json
+    #[arg(short = 'f', long, value_name = "FORMAT", conflicts_with = "json")]
+    format: Option<String>,
+
+    /// What to print after each record; empty: nothing. Escapes: \n \t \r \0 \xNN
+    #[arg(short = 'D', long, value_name = "DELIMITER", default_value = "\\n", conflicts_with_all = ["format", "json"])]
+    delimiter: String,
+
+    /// Print the key first, followed by this delimiter
+    #[arg(short = 'K', long, value_name = "DELIMITER", conflicts_with_all = ["format", "json"])]
+    key_delimiter: Option<String>,
+
+    /// Print NULL for a key or value that is null
+    #[arg(short = 'Z', long)]
+    null: bool,
+
+    /// One JSON object a line; bytes that are not UTF-8 in base64
+    #[arg(long, short_alias = 'J')]
+    json: bool,
+
+    /// Print only records that match [!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN, by default in the value. Repeated, all must
+    /// match
+    #[arg(long, value_name = "PATTERN")]
+    grep: Vec<String>,
+
+    /// Print only records for which this holds, in jq's language: .amount > 100 and .country == "DE". It sees the value,
+    /// which is JSON or made so by --schemas, and $key, $topic, $offset, $timestamp, $headers. Repeated, all must hold
+    #[arg(long = "where", value_name = "CONDITION")]
+    conditions: Vec<String>,
+
+    /// Print the exact bytes on a terminal too. Without it, control characters and bytes that are not UTF-8 are escaped
+    /// there; pipes and files always get the exact bytes
+    #[arg(long)]
+    raw: bool,
+
+    /// Write each record immediately
+    #[arg(short, long)]
+    unbuffered: bool,
+
+    /// Also print records of open and aborted transactions
+    #[arg(long)]
+    uncommitted: bool,
+
+    /// Also print the control records that end transactions
+    #[arg(long)]
+    control_records: bool,
+
+    #[command(flatten)]
+    registry: RegistryArgs,
+
+    #[command(flatten)]
+    audit: AuditArgs,
+
+    #[command(flatten)]
+    connection: Connection,
+}
+
+/// Runs the command.
+///
+/// # Errors
+/// Wrong usage, no broker, no such topic or partition, records that do not fit the format.
+pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
+    let mut config = args.connection.client_config(output)?;
+    if args.uncommitted {
+        config.consumer.isolation = IsolationLevel::ReadUncommitted;
+    }
+    let mut printer = printer(args, output.is_terminal() && !args.raw)?;
+    // Schemas are asked for between two records, by the thread that prints them.
+    let asking = Runtime::new(1)?;
+    if args.registry.named().is_some() || !args.conditions.is_empty() {
+        let found = asking.block_on(args.registry.found(&args.connection, output))?;
+        let registry = found.named().map(|_| found.registry(&config)).transpose()?;
+        printer.decoder = registry.map(|registry| Decoder::new(registry, asking.handle().clone()));
+    }
+    let group_id = args.group.clone().or_else(|| config.group.id.clone());
+    let group = group_id.as_deref();
+    let auditor = Auditor::start(&args.audit, Side::Consumed, group, &args.connection, &config.client)?;
+    printer.tally = auditor.as_ref().map(Auditor::tally);
+    let outcome = match group {
+        Some(group) => group::run(args, group, config, &mut printer, output),
+        None => assigned::run(args, config, &mut printer, output),
+    };
+    printer.selection.conditions.report(output);
+    // Whatever happened: what was read counts.
+    let counted = auditor.map_or(Ok(()), Auditor::close);
+    let exit = outcome?;
+    counted?;
+    Ok(if exit == Exit::Done { Exit::failed_if(printer.selection.has_skipped) } else { exit })
+}
+
+/// What is to be read.
+struct Wish {
+    topics: Vec<TopicName>,
+    /// Inclusive ranges; none means all.
+    partitions: Vec<(i32, i32)>,
+    range: Range,
+    ends: bool,
+    tail: Option<usize>,
+}
+
+fn wish(args: &Args, now_ms: i64) -> anyhow::Result<Wish> {
+    let range =
+        Range::parse_all(&args.offset, now_ms).map_err(|error| usage(format!("'--offset': {error}")))?;
+    let partitions = match &args.partitions {
+        Some(list) => parse_ranges(list).map_err(|error| usage(format!("'--partitions': {error}")))?,
+        None => Vec::new(),
+    };
+    let mut topics = Vec::with_capacity(args.topics.len());
+    for name in &args.topics {
+        let topic = TopicName::new(name).map_err(|error| {
+            let hint = match name {
+                name if name.contains(',') => "; separate topics with a space",
+                name if name.contains(['^', '$', '*', '+', '|', '(', '[']) => "; patterns need '-g GROUP'",
+                _ => "",
+            };
+            usage(format!("{error}{hint}"))
+        })?;
+        // Named twice, it is still read once.
+        if !topics.contains(&topic) {
+            topics.push(topic);
+        }
+    }
+    Ok(Wish { topics, partitions, ends: args.exit || range.end.is_some(), range, tail: args.tail })
+}
+
+/// The last N, as `tail` takes it too: -N.
+fn last(text: &str) -> Result<usize, String> {
+    let count = text.strip_prefix('-').unwrap_or(text);
+    count.parse().map_err(|_| "a number of records is expected".to_owned())
+}
+
+fn printer(args: &Args, escapes: bool) -> anyhow::Result<Printer> {
+    let look = if args.json || args.format.as_deref() == Some(JSON) {
+        Look::Json
+    } else if let Some(format) = &args.format {
+        if has_no_verb(format) {
+            return Err(usage(format!(
+                "'--format {format}': with no verb in it every record would print as {format}; '{JSON}' is a format, and \
+                 strings like '%k: %s\\n'"
+            )));
+        }
+        let format = OutputFormat::compile(format, args.null);
+        Look::Format(format.map_err(|error| usage(format!("'--format': {error}")))?)
+    } else {
+        let bytes =
+            |flag: &str, text: &str| unescape(text).map_err(|error| usage(format!("'--{flag}': {error}")));
+        let delimiter = bytes("delimiter", &args.delimiter)?;
+        let key = args.key_delimiter.as_deref().map(|text| bytes("key-delimiter", text)).transpose()?;
+        Look::Format(OutputFormat::delimited(&delimiter, key.as_deref(), args.null))
+    };
+    let filters = args.grep.iter().map(|text| Filter::parse(text)).collect::<Result<_, _>>();
+    let filters = filters.map_err(|error| usage(format!("'--grep': {error}")))?;
+    let selection =
+        Selection { filters, conditions: Conditions::compile(&args.conditions)?, has_skipped: false };
+    let look = if escapes { look.for_terminal() } else { look };
+    let mut printer = Printer::new(look, selection, args.count.unwrap_or(u64::MAX));
+    printer.is_unbuffered = args.unbuffered;
+    printer.reading.shows_control = args.control_records;
+    Ok(printer)
+}
+
+/// When a group's commits are made.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+enum CommitWhen {
+    After,
+    Before,
+    Never,
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Command {
+        #[command(flatten)]
+        args: Args,
+    }
+
+    fn parse(line: &[&str]) -> anyhow::Result<(Wish, Printer)> {
+        let args = Command::try_parse_from(std::iter::once("consume").chain(line.iter().copied()))?.args;
+        Ok((wish(&args, 0)?, printer(&args, false)?))
+    }
+
+    #[test]
+    fn flags_come_to_what_they_say() {
+        let (wish, printer) = parse(&["a", "b", "-p", "0,2-4", "-o", "-5", "-e", "-c", "3"]).unwrap();
+        assert_eq!((wish.topics.len(), wish.partitions, wish.ends), (2, vec![(0, 0), (2, 4)], true));
+        assert_eq!(printer.count_max, 3);
+        assert!(parse(&["a", "-o", "1:5"]).unwrap().0.ends);
+        assert!(!parse(&["a"]).unwrap().0.ends);
+    }
+
+    #[test]
+    fn wrong_flags_are_wrong_usage_before_anything_is_read() {
+        for wrong in [
+            &[][..],
+            &["a/b"],
+            &["a", "-o", "soon"],
+            &["a", "-p", "x"],
+            &["a", "-f", "%q"],
+            &["a", "-f", "%s", "--json"],
+            &["a", "-D", "\\q"],
+            &["a", "--grep", "("],
+            &["a", "--tail", "5", "-o", "1"],
+            &["a", "--idle", "soon"],
+        ] {
+            assert!(parse(wrong).is_err(), "{wrong:?}");
+        }
+    }
+}

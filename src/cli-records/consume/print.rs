@@ -1,0 +1,458 @@
+//! Records to stdout: filtered, formatted into one large buffer, written in large pieces.
+
+use std::collections::BTreeSet;
+use std::io::{self, Write as _};
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+use klamm_cli_base::conditions::Conditions;
+use klamm_cli_base::format::output::{FormatError, OutputFormat};
+use klamm_cli_base::format::terminal::{escape_from, escape_json};
+use klamm_cli_base::format::{BatchFacts, LogFacts, RecordView, json};
+use klamm_cli_base::output::Output;
+use klamm_cli_base::schemas::{Decoded, Decoder};
+use klamm_client::{Fetched, Reading};
+use klamm_query::QueryError;
+use klamm_record::{BatchError, BatchHeader, RecordRef};
+use klamm_types::{Clock as _, SystemClock};
+use parking_lot::Mutex;
+
+use super::filter::Filter;
+use super::tail::Tail;
+use crate::audit::Tally;
+
+/// So much is collected before it is written.
+const WRITE_BYTES: usize = 128 << 10;
+/// So much where a reader may be slow: what is written at once is waited for at once, whatever happens meanwhile.
+/// Smaller pieces cost pipes speed.
+const SLOW_WRITE_BYTES: usize = 16 << 10;
+
+/// Whether printing is to break off between two writes.
+pub(super) type Pause<'a> = &'a dyn Fn() -> bool;
+
+/// What a record looks like.
+pub(crate) enum Look {
+    Format(OutputFormat),
+    Json,
+    /// JSON without the control characters that it allows.
+    TerminalJson,
+}
+
+impl Look {
+    /// The same with control characters in records escaped.
+    pub(super) fn for_terminal(self) -> Self {
+        match self {
+            Self::Format(format) => Self::Format(format.for_terminal()),
+            Self::Json | Self::TerminalJson => Self::TerminalJson,
+        }
+    }
+
+    /// Writes one record; `iteration` is its number, from 0. Where it does not fit the format, half of it may be there.
+    pub(crate) fn write(
+        &self,
+        (fetched, batch, record): (&Fetched, &BatchHeader, &RecordRef<'_>),
+        iteration: u64,
+        buffer: &mut Vec<u8>,
+    ) -> Result<(), String> {
+        self.write_decoded((fetched, batch, record), (false, false), iteration, buffer)
+            .map_err(|error| error.to_string())
+    }
+
+    /// The same, where key and value may be JSON that a schema has made of them.
+    fn write_decoded(
+        &self,
+        (fetched, batch, record): (&Fetched, &BatchHeader, &RecordRef<'_>),
+        is_decoded: (bool, bool),
+        iteration: u64,
+        buffer: &mut Vec<u8>,
+    ) -> Result<(), FormatError> {
+        let view = RecordView { is_decoded, ..view(fetched, batch, record) };
+        match self {
+            Self::Json => json::write(&view, buffer),
+            Self::TerminalJson => {
+                let start = buffer.len();
+                json::write(&view, buffer);
+                escape_from(buffer, start, escape_json);
+            }
+            Self::Format(format) => {
+                format.write(&view, i64::try_from(iteration).unwrap_or(i64::MAX), buffer)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Prints records until enough are printed.
+pub(super) struct Printer {
+    pub(super) look: Look,
+    pub(super) selection: Selection,
+    /// `-c`.
+    pub(super) count_max: u64,
+    /// `-u`.
+    pub(super) is_unbuffered: bool,
+    pub(super) reading: Reading,
+    /// Reads records by their schemas.
+    pub(super) decoder: Option<Decoder>,
+    /// What is counted for the audit: records that were printed or passed over.
+    pub(super) tally: Option<Arc<Mutex<Tally>>>,
+    pub(super) printed: u64,
+    /// Behind the last record that was printed or passed over, and its batch's epoch, since the last
+    /// [`Printer::print`] began.
+    pub(super) position: Option<(i64, i32)>,
+    /// Whether the last [`Printer::print`] broke off at `position`, with more to print.
+    pub(super) has_paused: bool,
+    buffer: Vec<u8>,
+}
+
+/// Which records are printed.
+#[derive(Default)]
+pub(super) struct Selection {
+    pub(super) filters: Vec<Filter>,
+    pub(super) conditions: Conditions,
+    /// Whether a record was left out because it exceeds a limit of queries.
+    pub(super) has_skipped: bool,
+}
+
+impl Selection {
+    fn is_all(&self) -> bool {
+        self.filters.is_empty() && self.conditions.is_empty()
+    }
+
+    fn has(&mut self, topic: &str, record: &RecordRef<'_>) -> Result<bool, QueryError> {
+        Ok(self.filters.iter().all(|filter| filter.holds(topic, record))
+            && self.conditions.holds(topic, record)?)
+    }
+
+    /// Reports a record that exceeds a limit, so that others can follow. A fault of the query would only come again.
+    fn skip(
+        &mut self,
+        fetched: &Fetched,
+        offset: i64,
+        error: QueryError,
+        output: &mut Output,
+    ) -> Result<(), PrintError> {
+        if !error.is_of_record() {
+            return Err(PrintError::Query { offset, error });
+        }
+        self.has_skipped = true;
+        let Fetched { topic, partition, .. } = fetched;
+        output.error(format_args!(
+            "{topic}-{partition}: the record at offset {offset} is left out: {error}; without '--where' and fields in the \
+            format it is printed"
+        ));
+        Ok(())
+    }
+}
+
+/// What `--tail` has found fault with. It may read a record several times.
+pub(super) type Faulty = BTreeSet<(Arc<str>, i32, i64)>;
+
+/// Why printing ended.
+#[derive(Debug)]
+pub(super) enum PrintError {
+    Damaged {
+        offset: i64,
+        source: BatchError,
+    },
+    /// A record does not fit the format.
+    Format {
+        offset: i64,
+        why: String,
+    },
+    Query {
+        offset: i64,
+        error: QueryError,
+    },
+    Output(io::Error),
+}
+
+impl From<(i64, BatchError)> for PrintError {
+    fn from((offset, source): (i64, BatchError)) -> Self {
+        Self::Damaged { offset, source }
+    }
+}
+
+impl From<io::Error> for PrintError {
+    fn from(error: io::Error) -> Self {
+        Self::Output(error)
+    }
+}
+
+impl Printer {
+    pub(super) fn new(look: Look, selection: Selection, count_max: u64) -> Self {
+        Self {
+            look,
+            selection,
+            count_max,
+            is_unbuffered: false,
+            reading: Reading::default(),
+            decoder: None,
+            tally: None,
+            printed: 0,
+            position: None,
+            has_paused: false,
+            buffer: Vec::new(),
+        }
+    }
+
+    /// Whether as many records are printed as were asked for.
+    pub(super) fn is_done(&self) -> bool {
+        self.printed >= self.count_max
+    }
+
+    /// Prints what was fetched.
+    pub(super) fn print(&mut self, fetched: &Fetched, output: &mut Output) -> Result<(), PrintError> {
+        self.print_until(fetched, output, None)
+    }
+
+    /// Prints what was fetched, in small pieces where stdout is a pipe, until a pause is due behind one of them.
+    pub(super) fn print_until(
+        &mut self,
+        fetched: &Fetched,
+        output: &mut Output,
+        pause: Option<Pause<'_>>,
+    ) -> Result<(), PrintError> {
+        (self.position, self.has_paused) = (None, false);
+        if self.is_done() {
+            return Ok(());
+        }
+        let sink = &mut Pieces { output, pause, has_paused: false };
+        let mut reading = std::mem::take(&mut self.reading);
+        let read = match &self.look {
+            Look::Format(format)
+                if self.selection.is_all() && !self.is_unbuffered && self.decoder.is_none() =>
+            {
+                match format.value_only().map(<[u8]>::to_vec) {
+                    Some(delimiter) => self.print_values(fetched, &mut reading, &delimiter, sink),
+                    None => self.print_records(fetched, &mut reading, sink),
+                }
+            }
+            _ => self.print_records(fetched, &mut reading, sink),
+        };
+        self.reading = reading;
+        let written = sink.output.write_all(&self.buffer);
+        self.buffer.clear();
+        written?;
+        read?;
+        self.has_paused = sink.has_paused && !self.is_done();
+        if !self.is_done() && !self.has_paused {
+            self.position = Some(fetched.next_position());
+        }
+        Ok(())
+    }
+
+    /// Where printing `fetched` would end, without printing it.
+    pub(super) fn foresee(&mut self, fetched: &Fetched) -> Result<(i64, i32), PrintError> {
+        let mut left = self.count_max - self.printed;
+        let mut position = fetched.next_position();
+        if self.count_max == u64::MAX {
+            return Ok(position);
+        }
+        let Self { selection, reading, decoder, .. } = self;
+        // Printing counts them.
+        let not_json = selection.conditions.not_json;
+        let _ = fetched.read(reading, |batch, record| {
+            let decoded = decode(decoder, record)?;
+            let shown = decoded.over(record);
+            left -= u64::from(selection.has(&fetched.topic, &shown) == Ok(true));
+            if left > 0 {
+                return Ok::<_, PrintError>(ControlFlow::Continue(()));
+            }
+            position = (record.offset.0 + 1, batch.leader_epoch.0);
+            Ok(ControlFlow::Break(()))
+        })?;
+        selection.conditions.not_json = not_json;
+        Ok(position)
+    }
+
+    /// Gives `tail` the records that would be printed.
+    pub(super) fn collect(
+        &mut self,
+        fetched: &Fetched,
+        (tail, faulty): (&mut Tail, &mut Faulty),
+        output: &mut Output,
+    ) -> Result<(), PrintError> {
+        let Self { selection, reading, decoder, .. } = self;
+        tail.take(fetched, reading, |record| {
+            let decoded = if selection.is_all() { Decoded::default() } else { decode(decoder, record)? };
+            let not_json = selection.conditions.not_json;
+            let selected = selection.has(&fetched.topic, &decoded.over(record));
+            if selected.is_ok() && selection.conditions.not_json == not_json {
+                return Ok(selected == Ok(true));
+            }
+            let is_new = faulty.insert((Arc::clone(&fetched.topic), fetched.partition, record.offset.0));
+            match selected {
+                _ if !is_new => selection.conditions.not_json = not_json,
+                Err(error) => selection.skip(fetched, record.offset.0, error, output)?,
+                Ok(_) => {}
+            }
+            Ok(false)
+        })
+    }
+
+    /// The usual case: a value and a delimiter.
+    fn print_values(
+        &mut self,
+        fetched: &Fetched,
+        reading: &mut Reading,
+        delimiter: &[u8],
+        sink: &mut Pieces<'_>,
+    ) -> Result<(), PrintError> {
+        let buffer = &mut self.buffer;
+        let piece_bytes = sink.piece_bytes();
+        let left = self.count_max - self.printed;
+        let position = &mut self.position;
+        let mut count = 0;
+        let mut tally = self.tally.as_ref().map(|tally| (tally.lock(), now_ms()));
+        let read = fetched.read(reading, |batch, record| {
+            if let Some((tally, now_ms)) = &mut tally {
+                let place = (fetched.partition, Some(record.offset.0));
+                tally.count(&fetched.topic, place, record.timestamp_ms, *now_ms);
+            }
+            buffer.extend_from_slice(record.value.unwrap_or_default());
+            buffer.extend_from_slice(delimiter);
+            if buffer.len() >= piece_bytes {
+                sink.write(buffer)?;
+            }
+            count += 1;
+            *position = Some((record.offset.0 + 1, batch.leader_epoch.0));
+            Ok::<_, PrintError>(match count < left && !sink.has_paused {
+                true => ControlFlow::Continue(()),
+                false => ControlFlow::Break(()),
+            })
+        });
+        self.printed += count;
+        read.map(|_| ())
+    }
+
+    fn print_records(
+        &mut self,
+        fetched: &Fetched,
+        reading: &mut Reading,
+        sink: &mut Pieces<'_>,
+    ) -> Result<(), PrintError> {
+        let tally = self.tally.clone();
+        let mut tally = tally.as_ref().map(|tally| (tally.lock(), now_ms()));
+        let read = fetched.read(reading, |batch, record| {
+            let decoded = decode(&mut self.decoder, record)?;
+            let shown = decoded.over(record);
+            let is_decoded = (decoded.key.is_some(), decoded.value.is_some());
+            match self.selection.has(&fetched.topic, &shown) {
+                Ok(true) => self.one((fetched, batch, &shown), is_decoded, sink)?,
+                Ok(false) => {}
+                Err(error) => self.skip(fetched, record.offset.0, error, sink)?,
+            }
+            if let Some((tally, now_ms)) = &mut tally {
+                let place = (fetched.partition, Some(record.offset.0));
+                tally.count(&fetched.topic, place, record.timestamp_ms, *now_ms);
+            }
+            self.position = Some((record.offset.0 + 1, batch.leader_epoch.0));
+            let is_over = self.is_done() || sink.has_paused;
+            Ok(if is_over { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
+        });
+        read.map(|_| ())
+    }
+
+    fn skip(
+        &mut self,
+        fetched: &Fetched,
+        offset: i64,
+        error: QueryError,
+        sink: &mut Pieces<'_>,
+    ) -> Result<(), PrintError> {
+        // The message stands behind the records before it.
+        sink.write(&mut self.buffer)?;
+        self.selection.skip(fetched, offset, error, sink.output)
+    }
+
+    fn one(
+        &mut self,
+        (fetched, batch, record): (&Fetched, &BatchHeader, &RecordRef<'_>),
+        is_decoded: (bool, bool),
+        sink: &mut Pieces<'_>,
+    ) -> Result<(), PrintError> {
+        let begin = self.buffer.len();
+        if let Err(why) =
+            self.look.write_decoded((fetched, batch, record), is_decoded, self.printed, &mut self.buffer)
+        {
+            // Half a record helps nobody.
+            self.buffer.truncate(begin);
+            return match why {
+                FormatError::Encoding(why) => Err(PrintError::Format { offset: record.offset.0, why }),
+                FormatError::Query(error) => self.skip(fetched, record.offset.0, error, sink),
+            };
+        }
+        self.printed += 1;
+        if self.is_unbuffered || self.buffer.len() >= sink.piece_bytes() {
+            sink.write(&mut self.buffer)?;
+        }
+        if self.is_unbuffered {
+            sink.output.flush_all()?;
+        }
+        Ok(())
+    }
+}
+
+/// What schemas make of a record.
+fn decode(decoder: &mut Option<Decoder>, record: &RecordRef<'_>) -> Result<Decoded, PrintError> {
+    let Some(decoder) = decoder else { return Ok(Decoded::default()) };
+    decoder.decode(record).map_err(|why| PrintError::Format { offset: record.offset.0, why })
+}
+
+/// Stdout, and when to leave it alone for a while.
+struct Pieces<'a> {
+    output: &'a mut Output,
+    pause: Option<Pause<'a>>,
+    has_paused: bool,
+}
+
+impl Pieces<'_> {
+    fn piece_bytes(&self) -> usize {
+        if self.may_wait() { SLOW_WRITE_BYTES } else { WRITE_BYTES }
+    }
+
+    /// Whether somebody has to be heard while a reader takes its time.
+    fn may_wait(&self) -> bool {
+        self.pause.is_some() && self.output.is_pipe()
+    }
+
+    fn write(&mut self, buffer: &mut Vec<u8>) -> io::Result<()> {
+        self.output.write_all(buffer)?;
+        buffer.clear();
+        if self.may_wait() {
+            self.output.flush_all()?;
+        }
+        self.has_paused = self.pause.is_some_and(|pause| pause());
+        Ok(())
+    }
+}
+
+/// For the audit: what is late.
+fn now_ms() -> i64 {
+    SystemClock::new().now_ms()
+}
+
+fn view<'a>(fetched: &'a Fetched, batch: &BatchHeader, record: &RecordRef<'a>) -> RecordView<'a> {
+    RecordView {
+        topic: &fetched.topic,
+        partition: fetched.partition,
+        offset: record.offset.0,
+        timestamp_ms: record.timestamp_ms,
+        timestamp_type: batch.timestamp_type(),
+        key: record.key,
+        value: record.value,
+        is_decoded: (false, false),
+        headers: record.headers.iter().collect(),
+        batch: BatchFacts {
+            leader_epoch: batch.leader_epoch.0,
+            producer_id: batch.producer_id.0,
+            producer_epoch: batch.producer_epoch.0,
+            attributes: batch.attributes,
+        },
+        log: LogFacts {
+            log_start: fetched.log_start,
+            last_stable: fetched.last_stable,
+            high_watermark: fetched.high_watermark,
+        },
+    }
+}

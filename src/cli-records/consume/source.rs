@@ -1,0 +1,231 @@
+//! Where records come from: a cluster or a directory. Both answer the same questions and give the same things.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+
+use anyhow::{Context as _, anyhow};
+use klamm_cli_base::args::{Connection, Target};
+use klamm_cli_base::denial;
+use klamm_cli_base::directory::Directory;
+use klamm_cli_base::exit::usage;
+use klamm_cli_base::output::Output;
+use klamm_cli_base::partitions::no_such_topic;
+use klamm_cli_base::queries::{EARLIEST, LATEST, offsets_at, trouble_with};
+use klamm_client::{
+    Assignment, Bootstrap, ClientConfig, ClientError, Cluster, Consumer, ConsumerOptions, IsolationLevel,
+    Topics,
+};
+use klamm_protocol::ErrorCode;
+use klamm_types::{Clock, SystemClock, TopicName, TopicPartition, Uuid};
+
+use super::directory;
+use super::range::Range;
+
+/// What is read.
+pub(super) enum Source {
+    Cluster { cluster: Cluster, options: ConsumerOptions },
+    Directory { directory: Arc<Directory>, is_committed_only: bool, clock: Arc<dyn Clock> },
+}
+
+/// A partition, what it holds, and what of it is wanted.
+pub(super) struct Span {
+    pub(super) partition: TopicPartition,
+    /// Zero where it is not known.
+    topic_id: Uuid,
+    pub(super) earliest: i64,
+    pub(super) latest: i64,
+    pub(super) start: i64,
+    pub(super) end: Option<i64>,
+}
+
+impl Span {
+    pub(super) fn assignment(&self, start: i64, end: Option<i64>) -> Assignment {
+        Assignment {
+            partition: self.partition.clone(),
+            topic_id: self.topic_id,
+            start,
+            start_epoch: None,
+            end,
+        }
+    }
+}
+
+/// Whether a partition is in one of the inclusive `ranges`; without any, all are.
+pub(super) fn is_among(ranges: &[(i32, i32)], partition: i32) -> bool {
+    ranges.is_empty() || ranges.iter().any(|(first, last)| (*first..=*last).contains(&partition))
+}
+
+/// Starts reading all that `topic` has now, committed or not, from a cluster or a directory.
+pub(crate) async fn read_to_end(
+    connection: &Connection,
+    topic: &TopicName,
+    output: &mut Output,
+) -> anyhow::Result<Consumer> {
+    let isolation = IsolationLevel::ReadUncommitted;
+    let source = match connection.target()? {
+        Target::Cluster(_) => {
+            let cluster = connection.cluster(output).await?;
+            cluster.topic(topic.as_str(), false).await?;
+            Source::Cluster { cluster, options: ConsumerOptions { isolation, ..Default::default() } }
+        }
+        Target::Dir(dir) => Source::directory(&dir, isolation, SystemClock::new())?,
+    };
+    let partitions = source.partitions(std::slice::from_ref(topic), &[]).await?;
+    let spans = source.spans(partitions, &Range::default()).await?;
+    source.start(spans.iter().map(|span| span.assignment(span.earliest, Some(span.latest))).collect())
+}
+
+impl Source {
+    pub(super) async fn cluster(list: &str, config: ClientConfig) -> anyhow::Result<Self> {
+        let bootstrap = Bootstrap::parse(list).map_err(|error| usage(format!("'--bootstrap': {error}")))?;
+        let cluster = Cluster::connect(bootstrap, config.client).await?;
+        Ok(Self::Cluster { cluster, options: config.consumer })
+    }
+
+    pub(super) fn directory(
+        dir: &Path,
+        isolation: IsolationLevel,
+        clock: Arc<dyn Clock>,
+    ) -> anyhow::Result<Self> {
+        let directory = Arc::new(Directory::open(dir)?);
+        let is_committed_only = isolation == IsolationLevel::ReadCommitted;
+        Ok(Self::Directory { directory, is_committed_only, clock })
+    }
+
+    /// The partitions of `topics` that are wanted: all, or those in the inclusive `ranges`.
+    pub(super) async fn partitions(
+        &self,
+        topics: &[TopicName],
+        ranges: &[(i32, i32)],
+    ) -> anyhow::Result<Vec<TopicPartition>> {
+        let mut wanted = Vec::new();
+        for topic in topics {
+            let existing = match self {
+                Self::Cluster { cluster, .. } => {
+                    let metadata = cluster.topic(topic.as_str(), false).await;
+                    let metadata = metadata.map_err(|error| match error.code() {
+                        Some(ErrorCode::UnknownTopicOrPartition) => anyhow!(no_such_topic(topic.as_str())),
+                        _ => denial::explain(error, cluster.options(), "read", &format!("topic:{topic}")),
+                    })?;
+                    metadata.partitions.iter().map(|partition| partition.partition).collect()
+                }
+                Self::Directory { directory, .. } => {
+                    if ranges.is_empty() {
+                        directory.report_partitions_elsewhere(topic.as_str());
+                    }
+                    directory.partitions_of(topic.as_str()).with_context(|| no_such_topic(topic.as_str()))?
+                }
+            };
+            let count = existing.len();
+            let beyond = existing.iter().max().map_or(0, |most| most + 1);
+            if let Some((first, _)) = ranges.iter().find(|(_, last)| *last >= beyond) {
+                let missing = (*first).max(beyond);
+                anyhow::bail!("topic {topic} has no partition {missing}: it has {count}");
+            }
+            let meant = existing.into_iter().filter(|partition| is_among(ranges, *partition));
+            wanted.extend(meant.map(|partition| TopicPartition::new(topic.clone(), partition)));
+        }
+        Ok(wanted)
+    }
+
+    /// Those of `partitions` whose log directories are offline, each with its error.
+    pub(super) async fn offline(
+        &self,
+        partitions: &[TopicPartition],
+    ) -> BTreeMap<TopicPartition, ClientError> {
+        let mut offline = BTreeMap::new();
+        let Self::Cluster { cluster, .. } = self else { return offline };
+        for partition in partitions {
+            match cluster.leader_now(partition).await {
+                Err(error @ ClientError::Offline { .. }) => drop(offline.insert(partition.clone(), error)),
+                // Asking for the offsets reports it.
+                Err(ClientError::NoBroker { .. }) => break,
+                _ => {}
+            }
+        }
+        offline
+    }
+
+    /// The id and the number of partitions of those `topics` that a cluster has now; none where it does not answer.
+    pub(super) async fn partition_counts(&self, topics: &[TopicName]) -> Vec<(TopicName, Uuid, i32)> {
+        let Self::Cluster { cluster, .. } = self else { return Vec::new() };
+        let names: Vec<&str> = topics.iter().map(TopicName::as_str).collect();
+        let Ok(metadata) = cluster.metadata(Topics::Named { names: &names, create: false }).await else {
+            return Vec::new();
+        };
+        let count = |name: &TopicName| {
+            let topic = metadata.topics.get(name.as_str()).filter(|topic| topic.error == ErrorCode::None)?;
+            Some((name.clone(), topic.id, i32::try_from(topic.partitions.len()).ok()?))
+        };
+        topics.iter().filter_map(count).collect()
+    }
+
+    /// What the partitions hold, and where in them `range` begins and ends.
+    pub(super) async fn spans(
+        &self,
+        partitions: Vec<TopicPartition>,
+        range: &Range,
+    ) -> anyhow::Result<Vec<Span>> {
+        let mut topic_ids = BTreeMap::new();
+        if let Self::Cluster { cluster, .. } = self {
+            for TopicPartition { topic, .. } in &partitions {
+                topic_ids.insert(topic.clone(), cluster.topic(topic.as_str(), false).await?.id);
+            }
+        }
+        let earliest = self.offsets(&partitions, EARLIEST).await?;
+        let latest = self.offsets(&partitions, LATEST).await?;
+        let mut times = BTreeMap::new();
+        if let Some(time) = range.time() {
+            times.insert(time, self.offsets(&partitions, time).await?);
+        }
+        let span = |partition: TopicPartition| {
+            let of = |offsets: &BTreeMap<TopicPartition, Option<i64>>| {
+                offsets.get(&partition).copied().flatten().unwrap_or(0)
+            };
+            let (earliest, latest) = (of(&earliest), of(&latest));
+            let first_at = |time: i64| {
+                Ok::<_, anyhow::Error>(times.get(&time).and_then(|o| o.get(&partition).copied().flatten()))
+            };
+            let (start, end) = range.resolve(earliest, latest, first_at)?;
+            let topic_id = topic_ids.get(&partition.topic).copied().unwrap_or_default();
+            Ok(Span { partition, topic_id, earliest, latest, start, end })
+        };
+        partitions.into_iter().map(span).collect()
+    }
+
+    /// Starts reading.
+    pub(super) fn start(&self, assignments: Vec<Assignment>) -> anyhow::Result<Consumer> {
+        match self {
+            Self::Cluster { cluster, options } => Ok(Consumer::start(cluster, options, assignments)),
+            Self::Directory { directory, is_committed_only, clock } => {
+                directory::start(Arc::clone(directory), assignments, *is_committed_only, Arc::clone(clock))
+            }
+        }
+    }
+
+    async fn offsets(
+        &self,
+        partitions: &[TopicPartition],
+        timestamp: i64,
+    ) -> anyhow::Result<BTreeMap<TopicPartition, Option<i64>>> {
+        let mut found = BTreeMap::new();
+        match self {
+            Self::Cluster { cluster, options } => {
+                let isolation = i8::from(options.isolation == IsolationLevel::ReadCommitted);
+                for (partition, outcome) in offsets_at(cluster, partitions, timestamp, isolation).await {
+                    let found_here = outcome.map_err(|error| anyhow!(trouble_with(&partition, &error)))?;
+                    found.insert(partition, found_here.offset.map(|offset| offset.0));
+                }
+            }
+            Self::Directory { directory, .. } => {
+                for partition in partitions {
+                    let offset = directory.offset_at(partition, timestamp);
+                    let offset = offset.with_context(|| partition.to_string())?.offset;
+                    found.insert(partition.clone(), offset.map(|offset| offset.0));
+                }
+            }
+        }
+        Ok(found)
+    }
+}

@@ -1,0 +1,75 @@
+//! Which topics a group's member reads.
+
+use klamm_cli_base::exit::usage;
+use klamm_client::{ClientError, Cluster, Subscription, Topics};
+use klamm_types::{TopicName, TopicPartition};
+use regex::Regex;
+
+/// Names, and patterns: what begins with `^`, as librdkafka has it.
+pub(crate) fn subscription(topics: &[String], excludes_internal: bool) -> anyhow::Result<Subscription> {
+    let (patterns, names): (Vec<&String>, Vec<&String>) =
+        topics.iter().partition(|topic| topic.starts_with('^'));
+    let mut subscription = Subscription { excludes_internal, ..Default::default() };
+    for name in names {
+        let name = TopicName::new(name).map_err(|error| usage(error.to_string()))?;
+        subscription.topics.insert(name.as_str().into());
+    }
+    if !patterns.is_empty() {
+        for pattern in &patterns {
+            Regex::new(pattern).map_err(|error| usage(format!("{pattern:?}: {error}")))?;
+        }
+        let alternatives: Vec<String> = patterns.iter().map(|pattern| format!("(?:{pattern})")).collect();
+        let pattern = Regex::new(&alternatives.join("|")).map_err(|error| usage(error.to_string()))?;
+        subscription.pattern = Some(pattern);
+    }
+    Ok(subscription)
+}
+
+/// Every partition that is subscribed to now.
+pub(crate) async fn partitions_of(
+    cluster: &Cluster,
+    subscription: &Subscription,
+) -> Result<Vec<TopicPartition>, ClientError> {
+    let names: Vec<&str> = subscription.topics.iter().map(|topic| &**topic).collect();
+    let which = match &subscription.pattern {
+        Some(_) => Topics::All,
+        None => Topics::Named { names: &names, create: false },
+    };
+    let metadata = cluster.metadata(which).await?;
+    let mut partitions = Vec::new();
+    for (name, topic) in &metadata.topics {
+        let is_named = subscription.topics.contains(name.as_str());
+        let is_internal = topic.is_internal && subscription.excludes_internal;
+        let matches = subscription.pattern.as_ref().is_some_and(|pattern| pattern.is_match(name));
+        let Ok(name) = TopicName::new(name) else { continue };
+        if is_named || (matches && !is_internal) {
+            partitions
+                .extend(topic.partitions.iter().map(|one| TopicPartition::new(name.clone(), one.partition)));
+        }
+    }
+    Ok(partitions)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn subscribe(topics: &[&str]) -> anyhow::Result<Subscription> {
+        subscription(&topics.iter().map(|&topic| topic.to_owned()).collect::<Vec<_>>(), true)
+    }
+
+    #[test]
+    fn what_begins_with_a_caret_is_a_pattern() {
+        let subscription = subscribe(&["orders", "^a-", "^b$"]).unwrap();
+        assert_eq!(subscription.topics.len(), 1);
+        let pattern = subscription.pattern.unwrap();
+        for (name, is_match) in
+            [("a-1", true), ("b", true), ("bb", false), ("xa-1", false), ("orders", false)]
+        {
+            assert_eq!(pattern.is_match(name), is_match, "{name}");
+        }
+        assert!(subscribe(&["^("]).is_err());
+        assert!(subscribe(&["a/b"]).is_err());
+        assert!(subscribe(&["orders"]).unwrap().pattern.is_none());
+    }
+}

@@ -1,0 +1,374 @@
+//! `klamm pipe`: any program as a step between two topics, exactly once.
+
+pub(crate) mod command;
+mod shares;
+mod starts;
+mod work;
+
+use std::ffi::OsString;
+use std::sync::Arc;
+use std::time::Duration;
+
+use klamm_cli_base::args::Connection;
+use klamm_cli_base::configs::needed::has_topic;
+use klamm_cli_base::denial;
+use klamm_cli_base::exit::{Exit, usage};
+use klamm_cli_base::format::escape::unescape;
+use klamm_cli_base::format::input::{Delimited, InputFormat, Splitter};
+use klamm_cli_base::format::output::OutputFormat;
+use klamm_cli_base::format::{JSON, has_no_verb};
+use klamm_cli_base::output::Output;
+use klamm_cli_base::runtime::Runtime;
+use klamm_cli_base::topics::single_replica_warning;
+use klamm_client::{ClientConfig, Cluster, Membership, Producer, ProducerOptions, TopicHandle};
+use klamm_record::Codec;
+use klamm_types::{TopicName, parse_duration, random};
+use shares::Pace;
+use work::{OnError, Plan, State, Work};
+
+use crate::consume::{Interrupt, Joining, Look, Notices, subscription};
+
+/// Run a program between two topics, exactly once: what it prints for a batch of records counts together with the batch.
+///
+/// The records of one partition go to the command's standard input, a batch at a time, one a line. What it prints goes to the
+/// other topic, one record a line. If it ends with exit code 0, its output and the group's progress are committed in one
+/// transaction; if it ends in any other way, or klamm is killed, none of it counts, and the batch comes again. Whoever reads
+/// committed records, as 'klamm consume' does, sees the result of each record once.
+///
+/// The command is started for each batch and sees the end of its input: sort, uniq, awk and jq work as they do on a file. A
+/// batch is what has come since the last one; --batch makes it smaller. Where much waits, only --every makes it as large as
+/// --batch allows. What a command remembers between batches, or does elsewhere, is its own affair: that may happen twice. If
+/// klamm is killed by SIGKILL, its command runs on to its end.
+///
+/// Of a shell's pipeline only the last program's exit code counts; with 'set -o pipefail' the others' count too.
+///
+/// Order is kept: output without a key goes to the partition of the same number; with a key, to where its key belongs. Start
+/// the same line on several machines, and they share the partitions. After one of them was killed, the others wait for its
+/// share until its session is over: 45 seconds (10 with -d), or what -X session.timeout.ms says.
+///
+/// Lines are values by default. -K adds keys, --json keys, headers and timestamps, -D '' gives and takes bytes as they are;
+/// --stdin and --stdout set one side alone.
+///
+/// The command finds in its environment KLAMM_TOPIC, KLAMM_PARTITION, KLAMM_OFFSET (of the first record) and KLAMM_RECORDS
+/// (how many there are). It may take five minutes for a batch, or what -X max.poll.interval.ms says. A group that is new
+/// begins with the first record there is.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Exit codes: 0 done (-e) or told to end, 1 the command or the cluster failed, 3 damage was found, 130 interrupted. However it ends, the same \
+line goes on where it stood.
+
+Examples:
+  klamm pipe a b -g up -- tr a-z A-Z
+  klamm pipe logs errors -g errors -- sh -c 'grep ERROR || [ $? = 1 ]'     # grep: 1 is no match
+  klamm pipe orders large -g large --json -- jq -c 'select(.value | fromjson | .total > 1000)'
+  klamm pipe orders emails -g mail --stdin '%k %s\\n' -- awk '{ print $1 }'
+  klamm pipe clicks counts -g count --every 1m --batch 1000000 -- bash -o pipefail -c 'sort | uniq -c'
+  klamm pipe photos small -g small --batch 1 -D '' -- convert - -resize 200x200 jpg:-
+  klamm pipe orders checked -g check --on-error retry -- ./check
+  klamm pipe raw clean -g clean -e -d DIR -- ./clean     # without a broker
+  klamm pipe old new -g copy --json -e -- cat        # a copy of what is there")]
+pub struct Args {
+    /// The topic to read; with ^ in front, all that match a pattern
+    #[arg(value_name = "SRC")]
+    source: String,
+
+    /// The topic to write to
+    #[arg(value_name = "DST")]
+    destination: String,
+
+    /// The consumer group that remembers how far it is, and by which several share the work
+    #[arg(short, long, value_name = "GROUP")]
+    group: String,
+
+    /// The program and its arguments; it is no shell line: for that, sh -c '…'
+    #[arg(last = true, required = true, value_name = "COMMAND")]
+    command: Vec<OsString>,
+
+    /// At most so many records for one run of the command
+    #[arg(long, value_name = "N", default_value = "10000", value_parser = clap::value_parser!(u64).range(1..))]
+    batch: u64,
+
+    /// Collect records for so long before the command runs; unless given, it gets at once what there is
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    every: Option<Duration>,
+
+    /// What to do when the command fails
+    #[arg(long, value_name = "WHAT", default_value = "stop")]
+    on_error: OnError,
+
+    /// What stands behind each record, both ways; empty: nothing, and all that one run prints is one record
+    #[arg(short = 'D', long, value_name = "DELIMITER", default_value = "\\n", conflicts_with_all = ["format", "json"])]
+    delimiter: String,
+
+    /// What stands between key and value, both ways
+    #[arg(short = 'K', long, value_name = "DELIMITER", conflicts_with_all = ["format", "json"])]
+    key_delimiter: Option<String>,
+
+    /// An empty key or value that the command prints is null
+    #[arg(short = 'Z', long)]
+    null: bool,
+
+    /// Records by a format string, both ways: those of 'klamm consume -f' and 'klamm produce -f'
+    #[arg(short = 'f', long, value_name = "FORMAT", conflicts_with = "json")]
+    format: Option<String>,
+
+    /// One JSON object a line, both ways: with key, headers, timestamp
+    #[arg(long, short_alias = 'J')]
+    json: bool,
+
+    /// How the command reads records, where it prints them in another way: a format string, or json
+    #[arg(long, value_name = "FORMAT")]
+    stdin: Option<String>,
+
+    /// How the command prints records, where it reads them in another way: a format string, or json
+    #[arg(long, value_name = "FORMAT")]
+    stdout: Option<String>,
+
+    /// Compress: none, gzip, snappy, lz4 or zstd
+    #[arg(short = 'z', long, value_name = "CODEC")]
+    compression: Option<String>,
+
+    /// Stop at the end as it is now
+    #[arg(short, long)]
+    exit: bool,
+
+    #[command(flatten)]
+    connection: Connection,
+}
+
+/// Runs the command.
+///
+/// # Errors
+/// Wrong usage, no broker, a cluster without transactions, a group that cannot be joined.
+pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
+    let mut config = config(args, output)?;
+    let subscription = subscription(std::slice::from_ref(&args.source), config.group.excludes_internal)?;
+    TopicName::new(&args.destination).map_err(|error| usage(error.to_string()))?;
+    let reads_destination = |pattern: &regex::Regex| pattern.is_match(&args.destination);
+    if args.source == args.destination || subscription.pattern.as_ref().is_some_and(reads_destination) {
+        return Err(usage(format!("{} would be read again as it is written, without end", args.destination)));
+    }
+    let plan = plan(args)?;
+    let runtime = Runtime::new(2)?;
+    let interrupt = Interrupt::listen(&runtime, true);
+    let outcome = runtime.block_on(async {
+        let joining =
+            Joining::open(&args.connection, &mut config, (&args.group, &subscription), args.exit).await?;
+        let outcome = async {
+            joining.check_topics(&subscription).await?;
+            let (cluster, group) = (joining.cluster.clone(), joining.group.clone());
+            let (producer, destination) =
+                open_destination(&cluster, &config, &args.destination, output).await?;
+            let rack = &config.consumer.rack;
+            let membership = Membership::join(
+                &group,
+                subscription.clone(),
+                &config.group,
+                rack,
+                &random::id().to_string(),
+            );
+            let work = Work {
+                plan,
+                notices: Notices::new(&config.client, Some(&args.group)),
+                clock: Arc::clone(&cluster.options().clock),
+                config,
+                cluster,
+                group,
+                subscription,
+                membership,
+                producer,
+                destination,
+                interrupt: Arc::clone(&interrupt),
+                output,
+                state: State::default(),
+            };
+            work.run().await
+        };
+        let outcome = outcome.await;
+        joining.close().await.and(outcome)
+    });
+    runtime.shutdown_timeout(Duration::ZERO);
+    let exit = outcome?;
+    Ok(if interrupt.is_set() { interrupt.exit() } else { exit })
+}
+
+async fn open_destination(
+    cluster: &Cluster,
+    config: &ClientConfig,
+    topic: &str,
+    output: &mut Output,
+) -> anyhow::Result<(Producer, TopicHandle)> {
+    let (mut producer, _) = Producer::start(cluster.clone(), config.producer.clone())?;
+    if config.producer.request_bytes_max == ProducerOptions::default().request_bytes_max {
+        // What the source has taken is the destination's to refuse.
+        producer.send_any_size();
+    }
+    let is_new = matches!(has_topic(cluster, topic).await, Ok(false));
+    let opened = producer.open_topic(topic).await;
+    let destination = opened
+        .map_err(|error| denial::explain(error, cluster.options(), "write", &format!("topic:{topic}")))?;
+    if is_new
+        && producer.replication_factor(destination) == 1
+        && let Some(warning) = single_replica_warning(cluster, topic)
+    {
+        output.warn(warning);
+    }
+    // What an instance of the same name has left open is taken back now, not after its time.
+    producer.begin().await?;
+    Ok((producer, destination))
+}
+
+fn config(args: &Args, output: &mut Output) -> anyhow::Result<ClientConfig> {
+    let mut config = args.connection.client_config(output)?;
+    if args.group.is_empty() {
+        return Err(usage("'--group' is empty"));
+    }
+    if !config.producer.is_idempotent() {
+        return Err(usage("'-X': transactions need acks=all, and enable.idempotence"));
+    }
+    if let Some(name) = &args.compression {
+        config.producer.codec = Codec::from_name(name).ok_or_else(|| {
+            usage(format!("'--compression {name}': none, gzip, snappy, lz4 or zstd is expected"))
+        })?;
+    }
+    // One that is started again under its name takes over from itself; others have names of their own.
+    let instance = match &config.group.instance_id {
+        Some(instance) => instance.clone(),
+        None => random::id().to_string(),
+    };
+    config.producer.transactional_id = Some(format!("{}.{instance}", args.group));
+    Ok(config)
+}
+
+fn plan(args: &Args) -> anyhow::Result<Plan> {
+    Ok(Plan {
+        command: args.command.clone(),
+        look: look(args)?,
+        splitter: splitter(args)?,
+        pace: Pace { records_max: args.batch, every: args.every.unwrap_or_default() },
+        on_error: args.on_error,
+        ends: args.exit,
+    })
+}
+
+/// The format string of one side, with the flag that gave it; `None` where delimiters count.
+fn format_of<'a>(
+    args: &'a Args,
+    own: Option<&'a String>,
+    flag: &'static str,
+) -> Option<(&'a str, &'static str)> {
+    let own = own.map(|format| (format.as_str(), flag));
+    let both = args.format.as_deref().map(|format| (format, "format"));
+    own.or(both).or(args.json.then_some((JSON, "json")))
+}
+
+fn check_verbs(format: &str, flag: &str) -> anyhow::Result<()> {
+    match has_no_verb(format) {
+        true => Err(usage(format!(
+            "'--{flag} {format}': there is no verb in it; '{JSON}' is a format, and strings like '%k: %s\\n'"
+        ))),
+        false => Ok(()),
+    }
+}
+
+/// What the command reads.
+fn look(args: &Args) -> anyhow::Result<Look> {
+    look_of(format_of(args, args.stdin.as_ref(), "stdin"), &args.delimiter, args.key_delimiter.as_deref())
+}
+
+/// Records by a format string, given with the name of its flag; else by delimiters.
+pub(crate) fn look_of(
+    format: Option<(&str, &str)>,
+    delimiter: &str,
+    key_delimiter: Option<&str>,
+) -> anyhow::Result<Look> {
+    match format {
+        Some((JSON, _)) => Ok(Look::Json),
+        Some((format, flag)) => {
+            check_verbs(format, flag)?;
+            let compiled = OutputFormat::compile(format, false);
+            Ok(Look::Format(compiled.map_err(|error| usage(format!("'--{flag}': {error}")))?))
+        }
+        None => {
+            let (delimiter, key_delimiter) = delimiters(delimiter, key_delimiter)?;
+            Ok(Look::Format(OutputFormat::delimited(&delimiter, key_delimiter.as_deref(), false)))
+        }
+    }
+}
+
+/// What it prints.
+fn splitter(args: &Args) -> anyhow::Result<Splitter> {
+    match format_of(args, args.stdout.as_ref(), "stdout") {
+        Some((JSON, _)) => Ok(Splitter::Json),
+        Some((format, flag)) => {
+            check_verbs(format, flag)?;
+            let compiled = InputFormat::compile(format, args.null);
+            Ok(Splitter::Format(compiled.map_err(|error| usage(format!("'--{flag}': {error}")))?))
+        }
+        None => {
+            let (delimiter, key_delimiter) = delimiters(&args.delimiter, args.key_delimiter.as_deref())?;
+            Ok(match delimiter.is_empty() {
+                true => Splitter::Whole { key_delimiter, empty_is_null: args.null },
+                false => {
+                    let delimited = Delimited::new(&delimiter, key_delimiter.as_deref(), args.null);
+                    Splitter::Delimited(Box::new(delimited))
+                }
+            })
+        }
+    }
+}
+
+fn delimiters(delimiter: &str, key_delimiter: Option<&str>) -> anyhow::Result<(Vec<u8>, Option<Vec<u8>>)> {
+    let delimiter = unescape(delimiter).map_err(|error| usage(format!("'--delimiter': {error}")))?;
+    match key_delimiter.map(unescape) {
+        Some(Ok(empty)) if empty.is_empty() => Err(usage("'--key-delimiter' is empty")),
+        Some(Ok(key_delimiter)) => Ok((delimiter, Some(key_delimiter))),
+        Some(Err(error)) => Err(usage(format!("'--key-delimiter': {error}"))),
+        None => Ok((delimiter, None)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Command {
+        #[command(flatten)]
+        args: Args,
+    }
+
+    fn plan_of(line: &str) -> anyhow::Result<Plan> {
+        let args = std::iter::once("pipe").chain(line.split(' '));
+        plan(&Command::try_parse_from(args)?.args)
+    }
+
+    #[test]
+    fn both_sides_have_one_form_unless_one_has_its_own() {
+        let plan = plan_of("a b -g g --json --stdout %v\\n -- jq .value").unwrap();
+        assert!(matches!((&plan.look, &plan.splitter), (Look::Json, Splitter::Format(_))));
+        assert_eq!(plan.command, ["jq", ".value"]);
+        let plan = plan_of("a b -g g --stdin json -- cat").unwrap();
+        assert!(matches!((&plan.look, &plan.splitter), (Look::Json, Splitter::Delimited(_))));
+        let plan = plan_of("a b -g g --batch 1 -D  -- cat").unwrap();
+        assert!(matches!(&plan.splitter, Splitter::Whole { .. }));
+    }
+
+    #[test]
+    fn wrong_flags_are_wrong_usage() {
+        for wrong in [
+            "a b -g g",
+            "a b -- cat",
+            "a -g g -- cat",
+            "a b -g g --batch 0 -- cat",
+            "a b -g g --stdin text -- cat",
+            "a b -g g --stdout %q -- cat",
+            "a b -g g --json -K : -- cat",
+            "a b -g g --on-error pray -- cat",
+        ] {
+            assert!(plan_of(wrong).is_err(), "{wrong}");
+        }
+    }
+}

@@ -1,0 +1,105 @@
+//! Where partitions begin that have become ours: where the group is, else where `auto.offset.reset` says.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::{Context as _, bail};
+use klamm_cli_base::queries::{EARLIEST, LATEST, offsets_at};
+use klamm_client::{Cluster, ConsumerOptions, Group, IsolationLevel, OffsetReset, Subscription, Topics};
+use klamm_protocol::ErrorCode;
+use klamm_types::TopicPartition;
+
+use super::shares::Start;
+use crate::consume::partitions_of;
+
+/// Finds the starts, and with `ends` the ends as they are now. An offset that a transaction is about to commit is waited
+/// for: whoever began it may have been killed, and then it ends with its time.
+pub(super) async fn find(
+    group: &Group,
+    partitions: &[TopicPartition],
+    options: &ConsumerOptions,
+    ends: bool,
+) -> anyhow::Result<Vec<Start>> {
+    let cluster = group.cluster();
+    let committed = loop {
+        match group.committed(Some(partitions), true).await {
+            Err(error) if error.code() == Some(ErrorCode::UnstableOffsetCommit) => {}
+            committed => break committed?,
+        }
+    };
+    let names: BTreeSet<&str> = partitions.iter().map(|partition| partition.topic.as_str()).collect();
+    let names: Vec<&str> = names.into_iter().collect();
+    let metadata = cluster.metadata(Topics::Named { names: &names, create: false }).await?;
+    let mut fresh = Vec::new();
+    for partition in partitions {
+        match committed.get(partition) {
+            Some(Err(code)) => bail!("{partition}: {} ({})", code.message(), code.name()),
+            Some(Ok(_)) => {}
+            None => fresh.push(partition.clone()),
+        }
+    }
+    let point = match (options.offset_reset, fresh.first()) {
+        (OffsetReset::None, Some(partition)) => bail!(
+            "{partition}: group {} has committed no offset (auto.offset.reset=none); say where to begin with 'klamm groups \
+             reset'",
+            group.id()
+        ),
+        (OffsetReset::Latest, _) => LATEST,
+        _ => EARLIEST,
+    };
+    let first = offsets(cluster, &fresh, point, options).await?;
+    let ends = if ends { offsets(cluster, partitions, LATEST, options).await? } else { BTreeMap::new() };
+    let start = |partition: &TopicPartition| {
+        let committed = committed.get(partition).and_then(|found| found.as_ref().ok());
+        let position = match committed {
+            Some(found) => (found.offset, found.leader_epoch),
+            None => (first.get(partition).copied().unwrap_or(0), -1),
+        };
+        Start {
+            partition: partition.clone(),
+            topic_id: metadata.topics.get(partition.topic.as_str()).map(|topic| topic.id).unwrap_or_default(),
+            position,
+            committed: committed.map(|found| found.offset),
+            end: ends.get(partition).copied(),
+        }
+    };
+    Ok(partitions.iter().map(start).collect())
+}
+
+/// Where every partition that is subscribed to ends now.
+pub(super) async fn ends_of_all(
+    cluster: &Cluster,
+    subscription: &Subscription,
+    options: &ConsumerOptions,
+) -> anyhow::Result<BTreeMap<TopicPartition, i64>> {
+    offsets(cluster, &partitions_of(cluster, subscription).await?, LATEST, options).await
+}
+
+/// Whether the group has everything behind it that was there before `ends`.
+pub(super) async fn is_behind(
+    group: &Group,
+    ends: &BTreeMap<TopicPartition, i64>,
+    options: &ConsumerOptions,
+) -> anyhow::Result<bool> {
+    let partitions: Vec<TopicPartition> = ends.keys().cloned().collect();
+    let committed = group.committed(Some(&partitions), false).await?;
+    let firsts = offsets(group.cluster(), &partitions, EARLIEST, options).await?;
+    Ok(ends.iter().all(|(partition, end)| {
+        let done = committed.get(partition).and_then(|found| found.as_ref().ok()).map(|found| found.offset);
+        done.max(firsts.get(partition).copied()).unwrap_or(0) >= *end
+    }))
+}
+
+async fn offsets(
+    cluster: &Cluster,
+    partitions: &[TopicPartition],
+    point: i64,
+    options: &ConsumerOptions,
+) -> anyhow::Result<BTreeMap<TopicPartition, i64>> {
+    let isolation = i8::from(options.isolation == IsolationLevel::ReadCommitted);
+    let mut offsets = BTreeMap::new();
+    for (partition, found) in offsets_at(cluster, partitions, point, isolation).await {
+        let found = found.with_context(|| partition.to_string())?;
+        offsets.insert(partition, found.offset.map_or(0, |offset| offset.0));
+    }
+    Ok(offsets)
+}

@@ -1,0 +1,528 @@
+//! The loop: partitions come and go, batches run through the command, and what comes of each is committed with its offsets
+//! in one transaction.
+//!
+//! The transaction opens when the command has ended well, or has written more than is held back: a command that fails
+//! costs the cluster nothing, and one that takes long holds up no reader.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use klamm_cli_base::exit::Exit;
+use klamm_cli_base::format::input::{Splitter, Take};
+use klamm_cli_base::format::seconds_warning;
+use klamm_cli_base::output::Output;
+use klamm_client::{
+    Backoff, ClientConfig, ClientError, Cluster, Committed, Consumer, Group, Membership, MembershipEvent,
+    NewRecord, Producer, Pulled, Subscription, TopicHandle, TransactionError,
+};
+use klamm_record::HeaderRef;
+use klamm_types::{Clock, TopicPartition, print_duration};
+
+use super::command::{Running, Said, complaint};
+use super::shares::{Batch, Pace, Shares, Start};
+use super::starts;
+use crate::consume::{Interrupt, Look, Notices, membership_failure};
+
+/// So much of a command's output is held back before a transaction is opened for it.
+const HELD_BYTES_MAX: usize = 16 << 20;
+/// Pauses after failures of the command, and of the cluster.
+const COMMAND_BACKOFF: Backoff = Backoff { first: Duration::from_secs(1), max: Duration::from_secs(60) };
+const CLUSTER_BACKOFF: Backoff = Backoff { first: Duration::from_millis(100), max: Duration::from_secs(5) };
+
+/// How often a member without partitions looks whether the others are done, with `-e`.
+const LOOK_AT_OTHERS: Duration = Duration::from_secs(1);
+
+/// What follows a command that fails.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub(super) enum OnError {
+    /// The pipe ends with exit code 1; started again, it begins with the batch that failed.
+    Stop,
+    /// The batch is tried again after a pause, for as long as it fails.
+    Retry,
+}
+
+/// What is to be done.
+pub(super) struct Plan {
+    pub(super) command: Vec<OsString>,
+    /// What the command reads and writes.
+    pub(super) look: Look,
+    pub(super) splitter: Splitter,
+    pub(super) pace: Pace,
+    pub(super) on_error: OnError,
+    pub(super) ends: bool,
+}
+
+/// Why a batch was taken back.
+enum Trouble {
+    /// It is not ours any more, or the pipe shall end.
+    Gone,
+    /// The command, or what it wrote.
+    Command(String),
+    Cluster(TransactionError),
+    /// Nothing can go on.
+    Fatal(anyhow::Error),
+}
+
+impl From<TransactionError> for Trouble {
+    fn from(error: TransactionError) -> Self {
+        Self::Cluster(error)
+    }
+}
+
+impl From<anyhow::Error> for Trouble {
+    fn from(error: anyhow::Error) -> Self {
+        Self::Fatal(error)
+    }
+}
+
+type Beginning = Pin<Box<dyn Future<Output = anyhow::Result<Vec<Start>>> + Send>>;
+
+pub(super) struct Work<'a> {
+    pub(super) plan: Plan,
+    pub(super) config: ClientConfig,
+    pub(super) cluster: Cluster,
+    pub(super) group: Group,
+    pub(super) subscription: Subscription,
+    pub(super) membership: Membership,
+    pub(super) producer: Producer,
+    pub(super) destination: TopicHandle,
+    pub(super) interrupt: Arc<Interrupt>,
+    pub(super) clock: Arc<dyn Clock>,
+    pub(super) output: &'a mut Output,
+    pub(super) notices: Notices,
+    pub(super) state: State,
+}
+
+/// What changes.
+#[derive(Default)]
+pub(super) struct State {
+    shares: Shares,
+    /// Partitions that are ours and whose begin is not known yet.
+    unbegun: BTreeSet<TopicPartition>,
+    beginning: Option<Beginning>,
+    consumer: Option<Consumer>,
+    has_settled: bool,
+    /// Where partitions ended when this member had none, with `-e`.
+    others_end: Option<BTreeMap<TopicPartition, i64>>,
+    /// When offsets are committed next that no batch has committed.
+    commit_at: Duration,
+    /// It has been said that the begin of the new partitions cannot be found for now.
+    has_warned: bool,
+    has_warned_of_seconds: bool,
+    is_over: bool,
+}
+
+enum Next {
+    Event(MembershipEvent),
+    Begun(anyhow::Result<Vec<Start>>),
+    Pulled(Pulled),
+    Time,
+}
+
+impl Work<'_> {
+    /// Works until everything is done, or somebody wants it to end.
+    pub(super) async fn run(mut self) -> anyhow::Result<Exit> {
+        let outcome = self.all().await;
+        self.state.consumer = None;
+        self.commit_passed(|_| true).await;
+        self.membership.leave().await;
+        outcome.map(|()| self.notices.exit())
+    }
+
+    async fn all(&mut self) -> anyhow::Result<()> {
+        while !self.interrupt.is_set() && !self.state.is_over {
+            while let Some(event) = self.membership.try_next() {
+                self.heed(event).await?;
+            }
+            let now = self.clock.elapsed();
+            let mut wake_at = match self.state.shares.due(self.plan.pace, now) {
+                Ok(partition) => {
+                    self.batch(&partition).await?;
+                    continue;
+                }
+                Err(wake_at) => wake_at,
+            };
+            if self.is_done().await? {
+                return Ok(());
+            }
+            if self.state.others_end.is_some() {
+                wake_at = Some(now + LOOK_AT_OTHERS);
+            }
+            match self.next(wake_at).await {
+                Next::Event(event) => self.heed(event).await?,
+                Next::Begun(starts) => self.start_with(starts)?,
+                Next::Pulled(pulled) => self.take(pulled)?,
+                Next::Time if self.clock.elapsed() >= self.state.commit_at => {
+                    self.commit_passed(|_| true).await;
+                }
+                Next::Time => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// With `-e`, whether everything that is ours is done, and what is others' where nothing is; without it, whether nothing
+    /// of it can be read on.
+    async fn is_done(&mut self) -> anyhow::Result<bool> {
+        let state = &mut self.state;
+        if !state.has_settled || !state.unbegun.is_empty() || !state.shares.are_done() {
+            return Ok(false);
+        }
+        if !state.shares.is_empty() || !self.plan.ends {
+            return Ok(!state.shares.is_empty());
+        }
+        let options = &self.config.consumer;
+        let ends = match state.others_end.take() {
+            Some(ends) => ends,
+            None => starts::ends_of_all(&self.cluster, &self.subscription, options).await?,
+        };
+        let is_done = starts::is_behind(&self.group, &ends, options).await?;
+        state.others_end = Some(ends);
+        Ok(is_done)
+    }
+
+    async fn next(&mut self, wake_at: Option<Duration>) -> Next {
+        let now = self.clock.elapsed();
+        if self.state.commit_at <= now {
+            self.state.commit_at = now + self.config.group.commit_interval;
+        }
+        let has_passed = !self.state.shares.passed(|_| true).is_empty();
+        let commit_at = has_passed.then_some(self.state.commit_at);
+        let until = [wake_at, commit_at].into_iter().flatten().min().unwrap_or(Duration::MAX);
+        self.state.consumer.take_if(|consumer| consumer.is_over());
+        let is_full = self.state.shares.are_full();
+        let State { beginning, consumer, .. } = &mut self.state;
+        tokio::select! {
+            biased;
+            event = self.membership.next() => Next::Event(event),
+            () = self.interrupt.came() => Next::Time,
+            starts = begun(beginning) => Next::Begun(starts),
+            pulled = pulled(consumer), if !is_full => Next::Pulled(pulled),
+            () = self.clock.wait_until(until) => Next::Time,
+        }
+    }
+
+    async fn heed(&mut self, event: MembershipEvent) -> anyhow::Result<()> {
+        match event {
+            MembershipEvent::Assigned(partitions) => {
+                (self.state.has_settled, self.state.others_end) = (true, None);
+                self.state.unbegun.extend(partitions);
+                self.begin();
+            }
+            MembershipEvent::Revoked(partitions) => {
+                self.commit_passed(|partition| partitions.contains(partition)).await;
+                self.give_up(&partitions);
+                self.membership.released();
+            }
+            MembershipEvent::Lost(partitions) => self.give_up(&partitions),
+            MembershipEvent::Failed(error) => return Err(membership_failure(&self.group, error)),
+        }
+        Ok(())
+    }
+
+    fn give_up(&mut self, partitions: &[TopicPartition]) {
+        self.state.shares.remove(partitions);
+        self.state.unbegun.retain(|partition| !partitions.contains(partition));
+        self.begin();
+        self.restart();
+    }
+
+    /// Finds out where the new partitions begin, beside everything else: it may have to wait for a transaction to end.
+    fn begin(&mut self) {
+        let partitions: Vec<TopicPartition> = self.state.unbegun.iter().cloned().collect();
+        self.state.beginning = (!partitions.is_empty()).then(|| {
+            let (group, options) = (self.group.clone(), self.config.consumer.clone());
+            let ends = self.plan.ends;
+            Box::pin(async move { starts::find(&group, &partitions, &options, ends).await }) as Beginning
+        });
+    }
+
+    fn start_with(&mut self, starts: anyhow::Result<Vec<Start>>) -> anyhow::Result<()> {
+        match starts {
+            Ok(starts) => {
+                (self.state.beginning, self.state.unbegun) = (None, BTreeSet::new());
+                self.state.has_warned = false;
+                starts.into_iter().for_each(|start| self.state.shares.add(start));
+                self.restart();
+            }
+            // That took its time already.
+            Err(error) if error.downcast_ref::<ClientError>().is_some_and(ClientError::is_retriable) => {
+                if !std::mem::replace(&mut self.state.has_warned, true) {
+                    self.output.warn(format_args!("{error:#}; it is tried again"));
+                }
+                self.begin();
+            }
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+
+    /// Reading goes on with what is ours now.
+    fn restart(&mut self) {
+        // The old one first: it holds connections that the new one uses.
+        self.state.consumer = None;
+        let assignments = self.state.shares.assignments();
+        if !assignments.is_empty() {
+            self.state.consumer = Some(Consumer::start(&self.cluster, &self.config.consumer, assignments));
+        }
+    }
+
+    fn take(&mut self, pulled: Pulled) -> anyhow::Result<()> {
+        self.notices.say(&pulled, self.output);
+        let shares = &mut self.state.shares;
+        match pulled {
+            Pulled::Data(fetched) => {
+                let about = format!("{}-{}", fetched.topic, fetched.partition);
+                let kept = shares.keep(fetched, self.clock.elapsed());
+                kept.map_err(|(offset, error)| {
+                    anyhow::anyhow!("{about}: the batch at offset {offset} is damaged: {error}")
+                })?;
+            }
+            Pulled::Ended(partition) | Pulled::Failed(partition, _) => shares.ended(&partition),
+            Pulled::Jumped { partition, to, .. } => shares.jumped(&partition, to),
+            Pulled::MadeAgain { partition, topic_id } => {
+                shares.begin_anew(&partition, topic_id);
+                self.membership.look();
+            }
+            _ => self.membership.look(),
+        }
+        Ok(())
+    }
+
+    /// Commits what was passed without a record in it; in vain where others have the partitions by now.
+    async fn commit_passed(&mut self, meant: impl Fn(&TopicPartition) -> bool) {
+        let due = self.state.shares.passed(meant);
+        let identity = self.membership.identity();
+        if due.is_empty() || !identity.is_member() {
+            return;
+        }
+        let topic_ids = self.state.shares.topic_ids();
+        let committed = tokio::select! {
+            committed = self.group.commit(&identity, &due, &topic_ids) => committed.unwrap_or_default(),
+            () = self.clock.wait(self.config.group.commit_interval) => return,
+        };
+        for (partition, _) in committed.into_iter().filter(|(_, code)| code.code() == 0) {
+            if let Some(offset) = due.get(&partition).map(|one| one.offset) {
+                self.state.shares.committed(&partition, offset);
+            }
+        }
+    }
+
+    /// One batch: through the command and into the destination, or as if nothing had been.
+    async fn batch(&mut self, partition: &TopicPartition) -> anyhow::Result<()> {
+        let mut batch = self.state.shares.batch(partition, self.plan.pace.records_max, &self.plan.look)?;
+        let (input, batch) = (std::mem::take(&mut batch.input), &batch);
+        if batch.records == 0 {
+            self.state.shares.advance(partition, batch, false, self.clock.elapsed());
+            return Ok(());
+        }
+        match self.process(partition, batch, input).await {
+            Ok(()) => self.state.shares.advance(partition, batch, true, self.clock.elapsed()),
+            Err(trouble) => {
+                if self.producer.abort().await.is_err() {
+                    self.producer.take_over();
+                }
+                self.judge(partition, batch, trouble)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn judge(&mut self, partition: &TopicPartition, batch: &Batch, trouble: Trouble) -> anyhow::Result<()> {
+        let (first, last) = batch.offsets;
+        let (shares, now) = (&mut self.state.shares, self.clock.elapsed());
+        match trouble {
+            Trouble::Gone => {}
+            Trouble::Fatal(error) => return Err(error),
+            Trouble::Command(why) => {
+                let what = format!("{partition}, offsets {first} to {last}: the command {why}");
+                if self.plan.on_error == OnError::Stop {
+                    self.notices.fail();
+                    self.state.is_over = true;
+                    self.output.error(format_args!("{what}; nothing of this batch counts"));
+                } else {
+                    let pause = shares.failed(partition, now, |failures| COMMAND_BACKOFF.after(failures));
+                    let pause = print_duration(pause);
+                    self.output.warn(format_args!("{what}; it is tried again in {pause}"));
+                }
+            }
+            // Between two generations the group takes nothing; whose the partition is, is said next.
+            Trouble::Cluster(TransactionError::MovedOn { .. }) => {
+                shares.failed(partition, now, |_| CLUSTER_BACKOFF.first);
+            }
+            Trouble::Cluster(error) if error.is_final() => return Err(error.into()),
+            Trouble::Cluster(error) => {
+                self.output.warn(format_args!(
+                    "{partition}, offsets {first} to {last}: {error}; it goes on where the group is"
+                ));
+                self.producer.take_over();
+                // Whether the batch counts, the group's offsets say.
+                shares.remove(std::slice::from_ref(partition));
+                self.state.unbegun.insert(partition.clone());
+                self.begin();
+                self.restart();
+            }
+        }
+        Ok(())
+    }
+
+    async fn process(
+        &mut self,
+        partition: &TopicPartition,
+        batch: &Batch,
+        input: Vec<u8>,
+    ) -> Result<(), Trouble> {
+        let variables = [
+            ("KLAMM_TOPIC", partition.topic.to_string()),
+            ("KLAMM_PARTITION", partition.partition.to_string()),
+            ("KLAMM_OFFSET", batch.offsets.0.to_string()),
+            ("KLAMM_RECORDS", batch.records.to_string()),
+        ];
+        let started = Running::start(&self.plan.command, input, &variables);
+        let mut running = started.map_err(|error| {
+            let program = self.plan.command.first().map(|word| word.to_string_lossy()).unwrap_or_default();
+            anyhow::anyhow!("{program} cannot be started: {error}")
+        })?;
+        let deadline = self.clock.elapsed().saturating_add(self.config.group.poll_interval_max);
+        let mut sending = Sending::default();
+        let status = loop {
+            let said = tokio::select! {
+                biased;
+                () = self.interrupt.came() => Err(Trouble::Gone),
+                event = self.membership.next() => {
+                    self.heed(event).await?;
+                    if self.state.shares.has(partition) { continue }
+                    Err(Trouble::Gone)
+                }
+                () = self.clock.wait_until(deadline) => Err(Trouble::Command(format!(
+                    "has not ended within {} (max.poll.interval.ms)",
+                    print_duration(self.config.group.poll_interval_max)
+                ))),
+                said = running.next() => Ok(said),
+            };
+            let sent = match said {
+                Ok(Said::Ended(status)) => break status,
+                Ok(Said::Output(piece)) => {
+                    sending.held.extend(piece);
+                    match sending.held.len() > HELD_BYTES_MAX {
+                        true => self.send(&mut sending, partition, false).await,
+                        false => Ok(()),
+                    }
+                }
+                Err(trouble) => Err(trouble),
+            };
+            if let Err(trouble) = sent {
+                running.stop(&self.clock).await;
+                return Err(trouble);
+            }
+        };
+        if let Some(why) = complaint(status.map_err(anyhow::Error::from)?) {
+            return Err(Trouble::Command(why));
+        }
+        self.send(&mut sending, partition, true).await?;
+        self.commit(partition, batch).await
+    }
+
+    /// Sends the whole records of what the command has written.
+    async fn send(
+        &mut self,
+        sending: &mut Sending,
+        partition: &TopicPartition,
+        is_last: bool,
+    ) -> Result<(), Trouble> {
+        if !std::mem::replace(&mut sending.has_begun, true) {
+            self.producer.begin().await?;
+        }
+        let count = i32::try_from(self.producer.partition_count(self.destination)).unwrap_or(i32::MAX);
+        let now_ms = self.clock.now_ms();
+        let mut at = 0;
+        while at < sending.held.len() {
+            let (taken, record) = match self.plan.splitter.take(&sending.held[at..], is_last) {
+                Take::More => break,
+                Take::Skip(taken) => {
+                    at += taken;
+                    continue;
+                }
+                Take::Wrong(_, why) => {
+                    return Err(Trouble::Command(format!("wrote what is no record: {why}")));
+                }
+                Take::Record(taken, record) => (taken, record),
+            };
+            if !self.state.has_warned_of_seconds
+                && let Some(warning) = record.timestamp_ms.and_then(seconds_warning)
+            {
+                self.state.has_warned_of_seconds = true;
+                self.output.warn(format_args!("the command's output: {warning}"));
+            }
+            let new = NewRecord {
+                // Without a key the order of the source is kept.
+                partition: record.key.is_none().then(|| partition.partition % count.max(1)),
+                timestamp_ms: record.timestamp_ms.unwrap_or(now_ms),
+                key: record.key.as_deref(),
+                value: record.value.as_deref(),
+            };
+            let headers = record.headers.iter().map(|h| HeaderRef { key: &h.key, value: h.value.as_deref() });
+            let headers: Vec<HeaderRef<'_>> = headers.collect();
+            let appended = self.producer.append(self.destination, new, &headers, sending.records);
+            appended.map_err(|error| Trouble::Command(format!("wrote what cannot be sent: {error}")))?;
+            sending.records += 1;
+            at += taken;
+            if !self.producer.has_room() {
+                self.producer.room().await;
+            }
+        }
+        sending.held.drain(..at);
+        let record_max = HELD_BYTES_MAX.max(self.config.producer.request_bytes_max);
+        if !is_last && sending.held.len() > record_max {
+            return Err(Trouble::Command("writes a record without end".to_owned()));
+        }
+        Ok(())
+    }
+
+    /// The batch's records and its offsets count together from now on.
+    async fn commit(&mut self, partition: &TopicPartition, batch: &Batch) -> Result<(), Trouble> {
+        // First the name, then the news: a name that is newer than the news would commit for others.
+        let identity = self.membership.identity();
+        while let Some(event) = self.membership.try_next() {
+            self.heed(event).await?;
+        }
+        if !self.state.shares.has(partition) || self.interrupt.is_set() {
+            return Err(Trouble::Gone);
+        }
+        let (offset, leader_epoch) = batch.next;
+        let committed = Committed { offset, leader_epoch, ..Default::default() };
+        let offsets = BTreeMap::from([(partition.clone(), committed)]);
+        let topic_ids = self.state.shares.topic_ids();
+        self.producer.commit_offsets(&self.group, &identity, &offsets, &topic_ids).await?;
+        Ok(self.producer.commit().await?)
+    }
+}
+
+/// What a command has written, on its way.
+#[derive(Default)]
+struct Sending {
+    has_begun: bool,
+    held: Vec<u8>,
+    records: u64,
+}
+
+/// Where new partitions begin; never where there are none.
+async fn begun(beginning: &mut Option<Beginning>) -> anyhow::Result<Vec<Start>> {
+    match beginning {
+        Some(beginning) => beginning.await,
+        None => std::future::pending().await,
+    }
+}
+
+/// What a consumer pulls; never where there is none.
+async fn pulled(consumer: &mut Option<Consumer>) -> Pulled {
+    if let Some(consumer) = consumer
+        && let Some(pulled) = consumer.next().await
+    {
+        return pulled;
+    }
+    std::future::pending().await
+}

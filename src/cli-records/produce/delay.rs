@@ -1,0 +1,80 @@
+//! `--delay` and `--at`: the header that keeps a record from share groups until its time, and a topic that honours it.
+
+use std::time::Duration;
+
+use anyhow::bail;
+use klamm_cli_base::configs::needed::{Settings, create_topic_with, has_topic, is_unknown_key};
+use klamm_cli_base::output::Output;
+use klamm_client::Cluster;
+use klamm_config::DELAY_ENABLE;
+use klamm_metadata::ConfigResourceType;
+use klamm_protocol::ErrorCode;
+use klamm_types::print_duration;
+
+const NOT_KLAMM: &str = "this cluster would deliver the records at once: only klamm's brokers delay records. Send them \
+    when they are due, without '--delay' and '--at'";
+
+/// When records are due.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Due {
+    /// So long after each was read.
+    After(Duration),
+    AtMs(i64),
+}
+
+impl Due {
+    /// When a record is due that is read now, in milliseconds since the Unix epoch.
+    pub(super) fn at_ms(self, now_ms: i64) -> i64 {
+        match self {
+            Self::After(delay) => now_ms.saturating_add(delay.as_millis().try_into().unwrap_or(i64::MAX)),
+            Self::AtMs(at_ms) => at_ms.max(0),
+        }
+    }
+}
+
+/// Creates a missing topic so that it delays, and refuses one that does not: a job that runs early cannot be called back.
+pub(super) async fn prepare_topic(
+    cluster: &Cluster,
+    topic: &str,
+    due: Due,
+    output: &mut Output,
+) -> anyhow::Result<()> {
+    if !has_topic(cluster, topic).await? {
+        if Settings::of_brokers(cluster).await.is("auto.create.topics.enable", "false") {
+            bail!(
+                "topic {topic} does not exist; 'klamm topics create {topic} --config {DELAY_ENABLE}=true' makes it"
+            );
+        }
+        match create_topic_with(cluster, topic, DELAY_ENABLE).await {
+            Err(error) if error.code() == Some(ErrorCode::InvalidConfig) => bail!(NOT_KLAMM),
+            created => created?,
+        }
+    }
+    match Settings::of(cluster, (ConfigResourceType::Topic, topic), None).await {
+        Ok(settings) if settings.is(DELAY_ENABLE, "true") => {
+            let now_ms = cluster.clock().now_ms();
+            if let Some(kept) = retention_ms(&settings).filter(|kept| *kept <= due.at_ms(now_ms) - now_ms) {
+                bail!(
+                    "topic {topic} keeps records for {}, and may delete these before they are due; \
+                     'klamm configs set topic:{topic} retention.ms=MILLISECONDS' keeps them longer",
+                    print_duration(Duration::from_millis(kept.unsigned_abs()))
+                );
+            }
+        }
+        Ok(_) if is_unknown_key(cluster, topic, DELAY_ENABLE).await => bail!(NOT_KLAMM),
+        Ok(_) => bail!(
+            "topic {topic} would deliver the records at once; 'klamm configs set topic:{topic} {DELAY_ENABLE}=true' lets it delay them"
+        ),
+        // The right to write does not include the right to look.
+        Err(error) => {
+            output.warn(format_args!("{error}; the records wait only if it has {DELAY_ENABLE}=true"));
+        }
+    }
+    Ok(())
+}
+
+/// After how long a topic deletes records, if it does.
+fn retention_ms(settings: &Settings) -> Option<i64> {
+    let deletes = settings.value("cleanup.policy")?.contains("delete");
+    settings.value("retention.ms")?.parse().ok().filter(|kept| deletes && *kept >= 0)
+}

@@ -1,0 +1,94 @@
+//! What the first bytes of an input say about the rest: a byte-order mark, UTF-16, a compressed or binary file.
+//!
+//! Only an input that is meant to be lines of text is guessed at. With other delimiters any bytes are data.
+
+use klamm_cli_base::saved::{Mark, unmarked_utf16};
+
+/// So many bytes at the front are looked at.
+pub(super) const HEAD_BYTES: usize = 8 << 10;
+
+/// How compressed files begin: the signature, the format, and the command that prints what is inside.
+const COMPRESSED: [(&[u8], &str, &str); 6] = [
+    (b"\x1f\x8b", "gzip", "zcat"),
+    (b"\x28\xb5\x2f\xfd", "zstd", "zstdcat"),
+    (b"\xfd7zXZ\0", "xz", "xzcat"),
+    (b"\x04\x22\x4d\x18", "lz4", "lz4cat"),
+    (b"PK\x03\x04", "zip", "unzip -p"),
+    (b"BZh", "bzip2", "bzcat"),
+];
+
+/// Refuses UTF-16, of which every line would be wrong. `head` is the front of the input called `name`.
+pub(super) fn refuse_utf16(name: &str, head: &[u8]) -> anyhow::Result<()> {
+    let (verb, encoding) = match (Mark::of(head), unmarked_utf16(head)) {
+        (Some(Mark::Utf16Little | Mark::Utf16Big), _) => ("is", "UTF-16"),
+        (_, Some(encoding)) if has_wide_line_ends(head) => ("looks like", encoding),
+        _ => return Ok(()),
+    };
+    anyhow::bail!(
+        "{name} {verb} {encoding}, and nothing of it is sent: 'iconv -f {encoding} -t UTF-8' makes UTF-8 of it; with -D '' \
+         a file is sent as it is"
+    )
+}
+
+/// False where lines end in a single byte, as those of UTF-16 never do.
+fn has_wide_line_ends(head: &[u8]) -> bool {
+    let newline: &[u8] = if head.starts_with(&[0]) { b"\0\n" } else { b"\n\0" };
+    !head.contains(&b'\n') || head.chunks(2).any(|unit| unit == newline)
+}
+
+/// A warning for an input that is plainly no text.
+pub(super) fn not_text(name: &str, head: &[u8]) -> Option<String> {
+    // Text may begin with these three letters too.
+    let is_bzip2 = head.get(4..).is_some_and(|rest| rest.starts_with(b"1AY&SY"));
+    let is_it = |(signature, format, _): &&(&[u8], &str, &str)| {
+        head.starts_with(signature) && (*format != "bzip2" || is_bzip2)
+    };
+    if let Some((_, format, command)) = COMPRESSED.iter().find(is_it) {
+        return Some(format!(
+            "{name} is compressed with {format}, but is cut into lines as it is; '{command} FILE | klamm produce …' sends \
+             the lines inside, -D '' the file as one record"
+        ));
+    }
+    let is_control = |byte: &&u8| byte.is_ascii_control() && !b"\t\n\r\x1b".contains(byte);
+    let is_garbled =
+        std::str::from_utf8(head).is_err() && head.iter().filter(is_control).count() > head.len() / 20;
+    (head.contains(&0) || is_garbled || head.starts_with(b"%PDF-")).then(|| {
+        format!(
+            "{name} looks binary, but is cut into lines like text; -D '' sends a file as one record, -D '\\0' cuts it at \
+             NUL bytes"
+        )
+    })
+}
+
+/// A warning for a text whose lines end in `\r` alone, as spreadsheets save them for a Macintosh.
+pub(super) fn returns_only(name: &str, head: &[u8]) -> Option<String> {
+    let has_lines = head.trim_ascii().contains(&b'\r') && !head.contains(&b'\n');
+    has_lines.then(|| {
+        format!(
+            "the lines of {name} end in \\r alone, so they are read as one; \"tr '\\r' '\\n'\" mends them"
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lines_that_merely_begin_like_utf16_are_not_refused() {
+        for wide in [&b"\xff\xfea\0"[..], b"a\0b\0\n\0", b"\0a\0b\0\n", b"a\0b\0"] {
+            assert!(refuse_utf16("in", wide).is_err(), "{wide:?}");
+        }
+        for narrow in [&b"a\0b\0\n"[..], b"a\0b\0c\nd\0e\0f\n", b"\0a\0b\n", b"text\n", b""] {
+            assert!(refuse_utf16("in", narrow).is_ok(), "{narrow:?}");
+        }
+    }
+
+    #[test]
+    fn text_in_any_code_page_and_with_colours_is_text() {
+        for text in [&b"BZh is a name\n"[..], b"K\xf6ln\r\n", b"\x1b[1ma\x1b[0m\n", b"a\x01b\x01c\n", b""] {
+            assert_eq!(not_text("in", text), None, "{text:?}");
+        }
+        assert!(not_text("in", b"BZh91AY&SY").unwrap().contains("bzcat"));
+    }
+}

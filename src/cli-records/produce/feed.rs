@@ -1,0 +1,595 @@
+//! From input to producer: one thread that reads, cuts and appends, and looks after deliveries, pauses and
+//! interrupts between blocks.
+
+use std::borrow::Cow;
+use std::io::Write as _;
+use std::ops::Range;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
+
+use anyhow::Context as _;
+use indicatif::ProgressBar;
+use klamm_cli_base::exit::{Exit, Signals};
+use klamm_cli_base::format::InputRecord;
+use klamm_cli_base::format::input::{Splitter, Take};
+use klamm_cli_base::format::seconds_warning;
+use klamm_cli_base::format::terminal::escape_text;
+use klamm_cli_base::output::{Output, warn_directly};
+use klamm_cli_base::runtime::Runtime;
+use klamm_cli_base::saved::Mark;
+use klamm_cli_base::schemas::Encoder;
+use klamm_client::{AppendError, Cluster, Delivery, NewRecord, Producer, ProducerOptions, TopicHandle};
+use klamm_record::{HeaderRef, NOT_BEFORE_HEADER};
+use klamm_types::Clock;
+use parking_lot::Mutex;
+use tokio::sync::{Notify, mpsc};
+
+use super::bell::Bell;
+use super::delay::Due;
+use super::encoding::{HEAD_BYTES, not_text, refuse_utf16, returns_only};
+use super::oversize::SizeLimit;
+use super::report::Reporter;
+use super::source::{Source, Wake};
+use super::transaction::{Commits, Open};
+use crate::audit::Tally;
+
+/// How long `--json` waits for its first line before it creates the topic all the same, for readers that start early.
+const FIRST_LINE_PATIENCE: Duration = Duration::from_secs(2);
+
+/// What is to be sent, and how.
+pub(super) struct Feed {
+    pub(super) splitter: Splitter,
+    pub(super) files: Vec<PathBuf>,
+    /// The topic of all records; `None` takes each record's own.
+    pub(super) topic: Option<String>,
+    pub(super) fixed: Fixed,
+    pub(super) is_report: bool,
+    pub(super) is_json: bool,
+    pub(super) is_tee: bool,
+    pub(super) is_raw: bool,
+    /// The `-b` or `-d` of the command line, for commands that messages suggest.
+    pub(super) target: String,
+    pub(super) count_max: u64,
+    /// When transactions end, where there are any.
+    pub(super) commits: Option<Commits>,
+    /// What makes bytes of keys and values that are JSON.
+    pub(super) encoders: (Option<Encoder>, Option<Encoder>),
+}
+
+/// What the command line says of every record.
+pub(super) struct Fixed {
+    pub(super) key: Option<Vec<u8>>,
+    pub(super) partition: Option<i32>,
+    pub(super) headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,
+    pub(super) timestamp_ms: Option<i64>,
+    pub(super) due: Option<Due>,
+    pub(super) keeps_partition: bool,
+}
+
+/// Counts SIGINTs: the first ends the input, the second the wait for acknowledgements.
+#[derive(Default)]
+pub(super) struct Interrupt {
+    count: AtomicUsize,
+    /// The input is to end here, and what was read of it counts.
+    ends_input: AtomicBool,
+    came: Notify,
+}
+
+impl Interrupt {
+    /// Listens for SIGINT from now on, and rings. In transactions it listens to SIGTERM and SIGHUP, too: one that is left
+    /// open would hold readers back until it times out. An input that is committed in parts then ends with its last part.
+    fn listen(runtime: &Runtime, bell: &Arc<Bell>, commits: Option<Commits>) -> Arc<Self> {
+        let interrupt = Arc::<Self>::default();
+        let (listening, bell) = (Arc::clone(&interrupt), Arc::clone(bell));
+        runtime.spawn(async move {
+            let signals = if commits.is_some() { Signals::all() } else { Signals::interrupts() };
+            let Ok(mut signals) = signals else { return };
+            let has_parts = commits.is_some_and(|commits| commits.every.is_some());
+            loop {
+                let is_orderly = signals.next().await == Exit::Done && has_parts;
+                if !is_orderly || listening.ends_input.swap(true, Ordering::Relaxed) {
+                    listening.count.fetch_add(1, Ordering::Relaxed);
+                }
+                listening.came.notify_one();
+                bell.ring();
+            }
+        });
+        interrupt
+    }
+
+    pub(super) fn is_set(&self) -> bool {
+        self.count.load(Ordering::Relaxed) > 0
+    }
+
+    /// Whether nothing more is to be read.
+    fn ends_input(&self) -> bool {
+        self.is_set() || self.ends_input.load(Ordering::Relaxed)
+    }
+
+    /// Resolves once there were `count`.
+    pub(super) async fn reached(&self, count: usize) {
+        while self.count.load(Ordering::Relaxed) < count {
+            self.came.notified().await;
+        }
+    }
+}
+
+/// A feed under way.
+pub(super) struct Run<'a> {
+    pub(super) feed: &'a Feed,
+    pub(super) runtime: &'a Runtime,
+    pub(super) clock: Arc<dyn Clock>,
+    linger: Duration,
+    pub(super) limit: SizeLimit,
+    pub(super) cluster: Cluster,
+    pub(super) transactional_id: Option<String>,
+    pub(super) producer: Producer,
+    deliveries: std::sync::mpsc::Receiver<Delivery>,
+    bell: Arc<Bell>,
+    pub(super) reporter: Reporter,
+    pub(super) interrupt: Arc<Interrupt>,
+    pub(super) output: &'a mut Output,
+    /// The topic of all records, once it is open.
+    pub(super) topic: Option<TopicHandle>,
+    /// Records, blanks and errors so far: the number of the next record's line, less one.
+    pub(super) tag: u64,
+    sent: u64,
+    not_sent: u64,
+    /// Records that end in the first half of a line end of Windows.
+    returns: u64,
+    /// Whether the current input is plainly no lines of text, which has been said.
+    is_no_lines: bool,
+    has_warned_of_seconds: bool,
+    /// Blank lines without a key, by tag, and their error: they are errors only if more than blank lines follows.
+    blank_lines: Option<(Range<u64>, String)>,
+    now_ms: i64,
+    pub(super) open: Open,
+}
+
+impl Feed {
+    /// Sends everything and waits until it is acknowledged.
+    pub(super) fn run(
+        &self,
+        runtime: &Runtime,
+        cluster: Cluster,
+        options: ProducerOptions,
+        tally: Option<Arc<Mutex<Tally>>>,
+        output: &mut Output,
+    ) -> anyhow::Result<Exit> {
+        let _inside = runtime.enter();
+        let clock = Arc::clone(&cluster.options().clock);
+        let limit = SizeLimit::new(self, &options);
+        let (mut producer, delivered) = Producer::start(cluster.clone(), options.clone())?;
+        producer.halt_on_fatal_error();
+        producer.report_waits(|why| warn_directly(format_args!("{why}; waiting for a leader")));
+        if limit.follows_topic {
+            producer.send_any_size();
+        }
+        let bell = Arc::new(Bell::new()?);
+        let (ringing, deliveries) = std::sync::mpsc::channel();
+        runtime.spawn(ring_for(delivered, ringing, Arc::clone(&bell)));
+        let mut run = Run {
+            feed: self,
+            runtime,
+            clock,
+            linger: options.linger,
+            limit,
+            transactional_id: options.transactional_id,
+            producer,
+            deliveries,
+            reporter: Reporter::new(self, cluster.options().clone(), tally),
+            cluster,
+            interrupt: Interrupt::listen(runtime, &bell, self.commits),
+            bell,
+            output,
+            topic: None,
+            tag: 0,
+            sent: 0,
+            not_sent: 0,
+            returns: 0,
+            is_no_lines: false,
+            has_warned_of_seconds: false,
+            blank_lines: None,
+            now_ms: 0,
+            open: Open::default(),
+        };
+        let outcome = run.all_inputs();
+        let outcome = run.conclude(outcome);
+        // What was read before an error is still sent.
+        let flushed = run.flush();
+        run.tell_returns();
+        run.reporter.conclude(run.output);
+        run.advise_on_size();
+        outcome?;
+        flushed?;
+        // A signal that came after the last commit has changed nothing.
+        let is_committed = self.commits.is_some() && !run.open.is_open();
+        Ok(match (run.interrupt.is_set() && !is_committed, run.reporter.failed > 0) {
+            (true, _) => Exit::Interrupted,
+            (false, failed) => Exit::failed_if(failed),
+        })
+    }
+}
+
+/// Passes deliveries on to a thread that may be in `poll`.
+async fn ring_for(
+    mut delivered: mpsc::UnboundedReceiver<Delivery>,
+    deliveries: std::sync::mpsc::Sender<Delivery>,
+    bell: Arc<Bell>,
+) {
+    while let Some(delivery) = delivered.recv().await {
+        if deliveries.send(delivery).is_err() {
+            return;
+        }
+        bell.ring();
+    }
+}
+
+/// What a schema makes of a key or a value; without one it stays.
+fn encode<'a>(encoder: Option<&Encoder>, text: Option<&'a [u8]>) -> Result<Option<Cow<'a, [u8]>>, String> {
+    Ok(match (encoder, text) {
+        (Some(encoder), Some(text)) => Some(encoder.encode(text)?.into()),
+        (_, text) => text.map(Into::into),
+    })
+}
+
+impl Run<'_> {
+    fn all_inputs(&mut self) -> anyhow::Result<()> {
+        let stdin = [PathBuf::from("-")];
+        let files = if self.feed.files.is_empty() { &stdin[..] } else { &self.feed.files };
+        // A file that is missing, or cannot be meant, is found before a topic is created or anything is sent.
+        let sources = files.iter().map(|path| Source::open(path)).collect::<anyhow::Result<Vec<_>>>()?;
+        if self.feed.splitter.reads_text() {
+            sources.iter().try_for_each(|source| refuse_utf16(&source.name, &source.peek()?))?;
+        }
+        // JSON lines that turn out to be no records leave no topic behind.
+        if !self.feed.is_json || sources[0].wait(&self.bell, Some(FIRST_LINE_PATIENCE))? == Wake::Nothing {
+            self.open_named_topic()?;
+        }
+        self.begin()?;
+        for mut source in sources {
+            if self.is_over() {
+                break;
+            }
+            self.reporter.places.begin(self.tag, &source.name);
+            let bar = source.size.map(|size| self.output.progress_bytes(size, &source.name));
+            self.input(&mut source, bar.as_ref())?;
+            self.blank_lines = None;
+            if let Some(bar) = bar {
+                bar.finish_and_clear();
+            }
+        }
+        if self.reporter.failed == 0 && !self.interrupt.is_set() {
+            self.open_named_topic()?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn is_over(&self) -> bool {
+        let has_failed = self.feed.commits.is_some() && self.reporter.failed > 0;
+        self.interrupt.ends_input()
+            || self.sent >= self.feed.count_max
+            || has_failed
+            || self.reporter.has_halted()
+    }
+
+    /// One input to its end.
+    fn input(&mut self, source: &mut Source, bar: Option<&ProgressBar>) -> anyhow::Result<()> {
+        let (mut is_begun, mut searched) = (false, 0);
+        while !source.is_exhausted() {
+            self.wait_for_input(source)?;
+            if self.is_over() {
+                break;
+            }
+            if !source.fill(self.limit.input_bytes()).with_context(|| source.name.clone())? {
+                self.too_long(source)?;
+                searched = 0;
+                // What follows the record may have been read with it.
+                if source.is_exhausted() {
+                    break;
+                }
+            }
+            is_begun = is_begun || self.begin_input(source)?;
+            if is_begun && source.may_have_record(searched, self.feed.splitter.terminator()) {
+                self.now_ms = self.clock.now_ms();
+                let taken = self.take_all(source)?;
+                if let Some(bar) = bar {
+                    bar.inc(taken as u64);
+                }
+            }
+            searched = source.bytes().0.len();
+            self.tell_deliveries()?;
+            self.producer.send_lingering();
+            self.end_if_due()?;
+        }
+        Ok(())
+    }
+
+    /// Looks at the first bytes of an input; false where there are too few to tell.
+    fn begin_input(&mut self, source: &mut Source) -> anyhow::Result<bool> {
+        let (bytes, is_last) = source.bytes();
+        if !self.feed.splitter.skips_mark() {
+            return Ok(true);
+        }
+        if !is_last && Mark::may_follow(bytes) {
+            return Ok(false);
+        }
+        if self.feed.splitter.reads_text() {
+            let head = &bytes[..bytes.len().min(HEAD_BYTES)];
+            refuse_utf16(&source.name, head)?;
+            let ends_in_newline = self.feed.splitter.terminator().is_some_and(|end| end.ends_with(b"\n"));
+            let warning = not_text(&source.name, head)
+                .or_else(|| returns_only(&source.name, head).filter(|_| ends_in_newline));
+            self.is_no_lines = warning.is_some();
+            if let Some(warning) = warning {
+                self.output.warn(warning);
+            }
+        }
+        if Mark::of(bytes) == Some(Mark::Utf8) {
+            source.consume(Mark::Utf8.bytes().len());
+        }
+        Ok(true)
+    }
+
+    /// Appends every whole record that the source holds; returns the bytes they took.
+    fn take_all(&mut self, source: &mut Source) -> anyhow::Result<usize> {
+        let (bytes, is_last) = source.bytes();
+        let counts_returns = self.feed.splitter.reads_lines() && !self.is_no_lines;
+        let mut at = 0;
+        let whole_is_empty = is_last && bytes.is_empty() && self.is_empty_file_a_record();
+        while (at < bytes.len() || whole_is_empty) && !self.is_over() {
+            let rest = &bytes[at..];
+            match self.feed.splitter.take(rest, is_last) {
+                Take::More => break,
+                Take::Skip(taken) => {
+                    self.tag += 1;
+                    at += taken;
+                }
+                Take::Record(taken, record) => {
+                    self.refuse_blank_lines();
+                    self.tag += 1;
+                    if counts_returns && record.value.as_deref().is_some_and(|value| value.ends_with(b"\r")) {
+                        self.returns += 1;
+                    }
+                    self.append(&record)?;
+                    if self.feed.is_tee {
+                        self.tee(&rest[..taken])?;
+                    }
+                    at += taken;
+                    if whole_is_empty {
+                        break;
+                    }
+                }
+                // Blank lines, which a format cannot read, are no error at the end of the input.
+                Take::Wrong(0, _) if self.feed.splitter.reads_text() && rest.trim_ascii().is_empty() => {
+                    at += if is_last { rest.len() } else { 0 };
+                    break;
+                }
+                Take::Wrong(taken, why) => {
+                    self.no_record(&rest[..taken], why);
+                    anyhow::ensure!(
+                        taken > 0,
+                        "{}: the input is malformed from there on; the rest is not sent",
+                        source.name
+                    );
+                    at += taken;
+                }
+            }
+        }
+        source.consume(at);
+        Ok(at)
+    }
+
+    fn tee(&mut self, input: &[u8]) -> std::io::Result<()> {
+        match self.output.is_terminal() && !self.feed.is_raw {
+            true => self.output.write_all(&escape_text(input)),
+            false => self.output.write_all(input),
+        }
+    }
+
+    /// A piece of the input, with its delimiter, is no record.
+    fn no_record(&mut self, piece: &[u8], why: String) {
+        let line = self.feed.splitter.terminator().map(|end| piece.strip_suffix(end).unwrap_or(piece));
+        if !piece.is_empty() && line.is_some_and(|line| line.trim_ascii().is_empty()) {
+            self.tag += 1;
+            self.blank_lines.get_or_insert((self.tag..self.tag, why)).0.end += 1;
+            return;
+        }
+        self.refuse_blank_lines();
+        self.tag += 1;
+        self.not_sent += 1;
+        self.reporter.unreadable(self.tag, &why, self.output);
+    }
+
+    /// More than blank lines follows: those that were held back are errors.
+    pub(super) fn refuse_blank_lines(&mut self) {
+        let Some((tags, why)) = self.blank_lines.take() else { return };
+        for tag in tags {
+            self.not_sent += 1;
+            self.reporter.not_sent(tag, &why, self.output);
+        }
+    }
+
+    /// With `-D ''` an empty file is a record with an empty value.
+    fn is_empty_file_a_record(&self) -> bool {
+        matches!(self.feed.splitter, Splitter::Whole { .. })
+    }
+
+    fn append(&mut self, record: &InputRecord<'_>) -> anyhow::Result<()> {
+        let fixed = &self.feed.fixed;
+        self.reporter.found_record(self.output);
+        let Some(topic) = self.topic_of(record)? else { return Ok(()) };
+        if let Some(timestamp) = record.timestamp_ms {
+            self.warn_of_seconds(timestamp);
+        }
+        let (of_key, of_value) = &self.feed.encoders;
+        let key = record.key.as_deref().or(fixed.key.as_deref());
+        let encoded = encode(of_key.as_ref(), key).map_err(|why| format!("the key: {why}"));
+        let (key, value) =
+            match encoded.and_then(|key| Ok((key, encode(of_value.as_ref(), record.value.as_deref())?))) {
+                Ok(encoded) => encoded,
+                Err(why) => {
+                    self.refuse(&why);
+                    return Ok(());
+                }
+            };
+        let new = NewRecord {
+            partition: fixed.partition.or(record.partition.filter(|_| fixed.keeps_partition)),
+            timestamp_ms: record.timestamp_ms.or(fixed.timestamp_ms).unwrap_or(self.now_ms),
+            key: key.as_deref(),
+            value: value.as_deref(),
+        };
+        let mut headers = Vec::new();
+        // Most records have none.
+        if !(record.headers.is_empty() && fixed.headers.is_empty()) {
+            headers
+                .extend(record.headers.iter().map(|h| HeaderRef { key: &h.key, value: h.value.as_deref() }));
+            let given = fixed.headers.iter();
+            headers.extend(given.map(|(key, value)| HeaderRef { key, value: value.as_deref() }));
+        }
+        let due = fixed.due.map(|due| due.at_ms(self.now_ms).to_string());
+        if let Some(due) = &due {
+            // A record that is sent again may bring its old time along.
+            let key: &[u8] = NOT_BEFORE_HEADER.as_ref();
+            headers.retain(|header| header.key != key);
+            headers.push(HeaderRef { key, value: Some(due.as_bytes()) });
+        }
+        match self.producer.append(topic, new, &headers, self.tag) {
+            Ok(()) => {
+                self.sent += 1;
+                self.count_in()?;
+            }
+            Err(error) => {
+                if let AppendError::TooLarge { size, .. } = error {
+                    let name = self.feed.topic.as_deref().or(record.topic.as_deref());
+                    self.reporter.note_oversize(name.unwrap_or_default(), size);
+                }
+                self.refuse(&error.to_string());
+            }
+        }
+        if self.producer.has_room() { Ok(()) } else { self.wait_for_room() }
+    }
+
+    /// Where a record goes; `None` where it is refused for having no place to go.
+    fn topic_of(&mut self, record: &InputRecord<'_>) -> anyhow::Result<Option<TopicHandle>> {
+        match (self.topic, &record.topic) {
+            (Some(topic), _) => Ok(Some(topic)),
+            _ if self.feed.topic.is_some() => self.open_named_topic(),
+            (None, Some(name)) => self.open_own_topic(name),
+            (None, None) => {
+                self.refuse("it names no topic, and none is given");
+                Ok(None)
+            }
+        }
+    }
+
+    fn warn_of_seconds(&mut self, timestamp: i64) {
+        if !self.has_warned_of_seconds
+            && let Some(warning) = seconds_warning(timestamp)
+        {
+            self.has_warned_of_seconds = true;
+            self.output.warn(format_args!("{}: {warning}", self.reporter.places.name(self.tag)));
+        }
+    }
+
+    /// A file that Windows saved goes out as it came; whoever did not mean that hears of it.
+    fn tell_returns(&mut self) {
+        if self.returns > 0 {
+            self.output.warn(format_args!(
+                "{} of {} records end in \\r, as lines that were saved on Windows do; {} leaves it out",
+                self.returns,
+                self.sent,
+                if matches!(self.feed.splitter, Splitter::Format(_)) {
+                    "'\\r\\n' in -f"
+                } else {
+                    "-D '\\r\\n'"
+                }
+            ));
+        }
+    }
+
+    /// A record is not sent.
+    pub(super) fn refuse(&mut self, why: &str) {
+        self.not_sent += 1;
+        self.reporter.not_sent(self.tag, why, self.output);
+    }
+
+    // --- waiting ---
+
+    /// Returns when the input has more (or its end), or all is over. A pause longer than `linger.ms` sends
+    /// what is there; what a person types is sent line by line.
+    pub(super) fn wait_for_input(&mut self, source: &Source) -> anyhow::Result<()> {
+        match source.wait(&self.bell, Some(Duration::ZERO))? {
+            Wake::Input => return Ok(()),
+            Wake::Bell | Wake::Nothing => self.tell_deliveries()?,
+        }
+        self.output.flush_all()?;
+        let mut patience = Some(if source.is_terminal { Duration::ZERO } else { self.linger });
+        while !self.is_over() {
+            let patience_now = [patience, self.due_in()].into_iter().flatten().min();
+            match source.wait(&self.bell, patience_now)? {
+                Wake::Input => return Ok(()),
+                Wake::Bell => {
+                    self.tell_deliveries()?;
+                    self.output.flush_all()?;
+                }
+                Wake::Nothing => {
+                    self.producer.send_open();
+                    self.end_if_due()?;
+                    patience = None;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn wait_for_room(&mut self) -> anyhow::Result<()> {
+        self.runtime.block_on(async {
+            tokio::select! {
+                () = self.producer.room() => {}
+                () = self.interrupt.reached(1) => {}
+            }
+        });
+        self.tell_deliveries()
+    }
+
+    fn tell_deliveries(&mut self) -> anyhow::Result<()> {
+        while let Ok(delivery) = self.deliveries.try_recv() {
+            self.reporter.delivery(&delivery, self.clock.now_ms(), self.output)?;
+        }
+        Ok(())
+    }
+
+    /// How many records must come to an end, in one way or the other.
+    fn accounted(&self) -> u64 {
+        self.sent + self.not_sent
+    }
+
+    /// Waits for every acknowledgement; a second interrupt gives up, the first where everything can be taken back.
+    pub(super) fn flush(&mut self) -> anyhow::Result<()> {
+        let is_transaction = self.feed.commits.is_some();
+        let is_given_up = self.runtime.block_on(async {
+            tokio::select! {
+                biased;
+                () = self.producer.flush() => false,
+                () = self.interrupt.reached(if is_transaction { 1 } else { 2 }) => true,
+            }
+        });
+        // Flushed means reported, by way of the task that rings.
+        while !is_given_up && self.reporter.delivered + self.reporter.failed < self.accounted() {
+            match self.deliveries.recv() {
+                Ok(delivery) => self.reporter.delivery(&delivery, self.clock.now_ms(), self.output)?,
+                Err(_) => break,
+            }
+        }
+        self.tell_deliveries()?;
+        let unknown = self.accounted().saturating_sub(self.reporter.delivered + self.reporter.failed);
+        if is_given_up && unknown > 0 && !is_transaction {
+            self.output.error(format_args!("interrupted: {unknown} records are not acknowledged"));
+        }
+        self.output.flush_all()?;
+        Ok(())
+    }
+}

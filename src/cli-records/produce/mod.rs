@@ -1,0 +1,446 @@
+//! `klamm produce`: records from standard input or files to a topic.
+//!
+//! Nothing is dropped in silence: empty lines are records, what cannot be sent is named with its line, and the
+//! exit code is 0 only if every record was acknowledged (with `-d`: synced to disk).
+
+mod bell;
+mod delay;
+mod encoding;
+mod extent;
+mod feed;
+mod oversize;
+mod report;
+mod source;
+mod topics;
+mod transaction;
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use delay::Due;
+use feed::{Feed, Fixed};
+use klamm_cli_base::args::{Connection, Target};
+use klamm_cli_base::exit::{Exit, usage};
+use klamm_cli_base::format::escape::unescape;
+use klamm_cli_base::format::input::{Delimited, InputFormat, Splitter};
+use klamm_cli_base::format::{JSON, has_no_verb};
+use klamm_cli_base::output::Output;
+use klamm_cli_base::runtime::Runtime;
+use klamm_cli_base::schemas::{Encoder, RegistryArgs};
+use klamm_client::{Acks, ClientConfig, Partitioner};
+use klamm_record::Codec;
+use klamm_types::{Clock, SystemClock, TopicName, parse_duration, parse_time};
+use transaction::{Commits, Every};
+
+use crate::audit::{AuditArgs, Auditor, Side};
+
+/// How long the input may take that is one transaction: the most that brokers allow unless they are told otherwise.
+const INPUT_TIMEOUT: Duration = Duration::from_secs(15 * 60);
+
+/// Send records from standard input or files to a topic.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Without a flag that says otherwise, each line is the value of one record; empty lines are records too.
+Format strings (-f) are those of 'klamm consume -f', so that what one prints the other sends again.
+Timestamps in records (--json, %T) are milliseconds and are sent as they are. A record may take 1MiB (-X max.request.size); \
+with --json and -f, as much as its topic takes. On a full disk the command stops at once and says up to which line it wrote.
+
+Examples:
+  klamm produce numbers < numbers.txt
+  seq 1000 | klamm produce numbers
+  klamm produce orders orders.txt -K '\\t' -z zstd --report
+  klamm produce blobs -D '' picture.png -H type=image/png -k picture.png
+  klamm consume a -e --json | klamm produce b --json
+  klamm consume a -e -f '%K{big32}%k%V{big32}%v' | klamm produce b -f '%K{big32}%k%V{big32}%v'
+  klamm produce orders orders.txt --audit audit
+  klamm produce orders monday.txt --transactional-id import       # all of the file, or nothing of it
+  tail -F app.log | klamm produce logs --transactional-id app --commit-every 5s
+  klamm produce orders orders.jsonl --schema orders-value
+  echo 42 | klamm produce reminders --delay 10m                   # for 'klamm work'
+  journalctl -f | klamm produce logs -d /var/lib/klamm")]
+pub struct Args {
+    /// The topic; '-' or nothing: each record's own (--json, or %t in -f)
+    topic: Option<String>,
+
+    /// Files to send, in order; '-' is standard input
+    files: Vec<PathBuf>,
+
+    /// What ends a record; empty: each file is one record. Escapes: \n \t \r \0 \xNN
+    #[arg(short = 'D', long, value_name = "DELIMITER", default_value = "\\n", conflicts_with_all = ["format", "json"])]
+    delimiter: String,
+
+    /// What stands between key and value
+    #[arg(short = 'K', long, value_name = "DELIMITER", conflicts_with_all = ["format", "json", "key"])]
+    key_delimiter: Option<String>,
+
+    /// Read records by a format string: %k key, %v value, %K %V their lengths, %T timestamp, %H %h{…} headers;
+    /// 'json' is --json
+    #[arg(short = 'f', long, value_name = "FORMAT", conflicts_with = "json")]
+    format: Option<String>,
+
+    /// Read one JSON object a line: what 'consume --json' and 'kcat -J' print. Reports are JSON too
+    #[arg(long)]
+    json: bool,
+
+    /// The key of every record that has none of its own
+    #[arg(short, long, value_name = "KEY")]
+    key: Option<String>,
+
+    /// The partition of every record
+    #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(0..))]
+    partition: Option<i32>,
+
+    /// A header of every record; without '=' its value is null. May be repeated
+    #[arg(short = 'H', long = "header", value_name = "NAME=VALUE")]
+    headers: Vec<String>,
+
+    /// The timestamp of every record that has none of its own: ISO 8601, epoch seconds or milliseconds, 09:30, -15m
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
+    timestamp: Option<String>,
+
+    /// Let share groups ('klamm work') get each record no sooner than so long from now; other consumers see it at once. The
+    /// topic needs klamm.delivery.delay.enable=true, and gets it if it is new
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    delay: Option<Duration>,
+
+    /// The same until a time: ISO 8601 (UTC unless it says otherwise), epoch milliseconds, +2h
+    #[arg(long, value_name = "TIME", conflicts_with = "delay")]
+    at: Option<String>,
+
+    /// An empty key or value is null
+    #[arg(short = 'Z', long)]
+    null: bool,
+
+    /// Send each record to the partition that it names (--json, or %p in -f)
+    #[arg(long, conflicts_with = "partition")]
+    keep_partition: bool,
+
+    /// Compress: none, gzip, snappy, lz4 or zstd, with a level if you like: zstd:9
+    #[arg(short = 'z', long, value_name = "CODEC")]
+    compression: Option<String>,
+
+    /// When a record counts as sent: 0 (at once), 1 (the leader has it) or all (in-sync replicas have it)
+    #[arg(short, long, value_name = "ACKS", allow_negative_numbers = true)]
+    acks: Option<AcksArg>,
+
+    /// Where keys go: murmur2 (as Java's clients), crc32 (as librdkafka's), random, round-robin
+    #[arg(long, value_name = "NAME", value_parser = Partitioner::NAMES, conflicts_with = "partition")]
+    partitioner: Option<String>,
+
+    /// Print topic, partition and offset of every record that was acknowledged
+    #[arg(long)]
+    report: bool,
+
+    /// Print the input again, record by record, as it is sent
+    #[arg(short = 'T', long, conflicts_with = "report")]
+    tee: bool,
+
+    /// With --tee, print control characters as they are on a terminal too
+    #[arg(long, requires = "tee")]
+    raw: bool,
+
+    /// Stop after so many records
+    #[arg(short = 'c', long, value_name = "N")]
+    count: Option<u64>,
+
+    /// Write values by the latest schema of this subject: each record is JSON, and becomes what the schema says. SUBJECT:N is
+    /// version N
+    #[arg(long, value_name = "SUBJECT")]
+    schema: Option<String>,
+
+    /// Write keys by the schema of this subject
+    #[arg(long, value_name = "SUBJECT")]
+    key_schema: Option<String>,
+
+    /// With --schema, the message of a Protobuf file [default: its first]
+    #[arg(long, value_name = "NAME", requires = "schema")]
+    message: Option<String>,
+
+    /// Send everything in one transaction of this id: readers of committed records see all of it, or, whatever fails,
+    /// nothing
+    #[arg(long, value_name = "ID", conflicts_with = "audit")]
+    transactional_id: Option<String>,
+
+    /// Commit every N records, or every so often (10s), and go on in another transaction
+    #[arg(long, value_name = "N|DURATION", requires = "transactional_id")]
+    commit_every: Option<Every>,
+
+    #[command(flatten)]
+    registry: RegistryArgs,
+
+    #[command(flatten)]
+    audit: AuditArgs,
+
+    #[command(flatten)]
+    connection: Connection,
+}
+
+impl Args {
+    fn reads_json(&self) -> bool {
+        self.json || self.format.as_deref() == Some(JSON)
+    }
+}
+
+#[derive(Debug, Clone, Copy, clap::ValueEnum)]
+enum AcksArg {
+    #[value(name = "0")]
+    None,
+    #[value(name = "1", alias = "leader")]
+    Leader,
+    #[value(name = "all", alias = "-1")]
+    All,
+}
+
+/// Runs the command.
+///
+/// # Errors
+/// Wrong usage, no broker, a directory that cannot be used. Records that were not acknowledged are said and
+/// make the exit code 1.
+pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
+    let config = config(args, output)?;
+    let mut feed = feed(args)?;
+    feed.commits = args
+        .transactional_id
+        .is_some()
+        .then(|| Commits { every: args.commit_every, timeout: config.producer.transaction_timeout() });
+    let auditor = Auditor::start(&args.audit, Side::Produced, None, &args.connection, &config.client)?;
+    let tally = auditor.as_ref().map(Auditor::tally);
+    let runtime = Runtime::new(2)?;
+    if args.schema.is_some() || args.key_schema.is_some() {
+        let named = runtime.block_on(args.registry.found(&args.connection, output))?;
+        let registry = named.registry(&config)?;
+        let encoder = |subject: &Option<String>, message| {
+            let encoder =
+                subject.as_ref().map(|subject| runtime.block_on(Encoder::new(&registry, subject, message)));
+            encoder.transpose()
+        };
+        feed.encoders = (encoder(&args.key_schema, None)?, encoder(&args.schema, args.message.as_deref())?);
+    }
+    let (cluster, embedded) = runtime.block_on(args.connection.connect(config.client))?;
+    let exit = feed.run(&runtime, cluster, config.producer, tally, output);
+    // Whatever happened: what was taken is to be on disk before anything is said about it.
+    if let Some(embedded) = embedded {
+        runtime.block_on(embedded.stop()).context("what was written may not be synced to disk")?;
+    }
+    // Whatever happened: what was acknowledged counts.
+    let counted = auditor.map_or(Ok(()), Auditor::close);
+    let exit = exit?;
+    counted?;
+    // Connections end with the process; nothing is on its way any more.
+    runtime.shutdown_timeout(Duration::ZERO);
+    Ok(exit)
+}
+
+fn config(args: &Args, output: &mut Output) -> anyhow::Result<ClientConfig> {
+    let mut config = args.connection.client_config(output)?;
+    let producer = &mut config.producer;
+    producer.leader_timeout = args.connection.timeout.is_given.then_some(args.connection.timeout.time);
+    if let Some(acks) = args.acks {
+        producer.acks = match acks {
+            AcksArg::None => Acks::None,
+            AcksArg::Leader => Acks::Leader,
+            AcksArg::All => Acks::All,
+        };
+    }
+    if producer.idempotence == Some(true) && producer.acks != Acks::All {
+        return Err(usage("'--acks': enable.idempotence=true needs --acks all"));
+    }
+    if let Some(given) = &args.compression {
+        let (name, level) = given.split_once(':').map_or((given.as_str(), None), |(n, l)| (n, Some(l)));
+        producer.codec = Codec::from_name(name).ok_or_else(|| {
+            usage(format!("'--compression {given}': none, gzip, snappy, lz4 or zstd is expected"))
+        })?;
+        if let Some(level) = level {
+            let level = level
+                .parse()
+                .map_err(|_| usage(format!("'--compression {given}': the level is not a number")))?;
+            producer.levels.push((producer.codec, level));
+        }
+        producer.compression().map_err(|error| usage(format!("'--compression {given}': {error}")))?;
+    }
+    if let Some(name) = &args.partitioner {
+        producer.partitioner = name.parse().map_err(usage)?;
+    }
+    match &args.transactional_id {
+        Some(id) if id.is_empty() => return Err(usage("'--transactional-id' is empty")),
+        Some(_) if !producer.is_idempotent() => {
+            return Err(usage("'--transactional-id' needs --acks all, and enable.idempotence"));
+        }
+        Some(id) => {
+            producer.transactional_id = Some(id.clone());
+            producer.transaction_timeout.get_or_insert(INPUT_TIMEOUT);
+        }
+        None if producer.transaction_timeout.is_some() => {
+            output.warn("transaction.timeout.ms has no effect without '--transactional-id ID'");
+        }
+        None => {}
+    }
+    if matches!(args.connection.target()?, Target::Dir(_)) {
+        // Another process may take the directory over at any moment: only numbered batches can be sent again safely.
+        (producer.acks, producer.idempotence) = (Acks::All, None);
+    }
+    Ok(config)
+}
+
+fn feed(args: &Args) -> anyhow::Result<Feed> {
+    let topic = args.topic.as_deref().filter(|&topic| topic != "-");
+    if let Some(topic) = topic {
+        TopicName::new(topic).map_err(|error| usage(error.to_string()))?;
+    }
+    let names_topics = args.reads_json() || args.format.as_ref().is_some_and(|format| format.contains("%t"));
+    if topic.is_none() && !names_topics {
+        return Err(usage("which topic? Name it, or let records name theirs with --json or %t in -f"));
+    }
+    let names_partitions =
+        args.reads_json() || args.format.as_ref().is_some_and(|format| format.contains("%p"));
+    if args.keep_partition && !names_partitions {
+        return Err(usage("'--keep-partition': records name their partition only with --json, or %p in -f"));
+    }
+    let now_ms = SystemClock::new().now_ms();
+    let time = |text: &Option<String>, flag: &str| {
+        let parsed = text.as_ref().map(|text| parse_time(text, now_ms)).transpose();
+        parsed.map_err(|error| usage(format!("'--{flag}': {error}")))
+    };
+    let timestamp_ms = time(&args.timestamp, "timestamp")?;
+    let due = args.delay.map(Due::After).or(time(&args.at, "at")?.map(Due::AtMs));
+    if due.is_some() && topic.is_none() {
+        return Err(usage("'--delay' and '--at' are for one topic: name it"));
+    }
+    Ok(Feed {
+        splitter: splitter(args)?,
+        files: args.files.clone(),
+        topic: topic.map(str::to_owned),
+        fixed: Fixed {
+            key: args
+                .key
+                .as_ref()
+                .filter(|key| !(args.null && key.is_empty()))
+                .map(|k| k.clone().into_bytes()),
+            partition: args.partition,
+            headers: args.headers.iter().map(|text| header(text)).collect::<anyhow::Result<_>>()?,
+            timestamp_ms,
+            due,
+            keeps_partition: args.keep_partition,
+        },
+        is_report: args.report,
+        is_json: args.reads_json(),
+        is_tee: args.tee,
+        is_raw: args.raw,
+        target: target_flag(&args.connection),
+        count_max: args.count.unwrap_or(u64::MAX),
+        commits: None,
+        encoders: (None, None),
+    })
+}
+
+/// The flag that points another command at the same cluster or directory, with a blank in front.
+fn target_flag(connection: &Connection) -> String {
+    let (flag, value) = match (&connection.bootstrap, &connection.dir) {
+        (Some(bootstrap), _) => ("-b", bootstrap.clone()),
+        (None, Some(dir)) => ("-d", dir.display().to_string()),
+        (None, None) => return String::new(),
+    };
+    match value.chars().all(|c| c.is_alphanumeric() || "/.,:_-".contains(c)) {
+        true => format!(" {flag} {value}"),
+        false => format!(" {flag} '{}'", value.replace('\'', "'\\''")),
+    }
+}
+
+fn splitter(args: &Args) -> anyhow::Result<Splitter> {
+    if args.reads_json() {
+        let (key, value) = (args.key_schema.is_some(), args.schema.is_some());
+        return Ok(if key || value { Splitter::JsonValues { key, value } } else { Splitter::Json });
+    }
+    if let Some(format) = &args.format {
+        if has_no_verb(format) {
+            return Err(usage(format!(
+                "'--format {format}': there is no verb in it that would read anything; '{JSON}' is a format, and strings \
+                 like '%k: %v\\n'"
+            )));
+        }
+        let format = InputFormat::compile(format, args.null);
+        return Ok(Splitter::Format(format.map_err(|error| usage(format!("'--format': {error}")))?));
+    }
+    let delimiter = unescape(&args.delimiter).map_err(|error| usage(format!("'--delimiter': {error}")))?;
+    let key_delimiter = match args.key_delimiter.as_deref().map(unescape) {
+        Some(Ok(empty)) if empty.is_empty() => return Err(usage("'--key-delimiter' is empty")),
+        Some(Ok(delimiter)) => Some(delimiter),
+        Some(Err(error)) => return Err(usage(format!("'--key-delimiter': {error}"))),
+        None => None,
+    };
+    if !delimiter.is_empty() {
+        let delimited = Delimited::new(&delimiter, key_delimiter.as_deref(), args.null);
+        return Ok(Splitter::Delimited(Box::new(delimited)));
+    }
+    Ok(Splitter::Whole { key_delimiter, empty_is_null: args.null })
+}
+
+/// `NAME=VALUE`, `NAME=` (empty) or `NAME` (null).
+fn header(text: &str) -> anyhow::Result<(Vec<u8>, Option<Vec<u8>>)> {
+    let (name, value) = match text.split_once('=') {
+        Some((name, value)) => (name, Some(value)),
+        None => (text, None),
+    };
+    if name.is_empty() {
+        return Err(usage(format!("'--header {text}': the name is empty")));
+    }
+    Ok((name.as_bytes().to_vec(), value.map(|value| value.as_bytes().to_vec())))
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Command {
+        #[command(flatten)]
+        args: Args,
+    }
+
+    fn feed_of(line: &[&str]) -> anyhow::Result<Feed> {
+        let args = std::iter::once("produce").chain(line.iter().copied());
+        feed(&Command::try_parse_from(args)?.args)
+    }
+
+    #[test]
+    fn a_topic_must_come_from_somewhere() {
+        assert!(feed_of(&["t"]).is_ok());
+        assert!(feed_of(&["--json"]).is_ok_and(|feed| feed.topic.is_none()));
+        assert!(feed_of(&["-f", "json"]).is_ok_and(|feed| feed.is_json));
+        assert!(feed_of(&["t", "-a", "-1"]).is_ok());
+        assert!(feed_of(&["-", "--json", "file"]).is_ok_and(|feed| feed.files.len() == 1));
+        assert!(feed_of(&["-f", "%t %v\\n"]).is_ok());
+        for wrong in [&[][..], &["-"], &["a/b"], &["-f", "%v\\n"]] {
+            assert!(feed_of(wrong).is_err(), "{wrong:?}");
+        }
+    }
+
+    #[test]
+    fn wrong_flags_are_wrong_usage_before_anything_is_sent() {
+        for wrong in [
+            &["t", "-D", "\\q"][..],
+            &["t", "-K", ""],
+            &["t", "-f", "%q"],
+            &["t", "-f", "%v", "--json"],
+            &["t", "-f", "text"],
+            &["t", "-p", "-1"],
+            &["t", "-H", "=x"],
+            &["t", "--timestamp", "soon"],
+            &["t", "-p", "1", "--keep-partition"],
+            &["t", "--keep-partition"],
+            &["t", "-p", "1", "--partitioner", "random"],
+        ] {
+            assert!(feed_of(wrong).is_err(), "{wrong:?}");
+        }
+    }
+
+    #[test]
+    fn headers_may_be_null_or_empty() {
+        assert_eq!(header("a=b=c").unwrap(), (b"a".to_vec(), Some(b"b=c".to_vec())));
+        assert_eq!(header("a=").unwrap(), (b"a".to_vec(), Some(Vec::new())));
+        assert_eq!(header("a").unwrap(), (b"a".to_vec(), None));
+    }
+}

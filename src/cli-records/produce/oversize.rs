@@ -1,0 +1,152 @@
+//! Records that are too large: how much input one record may take, how a longer one is stepped over, and which settings
+//! would let it through.
+
+use klamm_cli_base::configs::needed::Settings;
+use klamm_cli_base::format::input::{Resume, Splitter};
+use klamm_client::ProducerOptions;
+use klamm_metadata::ConfigResourceType;
+
+use super::feed::{Feed, Run};
+use super::source::Source;
+
+/// What the input of a record may take beside key and value: delimiters, numbers, names of fields.
+const OVERHEAD_BYTES: usize = 64 << 10;
+/// How much longer an encoded record may be than the record. The worst case is JSON for an empty header: 2 bytes become 24,
+/// or 28 with blanks.
+const EXPANSION_MAX: usize = 16;
+/// No record's input is held, or measured, beyond this.
+const INPUT_BYTES_MAX: usize = (2 << 30) - 1;
+/// Kafka's default of `socket.request.max.bytes`.
+const REQUEST_BYTES_DEFAULT: usize = 100 << 20;
+
+/// How large one record may be.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct SizeLimit {
+    /// `max.request.size`, or more where the limit follows the topic.
+    record_bytes: usize,
+    expansion: usize,
+    /// `--json` and `-f` copy records, so unless `max.request.size` is set they send whatever the topic takes.
+    pub(super) follows_topic: bool,
+}
+
+impl SizeLimit {
+    pub(super) fn new(feed: &Feed, options: &ProducerOptions) -> Self {
+        let is_copy = !matches!(feed.splitter, Splitter::Delimited(_) | Splitter::Whole { .. });
+        let is_encoded = is_copy || feed.encoders.0.is_some() || feed.encoders.1.is_some();
+        Self {
+            record_bytes: options.request_bytes_max,
+            expansion: if is_encoded { EXPANSION_MAX } else { 1 },
+            follows_topic: is_copy
+                && options.request_bytes_max == ProducerOptions::default().request_bytes_max,
+        }
+    }
+
+    /// An input that is longer than this cannot be one record.
+    pub(super) fn input_bytes(self) -> usize {
+        self.record_bytes.saturating_mul(self.expansion).saturating_add(OVERHEAD_BYTES).min(INPUT_BYTES_MAX)
+    }
+}
+
+impl Run<'_> {
+    /// The source holds as much as it may, and no whole record. Either the topic takes more, or the record is left out.
+    pub(super) fn too_long(&mut self, source: &mut Source) -> anyhow::Result<()> {
+        let topic = self.feed.topic.clone().or_else(|| topic_at_front(source.bytes().0));
+        if self.limit.follows_topic
+            && let Some(taken) = topic.as_deref().and_then(|topic| self.topic_limit(topic))
+            && taken > self.limit.record_bytes
+        {
+            self.limit.record_bytes = taken;
+            return Ok(());
+        }
+        self.refuse_blank_lines();
+        self.tag += 1;
+        let (length, is_whole) = self.step_over(source)?;
+        let setting = if self.limit.follows_topic { "max.message.bytes" } else { "max.request.size" };
+        self.refuse(&format!(
+            "it is {}{length} bytes long, and a record may have at most {} ({setting})",
+            if is_whole { "" } else { "more than " },
+            self.limit.record_bytes
+        ));
+        self.reporter.note_oversize(topic.as_deref().unwrap_or("TOPIC"), length);
+        anyhow::ensure!(
+            is_whole || self.is_over(),
+            "{}: where the record behind it begins cannot be known; the rest is not sent",
+            source.name
+        );
+        Ok(())
+    }
+
+    /// Consumes the record at the front; returns its length, and whether its end was found.
+    fn step_over(&mut self, source: &mut Source) -> anyhow::Result<(usize, bool)> {
+        let is_whole_input = matches!(self.feed.splitter, Splitter::Whole { .. });
+        if is_whole_input && let Some(size) = source.size {
+            source.abandon();
+            return Ok((usize::try_from(size).unwrap_or(usize::MAX), true));
+        }
+        let mut length = 0_usize;
+        loop {
+            let (bytes, is_last) = source.bytes();
+            let (count, is_end) = match self.feed.splitter.resume(bytes) {
+                Some(Resume::At(at)) => (at, true),
+                Some(Resume::Later(count)) if !is_last => (count, false),
+                Some(Resume::Later(_)) => (bytes.len(), true),
+                None if is_whole_input && length < INPUT_BYTES_MAX => (bytes.len(), is_last),
+                None => return Ok((length.saturating_add(bytes.len()), false)),
+            };
+            length = length.saturating_add(count);
+            source.consume(count);
+            if is_end {
+                if is_whole_input {
+                    source.abandon();
+                }
+                return Ok((length, true));
+            }
+            self.wait_for_input(source)?;
+            if self.is_over() {
+                return Ok((length, false));
+            }
+            source.fill(self.limit.input_bytes())?;
+        }
+    }
+
+    /// The topic's `max.message.bytes`, if the cluster tells it.
+    fn topic_limit(&self, topic: &str) -> Option<usize> {
+        let settings = Settings::of(&self.cluster, (ConfigResourceType::Topic, topic), None);
+        self.runtime.block_on(settings).ok()?.value("max.message.bytes")?.parse().ok()
+    }
+
+    /// Says all that has to be raised for the largest record that was too large, so that the next attempt succeeds.
+    pub(super) fn advise_on_size(&mut self) {
+        let Some((topic, size)) = self.reporter.oversize.take() else { return };
+        let needed = size.saturating_add(OVERHEAD_BYTES).next_multiple_of(1 << 20);
+        if needed > 1 << 30 {
+            return self.output.say("no record can be larger than 1GiB: send the data in parts");
+        }
+        let mut lines = Vec::new();
+        if self.topic_limit(&topic).is_none_or(|taken| taken < size) {
+            lines.push(format!(
+                "klamm configs set topic:{topic} max.message.bytes={needed}{}",
+                self.feed.target
+            ));
+        }
+        if !self.limit.follows_topic && self.limit.record_bytes < size {
+            lines.push(format!("klamm produce … -X max.request.size={needed}"));
+        }
+        if needed > REQUEST_BYTES_DEFAULT {
+            lines.push(format!("klamm serve … --set socket.request.max.bytes={needed}"));
+        }
+        if !lines.is_empty() {
+            self.output.say("a record of this size needs:");
+        }
+        for line in lines {
+            self.output.say(format_args!("  {line}"));
+        }
+    }
+}
+
+/// The topic that a JSON line begins with, as those of `consume --json` and `kcat -J` do.
+fn topic_at_front(line: &[u8]) -> Option<String> {
+    let rest = line.strip_prefix(b"{\"topic\":")?.trim_ascii_start().strip_prefix(b"\"")?;
+    let length = rest.iter().take(256).position(|&byte| byte == b'"')?;
+    String::from_utf8(rest[..length].to_vec()).ok()
+}

@@ -1,0 +1,367 @@
+//! What became of the records: reports on stdout, complaints on stderr, and the count that decides the exit
+//! code.
+
+use std::collections::HashSet;
+use std::io::{self, Write as _};
+use std::sync::Arc;
+
+use klamm_cli_base::denial::no_right;
+use klamm_cli_base::format::json::write_string;
+use klamm_cli_base::format::output::write_decimal;
+use klamm_cli_base::output::Output;
+use klamm_client::{ClientOptions, Delivery, DeliveryCause, DeliveryError};
+use klamm_protocol::ErrorCode;
+use klamm_record::{BatchRef, InflateLimits, Scratch};
+use parking_lot::Mutex;
+
+use super::extent::Extent;
+use super::feed::Feed;
+use crate::audit::Tally;
+
+/// So many complaints are printed; the rest is counted.
+const COMPLAINTS_MAX: u64 = 20;
+
+/// Names inputs by the numbers of their records.
+#[derive(Debug, Default)]
+pub(super) struct Places {
+    /// The tag before the first record of each input, and its name.
+    inputs: Vec<(u64, String)>,
+}
+
+impl Places {
+    pub(super) fn begin(&mut self, before: u64, name: &str) {
+        self.inputs.push((before, name.to_owned()));
+    }
+
+    /// The input that a record is in, and its number there.
+    pub(super) fn find(&self, tag: u64) -> Option<(&str, u64)> {
+        let (before, name) = self.inputs.iter().rev().find(|(before, _)| tag > *before)?;
+        Some((name, tag - before))
+    }
+
+    /// `stdin:3`.
+    pub(super) fn name(&self, tag: u64) -> String {
+        self.find(tag).map_or_else(|| tag.to_string(), |(name, number)| format!("{name}:{number}"))
+    }
+
+    /// `stdin:3 to stdin:9`.
+    pub(super) fn range(&self, first: u64, last: u64) -> String {
+        if first == last { self.name(first) } else { format!("{} to {}", self.name(first), self.name(last)) }
+    }
+
+    /// `stdin:3`, or `7 records, stdin:3 to stdin:9,`.
+    fn records(&self, tags: &[u64]) -> String {
+        match tags {
+            [first, .., last] => format!("{} records, {},", tags.len(), self.range(*first, *last)),
+            _ => tags.first().map(|tag| self.name(*tag)).unwrap_or_default(),
+        }
+    }
+}
+
+/// Counts and tells.
+#[derive(Debug, Default)]
+pub(super) struct Reporter {
+    is_report: bool,
+    is_json: bool,
+    /// What is counted for the audit.
+    tally: Option<Arc<Mutex<Tally>>>,
+    pub(super) places: Places,
+    pub(super) delivered: u64,
+    pub(super) failed: u64,
+    complaints: u64,
+    /// Whether no JSON line was a record so far. Lines that are none are then likely to share one mistake.
+    awaits_record: bool,
+    /// How many such lines followed the first, and the errors of some: they are said only if a record does come.
+    withheld: (u64, Vec<String>),
+    /// Who is denied, and the topics of which that was said.
+    client: ClientOptions,
+    denied: HashSet<Arc<str>>,
+    /// The topic and size of the largest record that was too large.
+    pub(super) oversize: Option<(String, usize)>,
+    /// The error that stopped everything.
+    halt: Option<String>,
+    extent: Extent,
+    /// What the input is counted in.
+    unit: &'static str,
+    /// Whether nothing is printed before its transaction is committed, and what waits for that.
+    is_holding: bool,
+    held: Vec<u8>,
+    line: Vec<u8>,
+    scratch: Scratch,
+}
+
+impl Reporter {
+    pub(super) fn new(feed: &Feed, client: ClientOptions, tally: Option<Arc<Mutex<Tally>>>) -> Self {
+        Self {
+            is_report: feed.is_report,
+            is_json: feed.is_json,
+            is_holding: feed.commits.is_some(),
+            awaits_record: feed.is_json,
+            unit: if feed.splitter.reads_text() { "line" } else { "record" },
+            client,
+            tally,
+            ..Self::default()
+        }
+    }
+
+    /// The transaction is committed: prints what waited for it.
+    pub(super) fn release(&mut self, output: &mut Output) -> io::Result<()> {
+        let printed = output.write_all(&self.held);
+        self.held.clear();
+        printed?;
+        output.flush_all()
+    }
+
+    /// The transaction is taken back: what waited for it is nowhere.
+    pub(super) fn forget(&mut self) {
+        self.held.clear();
+    }
+
+    /// A record that was not even sent.
+    pub(super) fn not_sent(&mut self, tag: u64, why: &str, output: &mut Output) {
+        self.failed += 1;
+        let place = self.places.name(tag);
+        self.complain(&format!("{place}: {why}"), output);
+    }
+
+    /// A piece of the input that is no record.
+    pub(super) fn unreadable(&mut self, tag: u64, why: &str, output: &mut Output) {
+        if !self.awaits_record {
+            return self.not_sent(tag, why, output);
+        }
+        if self.failed == 0 {
+            let hint = "--json reads what 'consume --json' prints; without --json each line is a value";
+            return self.not_sent(tag, &format!("{why}. {hint}"), output);
+        }
+        self.failed += 1;
+        self.withheld.0 += 1;
+        if self.withheld.0 < COMPLAINTS_MAX {
+            self.withheld.1.push(format!("{}: {why}", self.places.name(tag)));
+        }
+    }
+
+    /// The input is of the right kind, so each line that was no record has a fault of its own.
+    pub(super) fn found_record(&mut self, output: &mut Output) {
+        if std::mem::take(&mut self.awaits_record) {
+            let (count, errors) = std::mem::take(&mut self.withheld);
+            for error in &errors {
+                self.complain(error, output);
+            }
+            self.complaints += count - errors.len() as u64;
+        }
+    }
+
+    pub(super) fn note_oversize(&mut self, topic: &str, size: usize) {
+        if self.oversize.as_ref().is_none_or(|(_, largest)| *largest < size) {
+            self.oversize = Some((topic.to_owned(), size));
+        }
+    }
+
+    /// Whether an error has come that every further record would meet too.
+    pub(super) fn has_halted(&self) -> bool {
+        self.halt.is_some()
+    }
+
+    pub(super) fn delivery(
+        &mut self,
+        delivery: &Delivery,
+        now_ms: i64,
+        output: &mut Output,
+    ) -> io::Result<()> {
+        let count = delivery.tags.len() as u64;
+        self.count(delivery, now_ms);
+        match &delivery.outcome {
+            Ok(delivered) => {
+                self.delivered += count;
+                self.extent.written(delivery);
+                if self.is_report {
+                    self.print(delivery, delivered.base_offset, delivered.log_append_time_ms, output)?;
+                }
+            }
+            Err(error) => {
+                self.failed += count;
+                self.failure(delivery, error, output);
+            }
+        }
+        Ok(())
+    }
+
+    /// Counts for the audit what was acknowledged, and what may have been written all the same.
+    fn count(&mut self, delivery: &Delivery, now_ms: i64) {
+        let Some(tally) = self.tally.clone() else { return };
+        let delivered = match &delivery.outcome {
+            Ok(delivered) => Some(*delivered),
+            Err(error) if error.maybe_written => None,
+            Err(_) => return,
+        };
+        let stamped = delivered.and_then(|delivered| delivered.log_append_time_ms);
+        let timestamps = self.timestamps(&delivery.batch);
+        let mut tally = tally.lock();
+        for (place, timestamp_ms) in timestamps.into_iter().enumerate() {
+            let timestamp_ms = stamped.unwrap_or(timestamp_ms);
+            match delivered {
+                Some(delivered) => {
+                    let offset = delivered.base_offset.map(|base| base + place as i64);
+                    tally.count(&delivery.topic, (delivery.partition, offset), timestamp_ms, now_ms);
+                }
+                None => tally.unknown(&delivery.topic, timestamp_ms, now_ms),
+            }
+        }
+    }
+
+    /// Says how many failed, where any did.
+    pub(super) fn conclude(&mut self, output: &mut Output) {
+        if self.complaints > COMPLAINTS_MAX {
+            output.error(format_args!("… and {} more errors", self.complaints - COMPLAINTS_MAX));
+        }
+        let is_all_said = self.complaints == 1
+            && self.delivered == 0
+            && self.withheld.0 == 0
+            && (self.denied.is_empty() || self.failed == 1);
+        if let Some(error) = self.halt.take() {
+            self.tell_extent(&error, output);
+        } else if self.failed > 0 && !is_all_said {
+            let all = self.failed + self.delivered;
+            output.error(format_args!("{} of {all} records were not acknowledged", self.failed));
+        }
+    }
+
+    fn tell_extent(&mut self, error: &str, output: &mut Output) {
+        if self.is_holding {
+            // What counts is what was committed, and that is said with the transaction's end.
+            return output.error(error);
+        }
+        let (summary, details) = self.extent.describe(&self.places, self.unit);
+        let except = if self.complaints > 0 { ", apart from the errors above" } else { "" };
+        output.error(format_args!("{error}; {summary}{except}"));
+        for line in details {
+            output.say(line);
+        }
+    }
+
+    fn complain(&mut self, message: &str, output: &mut Output) {
+        self.complaints += 1;
+        if self.complaints <= COMPLAINTS_MAX {
+            output.error(message);
+        }
+    }
+
+    fn failure(&mut self, delivery: &Delivery, error: &DeliveryError, output: &mut Output) {
+        if error.is_fatal() || self.has_halted() {
+            let cause = DeliveryError { maybe_written: false, ..error.clone() };
+            self.halt.get_or_insert_with(|| cause.to_string());
+            return self.extent.missed(delivery, error.maybe_written);
+        }
+        let topic = &delivery.topic;
+        match (&error.cause, error.code()) {
+            // That is said once, with the transaction's end.
+            (DeliveryCause::TakenBack, _) => {}
+            (_, Some(code @ ErrorCode::TopicAuthorizationFailed)) => {
+                if self.denied.insert(Arc::clone(topic)) {
+                    let denial = no_right(&self.client, "write", &format!("topic:{topic}"));
+                    self.complain(&format!("{denial} ({})", code.name()), output);
+                }
+            }
+            (DeliveryCause::Refused { records, code, .. }, _) if !records.is_empty() => {
+                for message in self.blame(delivery, records) {
+                    self.complain(&format!("{message} ({})", code.name()), output);
+                }
+            }
+            (_, code) => {
+                if code == Some(ErrorCode::MessageTooLarge) {
+                    self.note_oversize(topic, delivery.batch.len());
+                }
+                let which = self.places.records(&delivery.tags.iter().collect::<Vec<_>>());
+                self.complain(&format!("{which} to {topic}-{}: {error}", delivery.partition), output);
+            }
+        }
+    }
+
+    /// One message for each reason that the broker gives for single records. They cost their whole batch.
+    fn blame(&self, delivery: &Delivery, records: &[(usize, String)]) -> Vec<String> {
+        let tags: Vec<u64> = delivery.tags.iter().collect();
+        let message = |alike: &[(usize, String)]| {
+            let blamed: Vec<u64> = alike.iter().filter_map(|(place, _)| tags.get(*place).copied()).collect();
+            let why = alike[0].1.trim_end_matches('.');
+            let lacks_key = why.contains("without a key") || why.contains("without key");
+            let hint = if lacks_key && !self.is_json { "; -K or -k gives records a key" } else { "" };
+            let which = self.places.records(&blamed);
+            format!("{which} to {}-{}: {why}{hint}", delivery.topic, delivery.partition)
+        };
+        let mut messages: Vec<String> = records.chunk_by(|a, b| a.1 == b.1).map(message).collect();
+        if records.len() < tags.len()
+            && let Some(first) = messages.first_mut()
+        {
+            *first = format!("{first}; the whole batch of {} is refused", self.places.records(&tags));
+        }
+        messages
+    }
+
+    /// One line a record.
+    fn print(
+        &mut self,
+        delivery: &Delivery,
+        base_offset: Option<i64>,
+        log_append_time_ms: Option<i64>,
+        output: &mut Output,
+    ) -> io::Result<()> {
+        let timestamps = if self.is_json { self.timestamps(&delivery.batch) } else { Vec::new() };
+        for place in 0..delivery.tags.len() {
+            let offset = base_offset.map_or(-1, |base| base + place as i64);
+            let timestamp_ms = log_append_time_ms.or_else(|| timestamps.get(place).copied()).unwrap_or(-1);
+            let line = &mut self.line;
+            line.clear();
+            if self.is_json {
+                line.extend_from_slice(b"{\"topic\":");
+                write_string(&delivery.topic, line);
+                line.extend_from_slice(b",\"partition\":");
+                write_decimal(i64::from(delivery.partition), line);
+                line.extend_from_slice(b",\"offset\":");
+                write_decimal(offset, line);
+                line.extend_from_slice(b",\"timestamp\":");
+                write_decimal(timestamp_ms, line);
+                line.extend_from_slice(b"}\n");
+            } else {
+                line.extend_from_slice(delivery.topic.as_bytes());
+                line.push(b'\t');
+                write_decimal(i64::from(delivery.partition), line);
+                line.push(b'\t');
+                write_decimal(offset, line);
+                line.push(b'\n');
+            }
+            match self.is_holding {
+                true => self.held.extend_from_slice(&self.line),
+                false => output.write_all(&self.line)?,
+            }
+        }
+        Ok(())
+    }
+
+    /// The records' timestamps, as they were sent.
+    fn timestamps(&mut self, batch: &[u8]) -> Vec<i64> {
+        let limits = InflateLimits { floor_bytes: u64::MAX, ratio: 1 };
+        let mut found = Vec::new();
+        if let Ok(Ok(mut records)) =
+            BatchRef::first(batch).map(|batch| batch.records(&limits, &mut self.scratch))
+        {
+            while let Some(Ok(record)) = records.next() {
+                found.push(record.timestamp_ms);
+            }
+        }
+        found
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn records_are_named_by_input_and_line() {
+        let mut places = Places::default();
+        places.begin(0, "stdin");
+        places.begin(10, "b.txt");
+        assert_eq!((places.name(1), places.name(10)), ("stdin:1".into(), "stdin:10".into()));
+        assert_eq!(places.name(11), "b.txt:1");
+    }
+}

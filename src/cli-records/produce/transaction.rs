@@ -1,0 +1,221 @@
+//! `--transactional-id`: all of the input counts or nothing of it; with `--commit-every`, part by part.
+
+use std::collections::BTreeMap;
+use std::str::FromStr;
+use std::time::Duration;
+
+use anyhow::anyhow;
+use klamm_cli_base::denial::explain;
+use klamm_cli_base::queries::{LogDir, log_dirs};
+use klamm_client::{Bootstrap, Cluster, TransactionError};
+use klamm_protocol::ErrorCode;
+use klamm_storage::disk::DiskSpace;
+use klamm_types::{parse_duration, print_duration};
+
+use super::feed::Run;
+
+/// How long an abort is waited for after a fatal error, which the coordinator is likely to meet too.
+const ABORT_PATIENCE: Duration = Duration::from_secs(1);
+
+/// How often the disk is looked at while a transaction does not begin.
+const DISK_LOOK_PAUSE: Duration = Duration::from_millis(250);
+
+const NO_ROOM: &str =
+    "the disk is full: no transaction can begin until there is room; delete topics or trim records";
+
+/// When a part of the input is committed: `1000` records, or `10s`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Every {
+    Records(u64),
+    Time(Duration),
+}
+
+impl FromStr for Every {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let every = match text.parse() {
+            Ok(records) => Some(Self::Records(records)),
+            Err(_) => parse_duration(text).ok().map(Self::Time),
+        };
+        let is_nothing = |every: &Every| matches!(every, Self::Records(0) | Self::Time(Duration::ZERO));
+        every
+            .filter(|every| !is_nothing(every))
+            .ok_or_else(|| "a number of records or a duration is expected, like 1000 or 10s".to_owned())
+    }
+}
+
+/// What the command line says of transactions.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Commits {
+    pub(super) every: Option<Every>,
+    /// After so long the broker takes a transaction back.
+    pub(super) timeout: Duration,
+}
+
+/// The transaction that is open.
+#[derive(Debug, Default)]
+pub(super) struct Open {
+    is_open: bool,
+    /// When its first record came.
+    since: Option<Duration>,
+    records: u64,
+    /// The last record that is committed, by its tag.
+    committed: u64,
+}
+
+impl Open {
+    /// Whether there is one, or was one that did not come to its commit.
+    pub(super) fn is_open(&self) -> bool {
+        self.is_open
+    }
+}
+
+impl Run<'_> {
+    /// Begins a transaction, where there are to be any.
+    pub(super) fn begin(&mut self) -> anyhow::Result<()> {
+        if self.feed.commits.is_some() {
+            let is_directory = matches!(self.cluster.bootstrap(), Bootstrap::Dial(_));
+            let begun = self.runtime.block_on(async {
+                tokio::select! {
+                    biased;
+                    begun = self.producer.begin() => Ok(begun),
+                    () = full_disk(&self.cluster), if is_directory => Err(anyhow!(NO_ROOM)),
+                }
+            })?;
+            begun.map_err(|error| self.explain(error))?;
+            (self.open.is_open, self.open.since, self.open.records) = (true, None, 0);
+        }
+        Ok(())
+    }
+
+    /// A record is part of the transaction; it may be the last one.
+    pub(super) fn count_in(&mut self) -> anyhow::Result<()> {
+        let Some(commits) = self.feed.commits else { return Ok(()) };
+        self.open.since.get_or_insert_with(|| self.clock.elapsed());
+        self.open.records += 1;
+        match commits.every {
+            Some(Every::Records(count)) if self.open.records >= count => self.commit_part(),
+            _ => Ok(()),
+        }
+    }
+
+    /// When the transaction has to end, whatever comes.
+    pub(super) fn due_in(&self) -> Option<Duration> {
+        let (commits, since) = (self.feed.commits?, self.open.since?);
+        let patience = match commits.every {
+            None => commits.timeout,
+            // A part that does not come to its number, since the input pauses, is committed before it is taken back.
+            Some(Every::Records(_)) => commits.timeout / 2,
+            Some(Every::Time(time)) => time.min(commits.timeout / 2),
+        };
+        Some((since + patience).saturating_sub(self.clock.elapsed()))
+    }
+
+    /// Ends the transaction where its time has come.
+    pub(super) fn end_if_due(&mut self) -> anyhow::Result<()> {
+        match self.feed.commits {
+            Some(commits) if self.due_in() == Some(Duration::ZERO) => match commits.every {
+                Some(_) => self.commit_part(),
+                None => Err(outlasted(commits.timeout)),
+            },
+            _ => Ok(()),
+        }
+    }
+
+    fn commit_part(&mut self) -> anyhow::Result<()> {
+        self.commit()?;
+        if self.open.is_open { Ok(()) } else { self.begin() }
+    }
+
+    fn commit(&mut self) -> anyhow::Result<()> {
+        // An interrupt still finds everything to be taken back, until the coordinator is asked.
+        self.flush()?;
+        if self.interrupt.is_set() || self.reporter.failed > 0 {
+            return Ok(());
+        }
+        let committed = self.runtime.block_on(self.producer.commit());
+        committed.map_err(|error| self.explain(error))?;
+        (self.open.is_open, self.open.committed) = (false, self.tag);
+        Ok(self.reporter.release(self.output)?)
+    }
+
+    /// Everything is read, or something has failed: the transaction is committed, or taken back.
+    pub(super) fn conclude(&mut self, outcome: anyhow::Result<()>) -> anyhow::Result<()> {
+        if self.feed.commits.is_none() {
+            return outcome;
+        }
+        let outcome = outcome.and_then(|()| self.commit());
+        if !self.open.is_open {
+            return outcome;
+        }
+        self.reporter.forget();
+        let aborted = self.runtime.block_on(async {
+            tokio::select! {
+                // Whoever fenced us has ended the transaction.
+                aborted = self.producer.abort() => matches!(aborted, Ok(()) | Err(TransactionError::Fenced { .. })),
+                () = self.interrupt.reached(2) => false,
+                () = self.clock.wait(ABORT_PATIENCE), if self.reporter.has_halted() => false,
+            }
+        });
+        self.say_taken_back(aborted);
+        outcome
+    }
+
+    fn say_taken_back(&mut self, is_certain: bool) {
+        let what = match self.open.committed {
+            0 => "nothing of the input counts".to_owned(),
+            last => format!("what follows {} does not count", self.reporter.places.name(last)),
+        };
+        // Whoever reads only what is committed waits for the end of what is open.
+        let rest = match (is_certain, self.feed.commits) {
+            (false, Some(commits)) => {
+                format!("; the broker may end the transaction only after {}", print_duration(commits.timeout))
+            }
+            _ => String::new(),
+        };
+        self.output.error(format_args!("the transaction is taken back: {what}{rest}"));
+    }
+
+    fn explain(&self, error: TransactionError) -> anyhow::Error {
+        let Some(commits) = self.feed.commits else { return error.into() };
+        let age = self.open.since.map_or(Duration::ZERO, |since| self.clock.elapsed().saturating_sub(since));
+        match error {
+            TransactionError::Fenced { .. } if age >= commits.timeout => outlasted(commits.timeout),
+            TransactionError::Refused(error)
+                if error.code() == Some(ErrorCode::TransactionalIdAuthorizationFailed) =>
+            {
+                let id = self.transactional_id.as_deref().unwrap_or_default();
+                explain(error, self.cluster.options(), "write", &format!("transactional-id:{id}"))
+            }
+            error => error.into(),
+        }
+    }
+}
+
+/// Resolves once the disk of a directory's broker is seen to be full. A coordinator that cannot write only says that it is
+/// not the coordinator, which would be retried for a minute.
+async fn full_disk(cluster: &Cluster) {
+    let is_full = |dir: &LogDir| match (dir.total_bytes, dir.usable_bytes) {
+        (Some(total), Some(usable)) => {
+            DiskSpace { total_bytes: total.unsigned_abs(), usable_bytes: usable.unsigned_abs() }.is_full()
+        }
+        _ => false,
+    };
+    loop {
+        cluster.clock().wait(DISK_LOOK_PAUSE).await;
+        let Some(broker) = cluster.latest().brokers.keys().next().copied() else { continue };
+        let dirs = log_dirs(cluster, broker, Some(&BTreeMap::new())).await.unwrap_or_default();
+        if !dirs.is_empty() && dirs.iter().all(is_full) {
+            return;
+        }
+    }
+}
+
+fn outlasted(timeout: Duration) -> anyhow::Error {
+    anyhow!(
+        "the input takes longer than a transaction may, {} (transaction.timeout.ms): '--commit-every N' commits it in \
+         parts",
+        print_duration(timeout)
+    )
+}

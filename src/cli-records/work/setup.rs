@@ -1,0 +1,133 @@
+//! Before the first job: whether the cluster has share groups, where a new group begins, and its dead letters.
+
+use std::collections::BTreeMap;
+
+use anyhow::{Context as _, bail};
+use klamm_cli_base::configs::needed::{Settings, create_topic_with, has_topic, set_for_group};
+use klamm_cli_base::groups::describe;
+use klamm_cli_base::output::Output;
+use klamm_cli_base::queries::bounds_of;
+use klamm_cli_base::topics::single_replica_warning;
+use klamm_client::{Cluster, Group};
+use klamm_config::{DEAD_LETTER_TOPIC, DEAD_LETTERS_ENABLE};
+use klamm_metadata::ConfigResourceType;
+use klamm_protocol::messages::share_fetch_request::ShareFetchRequest;
+use klamm_types::{TopicName, TopicPartition};
+
+use super::Args;
+
+const OFFSET_RESET: &str = "share.auto.offset.reset";
+/// With Kafka's defaults a new group would skip the jobs that wait, and run those that a transaction took back.
+const OF_NEW_GROUPS: [(&str, &str); 2] =
+    [(OFFSET_RESET, "earliest"), ("share.isolation.level", "read_committed")];
+const COPY_RECORD: &str = "errors.deadletterqueue.copy.record.enable";
+const NAME_PREFIX: &str = "errors.deadletterqueue.topic.name.prefix";
+
+/// A group that is ready to be joined.
+pub(super) struct Queue {
+    pub(super) group: Group,
+    /// How often a record is delivered at most, where the cluster tells.
+    pub(super) deliveries_max: Option<i16>,
+    /// Jobs that are rejected or given up are copied to a topic.
+    pub(super) has_dead_letters: bool,
+    /// With `-e`: where the partitions end that have records.
+    pub(super) ends: BTreeMap<TopicPartition, i64>,
+}
+
+pub(super) async fn prepare(args: &Args, group: &Group, output: &mut Output) -> anyhow::Result<Queue> {
+    let (cluster, name, topic) = (group.cluster(), group.id(), &args.topic);
+    match cluster.home().await?.version_of::<ShareFetchRequest>(i16::MAX) {
+        Ok(1) => output
+            .warn("this broker renews no locks: a record that is not finished in time is delivered again"),
+        Ok(_) => {}
+        Err(_) => bail!("the cluster has no share groups: klamm has them, and Apache Kafka from 4.2 on"),
+    }
+    if !has_topic(cluster, topic).await? {
+        bail!(
+            "topic {topic} does not exist; 'klamm produce {topic}' or 'klamm topics create {topic}' makes it"
+        );
+    }
+    let kind = describe(cluster, name).await?.map(|view| view.kind);
+    if kind.is_some_and(|kind| kind != "share") {
+        bail!("group {name} is a consumer group, and jobs need a share group: choose another name");
+    }
+    // The right to work in a group does not include the right to look at its settings.
+    let settings = Settings::of(cluster, (ConfigResourceType::Group, name), None).await.ok();
+    if let Some(letters) = &args.dead_letters {
+        set_dead_letters(group, letters, settings.as_ref(), output).await.context("'--dead-letters'")?;
+    }
+    if may_skip(group, topic, settings.as_ref(), kind.is_none()).await {
+        output.warn(format_args!(
+            "group {name} skips what topic {topic} holds by now, unless its {OFFSET_RESET} says otherwise; \
+             'klamm groups reset {name} {topic} --to earliest --execute' goes back"
+        ));
+    }
+    let copies = |own: &Settings| {
+        own.is(COPY_RECORD, "true") && own.value(DEAD_LETTER_TOPIC).is_some_and(|name| !name.is_empty())
+    };
+    let has_dead_letters = args.dead_letters.is_some() || settings.as_ref().is_some_and(copies);
+    let deliveries_max = settings.and_then(|own| own.value("share.delivery.count.limit")?.parse().ok());
+    let ends = if args.exit { ends(cluster, topic).await? } else { BTreeMap::new() };
+    Ok(Queue { group: group.clone(), deliveries_max, has_dead_letters, ends })
+}
+
+/// Lets a new group begin with the first record. True where the group may begin at the end although nobody chose that.
+async fn may_skip(group: &Group, topic: &str, settings: Option<&Settings>, is_new: bool) -> bool {
+    if let Some(settings) = settings {
+        let unset: Vec<_> = OF_NEW_GROUPS.into_iter().filter(|(key, _)| !settings.is_set(key)).collect();
+        let is_done = is_new && set_for_group(group.cluster(), group.id(), &unset).await.is_ok();
+        if is_done || settings.is_set(OFFSET_RESET) {
+            return false;
+        }
+    }
+    let offsets = group.share_offsets().await.unwrap_or_default();
+    !offsets.keys().any(|partition| partition.topic.as_str() == topic)
+}
+
+async fn set_dead_letters(
+    group: &Group,
+    topic: &str,
+    settings: Option<&Settings>,
+    output: &mut Output,
+) -> anyhow::Result<()> {
+    let cluster = group.cluster();
+    if settings.is_some_and(|own| own.value(COPY_RECORD).is_none()) {
+        bail!("the cluster has no dead letters: klamm has them, and Apache Kafka from 4.4 on");
+    }
+    if let Some(prefix) = Settings::of_brokers(cluster).await.value(NAME_PREFIX)
+        && !topic.starts_with(prefix)
+    {
+        bail!("the brokers take only names that begin with their {NAME_PREFIX}, such as {prefix}{topic}");
+    }
+    if !has_topic(cluster, topic).await? {
+        create_topic_with(cluster, topic, DEAD_LETTERS_ENABLE).await?;
+        let created = cluster.topic(topic, true).await?;
+        if created.partitions.iter().all(|partition| partition.replicas.len() == 1)
+            && let Some(warning) = single_replica_warning(cluster, topic)
+        {
+            output.warn(warning);
+        }
+    }
+    if !Settings::of(cluster, (ConfigResourceType::Topic, topic), None).await?.is(DEAD_LETTERS_ENABLE, "true")
+    {
+        bail!(
+            "topic {topic} takes none; 'klamm configs set topic:{topic} {DEAD_LETTERS_ENABLE}=true' lets it"
+        );
+    }
+    let mut wanted = vec![(DEAD_LETTER_TOPIC, topic), (COPY_RECORD, "true")];
+    wanted.retain(|&(key, value)| settings.is_none_or(|own| own.value(key) != Some(value)));
+    set_for_group(cluster, group.id(), &wanted).await
+}
+
+/// Where the partitions end that have records.
+pub(super) async fn ends(cluster: &Cluster, topic: &str) -> anyhow::Result<BTreeMap<TopicPartition, i64>> {
+    let (name, known) = (TopicName::new(topic)?, cluster.topic(topic, false).await?);
+    let all: Vec<_> =
+        known.partitions.iter().map(|one| TopicPartition::new(name.clone(), one.partition)).collect();
+    let mut ends = BTreeMap::new();
+    for (partition, bounds) in bounds_of(cluster, &all).await {
+        let (start, end) = bounds?;
+        ends.extend(end.offset.filter(|_| end.offset > start.offset).map(|end| (partition, end.0)));
+    }
+    Ok(ends)
+}

@@ -1,0 +1,430 @@
+//! The worker's loop: it asks for as many records as it can start commands for, and turns exit codes into verdicts.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::io;
+use std::process::ExitStatus;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{anyhow, bail};
+use klamm_cli_base::exit::{Exit, Signals};
+use klamm_cli_base::output::Output;
+use klamm_client::{
+    Acknowledge, AcquireMode, Acquired, ClientError, ConsumerOptions, ShareConsumer, ShareEvent, Span,
+};
+use klamm_types::{Clock, plural, print_duration};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+use super::Args;
+use super::end::{self, Open};
+use super::guard::{Decision, Guard, Verdict};
+use super::job::{self, Delivery};
+use super::setup::Queue;
+use super::tally::Tally;
+use crate::consume::Look;
+use crate::pipe::command::{Said, complaint};
+
+/// The exit code that rejects.
+const REJECT: i32 = 2;
+/// A shell's exit codes for a program that cannot be run, and for one that is not found.
+const NOT_STARTED: [i32; 2] = [126, 127];
+/// With `-e`, a partition whose lag nobody tells counts as finished after so long without a record.
+const IDLE_WITHOUT_LAG: Duration = Duration::from_secs(3);
+/// And any other after so long: by then the session and the locks of a dead member have run out.
+const IDLE_WITH_LAG: Duration = Duration::from_secs(75);
+
+/// What has run beside the loop.
+enum Done {
+    /// A command; without a status, one that was told to end.
+    Job(Vec<Delivery>, Option<io::Result<ExitStatus>>),
+    /// `--retry-after` is over.
+    Pause(Span),
+    Look(Result<Open, ClientError>),
+    /// For the guard: how many jobs are not finished.
+    Backlog(Option<u64>),
+}
+
+pub(super) struct Worker<'a> {
+    args: &'a Args,
+    look: Look,
+    queue: Queue,
+    consumer: ShareConsumer,
+    clock: Arc<dyn Clock>,
+    output: &'a mut Output,
+    /// Records without a verdict. One that a new leader delivers meanwhile is not started a second time.
+    in_hand: BTreeSet<Span>,
+    /// Those of them that wait for a command.
+    ready: VecDeque<Delivery>,
+    tasks: JoinSet<Done>,
+    running: u64,
+    /// How many deliveries may still go to a command; 0 once the worker is to end.
+    left: u64,
+    received: u64,
+    /// How many runs have ended with [`NOT_STARTED`], until one has not.
+    false_starts: Option<u32>,
+    /// Until a job has succeeded.
+    guard: Option<Guard>,
+    /// A [`Done::Backlog`] is under way.
+    is_counting: bool,
+    /// How many records wait for `--retry-after`.
+    pausing: u64,
+    tally: Tally,
+    /// Tells the commands to end.
+    stop: watch::Sender<()>,
+    signalled: Option<Exit>,
+    has_failed: bool,
+}
+
+impl<'a> Worker<'a> {
+    pub(super) fn new(
+        args: &'a Args,
+        look: Look,
+        queue: Queue,
+        options: &ConsumerOptions,
+        output: &'a mut Output,
+    ) -> Self {
+        let topics = std::slice::from_ref(&args.topic);
+        let is_guarded = !args.allow_all_failures && !queue.has_dead_letters;
+        Self {
+            guard: is_guarded.then(|| Guard::new(queue.deliveries_max)),
+            is_counting: false,
+            pausing: 0,
+            tally: Tally::default(),
+            args,
+            look,
+            consumer: ShareConsumer::new(&queue.group, topics, options, AcquireMode::RecordLimit),
+            clock: Arc::clone(queue.group.cluster().clock()),
+            queue,
+            output,
+            in_hand: BTreeSet::new(),
+            ready: VecDeque::new(),
+            tasks: JoinSet::new(),
+            running: 0,
+            left: args.count.unwrap_or(u64::MAX),
+            received: 0,
+            false_starts: Some(0),
+            stop: watch::Sender::new(()),
+            signalled: None,
+            has_failed: false,
+        }
+    }
+
+    /// Works to the end. After a failure, too, the commands that run come to their end, and their verdicts count.
+    pub(super) async fn run(mut self, mut signals: Signals) -> Exit {
+        if self.args.exit {
+            self.look_for_end();
+        }
+        while self.left > 0 || self.running > 0 {
+            if let Err(error) = self.step(&mut signals).await {
+                if !self.has_failed {
+                    self.output.error(format_args!("{error:#}"));
+                }
+                (self.left, self.has_failed) = (0, true);
+            }
+        }
+        tokio::select! {
+            exit = self.finish() => exit,
+            _ = signals.next() => Exit::Interrupted,
+        }
+    }
+
+    /// Leaves the group. What the guard still holds then goes back to the queue.
+    async fn finish(mut self) -> Exit {
+        if let Some(guard) = self.guard.as_ref().filter(|guard| guard.is_holding() && !guard.has_many()) {
+            let backlog = end::backlog(self.queue.group.clone(), self.args.topic.clone()).await;
+            if guard.is_small(backlog.unwrap_or(0)) {
+                self.send_held();
+            }
+        }
+        let (program, guard) = (self.program(), self.guard.filter(Guard::is_holding));
+        let (unconfirmed, is_uncounted) = match guard {
+            Some(_) => self.consumer.close_uncounted().await,
+            None => (self.consumer.close().await, false),
+        };
+        unconfirmed.iter().for_each(|why| self.output.error(why));
+        if let Some(guard) = &guard {
+            self.output.error(guard.complaint(&program));
+        }
+        if let Some(guard) = guard.as_ref().filter(|_| !is_uncounted) {
+            match guard.restore(&self.queue.group, &self.args.topic).await {
+                Ok(false) => {}
+                Ok(true) => self.output.warn(format_args!(
+                    "these brokers count every delivery, so group {} was reset to those jobs; finished ones behind them come again",
+                    self.args.group
+                )),
+                Err(error) => self.output.error(format_args!("{error:#}")),
+            }
+        }
+        if self.args.exit {
+            self.output.say(&self.tally);
+        }
+        match self.signalled {
+            _ if self.has_failed || !unconfirmed.is_empty() => Exit::Failed,
+            Some(Exit::Interrupted) => Exit::Interrupted,
+            _ => Exit::failed_if(guard.is_some()),
+        }
+    }
+
+    async fn step(&mut self, signals: &mut Signals) -> anyhow::Result<()> {
+        let room = (self.args.jobs - self.running).saturating_mul(self.args.batch).min(self.left);
+        tokio::select! {
+            biased;
+            exit = signals.next() => self.heed(exit),
+            Some(done) = self.tasks.join_next() => match done? {
+                Done::Job(records, status) => self.judge(&records, status)?,
+                Done::Pause(span) => {
+                    self.pausing -= 1;
+                    self.decide(span, Acknowledge::Release);
+                }
+                Done::Look(open) => self.judge_end(&open?),
+                Done::Backlog(backlog) => self.judge_held(backlog),
+            },
+            event = self.consumer.next(room.try_into().unwrap_or(usize::MAX)) => match event? {
+                ShareEvent::Acquired(all) => all.iter().try_for_each(|acquired| self.take(acquired))?,
+                ShareEvent::Trouble(why) | ShareEvent::Unconfirmed(why) => self.output.warn(why),
+            },
+        }
+        self.start_jobs()?;
+        if self.only_holds() && !std::mem::replace(&mut self.is_counting, true) {
+            let backlog = end::backlog(self.queue.group.clone(), self.args.topic.clone());
+            self.tasks.spawn(async move { Done::Backlog(backlog.await) });
+        }
+        Ok(())
+    }
+
+    fn heed(&mut self, exit: Exit) {
+        self.left = 0;
+        if self.signalled.replace(exit).is_some() {
+            self.stop.send_replace(());
+        } else if self.running > 0 {
+            let running = plural(self.running, "command");
+            self.output.say(format_args!("waiting for {running} to end; another signal ends them now"));
+        }
+    }
+
+    fn take(&mut self, acquired: &Acquired) -> anyhow::Result<()> {
+        let mut fault = None;
+        let read = self.consumer.read(acquired, &mut |batch, record, span, count| {
+            if !self.in_hand.insert(span) {
+                return;
+            }
+            self.tally.start(span);
+            let mut input = Vec::new();
+            if let Err(why) = self.look.write((&acquired.fetched, batch, record), self.received, &mut input) {
+                fault.get_or_insert((span.first, why));
+            }
+            self.received += 1;
+            let key_and_headers =
+                if self.args.batch == 1 { job::key_and_headers(record) } else { BTreeMap::new() };
+            self.ready.push_back(Delivery {
+                span,
+                count,
+                timestamp_ms: record.timestamp_ms,
+                input,
+                key_and_headers,
+            });
+        });
+        match fault.or(read.err().map(|(offset, error)| (offset, error.to_string()))) {
+            Some((offset, why)) => {
+                bail!("{}-{}, offset {offset}: {why}", self.args.topic, acquired.fetched.partition)
+            }
+            None => Ok(()),
+        }
+    }
+
+    fn start_jobs(&mut self) -> anyhow::Result<()> {
+        while self.running < self.args.jobs && self.left > 0 && !self.ready.is_empty() {
+            // A last delivery runs alone: no record is given up for another's fault.
+            let most = self.args.batch.min(self.left).try_into().unwrap_or(usize::MAX);
+            let count =
+                self.ready.iter().take(most).take_while(|record| !self.is_last(record.count)).count().max(1)
+                    as u64;
+            let mut records: Vec<Delivery> = self.ready.drain(..count as usize).collect();
+            let mut command = job::start(self.args, &mut records).map_err(|error| {
+                self.abandon(&records);
+                anyhow!("{} cannot be started: {error}", self.program())
+            })?;
+            (self.running, self.left) = (self.running + 1, self.left - count);
+            let (mut stop, clock) = (self.stop.subscribe(), Arc::clone(&self.clock));
+            self.tasks.spawn(async move {
+                tokio::select! {
+                    biased;
+                    Said::Ended(status) = command.next() => return Done::Job(records, Some(status)),
+                    _ = stop.changed() => command.stop(&clock).await,
+                }
+                Done::Job(records, None)
+            });
+        }
+        // Other workers shall not wait for these until the last command here has ended.
+        if self.left == 0 {
+            let records = Vec::from(std::mem::take(&mut self.ready));
+            self.abandon(&records);
+        }
+        Ok(())
+    }
+
+    /// Gives the verdict on a command's records.
+    fn judge(&mut self, records: &[Delivery], status: Option<io::Result<ExitStatus>>) -> anyhow::Result<()> {
+        self.running -= 1;
+        let status = status.transpose().inspect_err(|_| self.abandon(records))?;
+        // Every command that prints would fail from now on, through no fault of its record.
+        let is_unread = self.output.reader().is_gone;
+        if is_unread {
+            self.left = 0;
+        }
+        let (Some(status), Some(first)) =
+            (status.filter(|status| status.success() || !is_unread), records.first())
+        else {
+            self.abandon(records);
+            return Ok(());
+        };
+        let not_started = status.code().filter(|code| NOT_STARTED.contains(code));
+        self.false_starts = not_started.and(self.false_starts).map(|count| count + 1);
+        // Once may be the record's fault.
+        if let (Some(code), Some(2..)) = (not_started, self.false_starts) {
+            self.abandon(records);
+            bail!(
+                "{} ended with exit code {code}: it cannot start a program, and every record would fail",
+                self.program()
+            );
+        }
+        let failure = complaint(status).map(|complaint| self.describe(first, records.len() - 1, &complaint));
+        let jobs = records.iter().map(|record| (record.span, record.count)).collect();
+        match status.code() {
+            Some(0) => {
+                self.send_held();
+                self.guard = None;
+                self.send(Verdict { jobs, acknowledge: Acknowledge::Accept, failure });
+            }
+            Some(REJECT) => self.give_up(Verdict { jobs, acknowledge: Acknowledge::Reject, failure }),
+            _ if self.is_last(first.count) => {
+                self.give_up(Verdict { jobs, acknowledge: Acknowledge::Release, failure });
+            }
+            _ => self.retry(records, &failure.unwrap_or_default()),
+        }
+        Ok(())
+    }
+
+    fn describe(&self, first: &Delivery, others: usize, complaint: &str) -> String {
+        let others = if others > 0 { format!(" and {others} more") } else { String::new() };
+        let place =
+            format!("{}-{}, offset {}{others}", self.args.topic, first.span.partition.1, first.span.first);
+        format!("{place}, delivery {}: {} {complaint}", first.count, self.program())
+    }
+
+    /// Gives records back after `--retry-after`, or at the end.
+    fn retry(&mut self, records: &[Delivery], failure: &str) {
+        let pause = self.args.retry_after;
+        match pause.is_zero() || self.left == 0 {
+            true => self.output.warn(format_args!("{failure}; given back")),
+            false => self.output.warn(format_args!("{failure}; another try in {}", print_duration(pause))),
+        }
+        for record in records {
+            let (clock, span) = (Arc::clone(&self.clock), record.span);
+            self.pausing += 1;
+            self.tasks.spawn(async move {
+                clock.wait(pause).await;
+                Done::Pause(span)
+            });
+        }
+    }
+
+    /// Gives back records on which the command has no verdict. The worker ends after this.
+    fn abandon(&mut self, records: &[Delivery]) {
+        for record in records {
+            let verdict = Verdict {
+                jobs: vec![(record.span, record.count)],
+                acknowledge: Acknowledge::Release,
+                failure: None,
+            };
+            if self.is_last(record.count) { self.give_up(verdict) } else { self.send(verdict) }
+        }
+    }
+
+    /// Sends a verdict after which jobs do not come again, unless the guard holds it.
+    fn give_up(&mut self, verdict: Verdict) {
+        let Some(guard) = &mut self.guard else { return self.send(verdict) };
+        let had_many = guard.has_many();
+        guard.hold(verdict);
+        if !had_many && guard.has_many() && self.left > 0 {
+            self.output.warn("no job has succeeded yet; those that fail stay locked until one does");
+        }
+    }
+
+    fn send_held(&mut self) {
+        for verdict in self.guard.as_mut().map(Guard::take).unwrap_or_default() {
+            self.send(verdict);
+        }
+    }
+
+    fn send(&mut self, Verdict { jobs, acknowledge, failure }: Verdict) {
+        let is_last = |count: i16| self.queue.deliveries_max.is_some_and(|most| count >= most);
+        if let Some((failure, (_, count))) = failure.zip(jobs.first()) {
+            let fate = match acknowledge {
+                Acknowledge::Reject => "rejected",
+                _ if is_last(*count) => "given up",
+                _ => "given back",
+            };
+            self.output.warn(format_args!("{failure}; {fate}"));
+        }
+        for &(span, count) in &jobs {
+            self.tally.add(span, acknowledge, is_last(count));
+        }
+        jobs.into_iter().for_each(|(span, _)| self.decide(span, acknowledge));
+    }
+
+    /// Whether the guard holds jobs, and the worker has no others.
+    fn only_holds(&self) -> bool {
+        self.running == 0 && self.pausing == 0 && self.guard.as_ref().is_some_and(Guard::is_holding)
+    }
+
+    fn judge_held(&mut self, backlog: Option<u64>) {
+        self.is_counting = false;
+        let Some(guard) = self.guard.as_ref().filter(|_| self.only_holds()) else { return };
+        match guard.decide(backlog, self.consumer.drained_for(), IDLE_WITH_LAG) {
+            Decision::Wait => {}
+            Decision::GiveUp => self.send_held(),
+            Decision::Stop => self.left = 0,
+        }
+    }
+
+    /// Whether a record with this delivery count does not come again, as far as is known.
+    fn is_last(&self, count: i16) -> bool {
+        match &self.guard {
+            Some(guard) => guard.is_last(count),
+            None => self.queue.deliveries_max.is_some_and(|most| count >= most),
+        }
+    }
+
+    fn decide(&mut self, span: Span, verdict: Acknowledge) {
+        self.in_hand.remove(&span);
+        self.consumer.acknowledge(span, verdict);
+    }
+
+    fn look_for_end(&mut self) {
+        let look = end::look(self.queue.group.clone(), self.queue.ends.clone());
+        self.tasks.spawn(async move { Done::Look(look.await) });
+    }
+
+    fn judge_end(&mut self, open: &Open) {
+        let idle = self.consumer.idle_for();
+        let unfinished = open.iter().find(|(partition, lag)| {
+            lag.is_some()
+                || idle < IDLE_WITHOUT_LAG
+                || !self.consumer.is_assigned(&self.args.topic, partition.partition)
+        });
+        match unfinished {
+            Some(_) if idle < IDLE_WITH_LAG => return self.look_for_end(),
+            Some((partition, _)) => self.output.warn(format_args!(
+                "{partition} is not finished: other members have its records, or a transaction is open"
+            )),
+            None => {}
+        }
+        self.left = 0;
+    }
+
+    fn program(&self) -> String {
+        self.args.command.first().map(|word| word.to_string_lossy().into_owned()).unwrap_or_default()
+    }
+}
