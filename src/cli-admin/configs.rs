@@ -130,10 +130,6 @@ struct UnsetArgs {
     how: How,
 }
 
-/// Runs the action.
-///
-/// # Errors
-/// Where the cluster or the directory cannot be asked, or refuses.
 pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     match args.action {
         Action::Get(args) => get(&args, output),

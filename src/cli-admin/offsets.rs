@@ -130,10 +130,6 @@ fn parse_cut(text: &str) -> Result<Cut, String> {
     Ok(Cut { partitions: partitions.parse()?, before })
 }
 
-/// Runs the action.
-///
-/// # Errors
-/// Where the cluster or the directory cannot be asked at all.
 pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     match args.action {
         Action::Get(args) => get(&args, output),

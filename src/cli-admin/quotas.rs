@@ -172,10 +172,6 @@ fn shown(quota: &str, value: f64) -> String {
     }
 }
 
-/// Runs the action.
-///
-/// # Errors
-/// Where the cluster or the directory cannot be asked, or refuses.
 pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     match args.action {
         Action::List(args) => match args.connection.target()? {

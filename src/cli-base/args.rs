@@ -129,9 +129,6 @@ impl ClientProperties {
     }
 
     /// What they come to; what has no effect here is said. What they say of security counts where it `connects`.
-    ///
-    /// # Errors
-    /// A usage mistake for a property that does not exist, or a value that is not one of its.
     pub fn client_config(
         &self,
         timeout: Duration,
@@ -186,9 +183,6 @@ impl Connection {
     }
 
     /// What `-X` and `--timeout` come to; what has no effect here is said.
-    ///
-    /// # Errors
-    /// A usage mistake for a property that does not exist, or a value that is not one of its.
     pub fn client_config(&self, output: &mut Output) -> anyhow::Result<ClientConfig> {
         let connects = matches!(self.target()?, Target::Cluster(_));
         self.properties.client_config(self.timeout.time, connects, output)
@@ -207,17 +201,11 @@ impl Connection {
 
     /// Connects to the cluster that is meant. For commands that read; with `-d` they read the directory
     /// themselves, and never come here.
-    ///
-    /// # Errors
-    /// Where no broker answers within the timeout.
     pub async fn cluster(&self, output: &mut Output) -> anyhow::Result<Cluster> {
         self.cluster_with(output, |_| ()).await
     }
 
     /// The same for a client that is not as patient as others.
-    ///
-    /// # Errors
-    /// Where no broker answers within the timeout.
     pub async fn cluster_with(
         &self,
         output: &mut Output,
@@ -236,9 +224,6 @@ impl Connection {
 
     /// Runs `work`, which changes what exists, against what is meant: a cluster, or a
     /// directory, which must be one already.
-    ///
-    /// # Errors
-    /// Where no broker answers, the directory cannot be used, or `work` fails.
     pub fn for_changing<F>(&self, output: &mut Output, work: F) -> anyhow::Result<Exit>
     where
         F: AsyncFnOnce(Cluster, &mut Output) -> anyhow::Result<Exit>,
@@ -250,9 +235,6 @@ impl Connection {
     }
 
     /// The same for `work` that may be the first: a directory that is none yet is formatted.
-    ///
-    /// # Errors
-    /// Where no broker answers, the directory cannot be used, or `work` fails.
     pub fn for_writing<F>(&self, output: &mut Output, work: F) -> anyhow::Result<Exit>
     where
         F: AsyncFnOnce(Cluster, &mut Output) -> anyhow::Result<Exit>,

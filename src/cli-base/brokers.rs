@@ -20,9 +20,6 @@ pub struct RegisteredBroker {
 
 /// The cluster's id and its brokers, in the order of their ids. Clusters before Kafka 2.8 have no DescribeCluster: there
 /// the metadata has the brokers that run.
-///
-/// # Errors
-/// Where no broker answers, or it refuses.
 pub async fn registered(cluster: &Cluster) -> Result<(String, BTreeMap<i32, RegisteredBroker>), ClientError> {
     let answer = match cluster.retrying(|| ask(cluster)).await {
         Err(ClientError::Connection(ConnectionError::UnsupportedVersion { .. })) => {

@@ -16,8 +16,6 @@ pub struct Conditions {
 }
 
 impl Conditions {
-    /// # Errors
-    /// Wrong usage where one is no query.
     pub fn compile(texts: &[String]) -> anyhow::Result<Self> {
         let compile =
             |text: &String| Query::compile(text).map_err(|why| usage(format!("'--where {text}': {why}")));
@@ -29,9 +27,6 @@ impl Conditions {
     }
 
     /// Whether all hold. None does for a value that is no JSON, which is counted.
-    ///
-    /// # Errors
-    /// Where the record or a query exceeds a limit.
     pub fn holds(&mut self, topic: &str, record: &RecordRef<'_>) -> Result<bool, QueryError> {
         for query in &self.queries {
             match query.test(topic, record) {

@@ -141,9 +141,6 @@ fn run(threads: usize, work: Pin<&mut dyn Future<Output = anyhow::Result<Exit>>>
 }
 
 /// Resolves at the next SIGINT: for commands that end in order (drain, flush, commit) instead of being dropped.
-///
-/// # Errors
-/// Where the handler cannot be installed.
 pub async fn interrupted() -> anyhow::Result<()> {
     Ok(tokio::signal::ctrl_c().await?)
 }
@@ -161,9 +158,6 @@ pub struct Signals {
 impl Signals {
     /// Listens to SIGINT, to SIGTERM, and to the SIGHUP of a terminal that closes, which a process that `nohup` started
     /// goes on ignoring.
-    ///
-    /// # Errors
-    /// Where a handler cannot be installed.
     pub fn all() -> io::Result<Self> {
         let hangup = if ignores_hangup() { None } else { Some(signal(SignalKind::hangup())?) };
         let has_terminal = std::fs::File::open("/dev/tty").is_ok();
@@ -176,9 +170,6 @@ impl Signals {
     }
 
     /// Listens to SIGINT alone.
-    ///
-    /// # Errors
-    /// Where the handler cannot be installed.
     pub fn interrupts() -> io::Result<Self> {
         Ok(Self {
             interrupt: signal(SignalKind::interrupt())?,

@@ -138,17 +138,11 @@ impl Output {
     }
 
     /// A line of data.
-    ///
-    /// # Errors
-    /// Where stdout cannot take it.
     pub fn line(&mut self, line: impl fmt::Display) -> io::Result<()> {
         writeln!(self, "{}", printable(&line.to_string()))
     }
 
     /// One JSON object, one line.
-    ///
-    /// # Errors
-    /// Where stdout cannot take it.
     pub fn json(&mut self, value: &impl Serialize) -> io::Result<()> {
         let mut json = serde_json::Serializer::with_formatter(&mut *self, PrintableJson);
         value.serialize(&mut json).map_err(io::Error::from)?;
@@ -156,9 +150,6 @@ impl Output {
     }
 
     /// A table, or nothing where it has no rows.
-    ///
-    /// # Errors
-    /// Where stdout cannot take it.
     pub fn table(&mut self, table: &Table) -> io::Result<()> {
         let screen = match &self.sink {
             Sink::Stdout(stdout) => screen_columns(stdout.get_ref()),
@@ -168,9 +159,6 @@ impl Output {
     }
 
     /// Pushes out what is buffered: before a wait, and wherever the reader must not be behind.
-    ///
-    /// # Errors
-    /// Where stdout cannot take it.
     pub fn flush_all(&mut self) -> io::Result<()> {
         self.flush()
     }

@@ -64,9 +64,6 @@ pub fn hidden_topic(cluster: &Cluster, name: &str) -> String {
 }
 
 /// Reads `0,2-4`.
-///
-/// # Errors
-/// A message for clap.
 pub fn parse_ranges(text: &str) -> Result<Vec<(i32, i32)>, String> {
     let number = |text: &str| text.parse::<i32>().ok().filter(|&number| number >= 0);
     let range = |part: &str| match part.split_once('-') {
@@ -119,9 +116,6 @@ pub fn expand<'a>(
 }
 
 /// The partitions that are meant, by the cluster's metadata; false where some are not there.
-///
-/// # Errors
-/// Where no broker answers.
 pub async fn expand_in_cluster<'a>(
     cluster: &Cluster,
     wanted: impl IntoIterator<Item = &'a Partitions> + Clone,

@@ -255,9 +255,6 @@ pub struct LogDir {
 }
 
 /// The log directories of `broker`, with the replicas of `topics` (of all, where that is `None`).
-///
-/// # Errors
-/// Where the broker does not answer, or refuses.
 pub async fn log_dirs(
     cluster: &Cluster,
     broker: BrokerId,

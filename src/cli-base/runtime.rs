@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use tokio::runtime::Builder;
 
-/// See the module.
 #[derive(Debug)]
 pub struct Runtime(tokio::runtime::Runtime);
 

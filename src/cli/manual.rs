@@ -46,9 +46,6 @@ pub struct CompletionsArgs {
 }
 
 /// Runs `klamm man`.
-///
-/// # Errors
-/// No such command, or on a terminal no `man`.
 pub fn print_page(args: &ManArgs, output: &mut Output) -> anyhow::Result<Exit> {
     let name = args.names.join(" ");
     let page = if name == SETTINGS {
@@ -75,9 +72,6 @@ pub fn print_page(args: &ManArgs, output: &mut Output) -> anyhow::Result<Exit> {
 }
 
 /// Runs `klamm completions`.
-///
-/// # Errors
-/// Where stdout cannot take them.
 pub fn print_completions(args: &CompletionsArgs, output: &mut Output) -> anyhow::Result<Exit> {
     output.write_all(&completions(args.shell))?;
     Ok(Exit::Done)
@@ -92,9 +86,6 @@ pub fn completions(shell: Shell) -> Vec<u8> {
 }
 
 /// Every manual page, by the name of its file.
-///
-/// # Errors
-/// None that memory does not make.
 pub fn pages() -> io::Result<Vec<(String, Vec<u8>)>> {
     fn add(command: &Command, pages: &mut Vec<(String, Vec<u8>)>) -> io::Result<()> {
         pages.push((Man::new(command.clone()).get_filename(), page(command)?));

@@ -152,9 +152,6 @@ impl Cluster {
 
     /// A topic that exists, from memory where it is fresh. With `create` the broker may create it, and the
     /// call waits (as long as for a first broker) until it is there.
-    ///
-    /// # Errors
-    /// The topic's error code, or that no broker answers.
     pub fn topic<'a>(
         &'a self,
         name: &'a str,
@@ -205,9 +202,6 @@ impl Cluster {
     }
 
     /// Who leads a partition as far as is known, and in which epoch.
-    ///
-    /// # Errors
-    /// As [`Cluster::leader`].
     pub async fn leader_now(
         &self,
         partition: &TopicPartition,
@@ -284,9 +278,6 @@ impl Cluster {
     /// What `pending` comes to, an answer that `broker` owes. Where it lets wait for longer than
     /// [`ClientOptions::patience`], the others are asked; one that they have fenced is waited for no longer: it is
     /// stopped or cut off, and may stay silent for a long time yet.
-    ///
-    /// # Errors
-    /// The connection's.
     pub(super) async fn answer<T>(
         &self,
         (broker, connection): (BrokerId, &Connection),
@@ -384,9 +375,6 @@ impl Cluster {
     }
 
     /// Runs `attempt` until it succeeds, fails for good, or [`ClientOptions::timeout_after`] its failure is up.
-    ///
-    /// # Errors
-    /// The last attempt's.
     pub async fn retrying<T, F, Fut>(&self, attempt: F) -> Result<T, ClientError>
     where
         F: Fn() -> Fut,

@@ -229,9 +229,6 @@ impl ProducerOptions {
     }
 
     /// The codec at its level.
-    ///
-    /// # Errors
-    /// Where the codec has no such level.
     pub fn compression(&self) -> Result<Compression, ConfigError> {
         let of = |codec| self.levels.iter().rev().find(|(of, _)| *of == codec).map(|(_, level)| *level);
         match of(self.codec).or(of(Codec::None)) {
@@ -302,9 +299,6 @@ impl GroupOptions {
 
 impl ClientConfig {
     /// Sets `properties` one after the other; returns what is to be told about those without effect.
-    ///
-    /// # Errors
-    /// [`ConfigError`] for the first that is wrong.
     pub fn set_all<'a>(
         &mut self,
         properties: impl IntoIterator<Item = (&'a str, &'a str)>,

@@ -59,9 +59,6 @@ decisions! {
 impl Cluster {
     /// Sends `request` to the controller, or to the broker that forwards to it, wherever that is by now, until
     /// [`super::ClientOptions::api_timeout`] is up. A request whose answer was lost is sent again, as Kafka's clients do.
-    ///
-    /// # Errors
-    /// Where nobody answers as the controller.
     pub async fn controller<R>(&self, request: &R) -> Result<R::Response, ClientError>
     where
         R: Request + Clone,
@@ -71,9 +68,6 @@ impl Cluster {
     }
 
     /// As [`Cluster::controller`], with a request that is put in other words in other versions.
-    ///
-    /// # Errors
-    /// As [`Cluster::controller`].
     pub async fn controller_in<R>(&self, request: impl Fn(i16) -> R) -> Result<R::Response, ClientError>
     where
         R: Request,

@@ -63,9 +63,6 @@ impl Coordinator {
     }
 
     /// The broker, as far as is known; found where it is not, with one question.
-    ///
-    /// # Errors
-    /// Where it is not known just now.
     pub async fn broker(&self) -> Result<BrokerId, ClientError> {
         let known = *self.known.lock();
         match known {

@@ -67,9 +67,6 @@ impl fmt::Display for BrokerError {
 
 impl BrokerError {
     /// `Ok` for code 0, else the error with what it is about.
-    ///
-    /// # Errors
-    /// The code, where it is one.
     pub fn check(code: i16, about: impl FnOnce() -> String, message: Option<&str>) -> Result<(), Self> {
         match ErrorCode::from_wire(code) {
             ErrorCode::None => Ok(()),

@@ -121,9 +121,6 @@ fn pairs(text: &str, separator: char) -> Result<Vec<(String, String)>, String> {
 
 impl ClientConfig {
     /// Has connections log in with a name and a password from now on, by the mechanism that is set, or SCRAM.
-    ///
-    /// # Errors
-    /// Where name or password is empty.
     pub fn log_in_as(&mut self, name: &str, password: &str) -> Result<(), ConfigError> {
         if self.login.mechanism.is_none_or(|mechanism| mechanism == Mechanism::OAuthBearer) {
             self.login.mechanism = Mechanism::from_name("SCRAM-SHA-512");

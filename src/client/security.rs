@@ -123,9 +123,6 @@ impl ClientConfig {
 
 impl ClientConfig {
     /// TLS for others than brokers, by the same properties, whatever `security.protocol` says of brokers.
-    ///
-    /// # Errors
-    /// As [`ClientConfig::secure`].
     pub fn tls_for_others(&self) -> Result<Arc<TlsClient>, ConfigError> {
         let client = TlsClient::new(&self.security.tls()?, &|path| std::fs::read(path));
         client.map(Arc::new).map_err(|error| ConfigError::Conflict(error.to_string()))

@@ -72,9 +72,6 @@ topic_changes! {
 impl Cluster {
     /// As [`Cluster::controller_in`], and again for topics that are put off. What is still put off when
     /// [`super::ClientOptions::api_timeout`] is up, or would be, is so in the answer.
-    ///
-    /// # Errors
-    /// As [`Cluster::controller`].
     pub async fn change_topics<R: TopicChange>(
         &self,
         request: impl Fn(i16) -> R,

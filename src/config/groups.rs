@@ -88,9 +88,6 @@ impl GroupSettings {
 
     /// Whether a group may have these settings: within the broker's bounds, and a session longer than the beats
     /// that keep it.
-    ///
-    /// # Errors
-    /// The first that is out of bounds.
     pub fn check_group(&self, own: &BTreeMap<String, String>) -> Result<(), ConfigError> {
         self.consumer_times.check(own)?;
         self.share.check_group(own)

@@ -115,9 +115,6 @@ impl SecurityProtocol {
 
 impl ListenAddress {
     /// Reads `host:port`, `[::1]:port`, `:port` or `unix:PATH`.
-    ///
-    /// # Errors
-    /// What is wrong, without the key it stands in.
     pub fn parse(text: &str) -> Result<Self, String> {
         if let Some(path) = text.strip_prefix("unix:") {
             return match path {

@@ -15,9 +15,6 @@ pub type Pairs = Vec<(String, String)>;
 
 /// Reads a file that says nothing of its encoding. Java takes its bytes for ISO 8859-1, people mostly mean UTF-8: where
 /// the two differ in a setting, there is a warning.
-///
-/// # Errors
-/// [`ConfigError::Syntax`] for a broken `\u` escape.
 pub fn parse_bytes(bytes: &[u8]) -> Result<(Pairs, Option<Warning>), ConfigError> {
     let as_java = parse(&bytes.iter().copied().map(char::from).collect::<String>())?;
     let Ok(text) = std::str::from_utf8(bytes) else { return Ok((as_java, None)) };
@@ -28,9 +25,6 @@ pub fn parse_bytes(bytes: &[u8]) -> Result<(Pairs, Option<Warning>), ConfigError
 }
 
 /// Reads all pairs.
-///
-/// # Errors
-/// [`ConfigError::Syntax`] for a broken `\u` escape.
 pub fn parse(text: &str) -> Result<Pairs, ConfigError> {
     let mut pairs = Vec::new();
     let mut lines = LogicalLines { rest: text.strip_prefix('\u{feff}').unwrap_or(text), number: 0 };

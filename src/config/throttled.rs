@@ -1,6 +1,5 @@
 //! Which replicas of a topic are throttled: `partition:broker` pairs, or `*` for all.
 
-/// See the module.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub enum ThrottledReplicas {
     #[default]

@@ -211,9 +211,6 @@ impl TopicConfig {
 
     /// The same where only the keys `changed` are new: what was there before may come from elsewhere, and stands in
     /// the way of no other key.
-    ///
-    /// # Errors
-    /// As above.
     pub fn check_change(
         broker: &BrokerConfig,
         overrides: &BTreeMap<String, String>,

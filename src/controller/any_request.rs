@@ -11,7 +11,6 @@ use super::envelope::unseal;
 
 type Decide = dyn Fn(&mut Context<'_>) -> Decision<AnyAnswer> + Send + Sync;
 
-/// See the module.
 pub(super) struct AnyRequest {
     pub(super) key: ApiKey,
     pub(super) message: Arc<dyn AnyMessage + Send + Sync>,

@@ -17,7 +17,6 @@ use klamm_storage::disk::{
 use klamm_storage::{Disk, Region};
 use parking_lot::Mutex;
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct DeferredSync {
     inner: Arc<dyn Disk>,

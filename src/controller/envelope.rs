@@ -35,9 +35,6 @@ impl Client {
 }
 
 /// `request` in an envelope.
-///
-/// # Errors
-/// The request cannot be said in this version.
 pub(super) fn seal(
     client: &Client,
     key: ApiKey,
@@ -59,9 +56,6 @@ pub(super) fn seal(
 }
 
 /// What was answered to the request inside.
-///
-/// # Errors
-/// It is no such answer.
 pub(super) fn unseal<R: Request>(answer: Bytes, version: i16) -> Result<R::Response, DecodeError> {
     let mut decoder = Decoder::new(answer);
     ResponseHeader::decode(&mut decoder, R::KEY, version)?;

@@ -25,9 +25,6 @@ pub struct RemovedTopics {
 
 impl FoundMetadata {
     /// Reads the whole metadata log, also below its newest snapshot.
-    ///
-    /// # Errors
-    /// A segment cannot be opened.
     pub fn removed_topics(&self, claimant: &Claimant) -> Result<RemovedTopics, ControllerError> {
         let segments = &self.replayed.segments;
         let mut removed = RemovedTopics {

@@ -217,9 +217,6 @@ impl Controller {
     }
 
     /// [`Controller::examine`] and [`Controller::start_on`] in one.
-    ///
-    /// # Errors
-    /// As both.
     pub fn start(options: ControllerOptions) -> Result<Self, ControllerError> {
         let found = Self::examine(&options.claimant())?;
         Self::start_on(found, options)
@@ -227,9 +224,6 @@ impl Controller {
 
     /// Formats the directory where nothing was found, takes office in a new epoch, registers and unfences this
     /// broker, and starts the thread. What it writes is on disk before the first change is acknowledged.
-    ///
-    /// # Errors
-    /// The disk failed.
     pub fn start_on(found: FoundMetadata, options: ControllerOptions) -> Result<Self, ControllerError> {
         let now_ms = options.clock.now_ms();
         let claimant = options.claimant();
@@ -564,9 +558,6 @@ impl Controller {
     }
 
     /// Closes the metadata log; afterwards everything is refused.
-    ///
-    /// # Errors
-    /// The log could not be left clean.
     pub async fn shutdown(&self) -> Result<(), ControllerError> {
         let Some(commands) = self.commands.lock().take() else { return Ok(()) };
         let (reply, closed) = oneshot::channel();

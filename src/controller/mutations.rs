@@ -70,9 +70,6 @@ fn is_strict(client: &Client) -> bool {
 impl Context<'_> {
     /// Charges whoever asks for partitions that are to be created or deleted, after everything else about them was found
     /// to be right.
-    ///
-    /// # Errors
-    /// The quota is used up: they are not.
     pub(super) fn charge(&mut self, partitions: usize) -> Result<(), Refusal> {
         let Some(client) = &self.client else { return Ok(()) };
         self.mutations.follow(self.builder.image());

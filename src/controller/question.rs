@@ -22,7 +22,6 @@ use super::{
     alter_partition, elect_leaders, heartbeats, reassignments, registrations, topic_changes, topics,
 };
 
-/// See the module.
 #[derive(Clone, Debug)]
 pub enum Question {
     /// The records that a term begins with: an open transaction ended, the features of a new log.

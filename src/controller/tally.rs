@@ -12,7 +12,6 @@ use klamm_types::Offset;
 /// In PartitionChangeRecord: the leader is from outside the in-sync replicas.
 const RECOVERING: i8 = 1;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct Tally {
     unclean_elections: AtomicU64,

@@ -27,9 +27,6 @@ pub enum LogError {
 }
 
 /// Records as batches, each of at most `batch_bytes_max`, or of the one record that is larger.
-///
-/// # Errors
-/// [`LogError`]: a field that its record cannot carry.
 pub fn batches_of(
     records: &[GroupRecord],
     now_ms: i64,
@@ -41,9 +38,6 @@ pub fn batches_of(
 
 impl Effects {
     /// The records as batches, of the transaction where they are part of one: see [`batches_of`].
-    ///
-    /// # Errors
-    /// [`LogError`]: a field that its record cannot carry.
     pub fn batches(
         &self,
         now_ms: i64,
@@ -89,9 +83,6 @@ pub(crate) fn build_batches(
 
 /// Gives `take` the records in `bytes` that stand at `from` or behind it, each with its batch's header; a batch that is
 /// cut off at the end is left for the next call. Returns the offset behind the last batch.
-///
-/// # Errors
-/// [`LogError::Batch`]: the log is damaged.
 pub(crate) fn read_batches(
     bytes: &Bytes,
     from: Offset,
@@ -123,9 +114,6 @@ pub(crate) fn read_batches(
 /// is left for the next call. Returns the offset behind the last batch.
 ///
 /// A record that is none of this topic's is passed over with a line in the log, as Kafka does.
-///
-/// # Errors
-/// [`LogError::Batch`]: the log is damaged.
 pub fn replay(shard: &mut Shard, bytes: &Bytes, from: Offset) -> Result<Offset, LogError> {
     read_batches(bytes, from, |header, record| {
         if header.is_control() {

@@ -87,9 +87,6 @@ macro_rules! records {
 
         impl GroupRecord {
             /// Reads what a record of the log says.
-            ///
-            /// # Errors
-            /// [`RecordError`]: the bytes are no record of this topic.
             pub fn decode(key: Option<&Bytes>, value: Option<&Bytes>) -> Result<Self, RecordError> {
                 let key = key.ok_or(RecordError::NoKey)?;
                 let record_type = lead(key).ok_or(RecordError::NoKey)?;
@@ -109,9 +106,6 @@ macro_rules! records {
             }
 
             /// The key and the value as the log has them.
-            ///
-            /// # Errors
-            /// A field that its version cannot carry: a mistake of ours.
             pub fn encode(&self) -> Result<(Bytes, Option<Bytes>), EncodeError> {
                 match self {
                     $(Self::$variant(key, value) => {

@@ -9,7 +9,6 @@ use klamm_security::rights::AclIndex;
 use klamm_security::rights::acl::{Acl, Operation, PatternType, Permission, ResourceType};
 use klamm_types::Uuid;
 
-/// See the module.
 #[derive(Default, Debug)]
 pub struct Acls {
     records: BTreeMap<Uuid, AccessControlEntryRecord>,
@@ -31,7 +30,6 @@ impl PartialEq for Acls {
 }
 
 impl Acls {
-    /// How many there are.
     #[must_use]
     pub fn count(&self) -> usize {
         self.records.len()

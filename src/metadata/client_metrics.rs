@@ -49,9 +49,6 @@ pub struct WantedMetrics {
 
 impl MetricsSubscription {
     /// Reads the configuration of a subscription.
-    ///
-    /// # Errors
-    /// The key whose value is wrong, and why.
     pub fn parse(settings: &BTreeMap<String, String>) -> Result<Self, ConfigError> {
         let value = |name: &str| {
             let key = table::find(Scope::ClientMetrics, name);

@@ -158,9 +158,6 @@ impl MetadataRecord {
     }
 
     /// The value of a log record, in the version that a cluster at this `metadata.version` reads.
-    ///
-    /// # Errors
-    /// Text beyond what the protocol carries.
     pub fn encode(&self, metadata_version: i16) -> Result<Bytes, EncodeError> {
         let version = self.written_version(metadata_version);
         if self.names_more_than(metadata_version) {

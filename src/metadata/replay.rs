@@ -100,9 +100,6 @@ impl Replay {
 
     /// Takes over a snapshot, all of it; the log goes on at its end offset. The records of one that the directory
     /// was formatted with are kept apart: see [`Replay::take_formatted_with`].
-    ///
-    /// # Errors
-    /// [`ReplayError`]; the replay is then of no further use.
     pub fn load_snapshot(&mut self, id: SnapshotId, bytes: Bytes) -> Result<(), ReplayError> {
         let mut next = Offset::ZERO;
         let (mut has_header, mut has_footer) = (false, false);
@@ -131,9 +128,6 @@ impl Replay {
     }
 
     /// Takes over one batch of the log, whose CRC was checked; `false` where the snapshot holds it already.
-    ///
-    /// # Errors
-    /// [`ReplayError`]; the replay is then of no further use.
     pub fn take(&mut self, batch: &Batch) -> Result<bool, ReplayError> {
         let header = &batch.header;
         self.epoch = self.epoch.max(header.leader_epoch);
@@ -231,9 +225,6 @@ impl Replay {
 }
 
 /// The records of a file of batches that stands alone, control records left out: `bootstrap.checkpoint`.
-///
-/// # Errors
-/// [`ReplayError`]
 pub fn records_of_file(bytes: Bytes) -> Result<Vec<MetadataRecord>, ReplayError> {
     let mut records = Vec::new();
     each_batch(

@@ -156,9 +156,6 @@ impl Rights {
     }
 
     /// The rights of another broker, if that is who asks: everything.
-    ///
-    /// # Errors
-    /// [`Denied`]: it is not.
     pub fn as_broker(&self) -> Result<Self, Denied> {
         self.cluster(Operation::ClusterAction).map(|()| Self::ALL)
     }
@@ -170,17 +167,11 @@ impl Rights {
     }
 
     /// A topic that the request names.
-    ///
-    /// # Errors
-    /// [`Denied`].
     pub fn topic<'a>(&self, operation: Operation, name: &'a str) -> Result<AllowedTopic<'a>, Denied> {
         self.topic_with(operation, name, 1)
     }
 
     /// The same where the request names so many partitions of it, which the audit log says.
-    ///
-    /// # Errors
-    /// [`Denied`].
     pub fn topic_with<'a>(
         &self,
         operation: Operation,
@@ -191,18 +182,12 @@ impl Rights {
     }
 
     /// A group that the request names.
-    ///
-    /// # Errors
-    /// [`Denied`].
     pub fn group<'a>(&self, operation: Operation, id: &'a str) -> Result<AllowedGroup<'a>, Denied> {
         self.demand(operation, (ResourceType::Group, id), 1).map(|()| Allowed::by_broker(id))
     }
 
     /// The configurations of a resource that the request names, by Kafka's number of its type: those of all but topics
     /// and groups belong to the cluster.
-    ///
-    /// # Errors
-    /// [`Denied`].
     pub fn configs(&self, operation: Operation, type_id: i8, name: &str) -> Result<(), Denied> {
         match ConfigResourceType::from_id(type_id) {
             Some(ConfigResourceType::Topic) => self.topic(operation, name).map(drop),
@@ -212,9 +197,6 @@ impl Rights {
     }
 
     /// A transactional id that the request names.
-    ///
-    /// # Errors
-    /// [`Denied`].
     pub fn transactional_id<'a>(
         &self,
         operation: Operation,
@@ -224,17 +206,11 @@ impl Rights {
     }
 
     /// A principal, as it is written, whose delegation tokens the request is about.
-    ///
-    /// # Errors
-    /// [`Denied`].
     pub fn user(&self, operation: Operation, principal: &str) -> Result<(), Denied> {
         self.demand(operation, (ResourceType::User, principal), 1)
     }
 
     /// The cluster as a whole.
-    ///
-    /// # Errors
-    /// [`Denied`].
     pub fn cluster(&self, operation: Operation) -> Result<(), Denied> {
         self.demand(operation, (ResourceType::Cluster, CLUSTER_NAME), 1)
     }

@@ -131,9 +131,6 @@ pub struct SnapshotWriter {
 
 impl SnapshotWriter {
     /// Begins with the header; records are written for a cluster at `metadata_version`.
-    ///
-    /// # Errors
-    /// The voters cannot be written.
     pub fn new(head: &SnapshotHead, metadata_version: i16) -> Result<Self, SnapshotWriteError> {
         let (epoch, now_ms) = (head.id.epoch, head.now_ms);
         let header = SnapshotHeaderRecord {
@@ -159,9 +156,6 @@ impl SnapshotWriter {
     }
 
     /// Adds one record.
-    ///
-    /// # Errors
-    /// It cannot be written.
     pub fn append(&mut self, record: &MetadataRecord) -> Result<(), SnapshotWriteError> {
         let value = record.encode(self.level)?;
         self.batch.append(self.now_ms, None, Some(&value), []);
@@ -174,9 +168,6 @@ impl SnapshotWriter {
     }
 
     /// Ends the snapshot; the last bytes.
-    ///
-    /// # Errors
-    /// The last batch cannot be built.
     pub fn finish(mut self) -> Result<Vec<u8>, SnapshotWriteError> {
         self.close_batch()?;
         let footer = encoded(&SnapshotFooterRecord::default())?;

@@ -99,9 +99,6 @@ impl Drop for UnlinkOnDrop {
 
 impl Listener {
     /// Binds `address`. Must be called inside the runtime that will accept.
-    ///
-    /// # Errors
-    /// [`BindError`], with what to do.
     pub fn bind(name: &str, address: &ListenAddress, backlog: i32) -> Result<Self, BindError> {
         let failed = |error: io::Error| match error.kind() {
             io::ErrorKind::AddrInUse => BindError::InUse { address: address.clone(), flag: LISTEN },

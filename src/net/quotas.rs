@@ -158,9 +158,6 @@ impl ConnectionQuotas {
     }
 
     /// Counts a connection that came to `listener`, once it may be served.
-    ///
-    /// # Errors
-    /// [`Refused`], at once.
     pub async fn admit(&self, listener: &Arc<str>, ip: Option<IpAddr>) -> Result<Place, Refused> {
         let address = match ip {
             Some(ip) => Some(self.admit_address(ip)?),

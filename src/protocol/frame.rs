@@ -79,9 +79,6 @@ impl RequestHeader {
     ///
     /// The header's own version depends on the API and its version. ApiVersions is answered in any version, so
     /// the header of one that is not known is read as far as all versions agree; as is that of an unknown API.
-    ///
-    /// # Errors
-    /// [`DecodeError`].
     pub fn decode(decoder: &mut Decoder) -> Result<Self, DecodeError> {
         let api_key = decoder.int16();
         let api_version = decoder.int16();
@@ -127,9 +124,6 @@ pub struct ResponseHeader {
 
 impl ResponseHeader {
     /// Reads the header of a response to a request of this API and version; the response follows.
-    ///
-    /// # Errors
-    /// [`DecodeError`].
     pub fn decode(decoder: &mut Decoder, key: ApiKey, version: i16) -> Result<Self, DecodeError> {
         let header_version = apis::response_header_version(key, version);
         let wire = WireResponseHeader::decode(decoder, header_version)?;
@@ -138,9 +132,6 @@ impl ResponseHeader {
 }
 
 /// A whole request with its size, ready to be sent.
-///
-/// # Errors
-/// [`EncodeError`].
 pub fn encode_request<R: Request>(
     correlation_id: i32,
     client_id: Option<&Str>,
@@ -151,9 +142,6 @@ pub fn encode_request<R: Request>(
 }
 
 /// [`encode_request`] of a request whose type is not known.
-///
-/// # Errors
-/// [`EncodeError`].
 pub fn encode_any_request(
     correlation_id: i32,
     client_id: Option<&Str>,
@@ -175,9 +163,6 @@ pub fn encode_any_request(
 }
 
 /// A whole response of this API with its size, ready to be sent.
-///
-/// # Errors
-/// [`EncodeError`].
 pub fn encode_response(
     correlation_id: i32,
     key: ApiKey,
@@ -190,9 +175,6 @@ pub fn encode_response(
 /// As [`encode_response`], to a client that may be over its quota: `least_ms` is told how many bytes the response has, and
 /// says for how many milliseconds the client is to be held back. The response names the longer one of that and its own
 /// `throttle_time_ms`, which is returned as well.
-///
-/// # Errors
-/// [`EncodeError`].
 pub fn encode_throttled(
     correlation_id: i32,
     key: ApiKey,

@@ -18,7 +18,6 @@ const LOG_START_FROM: i16 = 5;
 /// From this version on an answer has room for what is wrong with records.
 const RECORD_ERRORS_FROM: i16 = 8;
 
-/// See the module.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SingleBatch<'a> {
     pub correlation_id: i32,

@@ -130,9 +130,6 @@ fn variables(topic: &str, record: &RecordRef<'_>) -> [Val; 5] {
 
 impl Query {
     /// Compiles a query.
-    ///
-    /// # Errors
-    /// Where it is none, and at which words.
     pub fn compile(text: &str) -> Result<Self, String> {
         if text.len() <= SHORT_QUERY_BYTES {
             return Self::compile_here(text);
@@ -204,9 +201,6 @@ impl Query {
     }
 
     /// What it finds in `value`: text as it is, anything else as JSON; `None` where it finds nothing, or `value` is no JSON.
-    ///
-    /// # Errors
-    /// Where a limit is exceeded.
     pub fn find(&self, value: Option<&[u8]>) -> Result<Option<Vec<u8>>, QueryError> {
         let print = |first| match first {
             Val::Null => None,

@@ -37,9 +37,6 @@ impl<'a> BatchRef<'a> {
     }
 
     /// Compares the CRC field with the bytes.
-    ///
-    /// # Errors
-    /// `CrcMismatch`.
     pub fn check_crc(&self) -> Result<(), BatchError> {
         let computed = self.computed_crc();
         if computed == self.header.crc {
@@ -92,9 +89,6 @@ pub struct Batch {
 
 impl Batch {
     /// The batch at the front of `bytes`, sharing them.
-    ///
-    /// # Errors
-    /// As [`BatchRef::first`].
     pub fn first(bytes: &Bytes) -> Result<Self, BatchError> {
         let BatchRef { header, bytes: exact } = BatchRef::first(bytes)?;
         Ok(Self { header, bytes: bytes.slice(..exact.len()) })

@@ -249,9 +249,6 @@ impl BatchBuilder {
 
     /// [`BatchBuilder::build`] without a copy where nothing is compressed: the builder hands out its own
     /// buffer and goes on with `spare`, whose bytes are forgotten.
-    ///
-    /// # Errors
-    /// As [`BatchBuilder::build`].
     pub fn build_with(&mut self, mut spare: Vec<u8>) -> Result<Vec<u8>, BatchError> {
         spare.clear();
         if self.compressor.compression().codec() != Codec::None {
@@ -268,9 +265,6 @@ impl BatchBuilder {
     }
 
     /// [`BatchBuilder::build`], appended to `out`.
-    ///
-    /// # Errors
-    /// As [`BatchBuilder::build`].
     pub fn build_into(&mut self, out: &mut Vec<u8>) -> Result<(), BatchError> {
         let at = out.len();
         if self.compressor.compression().codec() == Codec::None || self.record_count == 0 {

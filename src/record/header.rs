@@ -200,9 +200,6 @@ impl BatchHeader {
     }
 
     /// The codec of the records.
-    ///
-    /// # Errors
-    /// `UnknownCodec` for ids 5 to 7.
     pub fn codec(&self) -> Result<Codec, BatchError> {
         let id = (self.attributes & CODEC_MASK) as u8;
         Codec::from_id(id).ok_or(BatchError::UnknownCodec { id })

@@ -80,9 +80,6 @@ impl<'a> LegacyMessage<'a> {
     }
 
     /// Compares the CRC field with the bytes.
-    ///
-    /// # Errors
-    /// `CrcMismatch`.
     pub fn check_crc(&self) -> Result<(), BatchError> {
         let mut crc = Crc::new();
         crc.update(&self.bytes[CRC_FROM..]);
@@ -93,9 +90,6 @@ impl<'a> LegacyMessage<'a> {
     }
 
     /// The codec.
-    ///
-    /// # Errors
-    /// `UnknownCodec`.
     pub fn codec(&self) -> Result<Codec, BatchError> {
         let id = (i16::from(self.attributes) & CODEC_MASK) as u8;
         Codec::from_id(id).ok_or(BatchError::UnknownCodec { id })

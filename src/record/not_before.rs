@@ -18,9 +18,6 @@ pub struct NoTime;
 
 impl RecordRef<'_> {
     /// The time in the last header of that name.
-    ///
-    /// # Errors
-    /// It cannot be read.
     pub fn not_before_ms(&self) -> Result<Option<i64>, NoTime> {
         let header = self.headers.iter().filter(|header| header.key == NOT_BEFORE_HEADER.as_bytes()).last();
         header.and_then(|header| header.value).map(|value| parse(value).ok_or(NoTime)).transpose()

@@ -67,9 +67,6 @@ pub fn assign_producer(batch: &mut [u8], producer: ProducerState) {
 }
 
 /// The same batch with its records packed by `compression`; offsets, timestamps and producer stay.
-///
-/// # Errors
-/// What inflating meets.
 pub fn recompress(
     batch: &[u8],
     compression: Compression,

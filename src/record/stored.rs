@@ -60,9 +60,6 @@ impl StoredFault {
 }
 
 /// Checks the CRC, then header and records.
-///
-/// # Errors
-/// The first [`StoredFault`].
 pub fn check_stored(
     batch: &BatchRef<'_>,
     limits: &InflateLimits,
@@ -73,9 +70,6 @@ pub fn check_stored(
 }
 
 /// Checks everything but the CRC.
-///
-/// # Errors
-/// The first [`StoredFault`].
 pub fn check_records(
     batch: &BatchRef<'_>,
     limits: &InflateLimits,

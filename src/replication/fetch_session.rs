@@ -153,7 +153,6 @@ impl SessionCache {
         self.inner.lock().sessions.len()
     }
 
-    /// Whether there is none.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0

@@ -48,7 +48,6 @@ pub enum Answered {
     Refused(ErrorCode),
 }
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct Session {
     id: i32,

@@ -36,7 +36,6 @@ impl FlushState {
     }
 }
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct FlushQueue {
     queue: Mutex<Queue>,

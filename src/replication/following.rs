@@ -108,9 +108,6 @@ impl Partition {
 
     /// Cuts the log back to where it may agree with the leader's, which ends the epoch at `leaders`. Returns where
     /// it ends now.
-    ///
-    /// # Errors
-    /// The disk failed.
     pub fn truncate_diverging(
         &self,
         asked: &Position,
@@ -128,9 +125,6 @@ impl Partition {
     }
 
     /// Goes on after the leader said that it has no such offset; `offsets` are those of its log.
-    ///
-    /// # Errors
-    /// The disk failed.
     pub fn resume_within(
         &self,
         asked: &Position,

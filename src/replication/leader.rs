@@ -152,7 +152,6 @@ struct Pending {
     newcomer: Option<(i32, Option<i64>)>,
 }
 
-/// See the module.
 #[derive(Debug, Clone)]
 pub struct Leader {
     node: i32,

@@ -71,9 +71,6 @@ impl std::fmt::Debug for Partitions {
 impl Partitions {
     /// Opens the logs that are on the disk, on `threads` threads, and makes those that `image` has besides.
     /// A folder that no topic of the image owns is renamed to `…-stray`.
-    ///
-    /// # Errors
-    /// A partition lies in two directories.
     pub fn open(
         node: BrokerId,
         directories: Arc<LogDirectories>,
@@ -155,9 +152,6 @@ impl Partitions {
     }
 
     /// Removes a log that nobody asks any more: one that a partition has left, or did not reach.
-    ///
-    /// # Errors
-    /// Its disk failed.
     pub fn remove_log(&self, log: &mut Log) -> Result<(), StorageError> {
         self.directories.delete_log(log, random::id(), self.clock.now_ms())
     }

@@ -107,9 +107,6 @@ impl Partition {
     }
 
     /// Syncs what has been copied, so that little is left for the moment in which the logs change places.
-    ///
-    /// # Errors
-    /// The disk failed.
     pub fn flush_future(&self) -> Result<(), StorageError> {
         match &mut *self.future.lock() {
             Some(future) => {

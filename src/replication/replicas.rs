@@ -37,9 +37,6 @@ pub struct ReadableReplica {
 impl Partition {
     /// Reads for a follower, up to the end of the log. With `count`, its fetch counts as what it says: that it has
     /// everything below its offset. `true` beside the outcome where the controller is to be asked for a new ISR.
-    ///
-    /// # Errors
-    /// [`PartitionError`]; then nothing counts.
     pub fn read_for_replica(
         &self,
         spec: &ReadSpec,
@@ -92,9 +89,6 @@ impl Partition {
     }
 
     /// acks=all is acknowledged only while enough replicas are in sync, even if it was committed before.
-    ///
-    /// # Errors
-    /// They are too few by now.
     pub fn check_in_sync(&self) -> Result<(), PartitionError> {
         match &self.lock().role {
             Role::Leader(leader) if leader.may_acknowledge(&self.terms()) => Ok(()),
@@ -152,9 +146,6 @@ impl Partition {
     }
 
     /// The log of the leader, for questions that only the leader answers.
-    ///
-    /// # Errors
-    /// [`PartitionError`]: the partition cannot be asked now.
     pub fn with_led_log<T>(
         &self,
         current_leader_epoch: i32,
@@ -207,9 +198,6 @@ impl Partition {
     }
 
     /// The lowest log start of all living replicas; `None` where one of them has not said.
-    ///
-    /// # Errors
-    /// This broker does not lead.
     pub fn low_watermark(&self) -> Result<Option<Offset>, PartitionError> {
         self.check_online()?;
         let held = self.lock();

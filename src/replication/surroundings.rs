@@ -16,7 +16,6 @@ use super::flushes::FlushQueue;
 use super::leader::{Standing, Terms};
 use super::traffic::{Departed, IsrChanges};
 
-/// See the module.
 pub struct Surroundings {
     node: BrokerId,
     clock: Arc<dyn Clock>,

@@ -49,9 +49,6 @@ impl Writer {
 
 impl Partition {
     /// [`Partition::append_by`] a producer outside transactions.
-    ///
-    /// # Errors
-    /// [`PartitionError`]; nothing was appended then.
     pub fn append(
         &self,
         batch: &[u8],
@@ -82,9 +79,6 @@ impl Partition {
 
     /// Whether a producer's transaction has records here, or was verified with `guard` and has not ended since: for a
     /// coordinator that decides before it writes.
-    ///
-    /// # Errors
-    /// Why it would not.
     pub fn check_verified(
         &self,
         producer: (ProducerId, ProducerEpoch),

@@ -21,9 +21,6 @@ pub struct Referenced<'a> {
 impl Parsed {
     /// Reads `text`; `references` are all that it needs, each after those that it needs itself. What `is_new` is held to
     /// more than what has been there.
-    ///
-    /// # Errors
-    /// What is wrong, and where.
     pub fn read(
         kind: Kind,
         text: &str,
@@ -62,9 +59,6 @@ impl Parsed {
     }
 
     /// The text in a format that the API names; `None` where the schema's kind has no such format.
-    ///
-    /// # Errors
-    /// Where the text would be nested too deeply.
     pub fn formatted(&self, format: &str) -> Result<Option<String>, Invalid> {
         Ok(match self {
             Self::Avro(document) if format == "resolved" => Some(document.resolved()?),

@@ -59,9 +59,6 @@ pub struct NoCertificate;
 
 impl Holder {
     /// Reads a certificate in DER.
-    ///
-    /// # Errors
-    /// [`NoCertificate`].
     pub fn of(certificate: &[u8]) -> Result<Self, NoCertificate> {
         let (_, certificate) = X509Certificate::from_der(certificate).map_err(|_| NoCertificate)?;
         let subject = certificate.subject();

@@ -99,9 +99,6 @@ pub fn scram_login(user: &str, password: &Secret) -> String {
 }
 
 /// Reads every login module of a line.
-///
-/// # Errors
-/// [`JaasError`], which says what is missing.
 pub fn parse(text: &str) -> Result<Vec<Entry>, JaasError> {
     let wrong = |why: &str| JaasError(why.to_owned());
     let mut tokens = Tokens { rest: text.chars().peekable() };

@@ -79,9 +79,6 @@ impl Jwks {
     }
 
     /// Checks that one of the keys has signed `said` by `algorithm`; where `id` names a key, that one.
-    ///
-    /// # Errors
-    /// None has.
     pub fn check(
         &self,
         algorithm: &str,

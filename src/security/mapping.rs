@@ -44,9 +44,6 @@ pub enum InvalidRules {
 
 impl MappingRules {
     /// Reads a list of rules. An empty one has none, and lets nobody in.
-    ///
-    /// # Errors
-    /// [`InvalidRules`] for the first that is none.
     pub fn parse(text: &str) -> Result<Self, InvalidRules> {
         let mut rules = Vec::new();
         let mut rest = text.trim();

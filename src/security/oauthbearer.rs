@@ -26,9 +26,6 @@ pub struct Bearer {
 
 impl Bearer {
     /// Reads a client's message.
-    ///
-    /// # Errors
-    /// The message is none.
     pub fn read(message: &[u8]) -> Result<Self, Refused> {
         let malformed = || Refused::new("the message is not OAUTHBEARER's");
         let text = std::str::from_utf8(message).map_err(|_| malformed())?;

@@ -9,9 +9,6 @@ use super::error_map::Failure;
 use super::node::Node;
 
 /// Waits until a part of the log is as safe as it has to be, and no longer than until `deadline`: `false` then.
-///
-/// # Errors
-/// It cannot be said here any more.
 pub async fn until_durable(
     node: &Node,
     partition: &Partition,

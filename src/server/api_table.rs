@@ -53,7 +53,6 @@ pub(crate) const fn decided<R: Decided, S: AsksController>() -> Row<S> {
     Row { key: R::KEY, needs: None, handle: decide::<R, S> }
 }
 
-/// See the module.
 pub(crate) struct ApiTable<S: 'static>(&'static [Row<S>]);
 
 impl<S: AsksController> ApiTable<S> {

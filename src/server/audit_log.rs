@@ -50,7 +50,6 @@ impl fmt::Display for AuditTarget {
     }
 }
 
-/// See the module.
 pub struct AuditLog {
     target: AuditTarget,
     lines: Arc<Lines>,
@@ -99,9 +98,6 @@ struct Listening {
 
 impl AuditLog {
     /// Has every decision of this process go to `target` from now on; those that allow something only `with_allowed`.
-    ///
-    /// # Errors
-    /// The file cannot be written.
     pub fn open(target: AuditTarget, with_allowed: bool) -> io::Result<Self> {
         let topic = match &target {
             AuditTarget::File(path) => append(path, b"").map(|()| None)?,

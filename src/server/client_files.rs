@@ -136,9 +136,6 @@ impl ClientFiles {
     }
 
     /// Writes down how a client connects.
-    ///
-    /// # Errors
-    /// A file cannot be read or written.
     pub fn write(
         &self,
         reached: &Reached,

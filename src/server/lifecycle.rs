@@ -172,9 +172,6 @@ pub(super) fn has_no_leader(code: ErrorCode) -> bool {
 }
 
 /// A controller is known by its registration too. A node that is none has nothing to say.
-///
-/// # Errors
-/// It was refused, or nobody answered.
 pub(super) async fn register_controller(
     controller: &Controller,
     registration: &Registration,

@@ -125,9 +125,6 @@ impl Node {
     }
 
     /// A partition that a request names by topic.
-    ///
-    /// # Errors
-    /// The code for a partition that is not here.
     pub fn partition(&self, topic: AllowedTopic<'_>, index: i32) -> Result<Arc<Partition>, ErrorCode> {
         let topic = topic.name();
         let found = self.partitions.topic(topic);
@@ -212,9 +209,6 @@ pub struct TopicById(Arc<Topic>);
 
 impl TopicById {
     /// The topic, for somebody who may do this to it; the request names so many partitions of it.
-    ///
-    /// # Errors
-    /// [`Denied`].
     pub fn for_client(
         self,
         rights: &Rights,

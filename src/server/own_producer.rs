@@ -18,7 +18,6 @@ use crate::error_map::{self, Failure};
 use crate::node::Node;
 use crate::tasks::broker_lane::{BrokerLanes, Gathered};
 
-/// See the module.
 #[derive(Default)]
 pub struct OwnProducer {
     others: BrokerLanes<Batch>,
@@ -26,9 +25,6 @@ pub struct OwnProducer {
 
 impl OwnProducer {
     /// Writes a batch to a partition, whoever leads it.
-    ///
-    /// # Errors
-    /// What a producer would be told.
     pub async fn write(&self, node: &Node, topic: &str, index: i32, records: Bytes) -> Result<(), ErrorCode> {
         let image = node.image();
         let found = image.topic(topic).ok_or(ErrorCode::UnknownTopicOrPartition)?;
@@ -60,9 +56,6 @@ async fn write_here(node: &Node, topic: &str, index: i32, mut records: Bytes) ->
 }
 
 /// Makes a topic with these settings, and with the cluster's defaults for all else.
-///
-/// # Errors
-/// The controller refuses.
 pub async fn make_topic(node: &Node, topic: &str, settings: &[(&str, &str)]) -> Result<(), ErrorCode> {
     let topic = CreatableTopic {
         name: topic.into(),

@@ -108,9 +108,6 @@ impl OwnTls {
     }
 
     /// What clients need at a listener with these settings; makes the certificate that it asks them for.
-    ///
-    /// # Errors
-    /// A file cannot be read or written.
     pub fn for_clients(&self, listener: Option<&ListenerTls>) -> Result<ClientTls, OwnTlsError> {
         let authority = self.certificates.authority.clone();
         let asks = listener.filter(|listener| listener.client_auth == ClientAuth::Required);
@@ -136,9 +133,6 @@ impl OwnTls {
     }
 
     /// What only the nodes know that have the authority.
-    ///
-    /// # Errors
-    /// The authority cannot be read or made.
     pub fn secret(&self) -> Result<Secret, OwnTlsError> {
         let text = self.authority_text(SystemClock::new().now_ms())?;
         // A copy may have other line ends.

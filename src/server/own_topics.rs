@@ -45,9 +45,6 @@ pub struct AskedTopicError {
 
 impl RunningNode {
     /// Has the cluster make the topics that it does not have. Those that need more brokers than there are wait for them.
-    ///
-    /// # Errors
-    /// The cluster refuses one.
     pub async fn make_topics(&mut self, asked: Vec<AskedTopic>) -> Result<(), AskedTopicError> {
         let Part::Broker(serving) = &mut self.part else { return Ok(()) };
         let node = &serving.node;

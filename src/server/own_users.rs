@@ -29,7 +29,6 @@ pub struct AskedUser {
     pub password: Option<Secret>,
 }
 
-/// See the module.
 #[derive(Debug)]
 pub struct OwnUsers {
     users: Vec<OwnUser>,
@@ -83,9 +82,6 @@ impl OwnUsers {
     }
 
     /// Has the cluster know them.
-    ///
-    /// # Errors
-    /// The cluster refuses one.
     pub async fn add_to(&mut self, node: &RunningNode) -> Result<(), OwnUsersError> {
         let Part::Broker(serving) = &node.part else { return Ok(()) };
         let node = &serving.node;
@@ -136,9 +132,6 @@ impl OwnUsers {
     }
 
     /// Writes the files of all users; returns those of the first one whose login works.
-    ///
-    /// # Errors
-    /// A file cannot be read or written.
     pub fn tell_clients(
         &self,
         reached: &Reached,

@@ -30,9 +30,6 @@ impl ProducerIds {
     }
 
     /// The next id, of a new block if need be.
-    ///
-    /// # Errors
-    /// The controller gives none now.
     pub async fn next_or_refill(&self, node: &Node) -> Result<ProducerId, ErrorCode> {
         loop {
             if let Some(id) = self.next() {
@@ -43,9 +40,6 @@ impl ProducerIds {
     }
 
     /// Gets a new block where no id is left.
-    ///
-    /// # Errors
-    /// The controller gives none now.
     pub async fn refill(&self, node: &Node) -> Result<(), ErrorCode> {
         let _refilling = self.refill.lock().await;
         while self.is_empty() {

@@ -40,9 +40,6 @@ pub(crate) trait Refusable: Request {
 }
 
 /// Answers a request that is refused.
-///
-/// # Errors
-/// The request is malformed.
 pub(crate) fn refuse<R: Refusable>(call: &Call, denied: &Denied) -> Result<Reply, DecodeError> {
     Ok(call.reply(&call.decode::<R>()?.refused(denied)))
 }

@@ -190,9 +190,6 @@ impl RunningNode {
     }
 
     /// Stops in order: what was read is answered, logs are closed, directories marked clean.
-    ///
-    /// # Errors
-    /// [`StopError`]: not every directory is clean.
     pub fn shutdown(self) -> Boxed<'static, Result<(), StopError>> {
         Box::pin(async move {
             let Self { part, ready: _, watched } = self;

@@ -88,9 +88,6 @@ fn parse_entries<T>(
 }
 
 /// Reads one of the four offset checkpoints: `topic partition offset` a line.
-///
-/// # Errors
-/// [`CheckpointError`] with the first line that is wrong.
 pub fn parse_offsets(bytes: &[u8]) -> Result<BTreeMap<TopicPartition, Offset>, CheckpointError> {
     // The partitions of a topic stand together, and share its name.
     let mut last: Option<TopicName> = None;
@@ -119,9 +116,6 @@ pub fn render_offsets<'a>(offsets: impl ExactSizeIterator<Item = (&'a TopicParti
 }
 
 /// Reads a `leader-epoch-checkpoint`: `epoch start_offset` a line, both growing.
-///
-/// # Errors
-/// [`CheckpointError`] with the first line that is wrong.
 pub fn parse_epochs(bytes: &[u8]) -> Result<Vec<(LeaderEpoch, Offset)>, CheckpointError> {
     parse_entries(bytes, |words| {
         let epoch = LeaderEpoch(words.next()?.parse().ok().filter(|&epoch| epoch >= 0)?);

@@ -22,7 +22,6 @@ pub enum DamageKind {
     Possible,
 }
 
-/// See the module.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Damage {
     pub kind: DamageKind,

@@ -67,7 +67,6 @@ impl Health {
     }
 }
 
-/// See the module.
 #[derive(Debug)]
 pub struct GuardedDisk {
     inner: Arc<dyn Disk>,

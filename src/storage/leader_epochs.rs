@@ -11,7 +11,6 @@ use super::disk::{read_small, replace_file};
 use super::error::StorageError;
 use super::place::Place;
 
-/// See the module.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub struct LeaderEpochs {
     entries: Vec<(LeaderEpoch, Offset)>,

@@ -15,7 +15,6 @@ use super::index_file::IndexFile;
 
 pub(super) const ENTRY_SIZE: usize = 8;
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct OffsetIndex {
     base: Offset,

@@ -65,7 +65,6 @@ pub fn parse_file_name(name: &str) -> Option<(Offset, Suffix)> {
     Some((Offset(digits.parse().ok()?), suffix))
 }
 
-/// See the module.
 #[derive(Clone)]
 pub(super) struct Place {
     pub(super) disk: Arc<dyn Disk>,

@@ -55,9 +55,6 @@ pub fn render(entries: impl ExactSizeIterator<Item = SnapshotEntry>) -> Vec<u8> 
 }
 
 /// Reads a snapshot.
-///
-/// # Errors
-/// What is wrong with it, in words.
 pub fn parse(bytes: &[u8]) -> Result<Vec<SnapshotEntry>, String> {
     let (header, body) = bytes
         .split_first_chunk::<HEADER_SIZE>()

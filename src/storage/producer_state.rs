@@ -179,7 +179,6 @@ pub struct ActiveProducer {
     pub transaction_first_offset: Option<Offset>,
 }
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct ProducerStates {
     producers: BTreeMap<ProducerId, Box<Producer>>,

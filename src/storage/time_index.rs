@@ -25,7 +25,6 @@ pub(super) struct TimeEntry {
     pub(super) offset: Offset,
 }
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct TimeIndex {
     base: Offset,

@@ -136,9 +136,6 @@ const DAY_MS: i64 = 86_400_000;
 /// Reads a point in time, in milliseconds since the Unix epoch: epoch milliseconds (11 digits or more),
 /// epoch seconds (10 digits or fewer), ISO 8601 (`2026-01-01`, `20260101`, `2026-01-01T12:00`, with `Z`, an offset, or
 /// none for UTC), a time on the day of `now_ms` (`09:30`, `18:00:05+01:00`), `now`, or relative to `now_ms`: `-15m`, `+1h`.
-///
-/// # Errors
-/// [`UnitError`] with the accepted forms.
 pub fn parse_time(text: &str, now_ms: i64) -> Result<i64, UnitError> {
     let error = || UnitError { given: text.to_owned(), what: "time", expected: TIME_FORMS };
     let text = text.trim();

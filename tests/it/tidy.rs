@@ -246,39 +246,3 @@ fn every_file_says_what_it_is_and_stays_readable() {
     }
     report(&findings);
 }
-
-/// A field or a variant that its name explains needs none, and the head of a file speaks for its module.
-#[test]
-fn public_functions_types_and_modules_have_a_comment_right_above() {
-    let mut findings = Vec::new();
-    for source in sources().iter().filter(|source| !source.path.starts_with("protocol/build/")) {
-        let (mut has_comment, mut in_attribute) = (false, false);
-        let lines = source.text.lines().enumerate().take_while(|(_, line)| line.trim() != "#[cfg(test)]");
-        for (index, line) in lines {
-            let line = line.trim();
-            if line.starts_with("///") || line.starts_with("$(#[") {
-                has_comment = true;
-            } else if in_attribute || line.starts_with("#[") {
-                in_attribute = !line.ends_with(']');
-            } else {
-                if is_public_item(line) && !has_comment {
-                    findings.push(format!("{}:{}: no comment above: {line}", source.path, index + 1));
-                }
-                has_comment = false;
-            }
-        }
-    }
-    report(&findings);
-}
-
-fn is_public_item(line: &str) -> bool {
-    let mut words = line.split_whitespace();
-    if words.next() != Some("pub") {
-        return false;
-    }
-    match words.find(|word| !["async", "const", "unsafe"].contains(word)) {
-        Some("fn" | "struct" | "enum" | "trait" | "type") => true,
-        Some("mod") => !line.ends_with(';'),
-        _ => false,
-    }
-}

@@ -43,10 +43,6 @@ enum Action {
     Of(can::OfArgs),
 }
 
-/// Runs the action.
-///
-/// # Errors
-/// Where the cluster or the directory cannot be asked, or refuses.
 pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     match args.action {
         Action::List(args) => show::list(&args, output),

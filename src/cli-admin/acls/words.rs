@@ -133,9 +133,6 @@ impl Word {
     }
 
     /// Reads a word that must be a right or the name of a resource.
-    ///
-    /// # Errors
-    /// It is neither.
     pub(super) fn definite(text: &str) -> Result<Self, String> {
         match Self::read(text)? {
             Self::Kind(kind) => {

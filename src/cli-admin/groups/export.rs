@@ -41,7 +41,6 @@ pub(super) struct ExportArgs {
     connection: Connection,
 }
 
-/// Runs the command.
 pub(super) fn run(args: &ExportArgs, output: &mut Output) -> anyhow::Result<Exit> {
     let named = args.which.named()?;
     block_on(0, async {

@@ -84,7 +84,6 @@ fn parse_limit(text: &str) -> Result<Limit, String> {
         .ok_or_else(|| "a number of records, or a time with its unit (30s, 5m), is expected".to_owned())
 }
 
-/// Runs the command.
 pub(super) fn run(args: &LagArgs, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let clock = SystemClock::new();

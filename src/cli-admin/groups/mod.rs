@@ -43,10 +43,6 @@ enum Action {
     Export(export::ExportArgs),
 }
 
-/// Runs the action.
-///
-/// # Errors
-/// Where the cluster or the directory cannot be asked at all.
 pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     match args.action {
         Action::List(args) => show::list(&args, output),

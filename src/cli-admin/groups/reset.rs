@@ -159,7 +159,6 @@ fn duration_ms(text: &str) -> Result<i64, String> {
     i64::try_from(duration.as_millis()).map_err(|error| error.to_string())
 }
 
-/// Runs the command.
 pub(super) fn run(args: &ResetArgs, output: &mut Output) -> anyhow::Result<Exit> {
     let wish = args.to.wish(&args.group, SystemClock::new().now_ms())?;
     if matches!(wish, Wish::Target(_)) && args.partitions.is_empty() && !args.all_topics {

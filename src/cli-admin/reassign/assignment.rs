@@ -183,9 +183,6 @@ fn document(text: &str) -> serde_json::Result<Document> {
 }
 
 /// Reads Kafka's JSON.
-///
-/// # Errors
-/// What is wrong with it, in a sentence.
 pub fn parse(text: &str) -> Result<Vec<(TopicPartition, Vec<i32>)>, String> {
     let document = document(text).map_err(|error| {
         format!(

@@ -156,9 +156,6 @@ impl Copied {
 
 impl Look {
     /// Looks at the partitions of `topics`.
-    ///
-    /// # Errors
-    /// Where no broker answers.
     pub(super) async fn at(cluster: &Cluster, topics: &BTreeSet<String>) -> Result<Self, ClientError> {
         // In this order: what is no longer under way has its replicas in the metadata by then, but for brokers that
         // learn of it late.

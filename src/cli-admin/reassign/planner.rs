@@ -89,9 +89,6 @@ pub(super) enum NoPlan {
 }
 
 /// Makes the plan: what changes, in the order of the partitions.
-///
-/// # Errors
-/// [`NoPlan`].
 pub(super) fn plan(placed: &[Placed], brokers: &[Broker], wishes: Wishes) -> Result<Vec<Change>, NoPlan> {
     let mut layout = Layout::new(placed, brokers, wishes.ignores_racks)?;
     let planned: Vec<usize> = (0..placed.len()).filter(|&index| placed[index].is_planned).collect();

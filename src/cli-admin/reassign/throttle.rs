@@ -73,9 +73,6 @@ pub(super) struct Throttles {
 
 impl Throttles {
     /// Asks for what is set on these brokers and topics.
-    ///
-    /// # Errors
-    /// Where a broker does not answer, or refuses.
     pub(super) async fn read(
         cluster: &Cluster,
         brokers: impl IntoIterator<Item = BrokerId>,
@@ -165,9 +162,6 @@ fn values(
 }
 
 /// Limits what is moving to `rate`, before it moves.
-///
-/// # Errors
-/// Where it cannot be set everywhere.
 pub(super) async fn set(
     cluster: &Cluster,
     rate: Rate,
@@ -217,9 +211,6 @@ pub(super) enum Cleared {
 }
 
 /// Takes away what limits these partitions, and the rates of brokers unless they limit some of `others` too.
-///
-/// # Errors
-/// Where it cannot be taken away everywhere.
 pub(super) async fn clear(
     cluster: &Cluster,
     partitions: &BTreeSet<TopicPartition>,

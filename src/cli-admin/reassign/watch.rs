@@ -43,7 +43,6 @@ struct Waiting {
     bar: Option<ProgressBar>,
 }
 
-/// See the module.
 pub(super) struct Watch<'a> {
     cluster: &'a Cluster,
     clock: Arc<dyn Clock>,

@@ -130,9 +130,6 @@ pub async fn describe(cluster: &Cluster, id: &str) -> Result<Option<Described>, 
 
 /// The producers that partitions remember, as their leaders, or one broker that has replicas, know them. Each may fail
 /// alone.
-///
-/// # Errors
-/// Where nobody says who leads.
 pub async fn producers(
     cluster: &Cluster,
     partitions: &[TopicPartition],

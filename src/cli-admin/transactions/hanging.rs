@@ -47,7 +47,6 @@ pub(super) struct Args {
     connection: Connection,
 }
 
-/// Runs the command.
 pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;

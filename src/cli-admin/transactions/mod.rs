@@ -36,10 +36,6 @@ enum Action {
     Abort(end::AbortArgs),
 }
 
-/// Runs the action.
-///
-/// # Errors
-/// Where the cluster cannot be asked at all.
 pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     match args.action {
         Action::List(args) => show::list(&args, output),

@@ -13,9 +13,6 @@ use super::findings::{Finding, Severity};
 use crate::queries::{EARLIEST, LATEST};
 
 /// Refuses a partition's folder in the place of a log directory, and names the one that it is in.
-///
-/// # Errors
-/// Where `dir` is one.
 pub fn refuse_partition_folder(dir: &Path) -> anyhow::Result<()> {
     let Ok(path) = dir.canonicalize() else { return Ok(()) };
     let (Some(folder), Some(parent)) = (PartitionFolder::parse(&path), path.parent()) else { return Ok(()) };
@@ -29,9 +26,6 @@ pub fn refuse_partition_folder(dir: &Path) -> anyhow::Result<()> {
 }
 
 /// Refuses what no broker has used.
-///
-/// # Errors
-/// Where `dir` is no log directory, or cannot be read.
 pub fn require_log_directory(dir: &Path) -> anyhow::Result<()> {
     let reader = DirectoryReader::open(RealDisk::new(), dir)?;
     if reader.meta_properties()?.is_none() && reader.folders()?.is_empty() {

@@ -24,7 +24,6 @@ pub enum Severity {
     Failure,
 }
 
-/// See the module.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
     pub severity: Severity,

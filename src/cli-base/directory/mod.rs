@@ -117,9 +117,6 @@ impl Directory {
     }
 
     /// The log of a partition; `None` where it is not here.
-    ///
-    /// # Errors
-    /// Where its files cannot be read.
     pub fn log(&self, partition: &TopicPartition) -> anyhow::Result<Option<LogReader>> {
         let topic = partition.topic.as_str();
         let is_tiered = self.image.as_ref().is_some_and(|image| image.is_tiered(topic));
@@ -151,9 +148,6 @@ impl Directory {
     }
 
     /// Says of which of `partitions` Kafka has moved records to remote storage, where nothing here reads them.
-    ///
-    /// # Errors
-    /// Where the partitions' files cannot be read.
     pub fn warn_of_remote<'a>(
         &self,
         partitions: impl IntoIterator<Item = &'a TopicPartition>,
@@ -175,9 +169,6 @@ impl Directory {
 
     /// The offset that reading ends at: behind the last whole batch, or, where other brokers have replicas,
     /// the high watermark as it was last written down.
-    ///
-    /// # Errors
-    /// Where the log cannot be read.
     pub fn end_offset(&self, partition: &TopicPartition, log: &LogReader) -> anyhow::Result<Offset> {
         let end = log.log_end_offset()?;
         if !self.is_replicated(partition) {
@@ -208,9 +199,6 @@ impl Directory {
     }
 
     /// The topics there are, in order.
-    ///
-    /// # Errors
-    /// Where the id of a topic cannot be read.
     pub fn topics(&self) -> anyhow::Result<Vec<TopicView>> {
         self.report_unlisted_topics()?;
         match &self.image {
@@ -365,9 +353,6 @@ impl Directory {
     }
 
     /// The directory as a whole.
-    ///
-    /// # Errors
-    /// Where the files cannot be read.
     pub fn log_dir(&self) -> anyhow::Result<LogDir> {
         let space = self.reader.space()?;
         let mut replicas = Vec::new();
@@ -408,18 +393,12 @@ impl Directory {
     }
 
     /// Who has quotas, and which.
-    ///
-    /// # Errors
-    /// Where the directory holds no metadata log.
     pub fn quotas(&self) -> anyhow::Result<Vec<(Holder, Quotas)>> {
         let set = self.metadata()?.client_quotas().iter();
         Ok(set.map(|(entity, quotas)| (Holder::new(entity.clone()), quotas.clone())).collect())
     }
 
     /// What the cluster agreed on.
-    ///
-    /// # Errors
-    /// Where the directory holds no metadata log.
     pub fn metadata(&self) -> anyhow::Result<&Image> {
         self.image.as_ref().with_context(|| self.lacks_metadata())
     }

@@ -45,9 +45,6 @@ enum Stage {
 
 impl PartitionReader {
     /// Reads `read_bytes` at a time.
-    ///
-    /// # Errors
-    /// Where the partition is not in the directory.
     pub fn open(
         directory: &Arc<Directory>,
         assignment: Assignment,

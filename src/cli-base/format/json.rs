@@ -117,17 +117,11 @@ pub fn write_string(text: &str, out: &mut Vec<u8>) {
 }
 
 /// Reads one record from one line.
-///
-/// # Errors
-/// A message that names the field.
 pub fn read(line: &[u8]) -> Result<InputRecord<'static>, String> {
     read_with(line, (false, false))
 }
 
 /// As [`read`]; where key or value `has_schemas` it may be any JSON, which the schema makes bytes of.
-///
-/// # Errors
-/// A message that names the field.
 pub fn read_with(line: &[u8], has_schemas: (bool, bool)) -> Result<InputRecord<'static>, String> {
     let mut value: Value = serde_json::from_slice(line).map_err(|error| not_json(line, &error))?;
     for (name, has_schema) in [("key", has_schemas.0), ("value", has_schemas.1)] {

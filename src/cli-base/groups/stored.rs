@@ -57,9 +57,6 @@ pub fn report_unread_damage(dir: &Path, group: &str, subscription: &Subscription
 }
 
 /// The same for topics by name.
-///
-/// # Errors
-/// Where `dir` is no log directory, or cannot be read.
 pub fn report_unread_damage_of(dir: &Path, group: &str, topics: &[TopicName]) -> anyhow::Result<()> {
     report_unread(dir, group, |topic| topics.iter().any(|name| name.as_str() == topic))
 }

@@ -18,9 +18,6 @@ const MATCH_DEFAULT: i8 = 1;
 pub type Quotas = BTreeMap<String, f64>;
 
 /// Who has quotas, and which. Only those that have all parts of `holder`, where one is given.
-///
-/// # Errors
-/// Where the cluster does not answer, or refuses.
 pub async fn list(cluster: &Cluster, holder: Option<&Holder>) -> anyhow::Result<Vec<(Holder, Quotas)>> {
     let parts = holder.into_iter().flat_map(Holder::parts);
     let components = parts.map(|(kind, name)| ComponentData {
@@ -45,18 +42,12 @@ pub async fn list(cluster: &Cluster, holder: Option<&Holder>) -> anyhow::Result<
 }
 
 /// The quotas that are set for exactly this holder.
-///
-/// # Errors
-/// As [`list`].
 pub async fn of(cluster: &Cluster, holder: &Holder) -> anyhow::Result<Quotas> {
     let found = list(cluster, Some(holder)).await?;
     Ok(found.into_iter().find(|(found, _)| found == holder).map(|(_, quotas)| quotas).unwrap_or_default())
 }
 
 /// Sets quotas, and removes those without a value.
-///
-/// # Errors
-/// Where the cluster does not answer, or refuses.
 pub async fn change<'a>(
     cluster: &Cluster,
     holder: &Holder,

@@ -236,9 +236,6 @@ impl Encoder {
     }
 
     /// The bytes of a record whose JSON is `text`.
-    ///
-    /// # Errors
-    /// Which field does not fit.
     pub fn encode(&self, text: &[u8]) -> Result<Vec<u8>, String> {
         let value: Value = serde_json::from_slice(text).map_err(|error| format!("not JSON: {error}"))?;
         let data = match &self.schema {

@@ -46,7 +46,6 @@ impl Seen {
     }
 }
 
-/// See the module.
 pub(super) struct Coverage {
     disk: Arc<dyn Disk>,
     folders: BTreeMap<PathBuf, Folder>,

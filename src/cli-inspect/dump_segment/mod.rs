@@ -239,9 +239,6 @@ pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
 
 /// Dumps a file or folder on `disk` with everything in it, records and their contents too, which are read by what the
 /// folder's topic is.
-///
-/// # Errors
-/// Stdout that takes no more.
 pub fn dump_all(disk: Arc<dyn Disk>, path: &Path, json: bool, output: &mut Output) -> anyhow::Result<Exit> {
     let is_of = |topic: &str| path.to_string_lossy().contains(topic);
     let options = KafkaOptions {

@@ -36,7 +36,6 @@ impl Omission {
     }
 }
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Restore {
     /// Of the log that is being dumped, once it has shown a transaction.

@@ -32,7 +32,6 @@ pub(super) enum Outcome {
     Unknown,
 }
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Outcomes {
     /// The logs that were read.

@@ -102,9 +102,6 @@ pub struct Args {
 }
 
 /// Checks what the arguments name.
-///
-/// # Errors
-/// Wrong usage, or stdout that takes no more.
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     if args.threads == Some(0) {
         return Err(usage("'--threads': at least one thread has to read"));
@@ -143,9 +140,6 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
 }
 
 /// Mends what can be mended in a log directory on `disk`, or in a partition's folder, and checks it again.
-///
-/// # Errors
-/// The directory is in use, or the disk failed.
 pub fn repair(disk: &Arc<dyn Disk>, path: &Path, output: &mut Output) -> anyhow::Result<Exit> {
     repair::run(disk, &[path.to_owned()], 1, report::Shown { json: false, quiet: true }, output)
 }

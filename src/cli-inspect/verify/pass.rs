@@ -173,7 +173,6 @@ fn place(finding: &Finding) -> impl Ord + '_ {
     (!is_of_log, &finding.file, finding.position, finding.offset)
 }
 
-/// See the module.
 pub struct Pass {
     disk: Arc<dyn Disk>,
     threads: usize,

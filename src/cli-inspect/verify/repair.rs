@@ -25,9 +25,6 @@ const ROUNDS_MAX: usize = 2;
 
 /// Mends what can be mended in `paths`, log directories or partitions' folders, and checks them again. Several
 /// directories of a node are held against each other, and against the metadata log in one of them.
-///
-/// # Errors
-/// A directory is in use, or the disk failed.
 pub(super) fn run(
     disk: &Arc<dyn Disk>,
     paths: &[PathBuf],

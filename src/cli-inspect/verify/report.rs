@@ -19,9 +19,6 @@ pub(super) struct Shown {
 }
 
 /// Prints findings and a row for each target; the exit code.
-///
-/// # Errors
-/// Where stdout takes no more.
 pub(super) fn conclude(
     checked: &[Checked],
     pass: &Pass,
@@ -82,9 +79,6 @@ pub(super) fn conclude(
 }
 
 /// Says what a repair did.
-///
-/// # Errors
-/// Where stdout takes no more.
 pub(super) fn done(done: &[Done], shown: Shown, output: &mut Output) -> std::io::Result<()> {
     for Done { file, what } in done {
         if shown.json {

@@ -22,9 +22,6 @@ pub struct Args {
 }
 
 /// Prepares the lanes and drives them.
-///
-/// # Errors
-/// Where the broker cannot be reached, refuses, or breaks off.
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Report> {
     let places = places(&args.shared.connection(), &args.shared.topics, output)?;
     let timeout = args.shared.timeout;

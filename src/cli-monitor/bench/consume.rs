@@ -67,9 +67,6 @@ pub struct Args {
 }
 
 /// Prepares the lanes and drives them.
-///
-/// # Errors
-/// Where the broker cannot be reached, refuses, or breaks off.
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Report> {
     let places = places(&args.shared.connection(), &args.shared.topics, output)?;
     let connections = args.shared.connections;
@@ -132,9 +129,6 @@ pub struct FetchTemplate {
 
 impl FetchTemplate {
     /// Encodes it in the highest version that both sides know.
-    ///
-    /// # Errors
-    /// Where the broker is too old.
     pub fn new(wire: &Wire, place: &Place, limits: &Limits) -> anyhow::Result<Self> {
         let version = wire.version::<FetchRequest>(FETCH_VERSION_MAX)?;
         let request = FetchRequest {

@@ -72,9 +72,6 @@ fn parse_answering_acks(text: &str) -> Result<i16, String> {
 }
 
 /// Prepares the lanes and drives them.
-///
-/// # Errors
-/// Where the broker cannot be reached, refuses, or breaks off.
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Report> {
     if args.end_to_end && args.record_size.0 < STAMPED_VALUE_BYTES_MIN {
         return Err(klamm_cli_base::exit::usage(format!(

@@ -118,9 +118,6 @@ impl Shared {
 }
 
 /// Runs the one that was asked for.
-///
-/// # Errors
-/// Where the broker cannot be reached, refuses, or breaks off.
 pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     let shared = args.bench.shared();
     let json = shared.json;

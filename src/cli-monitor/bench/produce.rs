@@ -84,9 +84,6 @@ fn parse_codec(text: &str) -> Result<Codec, String> {
 }
 
 /// Prepares the lanes and drives them.
-///
-/// # Errors
-/// Where the broker cannot be reached, refuses, or breaks off.
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Report> {
     let places = places(&args.shared.connection(), &args.shared.topics, output)?;
     let connections = args.shared.connections;
@@ -148,9 +145,6 @@ impl Prepared {
     }
 
     /// Encodes the batch of a producer that is known already, in a transaction or not.
-    ///
-    /// # Errors
-    /// Where the broker is too old.
     pub fn by(
         producer: ProducerState,
         transactional_id: Option<&str>,
@@ -169,9 +163,6 @@ impl Prepared {
 }
 
 /// Asks for a producer id, or takes that of a transactional id. A broker that has just started may need a moment.
-///
-/// # Errors
-/// Where the broker refuses or breaks off.
 pub fn producer_state(
     wire: &mut Wire,
     transactional_id: Option<&str>,
@@ -281,9 +272,6 @@ impl Answers {
     }
 
     /// Reads what is there, at least one byte.
-    ///
-    /// # Errors
-    /// Where the socket breaks.
     pub fn fill(&mut self, wire: &mut Wire) -> anyhow::Result<()> {
         self.buffer.copy_within(self.taken..self.filled, 0);
         self.filled -= self.taken;
@@ -296,9 +284,6 @@ impl Answers {
     }
 
     /// Takes the next whole answer, which must be a good one to request `correlation_id`.
-    ///
-    /// # Errors
-    /// Where it is not.
     pub fn next(&mut self, correlation_id: i32) -> anyhow::Result<Option<()>> {
         let rest = &self.buffer[self.taken..self.filled];
         let Some((size, rest)) = rest.split_first_chunk::<4>() else { return Ok(None) };

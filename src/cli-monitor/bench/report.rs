@@ -22,9 +22,6 @@ pub struct Watch {
 
 impl Watch {
     /// Looks at the processes `pids`, and at this one.
-    ///
-    /// # Errors
-    /// Where one does not exist.
     pub fn start(pids: &[u32]) -> anyhow::Result<Self> {
         let own = std::process::id();
         let before = pids
@@ -157,9 +154,6 @@ fn thousands(number: u64) -> String {
 
 impl Report {
     /// Prints it.
-    ///
-    /// # Errors
-    /// Where stdout cannot take it.
     pub fn print(&self, json: bool, output: &mut Output) -> std::io::Result<()> {
         let rate = |count: u64| count as f64 / self.seconds.max(1e-9);
         if json {

@@ -76,16 +76,10 @@ pub struct Taken {
 /// A connection that is ready to go.
 pub trait Lane: Send {
     /// Works until the plan or its own quota ends.
-    ///
-    /// # Errors
-    /// Where the broker refuses or breaks off.
     fn run(&mut self, plan: &Plan, meter: &Meter) -> anyhow::Result<Taken>;
 }
 
 /// Runs all lanes to their end.
-///
-/// # Errors
-/// The first error of any lane.
 pub fn drive(
     bench: &'static str,
     shared: &Shared,

@@ -43,9 +43,6 @@ pub struct Place {
 
 impl Place {
     /// A connection to the leader.
-    ///
-    /// # Errors
-    /// As [`Wire::connect`].
     pub fn connect(&self, timeout: Duration) -> anyhow::Result<Wire> {
         Wire::connect(&self.address, &self.security, timeout)
     }
@@ -138,9 +135,6 @@ pub fn pause(time: Duration) {
 }
 
 /// The offset at `timestamp` ([`EARLIEST`], [`LATEST`]) of a partition.
-///
-/// # Errors
-/// Where the broker refuses or breaks off.
 pub fn offset_at(wire: &mut Wire, place: &Place, timestamp: i64, isolation_level: i8) -> anyhow::Result<i64> {
     let answer = wire.call(&ListOffsetsRequest {
         replica_id: -1,

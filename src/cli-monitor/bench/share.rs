@@ -60,9 +60,6 @@ pub struct Args {
 }
 
 /// Prepares the group and its members, drives them, and deletes the group.
-///
-/// # Errors
-/// Where the broker cannot be reached, refuses, or breaks off.
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Report> {
     let places = places(&args.shared.connection(), &args.shared.topics, output)?;
     let (starts, backlog) = starts(args, &places)?;

@@ -68,9 +68,6 @@ pub struct Args {
 }
 
 /// Prepares the lanes and drives them.
-///
-/// # Errors
-/// Where the broker cannot be reached, refuses, or breaks off.
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Report> {
     let places = places(&args.shared.connection(), &args.shared.topics, output)?;
     let lanes = (0..args.shared.connections)

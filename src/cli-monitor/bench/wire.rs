@@ -123,9 +123,6 @@ impl Wire {
     }
 
     /// The highest version of `R` that both sides know, and that is at most `at_most`.
-    ///
-    /// # Errors
-    /// Where there is none.
     pub fn version<R: Request>(&self, at_most: i16) -> anyhow::Result<i16> {
         let name = R::KEY.name();
         let Some(&(min, max)) = self.versions.get(&R::KEY.key()) else {
@@ -167,9 +164,6 @@ impl Wire {
     }
 
     /// Writes everything.
-    ///
-    /// # Errors
-    /// Where the socket breaks.
     pub fn send(&mut self, bytes: &[u8]) -> anyhow::Result<()> {
         self.line.write_all(bytes).with_context(|| format!("sending to {}", self.peer))
     }
@@ -204,9 +198,6 @@ impl Wire {
     }
 
     /// Waits until there is something to read, at most for `wait`; says whether there is.
-    ///
-    /// # Errors
-    /// Where the system refuses to wait.
     pub fn wait_readable(&mut self, wait: Duration) -> anyhow::Result<bool> {
         if let Line::Tls(stream) = &mut self.line
             && stream.has_read_ahead()
@@ -264,9 +255,6 @@ pub fn frame_size(bytes: [u8; 4]) -> anyhow::Result<usize> {
 }
 
 /// A request with header and size, as pieces: records that are not there yet are gaps.
-///
-/// # Errors
-/// Where the version cannot say it.
 pub fn encode<R: Request>(
     request: &R,
     version: i16,

@@ -42,9 +42,6 @@ pub(super) struct Survey {
 
 impl Survey {
     /// Asks for everything that is `chosen`.
-    ///
-    /// # Errors
-    /// Where no broker answers.
     pub(super) async fn of(cluster: &Cluster, chosen: &Chosen) -> Result<Self, ClientError> {
         let metadata = cluster.metadata(Topics::All).await?;
         let topics = metadata.topics.values().filter(|topic| chosen.has_topic(&topic.name));

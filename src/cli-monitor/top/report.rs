@@ -122,9 +122,6 @@ fn ids(ids: impl Iterator<Item = BrokerId>) -> Vec<i32> {
 }
 
 /// Prints the overview as tables.
-///
-/// # Errors
-/// Where stdout cannot take them.
 pub fn print(model: &Model, output: &mut Output) -> anyhow::Result<()> {
     let mut lists = model.lists(&Page::Overview, true);
     View::default().arrange(&mut lists);

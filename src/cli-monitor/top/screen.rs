@@ -28,9 +28,6 @@ use super::view::{Asked, View};
 use super::watch::Watch;
 
 /// Shows the cluster until somebody quits.
-///
-/// # Errors
-/// Where the terminal cannot be drawn on.
 pub async fn show(watch: &Watch) -> anyhow::Result<Exit> {
     let mut signals = Signals::all()?;
     let (mut resized, mut stopped) = (listen(Number::SIGWINCH)?, listen(Number::SIGTSTP)?);

@@ -34,7 +34,6 @@ pub struct AuditArgs {
     audit_as: Option<String>,
 }
 
-/// See the module.
 pub struct Auditor {
     tally: Arc<Mutex<Tally>>,
     close: oneshot::Sender<()>,
@@ -110,9 +109,6 @@ impl Auditor {
     }
 
     /// Writes the last counts, and that they are the last.
-    ///
-    /// # Errors
-    /// Counts that were not acknowledged.
     pub fn close(self) -> anyhow::Result<()> {
         let _ = self.close.send(());
         self.thread.join().map_err(|_| anyhow::anyhow!("the audit's thread has panicked"))?

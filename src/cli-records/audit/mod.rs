@@ -99,10 +99,6 @@ impl Wish<'_> {
     }
 }
 
-/// Runs the command.
-///
-/// # Errors
-/// Wrong usage, or counts that cannot be read.
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let topic = TopicName::new(&args.topic).map_err(|error| usage(error.to_string()))?;
     let now_ms = SystemClock::new().now_ms();

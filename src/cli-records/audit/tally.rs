@@ -89,7 +89,6 @@ fn is_zero(count: &u64) -> bool {
     *count == 0
 }
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct Tally {
     topics: HashMap<String, BTreeMap<i64, Bucket>>,

@@ -22,7 +22,6 @@ use super::{Args, Interrupt, Notices, Wish, wish};
 const LOOK_AT_TOPICS: Duration = Duration::from_secs(5);
 const LOOK_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Runs the command.
 pub(super) fn run(
     args: &Args,
     mut config: ClientConfig,

@@ -30,9 +30,6 @@ pub(super) enum What {
 
 impl Filter {
     /// Reads `[!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN`; without a letter it is the value.
-    ///
-    /// # Errors
-    /// A message that names the pattern.
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         let (is_negated, rest) = text.strip_prefix('!').map_or((false, text), |rest| (true, rest));
         let (what, pattern) = match rest.split_once(':') {

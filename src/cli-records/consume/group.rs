@@ -40,7 +40,6 @@ const BEGIN_AGAIN: Duration = Duration::from_secs(1);
 /// How often a member without partitions looks whether the others are done, with `-e`.
 const LOOK_AT_OTHERS: Duration = Duration::from_secs(1);
 
-/// Runs the command.
 pub(super) fn run(
     args: &Args,
     group: &str,

@@ -55,9 +55,6 @@ impl Range {
     }
 
     /// Reads every `-o` that was given.
-    ///
-    /// # Errors
-    /// A message for the user.
     pub(super) fn parse_all(given: &[String], now_ms: i64) -> Result<Self, String> {
         match given {
             [] => Ok(Self::default()),

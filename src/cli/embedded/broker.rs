@@ -100,9 +100,6 @@ impl Broker {
     }
 
     /// A new connection; `None` where another process has taken its place.
-    ///
-    /// # Errors
-    /// Why it did not start, or has failed.
     pub(super) async fn connect(&mut self) -> anyhow::Result<Option<UnixStream>> {
         self.wait_for(|state| !matches!(state, State::Starting)).await?;
         let (ours, theirs) = UnixStream::pair()?;

@@ -99,9 +99,6 @@ impl Embedded {
     }
 
     /// Has the housekeeping done, and stops the broker where it is this process's. Everything is on disk when this returns.
-    ///
-    /// # Errors
-    /// Where that cannot be promised.
     pub async fn stop(self) -> anyhow::Result<()> {
         let Access { dir, own, other, is_stopped } = &*self.access;
         is_stopped.store(true, Ordering::Relaxed);

@@ -10,9 +10,6 @@ use nix::errno::Errno;
 use nix::unistd::{AccessFlags, eaccess, geteuid};
 
 /// Looks at what `-d` names before anything is written there.
-///
-/// # Errors
-/// It is the folder of a partition.
 pub(crate) fn check_place(dir: &Path) -> anyhow::Result<()> {
     refuse_partition_folder(dir)?;
     warn_of_other_files(dir);

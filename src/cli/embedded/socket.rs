@@ -77,9 +77,6 @@ pub(super) enum Role {
 
 impl Role {
     /// Reads the holder's first answer.
-    ///
-    /// # Errors
-    /// Why the holder refuses the request.
     pub(super) fn parse(line: &str) -> Result<Self, &str> {
         match line.split_once(' ').unwrap_or((line, "")) {
             ("command", _) => Ok(Self::Command),

@@ -48,9 +48,6 @@ impl Fetched {
     }
 
     /// The timestamp of the first record, where there is one.
-    ///
-    /// # Errors
-    /// The batch that cannot be read, with the offset it begins at.
     pub fn first_timestamp(&self) -> Result<Option<i64>, (i64, BatchError)> {
         let mut first = None;
         let _ = self.read(&mut Reading::default(), |_, record| {

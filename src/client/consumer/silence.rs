@@ -33,9 +33,6 @@ pub(super) enum Silence {
 }
 
 /// One more answer without records at the place's position, though its end is shown.
-///
-/// # Errors
-/// Where the leader does not say what it has.
 pub(super) async fn judge(setting: &Setting, place: &mut Place) -> Result<Silence, ClientError> {
     let options = setting.cluster.options();
     let now = options.clock.elapsed();

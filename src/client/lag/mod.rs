@@ -97,9 +97,6 @@ impl Unread {
     }
 
     /// How long the reader has let the first of these records wait.
-    ///
-    /// # Errors
-    /// Why nobody knows.
     pub fn age(&self, now_ms: i64) -> Result<Duration, &str> {
         match self {
             Self::Nothing => Ok(Duration::ZERO),

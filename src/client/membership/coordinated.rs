@@ -61,9 +61,6 @@ impl CoordinatedGroup {
 
 impl Cluster {
     /// The groups that `broker` coordinates, of those that are `wanted` by their names.
-    ///
-    /// # Errors
-    /// Where it does not say which groups it has.
     pub async fn groups_of(
         &self,
         broker: BrokerId,
@@ -128,9 +125,6 @@ impl Cluster {
     }
 
     /// What each of these groups has committed, as `coordinator` says, who has them all; or why it does not say.
-    ///
-    /// # Errors
-    /// Where it does not answer.
     pub async fn committed_in(
         &self,
         coordinator: BrokerId,

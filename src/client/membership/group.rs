@@ -211,9 +211,6 @@ impl Group {
     /// Commits `offsets` as the member that `identity` says, or as nobody's member (a tool's commit, which an active
     /// group refuses). `counted_in` has the topics that they count in, where that is known: to another one that has the
     /// name by now nothing is committed (UNKNOWN_TOPIC_ID). Returns what became of each partition.
-    ///
-    /// # Errors
-    /// That nobody answers.
     pub async fn commit(
         &self,
         identity: &Identity,

@@ -113,9 +113,6 @@ pub enum AppendError {
 
 impl Producer {
     /// Starts the sender on the current runtime. The receiver gets one [`Delivery`] for every batch.
-    ///
-    /// # Errors
-    /// Where the codec has no such level.
     pub fn start(
         cluster: Cluster,
         options: ProducerOptions,
@@ -184,9 +181,6 @@ impl Producer {
     }
 
     /// Makes a topic ready to be appended to; it is created where it is missing and may be.
-    ///
-    /// # Errors
-    /// The topic's error code, or that no broker answers.
     pub async fn open_topic(&mut self, name: &str) -> Result<TopicHandle, ClientError> {
         if let Some(handle) = self.opened(name) {
             return Ok(handle);

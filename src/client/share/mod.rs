@@ -124,9 +124,6 @@ impl ShareConsumer {
     }
 
     /// Sends a heartbeat now; returns the member's epoch, if it has partitions.
-    ///
-    /// # Errors
-    /// Where the coordinator refuses, or does not answer.
     pub async fn heartbeat(&mut self) -> Result<Option<i32>, ClientError> {
         let member = self.member.clone().beat().await?;
         self.hear_coordinator(member);
@@ -147,9 +144,6 @@ impl ShareConsumer {
     }
 
     /// Lends each locked record to `each`, with its span and its delivery count, and acknowledges the gaps between them.
-    ///
-    /// # Errors
-    /// The batch that cannot be read, with the offset it begins at.
     pub fn read(&mut self, acquired: &Acquired, each: Each<'_>) -> Result<(), (i64, BatchError)> {
         let mut repeated = Vec::new();
         let missing = acquired.read(&mut self.reading, &mut |batch, record, span, count| match self

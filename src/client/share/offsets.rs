@@ -34,9 +34,6 @@ pub type ShareOffsets = BTreeMap<TopicPartition, Result<ShareOffset, ErrorCode>>
 
 impl Group {
     /// Where the share group stands.
-    ///
-    /// # Errors
-    /// Where the coordinator refuses, or does not answer.
     pub async fn share_offsets(&self) -> Result<ShareOffsets, ClientError> {
         let code = |answer: &DescribeShareGroupOffsetsResponse| {
             answer.groups.first().map_or(0, |one| one.error_code)
@@ -107,9 +104,6 @@ impl Group {
     }
 
     /// What the brokers have in flight for the share group, in the partitions that they lead. Apache Kafka tells nothing.
-    ///
-    /// # Errors
-    /// Where one does not answer.
     pub async fn in_flight(&self) -> Result<Vec<InFlight>, ClientError> {
         let (request, mut all) = (in_flight::request(self.id()), Vec::new());
         for &broker in self.cluster().latest().brokers.keys() {
@@ -122,9 +116,6 @@ impl Group {
 
 impl Cluster {
     /// Where each of these share groups stands, as `coordinator` says, who has them all; or why it does not say.
-    ///
-    /// # Errors
-    /// Where it does not answer.
     pub async fn share_offsets_in(
         &self,
         coordinator: BrokerId,

@@ -43,9 +43,6 @@ pub struct MemberOptions {
 impl Controller {
     /// Takes this node's place in a quorum of several. Returns at once: the image is what the newest snapshot holds
     /// until the quorum says what was agreed on.
-    ///
-    /// # Errors
-    /// The disk failed.
     pub fn start_member(
         found: &FoundMetadata,
         options: ControllerOptions,

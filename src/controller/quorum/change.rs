@@ -83,9 +83,6 @@ fn unreachable_voter(voter: &Voter, failure: CallFailure) -> String {
 
 impl<L: QuorumLog> Quorum<L> {
     /// A change of the voters is asked for; the answer comes with `token`.
-    ///
-    /// # Errors
-    /// The log failed.
     pub fn change_voters(
         &mut self,
         now_ms: i64,

@@ -59,9 +59,6 @@ pub trait QuorumLog {
     fn epoch_end(&self, epoch: LeaderEpoch) -> EpochEnd;
 
     /// Appends whole batches, which get the next offsets and `epoch`.
-    ///
-    /// # Errors
-    /// [`LogFailure`].
     fn append_as_leader(&mut self, batches: &[u8], epoch: LeaderEpoch) -> Result<(), LogFailure>;
 
     /// Appends whole batches as the leader sent them; they begin at the end of the log.
@@ -71,21 +68,12 @@ pub trait QuorumLog {
     fn append_as_follower(&mut self, batches: &[u8]) -> Result<(), AppendRefused>;
 
     /// Everything that was appended is on disk.
-    ///
-    /// # Errors
-    /// [`LogFailure`].
     fn flush(&mut self) -> Result<(), LogFailure>;
 
     /// Cuts the log off at `end_offset`.
-    ///
-    /// # Errors
-    /// [`LogFailure`].
     fn truncate(&mut self, end_offset: Offset) -> Result<(), LogFailure>;
 
     /// Whole batches from `from`, about `bytes_max` of them, at least one where there is one.
-    ///
-    /// # Errors
-    /// [`LogFailure`].
     fn read(&self, from: Offset, bytes_max: usize) -> Result<Bytes, LogFailure>;
 
     /// Everything before this offset is agreed on. Never called with an offset beyond the end.
@@ -95,9 +83,6 @@ pub trait QuorumLog {
     fn latest_snapshot(&self) -> Option<SnapshotId>;
 
     /// A part of a snapshot; `None` where it is not there.
-    ///
-    /// # Errors
-    /// [`LogFailure`].
     fn read_snapshot(
         &self,
         snapshot: SnapshotId,
@@ -106,9 +91,6 @@ pub trait QuorumLog {
     ) -> Result<Option<SnapshotPart>, LogFailure>;
 
     /// Puts a part of a snapshot that is being fetched at `position`; 0 begins it anew.
-    ///
-    /// # Errors
-    /// [`LogFailure`].
     fn write_snapshot(&mut self, snapshot: SnapshotId, position: u64, bytes: &[u8])
     -> Result<(), LogFailure>;
 
@@ -124,14 +106,8 @@ pub trait QuorumLog {
     ) -> Result<(), AppendRefused>;
 
     /// Keeps the election's state.
-    ///
-    /// # Errors
-    /// [`LogFailure`].
     fn store(&mut self, state: &ElectionState, membership: &Membership) -> Result<(), LogFailure>;
 
     /// Notes that this node may vote from now on.
-    ///
-    /// # Errors
-    /// [`LogFailure`].
     fn allow_vote(&mut self) -> Result<(), LogFailure>;
 }

@@ -167,9 +167,6 @@ pub struct Quorum<L> {
 
 impl<L: QuorumLog> Quorum<L> {
     /// Takes its place again. A lone voter leads at once; a node that led waits until its old epoch is over.
-    ///
-    /// # Errors
-    /// The log failed.
     pub fn open(log: L, options: QuorumOptions, now_ms: i64) -> Result<Self, LogFailure> {
         let mut quorum = Self {
             log,
@@ -209,9 +206,6 @@ impl<L: QuorumLog> Quorum<L> {
     }
 
     /// Another node's request; the answer comes with `token`, at once or later.
-    ///
-    /// # Errors
-    /// The log failed.
     pub fn request(&mut self, now_ms: i64, token: u64, request: Request) -> Result<(), LogFailure> {
         match request {
             Request::Vote(vote) => {
@@ -251,9 +245,6 @@ impl<L: QuorumLog> Quorum<L> {
     }
 
     /// The answer to a request of this node, or that there is none.
-    ///
-    /// # Errors
-    /// The log failed.
     pub fn response(
         &mut self,
         now_ms: i64,
@@ -313,9 +304,6 @@ impl<L: QuorumLog> Quorum<L> {
     }
 
     /// Does whatever is due by now.
-    ///
-    /// # Errors
-    /// The log failed.
     pub fn tick(&mut self, now_ms: i64) -> Result<(), LogFailure> {
         self.calls.expire(now_ms, self.settings.retry_backoff_ms);
         match &self.role {
@@ -350,9 +338,6 @@ impl<L: QuorumLog> Quorum<L> {
 
     /// Appends whole batches as the leader; they count once the high watermark has passed them. Returns the offset
     /// after them, or `None` where this node does not lead in `epoch`.
-    ///
-    /// # Errors
-    /// The log failed.
     pub fn append(
         &mut self,
         now_ms: i64,
@@ -368,9 +353,6 @@ impl<L: QuorumLog> Quorum<L> {
     }
 
     /// Leads no more, and tells the others so. A node that does not lead stays what it is.
-    ///
-    /// # Errors
-    /// The log failed.
     pub fn resign(&mut self, now_ms: i64) -> Result<(), LogFailure> {
         if matches!(self.role, Role::Leader(_)) {
             self.become_resigned(now_ms);

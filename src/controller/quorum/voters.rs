@@ -79,7 +79,6 @@ impl VoterSet {
         self.voters.len() / 2 + 1
     }
 
-    /// How many there are.
     #[must_use]
     pub fn len(&self) -> usize {
         self.voters.len()

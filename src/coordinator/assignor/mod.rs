@@ -44,9 +44,6 @@ impl Assignor {
     }
 
     /// What each member should own. A member that is not in the answer should own nothing.
-    ///
-    /// # Errors
-    /// [`AssignorError`]: a mistake of the caller.
     pub fn assign<'a>(self, group: &GroupSpec<'a>) -> Result<BTreeMap<&'a str, Partitions>, AssignorError> {
         if let Some(id) = group.unknown_topic() {
             return Err(AssignorError::UnknownTopic(id));

@@ -39,7 +39,6 @@ impl Partitions {
         at.ok().and_then(|at| self.0.get(at)).map_or(&[], |(_, partitions)| partitions)
     }
 
-    /// Whether there is none.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()

@@ -35,7 +35,6 @@ impl Counts {
         self.0.iter().map(|(name, count)| (name, *count))
     }
 
-    /// Whether there is none.
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

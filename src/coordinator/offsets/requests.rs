@@ -253,9 +253,6 @@ pub(super) fn answer_commit(
 }
 
 /// The record of one offset.
-///
-/// # Errors
-/// Its note is too long.
 pub(super) fn offset_record(
     step: &Step<'_>,
     request: &OffsetCommitRequest,

@@ -11,9 +11,6 @@ use crate::log::{LogError, build_batches, read_batches};
 
 /// Records as batches, each of at most `batch_bytes_max`, or of the one record that is larger. They are never
 /// compressed.
-///
-/// # Errors
-/// [`LogError`]: a field that its record cannot carry.
 pub fn batches_of(
     records: &[TransactionRecord],
     now_ms: i64,
@@ -27,9 +24,6 @@ pub fn batches_of(
 /// is left for the next call. Returns the offset behind the last batch.
 ///
 /// A record that is none of this topic's is passed over with a line in the log, as Kafka does.
-///
-/// # Errors
-/// [`LogError::Batch`]: the log is damaged.
 pub fn replay(shard: &mut Shard, bytes: &Bytes, from: Offset) -> Result<Offset, LogError> {
     read_batches(bytes, from, |header, record| {
         if header.is_control() {

@@ -65,9 +65,6 @@ impl TransactionRecord {
     }
 
     /// Reads what a record of the log says.
-    ///
-    /// # Errors
-    /// [`RecordError`]: the bytes are no record of this topic.
     pub fn decode(key: Option<&Bytes>, value: Option<&Bytes>) -> Result<Self, RecordError> {
         let key = key.ok_or(RecordError::NoKey)?;
         let key_version = lead(key).ok_or(RecordError::NoKey)?;
@@ -89,9 +86,6 @@ impl TransactionRecord {
     }
 
     /// The key and the value as the log has them.
-    ///
-    /// # Errors
-    /// A field that its version cannot carry: a mistake of ours.
     pub fn encode(&self) -> Result<(Bytes, Option<Bytes>), EncodeError> {
         // Records of a later Kafka are never written here.
         let Self::Transaction { transactional_id, transaction, version } = self else {

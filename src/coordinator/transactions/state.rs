@@ -12,7 +12,6 @@ use super::transaction::Transaction;
 /// The feature that says how transactions are written down and fenced.
 const TRANSACTION_VERSION: &str = "transaction.version";
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct State {
     pub(super) transactions: HashMap<Str, Transaction>,

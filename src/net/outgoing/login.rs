@@ -102,9 +102,6 @@ impl Entry {
     pub const HANDSHAKE_VERSION: i16 = 1;
 
     /// Begins with the first request.
-    ///
-    /// # Errors
-    /// Why there is nothing to show.
     pub fn begin(login: &Login, now_ms: i64) -> Result<(Self, SaslHandshakeRequest), String> {
         let proof = login.proof(now_ms)?;
         let (exchange, first) = proof.begin(&random::nonce());
@@ -130,9 +127,6 @@ impl Entry {
     }
 
     /// What follows from an answer without an error, or with one that is about us.
-    ///
-    /// # Errors
-    /// Why we don't get in.
     pub fn next(&mut self, answer: SaslAuthenticateResponse) -> Result<Entered, String> {
         let code = ErrorCode::from_wire(answer.error_code);
         if code != ErrorCode::None {

@@ -45,9 +45,6 @@ impl ApiVersions {
     }
 
     /// The highest version of an API that both know and that is at most `at_most`.
-    ///
-    /// # Errors
-    /// [`ConnectionError::UnsupportedVersion`] where there is none.
     pub fn choose(&self, key: ApiKey, at_most: i16, peer: &Arc<str>) -> Result<i16, ConnectionError> {
         let ours = key.api().versions();
         let theirs = self.range(key);

@@ -27,9 +27,6 @@ pub struct Authority {
 
 impl Authority {
     /// A new one, and the PEM to read it back from: its key is in it.
-    ///
-    /// # Errors
-    /// Where there is no randomness.
     pub fn generate(now_ms: i64) -> Result<(Self, String), TlsError> {
         let key = KeyPair::generate_for(KEYS)?;
         let mut params = params("klamm authority", &[], now_ms)?;
@@ -41,9 +38,6 @@ impl Authority {
     }
 
     /// Reads one back.
-    ///
-    /// # Errors
-    /// The text has no key, or no certificate.
     pub fn read(text: &str) -> Result<Self, TlsError> {
         let start = text.find("-----BEGIN CERTIFICATE-----").unwrap_or(text.len());
         let (key, certificate) = text.split_at(start);
@@ -59,18 +53,12 @@ impl Authority {
     }
 
     /// A key with a certificate for these hosts, with which a node greets and connects.
-    ///
-    /// # Errors
-    /// A host that no certificate can name.
     pub fn issue(&self, name: &str, hosts: &[String], now_ms: i64) -> Result<String, TlsError> {
         let uses = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         self.sign(params(name, hosts, now_ms)?, uses)
     }
 
     /// A key with a certificate for a client, which cannot pass for a node.
-    ///
-    /// # Errors
-    /// Where there is no randomness.
     pub fn issue_to_client(&self, name: &str, now_ms: i64) -> Result<String, TlsError> {
         self.sign(params(name, &[], now_ms)?, vec![ExtendedKeyUsagePurpose::ClientAuth])
     }

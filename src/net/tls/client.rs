@@ -24,17 +24,11 @@ pub struct TlsClient {
 
 impl TlsClient {
     /// Makes it of settings, whose files are read by `read`.
-    ///
-    /// # Errors
-    /// [`TlsError`], with the file or the key.
     pub fn new(settings: &TlsSettings, read: &ReadFile<'_>) -> Result<Self, TlsError> {
         Ok(Self { current: ArcSwap::new(configure(settings, read)?) })
     }
 
     /// Connects by other certificates from now on.
-    ///
-    /// # Errors
-    /// As [`TlsClient::new`]; then nothing changes.
     pub fn renew(&self, settings: &TlsSettings, read: &ReadFile<'_>) -> Result<(), TlsError> {
         self.current.store(configure(settings, read)?);
         Ok(())

@@ -33,9 +33,6 @@ struct Current {
 
 impl TlsServer {
     /// Makes it of a listener's settings, whose files are read by `read`.
-    ///
-    /// # Errors
-    /// [`TlsError`], with the file or the key.
     pub fn new(tls: &ListenerTls, read: &ReadFile<'_>) -> Result<Self, TlsError> {
         let rules = tls.principal_rules.as_deref().map(MappingRules::parse).transpose()?;
         Ok(Self { current: ArcSwap::from_pointee(configure(tls, read)?), rules })
@@ -52,9 +49,6 @@ impl TlsServer {
     }
 
     /// Whether [`TlsServer::renew`] would do.
-    ///
-    /// # Errors
-    /// Why it would not.
     pub fn check(&self, tls: &ListenerTls, read: &ReadFile<'_>) -> Result<(), TlsError> {
         self.successor(tls, read).map(drop)
     }

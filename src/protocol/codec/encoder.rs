@@ -152,9 +152,6 @@ impl Encoder {
     }
 
     /// The message in one piece.
-    ///
-    /// # Errors
-    /// [`EncodeFault::RecordsOutside`].
     pub fn into_bytes(self) -> Result<Bytes, EncodeFault> {
         if self.cuts.iter().any(|cut| matches!(cut.piece, EncodedPiece::Gap { .. })) {
             return Err(EncodeFault::RecordsOutside);

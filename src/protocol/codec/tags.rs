@@ -15,13 +15,11 @@ impl UnknownTags {
     /// What an entry costs in memory, the growth of the list included.
     pub(super) const ENTRY_SIZE: usize = 2 * size_of::<(u32, Bytes)>();
 
-    /// How many there are.
     #[must_use]
     pub fn len(&self) -> usize {
         self.0.as_ref().map_or(0, |entries| entries.0.len())
     }
 
-    /// Whether there are none.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0

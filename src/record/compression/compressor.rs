@@ -76,9 +76,6 @@ impl Compressor {
 }
 
 /// Compresses one piece with a context of its own.
-///
-/// # Errors
-/// As [`Compressor::compress_into`].
 pub fn compress(compression: Compression, input: &[u8]) -> Result<Bytes, BatchError> {
     let mut out = Vec::new();
     Compressor::new(compression).compress_into(input, &mut out)?;

@@ -117,9 +117,6 @@ impl Compression {
 
     /// `codec` at `level`, within Kafka's ranges: gzip 1 to 9 or -1, lz4 1 to 17, zstd -131072 to 22. Codecs
     /// without levels take any and ignore it. lz4 is written at one speed here, whatever its level.
-    ///
-    /// # Errors
-    /// [`InvalidLevel`].
     pub fn with_level(codec: Codec, level: i32) -> Result<Self, InvalidLevel> {
         let (least, most) = match codec {
             Codec::None | Codec::Snappy => return Ok(Self::new(codec)),

@@ -20,9 +20,6 @@ struct Admission {
 impl Partition {
     /// Appends one walked batch as leader; its offsets and epoch are written on the way. When this returns it is in
     /// the page cache, and visible unless the log is flushed first or other replicas must have it.
-    ///
-    /// # Errors
-    /// [`PartitionError`]; nothing was appended then.
     pub fn append_by(
         &self,
         writer: Writer,
@@ -40,9 +37,6 @@ impl Partition {
 
     /// [`Partition::append`] of several batches with one write. `None` where they have to come one by one: nothing was
     /// appended then.
-    ///
-    /// # Errors
-    /// [`PartitionError`], for all of them.
     pub fn append_joined(
         &self,
         batches: &[Cow<'_, [u8]>],

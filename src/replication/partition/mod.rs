@@ -415,9 +415,6 @@ impl Partition {
     }
 
     /// The log, for questions that need several answers of one moment.
-    ///
-    /// # Errors
-    /// [`PartitionError`]: the partition cannot be asked now.
     pub fn with_log<T>(
         &self,
         current_leader_epoch: i32,
@@ -568,9 +565,6 @@ impl Partition {
     }
 
     /// Whether it answers.
-    ///
-    /// # Errors
-    /// Why it does not.
     pub fn check_online(&self) -> Result<(), PartitionError> {
         match self.state.load(Ordering::Acquire) {
             ONLINE => Ok(()),

@@ -11,9 +11,6 @@ use crate::role::{Locked, Role};
 
 impl Partition {
     /// Reads what a consumer may see. Followers serve it too, unless `spec` says otherwise.
-    ///
-    /// # Errors
-    /// [`PartitionError`].
     pub fn read(&self, spec: &ReadSpec) -> Result<ReadOutcome, PartitionError> {
         let end = match spec.isolation {
             Isolation::Uncommitted => Log::high_watermark,

@@ -8,9 +8,6 @@ use crate::Unreadable;
 use crate::budget::{Budget, VALUE_BYTES};
 
 /// The value that `bytes` hold, all of them.
-///
-/// # Errors
-/// Where the bytes are no value of the schema.
 pub fn decode(document: &Document, bytes: &[u8]) -> Result<Value, Unreadable> {
     let mut reader = Reader {
         document,

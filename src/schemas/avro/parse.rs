@@ -19,9 +19,6 @@ const NAME_BYTES_MAX: usize = 64 << 20;
 
 /// Reads `text`; `references` are the schemas that it may name types of, each after those that it needs itself. What is
 /// new has its defaults checked: older releases of Avro let wrong ones pass.
-///
-/// # Errors
-/// What is wrong, and where.
 pub fn parse(text: &str, references: &[&str], is_new: bool) -> Result<Document, Invalid> {
     let mut reader = Reader {
         types: Vec::new(),

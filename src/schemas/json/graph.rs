@@ -153,9 +153,6 @@ impl Graph {
     }
 
     /// An upper bound of the number of schemas that are applied within each other to one value.
-    ///
-    /// # Errors
-    /// Where it is beyond a limit.
     pub(super) fn longest_chain(&self) -> Result<usize, Invalid> {
         let (chain, branches) = self.measure();
         let what = if chain > CHAIN_MAX {

@@ -137,9 +137,6 @@ struct Names<'a> {
 
 impl Model {
     /// Follows `document`.
-    ///
-    /// # Errors
-    /// Where it mentions what is not there.
     pub fn of(document: &Document) -> Result<Self, Invalid> {
         let own = std::iter::once(("", &document.root));
         let others = document.references.iter().map(|(name, value)| (name.as_str(), value));

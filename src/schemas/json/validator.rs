@@ -84,9 +84,6 @@ impl Validator {
     }
 
     /// Checks a record.
-    ///
-    /// # Errors
-    /// The first field that does not fit.
     pub fn check(&self, value: &Value) -> Result<(), Unwritable> {
         let depth = depth(value);
         if self.chain * depth > LEVELS_MAX {

@@ -56,9 +56,6 @@ impl Document {
 }
 
 /// The value that `bytes` hold.
-///
-/// # Errors
-/// Where they are no such message.
 pub fn decode(message: MessageDescriptor, bytes: &[u8]) -> Result<Value, Unreadable> {
     let name = message.full_name().to_owned();
     let wrong = |error: &dyn std::fmt::Display| Unreadable(format!("the data is no {name}: {error}"));
@@ -106,9 +103,6 @@ fn packed(message: &DynamicMessage) -> Option<DynamicMessage> {
 }
 
 /// The bytes of `value`.
-///
-/// # Errors
-/// What does not fit.
 pub fn encode(message: &MessageDescriptor, value: &Value) -> Result<Vec<u8>, Unwritable> {
     match DynamicMessage::deserialize(message.clone(), value) {
         Ok(message) => Ok(message.encode_to_vec()),

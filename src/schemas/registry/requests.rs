@@ -161,9 +161,6 @@ impl Request<'_> {
 
 impl State {
     /// What the request comes to, as things are.
-    ///
-    /// # Errors
-    /// Why it is not fulfilled.
     pub fn answer(&self, request: &Request<'_>) -> Result<Decision, Refusal> {
         let path = self.path(request)?;
         let path: Vec<&str> = path.iter().map(String::as_str).collect();

@@ -226,9 +226,6 @@ impl<'a> AclFilter<'a> {
 
     /// A filter as requests have it, in Kafka's numbers: of the resource its type, name and pattern; of whom it is about the
     /// principal and the host; the operation and the permission.
-    ///
-    /// # Errors
-    /// [`UnknownNumber`].
     pub fn from_wire(
         (resource_type, resource_name, pattern): (i8, Option<&'a str>, i8),
         (principal, host): (Option<&'a str>, Option<&'a str>),

@@ -22,9 +22,6 @@ pub(crate) enum Hosts {
 pub struct InvalidRange(String);
 
 /// Checks the host of a new entry, where it is a range of addresses.
-///
-/// # Errors
-/// [`InvalidRange`].
 pub fn check_range(host: &str) -> Result<(), InvalidRange> {
     match host.contains('/') && Hosts::of(host) == Hosts::Nowhere {
         true => Err(InvalidRange(host.to_owned())),

@@ -8,7 +8,6 @@ use std::sync::Arc;
 use super::acl::{ANY, ANYBODY, Acl, Operation, PatternType, Permission, ResourceType};
 use super::hosts::Hosts;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct AclIndex([Section; ResourceType::EACH.len()]);
 

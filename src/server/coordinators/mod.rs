@@ -170,9 +170,6 @@ impl<S: Shard> Coordinators<S> {
     }
 
     /// The coordinator of a group, or of whatever else goes by `id`.
-    ///
-    /// # Errors
-    /// It is another broker's.
     pub fn slot_of(&self, node: &Node, id: &str) -> Result<Arc<Slot<S>>, ErrorCode> {
         let partition = partition_of(&node.image(), S::TOPIC, id).ok_or(ErrorCode::NotCoordinator)?;
         self.slots.read().get(&partition).cloned().ok_or(ErrorCode::NotCoordinator)

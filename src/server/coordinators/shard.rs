@@ -33,15 +33,9 @@ pub trait Shard: Default + Send + Sized + 'static {
     fn all(node: &Node) -> &Arc<Coordinators<Self>>;
 
     /// Makes the whole batches in `bytes` that stand at `from` or behind it hold. Returns the offset behind the last.
-    ///
-    /// # Errors
-    /// The log is damaged.
     fn replay(&mut self, bytes: &Bytes, from: Offset) -> Result<Offset, LogError>;
 
     /// Takes one step.
-    ///
-    /// # Errors
-    /// What it wants to write cannot be written.
     fn step(&mut self, around: &Around<'_>, step: Step<'_, Self>) -> Result<Effects<Self>, LogError>;
 
     /// When [`Step::Tick`] is due.

@@ -15,9 +15,6 @@ use super::decided::AsksController;
 use crate::call::{Call, text};
 
 /// Answers from the image.
-///
-/// # Errors
-/// The request is malformed.
 pub(crate) fn describe<S: AsksController>(service: &S, call: &Call) -> Result<Reply, DecodeError> {
     let request: DescribeAclsRequest = call.decode()?;
     if service.authorizer().is_none() {

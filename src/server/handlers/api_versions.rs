@@ -27,9 +27,6 @@ const LEVEL_0_FROM: i16 = 4;
 
 /// Answers with the APIs that have a handler. A client that means to reach another cluster or node is told to begin
 /// again with its bootstrap servers (KIP-1242).
-///
-/// # Errors
-/// The request is malformed.
 pub fn handle(node: &Node, session: &mut Session, call: &Call) -> Result<Reply, DecodeError> {
     let request: ApiVersionsRequest = call.decode()?;
     let (software, version) = (&request.client_software_name, &request.client_software_version);
@@ -51,9 +48,6 @@ pub fn handle(node: &Node, session: &mut Session, call: &Call) -> Result<Reply, 
 
 /// The same at the controller's listener, with the APIs that are served there, and what this version supports. Whom
 /// the client means to reach does not matter there, as in Kafka.
-///
-/// # Errors
-/// The request is malformed.
 pub fn of_controller(
     apis: impl Iterator<Item = &'static Api>,
     controller: &Controller,

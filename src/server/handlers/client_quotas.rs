@@ -23,9 +23,6 @@ enum Name<'a> {
 }
 
 /// Answers from the image.
-///
-/// # Errors
-/// The request is malformed.
 pub fn describe(node: &Node, call: &Call) -> Result<Reply, DecodeError> {
     let request: DescribeClientQuotasRequest = call.decode()?;
     let answer = match filter(&request.components) {

@@ -40,18 +40,12 @@ pub(crate) struct Described<'a> {
 }
 
 /// DescribeConfigs at a broker.
-///
-/// # Errors
-/// The request is malformed.
 pub fn describe(node: &Node, call: &Call) -> Result<Reply, DecodeError> {
     let (image, config) = (node.image(), node.config());
     describe_of(&Described { node_id: node.id.0, image: &image, config: &config }, call)
 }
 
 /// DescribeConfigs, versions 1 to 4: the same at a broker and at a controller.
-///
-/// # Errors
-/// The request is malformed.
 pub(crate) fn describe_of(node: &Described<'_>, call: &Call) -> Result<Reply, DecodeError> {
     let request: DescribeConfigsRequest = call.decode()?;
     let results =
@@ -149,9 +143,6 @@ fn entry(config: DescribedConfig, request: &DescribeConfigsRequest) -> DescribeC
 }
 
 /// AlterConfigs, versions 0 to 2: decided by the controller.
-///
-/// # Errors
-/// The request is malformed.
 pub fn alter(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
     let mut request: AlterConfigsRequest = call.decode()?;
     let refused = take_out(&mut request.resources, |resource| {
@@ -169,9 +160,6 @@ pub fn alter(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
 }
 
 /// IncrementalAlterConfigs, versions 0 and 1: decided by the controller.
-///
-/// # Errors
-/// The request is malformed.
 pub fn alter_incrementally(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
     let mut request: IncrementalAlterConfigsRequest = call.decode()?;
     let refused = take_out(&mut request.resources, |resource| {
@@ -246,9 +234,6 @@ fn put_back<A>(answers: &mut Vec<A>, refused: Vec<(usize, A)>) {
 }
 
 /// ListConfigResources, versions 0 (subscriptions to client metrics only) and 1.
-///
-/// # Errors
-/// The request is malformed.
 pub fn list_resources(node: &Node, call: &Call) -> Result<Reply, DecodeError> {
     let request: ListConfigResourcesRequest = call.decode()?;
     let asked = match (call.version, request.resource_types.as_slice()) {

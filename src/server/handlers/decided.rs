@@ -86,9 +86,6 @@ decided! {
 }
 
 /// Has the controller decide, and answers.
-///
-/// # Errors
-/// The request is malformed.
 pub(crate) fn decide<R: Decided, S: AsksController>(
     service: &Arc<S>,
     _: &mut Session,

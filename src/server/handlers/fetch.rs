@@ -45,9 +45,6 @@ const RACKS_FROM: i16 = 11;
 const HINTS_FROM: i16 = 16;
 
 /// Reads at once what is there, or waits for more.
-///
-/// # Errors
-/// The request is malformed.
 pub fn handle(node: &Arc<Node>, _: &mut Session, mut call: Call) -> Result<Reply, DecodeError> {
     let request: FetchRequest = call.decode()?;
     let items = items_of(&request, call.version);

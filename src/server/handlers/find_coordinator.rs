@@ -29,9 +29,6 @@ const TRANSACTION: i8 = 1;
 const SHARE: i8 = 2;
 
 /// FindCoordinator.
-///
-/// # Errors
-/// The request is malformed.
 pub fn find(node: &Arc<Node>, mut call: Call) -> Result<Reply, DecodeError> {
     let request: FindCoordinatorRequest = call.decode()?;
     call.forget_frame();

@@ -18,9 +18,6 @@ use crate::end_markers::{self, Written};
 use crate::node::Node;
 
 /// Writes markers, and answers when they are committed.
-///
-/// # Errors
-/// The request is malformed.
 pub fn write(node: &Arc<Node>, mut call: Call) -> Result<Reply, DecodeError> {
     let request: WriteTxnMarkersRequest = call.decode()?;
     // Either right will do: administrators end hanging transactions with it.

@@ -53,9 +53,6 @@ fn init_response(id: Result<ProducerId, ErrorCode>) -> InitProducerIdResponse {
 }
 
 /// The producers that a partition remembers.
-///
-/// # Errors
-/// The request is malformed.
 pub fn describe(node: &Node, call: &Call) -> Result<Reply, DecodeError> {
     let request: DescribeProducersRequest = call.decode()?;
     let topics = request.topics.iter().map(|topic| {

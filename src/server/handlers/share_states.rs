@@ -15,9 +15,6 @@ use crate::coordinators::Asking;
 use crate::node::Node;
 
 /// Asks the coordinator of each partition that the request names.
-///
-/// # Errors
-/// The request is malformed.
 pub fn handle<A: StateApi>(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
     let request: A = call.decode()?;
     if !is_group_id(request.group()) {

@@ -18,9 +18,6 @@ pub fn is_served(node: &Node) -> bool {
 }
 
 /// Tells a client which of its metrics are wanted. Totals are asked for as totals, so that a lost push loses nothing.
-///
-/// # Errors
-/// The request is malformed.
 pub fn subscriptions(node: &Node, session: &Session, call: &Call) -> Result<Reply, DecodeError> {
     let request: GetTelemetrySubscriptionsRequest = call.decode()?;
     if !is_served(node) {
@@ -46,9 +43,6 @@ pub fn subscriptions(node: &Node, session: &Session, call: &Call) -> Result<Repl
 }
 
 /// Takes a client's metrics.
-///
-/// # Errors
-/// The request is malformed.
 pub fn push(node: &Node, session: &Session, call: &Call) -> Result<Reply, DecodeError> {
     let request: PushTelemetryRequest = call.decode()?;
     if !is_served(node) {

@@ -35,9 +35,6 @@ impl Decided for CreateDelegationTokenRequest {
 }
 
 /// Answers from the image.
-///
-/// # Errors
-/// The request is malformed.
 pub fn describe(node: &Node, call: &Call) -> Result<Reply, DecodeError> {
     let request: DescribeDelegationTokenRequest = call.decode()?;
     let refused = |error| {

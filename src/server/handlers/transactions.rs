@@ -32,9 +32,6 @@ use crate::node::Node;
 const BROKERS_FROM: i16 = 4;
 
 /// InitProducerId, versions 0 to 5: an id and an epoch, of its own or of a transactional id.
-///
-/// # Errors
-/// The request is malformed.
 pub fn init_producer_id(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
     let request: InitProducerIdRequest = call.decode()?;
     let Some(id) = request.transactional_id.clone() else {
@@ -50,9 +47,6 @@ pub fn init_producer_id(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeErr
 }
 
 /// EndTxn, versions 0 to 5: commits or aborts. From version 5 on the answer has the epoch of the next transaction.
-///
-/// # Errors
-/// The request is malformed.
 pub fn end(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
     let request: EndTxnRequest = call.decode()?;
     let id = request.transactional_id.clone();
@@ -63,9 +57,6 @@ pub fn end(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
 }
 
 /// AddOffsetsToTxn, versions 0 to 4: the offsets of a group are to be committed with the transaction.
-///
-/// # Errors
-/// The request is malformed.
 pub fn add_offsets(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
     let request: AddOffsetsToTxnRequest = call.decode()?;
     let (rights, id) = (&call.rights, &request.transactional_id);
@@ -93,9 +84,6 @@ pub fn add_offsets(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
 }
 
 /// AddPartitionsToTxn, versions 0 to 5: from version 4 on brokers ask it, for several transactions at once.
-///
-/// # Errors
-/// The request is malformed.
 pub fn add_partitions(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
     let request: AddPartitionsToTxnRequest = call.decode()?;
     let (client, version) = (client_of(&call), call.version);
@@ -133,9 +121,6 @@ pub fn add_partitions(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError
 }
 
 /// DescribeTransactions, version 0.
-///
-/// # Errors
-/// The request is malformed.
 pub fn describe(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
     let request: DescribeTransactionsRequest = call.decode()?;
     let (client, version) = (client_of(&call), call.version);
@@ -164,9 +149,6 @@ pub fn describe(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
 }
 
 /// ListTransactions, versions 0 to 2: of all coordinators here.
-///
-/// # Errors
-/// The request is malformed.
 pub fn list(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
     let request: ListTransactionsRequest = call.decode()?;
     let asked = node.transactions.ask_all(node, call.version, || Request::ListTransactions(request.clone()));

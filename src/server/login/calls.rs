@@ -11,9 +11,6 @@ use klamm_security::{Mechanism, plain};
 use super::rules::{LoginError, Why, jaas_of, own_key};
 
 /// What others are shown at listeners of this name; `None` where these ask for no login.
-///
-/// # Errors
-/// [`LoginError`], with what to set.
 pub(crate) fn login(config: &BrokerConfig, listener: &str) -> Result<Option<Arc<Login>>, LoginError> {
     let Some(settings) = config.sasl_calls.get(listener) else { return Ok(None) };
     let is_of_controllers = config.controller_listener.as_deref() == Some(listener);

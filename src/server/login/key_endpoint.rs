@@ -27,7 +27,6 @@ const UNKNOWN_KEY_PAUSE: Duration = Duration::from_secs(10);
 /// The shortest time between two refreshes, whatever is configured.
 const REFRESH_MIN: Duration = Duration::from_secs(1);
 
-/// See the module.
 pub(super) struct KeyEndpoint {
     url: Url,
     tls: Option<Arc<TlsClient>>,

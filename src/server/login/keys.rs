@@ -31,7 +31,6 @@ pub enum KeysError {
     NoKeys { path: PathBuf, why: Refused },
 }
 
-/// See the module.
 pub(super) enum Keys {
     File(KeyFile),
     Endpoint(Arc<KeyEndpoint>),

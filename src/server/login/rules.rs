@@ -124,9 +124,6 @@ pub(super) enum Check {
 
 impl Rules {
     /// Reads what a node is configured with.
-    ///
-    /// # Errors
-    /// [`LoginError`], with what to set.
     pub(crate) fn read(config: &BrokerConfig) -> Result<Self, LoginError> {
         let listeners = config.sasl.iter().map(|(name, sasl)| {
             let rules = ListenerRules::read(name, sasl);

@@ -10,7 +10,6 @@ use parking_lot::Mutex;
 
 use super::exchange::{Subject, World};
 
-/// See the module.
 pub(super) struct TokenLogins {
     /// `None` where there are no tokens.
     key: Option<TokenKey>,

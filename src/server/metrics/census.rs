@@ -22,7 +22,6 @@ pub struct Kind {
     pub version: Arc<str>,
 }
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct Census(Mutex<BTreeMap<Kind, usize>>);
 

@@ -71,9 +71,6 @@ struct Desk {
 
 impl Watched {
     /// Listens where the configuration says, which has the real port afterwards. `None` where it says nothing.
-    ///
-    /// # Errors
-    /// Nothing can listen there.
     pub fn open(
         config: BrokerConfig,
         clock: &Arc<dyn Clock>,

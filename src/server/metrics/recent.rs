@@ -78,7 +78,6 @@ impl Sums {
     }
 }
 
-/// See the module.
 #[derive(Debug)]
 pub struct Recent(Mutex<VecDeque<Sums>>);
 

@@ -38,7 +38,6 @@ pub struct Histogram {
     pub sum: Duration,
 }
 
-/// See the module.
 pub struct RequestTimes {
     clock: Arc<dyn Clock>,
     parts: Vec<Box<[Times]>>,

@@ -25,7 +25,6 @@ const SMALL_BYTES: usize = 8 << 10;
 /// Topic, partition, base offset and CRC: compaction puts another batch at the same offset.
 type Key = (Uuid, i32, i64, u32);
 
-/// See the module.
 #[derive(Default)]
 pub(super) struct Excerpts(Mutex<Kept>);
 

@@ -77,9 +77,6 @@ pub async fn write(
 }
 
 /// Begins a share partition anew, unless that has been done in this state epoch.
-///
-/// # Errors
-/// FENCED_STATE_EPOCH; those of [`summary`].
 pub async fn initialize(
     node: &Arc<Node>,
     key: &ShareKey,
@@ -90,9 +87,6 @@ pub async fn initialize(
 }
 
 /// Has a share partition forgotten.
-///
-/// # Errors
-/// COORDINATOR_NOT_AVAILABLE.
 pub async fn delete(node: &Arc<Node>, key: &ShareKey) -> Result<(), ErrorCode> {
     match ask(node, &node.persister.deletions, key, State::default()).await {
         // The coordinator forgets those of a deleted topic by itself.

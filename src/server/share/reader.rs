@@ -44,7 +44,6 @@ impl Room {
     }
 }
 
-/// See the module.
 pub(super) struct Reader<'a> {
     node: &'a Node,
     slot: &'a ShareSlot,

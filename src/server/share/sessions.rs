@@ -40,7 +40,6 @@ const DEAD_LETTERS_FROM: i16 = 2;
 /// A topic's id and the index of a partition.
 pub type PartitionId = (Uuid, i32);
 
-/// See the module.
 #[derive(Default)]
 pub struct Shares {
     groups: Mutex<HashMap<Arc<str>, Group>>,

@@ -55,9 +55,6 @@ pub struct Receipt(Option<oneshot::Receiver<Result<(), Failure>>>);
 
 impl Receipt {
     /// Waits for the share coordinator.
-    ///
-    /// # Errors
-    /// They may or may not count.
     pub async fn outcome(self) -> Result<(), Failure> {
         match self.0 {
             None => Ok(()),
@@ -127,9 +124,6 @@ impl ShareSlot {
     }
 
     /// Takes what a member says of its records.
-    ///
-    /// # Errors
-    /// None of it counts.
     pub fn acknowledge(
         &self,
         node: &Node,

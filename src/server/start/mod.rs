@@ -79,9 +79,6 @@ struct Prepared {
 
 impl RunningNode {
     /// Starts a broker. It serves when this returns.
-    ///
-    /// # Errors
-    /// [`StartError`], with what to do about it.
     pub fn start(options: NodeOptions) -> Boxed<'static, Result<Self, StartError>> {
         Box::pin(Self::open(options))
     }

@@ -42,9 +42,6 @@ pub trait Gathered: Send + Sized + 'static {
     fn request(gathered: Vec<Self>) -> Self::Request;
 
     /// The answers by key, or why there are none.
-    ///
-    /// # Errors
-    /// The broker refused the request as a whole.
     fn answers(
         response: <Self::Request as Request>::Response,
     ) -> Result<HashMap<Self::Key, Self::Answer>, ErrorCode>;

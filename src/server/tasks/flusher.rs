@@ -32,9 +32,6 @@ struct Crew {
 
 impl Flusher {
     /// Serves the queue of `surroundings` from now on.
-    ///
-    /// # Errors
-    /// The system gives no thread.
     pub fn start(surroundings: &Arc<Surroundings>, on_failure: &Arc<OnFailure>) -> io::Result<Self> {
         let (surroundings, on_failure) = (Arc::clone(surroundings), Arc::clone(on_failure));
         let flusher = Self { crew: Arc::new(Crew { surroundings, on_failure, threads: Mutex::default() }) };

@@ -7,7 +7,6 @@ use klamm_replication::Partition;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-/// See the module.
 #[derive(Default)]
 pub struct PartitionQueue {
     waiting: Mutex<VecDeque<Arc<Partition>>>,

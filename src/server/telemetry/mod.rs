@@ -64,7 +64,6 @@ pub struct Push<'p> {
     pub metrics: &'p [u8],
 }
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct Telemetry {
     state: Mutex<State>,

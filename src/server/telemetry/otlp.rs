@@ -132,9 +132,6 @@ pub(super) struct Sample {
 }
 
 /// The samples of one push, which may take `bytes_max` in memory.
-///
-/// # Errors
-/// The bytes are no `MetricsData`, or too much.
 pub(super) fn samples(body: &[u8], bytes_max: usize) -> Result<BTreeMap<Series, Sample>, PushError> {
     let (mut samples, mut bytes) = (BTreeMap::new(), 0);
     for pushed in MetricsData::decode(body)?.resources {

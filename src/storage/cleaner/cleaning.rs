@@ -84,7 +84,6 @@ struct Output {
     aborted: Vec<AbortedTransaction>,
 }
 
-/// See the module.
 #[derive(Debug)]
 pub struct Cleaning {
     partition: TopicPartition,
@@ -113,9 +112,6 @@ pub struct Cleaning {
 impl Cleaning {
     /// Begins a round over what is dirty in `log` at `now_ms`, and claims it. `None` where nothing may be cleaned,
     /// or another round is under way. `secret` is for the map of keys.
-    ///
-    /// # Errors
-    /// The disk failed.
     pub fn begin(
         log: &mut Log,
         rules: &CompactionRules,
@@ -170,9 +166,6 @@ impl Cleaning {
     }
 
     /// Does a bounded piece of work, without the log.
-    ///
-    /// # Errors
-    /// [`CleanError`]; then [`Cleaning::abandon`] is what is left to do.
     pub fn work(&mut self) -> Result<Progress, CleanError> {
         if self.abort.load(Ordering::Acquire) {
             return Err(CleanError::Aborted);
@@ -191,9 +184,6 @@ impl Cleaning {
 
     /// Takes the step that needs the log, under its lock and while its folder keeps its name. At the end of the
     /// round: what it has done.
-    ///
-    /// # Errors
-    /// [`CleanError`]; then [`Cleaning::abandon`] is what is left to do.
     pub fn settle(&mut self, log: &mut Log) -> Result<Option<Cleaned>, CleanError> {
         if self.abort.load(Ordering::Acquire) {
             return Err(CleanError::Aborted);

@@ -11,7 +11,6 @@ use siphasher::sip128::{Hasher128, SipHasher13};
 /// Bytes of one entry: the hash, and the offset plus one, so that zeros are a free slot.
 pub(super) const ENTRY_BYTES: u64 = 24;
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct OffsetMap {
     hasher: SipHasher13,

@@ -31,7 +31,6 @@ pub(super) struct MarkerFate {
     pub(super) aborted: Option<AbortedTransaction>,
 }
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct TransactionTrack {
     /// By first offset, the next one last.

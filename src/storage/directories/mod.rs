@@ -21,7 +21,6 @@ use super::log::Log;
 use super::offset_checkpoints::{Checkpoint, LogPoint};
 use super::options::LogOptions;
 
-/// See the module.
 #[derive(Debug)]
 pub struct LogDirectories {
     directories: Vec<Arc<LogDirectory>>,
@@ -115,9 +114,6 @@ impl LogDirectories {
     }
 
     /// Checks that directories with these properties belong to this node of this cluster, and have ids of their own.
-    ///
-    /// # Errors
-    /// `Foreign`.
     pub fn check_identity<'a>(
         properties: impl IntoIterator<Item = (&'a Path, MetaProperties)>,
         cluster_id: &str,
@@ -147,9 +143,6 @@ impl LogDirectories {
 
     /// Checks the identity of all directories; then takes their clean marks away and gives those that are new a
     /// `meta.properties`. Nothing is written before all of them were checked.
-    ///
-    /// # Errors
-    /// `Foreign`, or the disk failed.
     pub fn claim(
         &self,
         cluster_id: &str,

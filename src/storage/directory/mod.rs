@@ -83,9 +83,6 @@ impl fmt::Debug for LogDirectory {
 impl LogDirectory {
     /// Locks the directory, making it where it is missing, and reads what it says of itself. Nothing but the
     /// lock's own file is touched.
-    ///
-    /// # Errors
-    /// [`DirectoryError`].
     pub fn open(disk: &Arc<dyn Disk>, path: &Path) -> Result<Arc<Self>, DirectoryError> {
         // Nothing of it is known yet that could fail: a name that is no directory is a mistake, not a broken disk.
         create_folder_durably(&**disk, path).map_err(|error| match error.kind() {
@@ -156,9 +153,6 @@ impl LogDirectory {
     /// Takes the clean mark away: from here on only a clean stop makes the directory clean. Called before
     /// anything else is written to it; a power cut does not bring the mark back. Sees to it that there is room for
     /// what comes, if there is any.
-    ///
-    /// # Errors
-    /// The disk failed.
     pub fn take_clean_mark(&self) -> Result<(), StorageError> {
         if !room::settle(&*self.lock, self.space()?) {
             self.remove_deleted()?;
@@ -186,9 +180,6 @@ impl LogDirectory {
     }
 
     /// Writes `meta.properties`.
-    ///
-    /// # Errors
-    /// The disk failed.
     pub fn write_meta(&self, meta: MetaProperties) -> Result<(), StorageError> {
         let path = self.path.join(META_PROPERTIES_FILE);
         let written = replace_file(&*self.home.disk, &path, &meta.render());
@@ -204,9 +195,6 @@ impl LogDirectory {
     }
 
     /// How much room there is.
-    ///
-    /// # Errors
-    /// The directory is offline.
     pub fn space(&self) -> Result<DiskSpace, StorageError> {
         self.home.disk.space(&self.path).map_err(StorageError::io("statvfs", &self.path))
     }
@@ -233,9 +221,6 @@ impl LogDirectory {
 
     /// The logs in it, not yet opened, those on their way in among them. Folders on their way out are queued
     /// for removal; the metadata log and strays are left alone.
-    ///
-    /// # Errors
-    /// The disk failed.
     pub fn plan(self: &Arc<Self>, now_ms: i64) -> Result<Vec<PlannedLog>, StorageError> {
         let entries = self.home.disk.list(&self.path).map_err(StorageError::io("list", &self.path))?;
         let mut planned = Vec::with_capacity(entries.len());
@@ -275,9 +260,6 @@ impl LogDirectory {
     }
 
     /// Makes a new log in this directory.
-    ///
-    /// # Errors
-    /// As [`Log::create`].
     pub fn create_log(
         &self,
         partition: TopicPartition,
@@ -314,9 +296,6 @@ impl LogDirectory {
     }
 
     /// Takes a log out of the way; its folder is removed after `file.delete.delay.ms`.
-    ///
-    /// # Errors
-    /// The disk failed.
     pub fn delete_log(&self, log: &mut Log, unique: Uuid, now_ms: i64) -> Result<(), StorageError> {
         let folder = log.rename_for_delete(unique)?;
         let delay_ms = log.options().file_delete_delay_ms;
@@ -326,34 +305,22 @@ impl LogDirectory {
     }
 
     /// Replaces one checkpoint with what `points` say; those of other directories are passed over.
-    ///
-    /// # Errors
-    /// The disk failed.
     pub fn write_checkpoint(&self, kind: Checkpoint, points: &[LogPoint]) -> Result<(), StorageError> {
         self.home.checkpoints.write(&*self.home.disk, kind, points)
     }
 
     /// Takes back what the checkpoints say of logs that are about to be made: each of them would do it for itself.
-    ///
-    /// # Errors
-    /// The disk failed.
     pub fn forget(&self, partitions: &[TopicPartition]) -> Result<(), StorageError> {
         self.home.checkpoints.forget(&*self.home.disk, partitions)
     }
 
     /// Makes what was renamed in the directory survive a power cut.
-    ///
-    /// # Errors
-    /// The disk failed.
     pub fn sync_names(&self) -> Result<(), StorageError> {
         self.home.disk.sync_dir(&self.path).map_err(StorageError::io("sync", &self.path))
     }
 
     /// Marks the directory clean, once its logs are closed and its checkpoints written. `false` where it may
     /// not be: a log that was found was never opened (KAFKA-15375), or a write has failed.
-    ///
-    /// # Errors
-    /// The disk failed.
     pub fn mark_clean(&self, broker_epoch: i64) -> Result<bool, StorageError> {
         if self.health.failure().is_some() || self.unopened.load(Ordering::Relaxed) > 0 {
             return Ok(false);
@@ -404,9 +371,6 @@ impl PlannedLog {
     }
 
     /// The topic id that its `partition.metadata` gives, to tell a stray from a topic of the same name.
-    ///
-    /// # Errors
-    /// The disk failed.
     pub fn topic_id(&self) -> Result<Option<Uuid>, StorageError> {
         let path = self.folder.join(PARTITION_METADATA_FILE);
         let bytes = read_small(&*self.directory.home.disk, &path).map_err(StorageError::io("read", &path))?;
@@ -415,9 +379,6 @@ impl PlannedLog {
     }
 
     /// Whether no batch was ever written to it: each `.log` is empty.
-    ///
-    /// # Errors
-    /// The disk failed.
     pub fn is_untouched(&self) -> Result<bool, StorageError> {
         let disk = &*self.directory.home.disk;
         for entry in disk.list(&self.folder).map_err(StorageError::io("list", &self.folder))? {
@@ -433,9 +394,6 @@ impl PlannedLog {
     }
 
     /// Opens it.
-    ///
-    /// # Errors
-    /// As [`Log::open`].
     pub fn open(self, options: LogOptions, now_ms: i64) -> Result<(Log, Recovered), StorageError> {
         let hints = self.directory.hints(&self.partition);
         let hints =
@@ -464,9 +422,6 @@ impl PlannedLog {
     }
 
     /// Renames its folder to `…-delete` and has it removed: another log is the partition's.
-    ///
-    /// # Errors
-    /// The disk failed.
     pub fn put_away_for_delete(self, unique: Uuid, now_ms: i64) -> Result<(), StorageError> {
         let target = self.put_away(&folder_name_for_delete(&self.partition, unique))?;
         self.directory.home.deletions.add_folder(target, now_ms);
@@ -474,9 +429,6 @@ impl PlannedLog {
     }
 
     /// Renames its folder to `…-stray`: no topic of this id has that partition here.
-    ///
-    /// # Errors
-    /// The disk failed.
     pub fn put_away_as_stray(self, unique: Uuid) -> Result<PathBuf, StorageError> {
         self.put_away(&folder_name_for_stray(&self.partition, unique))
     }

@@ -188,9 +188,6 @@ pub struct LockFile {
 
 impl LockFile {
     /// Opens the one of `directory`; makes nothing.
-    ///
-    /// # Errors
-    /// It is missing, or may not be written.
     pub fn open(directory: &Path) -> io::Result<Self> {
         Ok(Self { file: read_and_write().open(directory.join(LOCK_FILE))?, directory: directory.to_owned() })
     }

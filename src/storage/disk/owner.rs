@@ -34,9 +34,6 @@ impl Owner {
 }
 
 /// Opens a file by `options`, and creates it for the owner of its folder where it is missing.
-///
-/// # Errors
-/// What the system says.
 pub fn open_keeping_owner(options: fs::OpenOptions, path: &Path) -> io::Result<fs::File> {
     open_or_create(options, path, path.parent().and_then(Owner::to_keep))
 }

@@ -73,9 +73,6 @@ pub struct TransactionIndexFile {
 
 impl OffsetIndexFile {
     /// Reads the index at `path`, whose name says `base`.
-    ///
-    /// # Errors
-    /// What the system says.
     pub fn read(disk: &dyn Disk, path: &Path, base: Offset) -> io::Result<Self> {
         let parse = |bytes: &[u8; OFFSET_ENTRY_SIZE]| {
             let [a, b, c, d, position @ ..] = *bytes;
@@ -114,9 +111,6 @@ impl OffsetIndexFile {
 
 impl TimeIndexFile {
     /// Reads the index at `path`, whose name says `base`.
-    ///
-    /// # Errors
-    /// What the system says.
     pub fn read(disk: &dyn Disk, path: &Path, base: Offset) -> io::Result<Self> {
         let parse = |bytes: &[u8; TIME_ENTRY_SIZE]| {
             let [a, b, c, d, e, f, g, h, relative @ ..] = *bytes;

@@ -49,9 +49,6 @@ impl<'a> RawBatch<'a> {
     }
 
     /// The batch, if it is of magic 2.
-    ///
-    /// # Errors
-    /// What [`BatchRef::first`] finds.
     pub fn batch(&self) -> Result<BatchRef<'a>, BatchError> {
         BatchRef::first(self.bytes)
     }
@@ -66,9 +63,6 @@ impl<'a> RawBatch<'a> {
     }
 
     /// Offset of the last record, whatever the magic.
-    ///
-    /// # Errors
-    /// As [`RawBatch::frame`].
     pub fn last_offset(&self) -> Result<Offset, BatchError> {
         let frame = self.frame()?;
         match frame.magic {
@@ -93,9 +87,6 @@ pub struct BatchScan {
 impl BatchScan {
     /// Opens `path` for a scan that begins at `from`, where a batch must begin, and sees no more than the first
     /// `bytes_max` bytes of the file. A file that grows meanwhile is seen as long as it is now.
-    ///
-    /// # Errors
-    /// What the system says.
     pub fn open(disk: &dyn Disk, path: &Path, from: u64, bytes_max: u64) -> io::Result<Self> {
         let file = disk.open(path, Access::Read)?;
         let end = file.len()?.min(bytes_max);
@@ -130,9 +121,6 @@ impl BatchScan {
     }
 
     /// The next entry; `None` where no whole one is left. Does not look into it beyond its length.
-    ///
-    /// # Errors
-    /// [`ScanFault`]; the scan is over then.
     #[allow(clippy::should_implement_trait, reason = "each batch borrows the scan")]
     pub fn next(&mut self) -> Result<Option<RawBatch<'_>>, ScanFault> {
         let position = self.position;

@@ -57,7 +57,6 @@ impl fmt::Display for Unreadable {
     }
 }
 
-/// See the module.
 #[derive(Debug)]
 pub struct LogWalk {
     file: Arc<dyn DiskFile>,
@@ -75,9 +74,6 @@ pub struct LogWalk {
 
 impl LogWalk {
     /// A walk over the first `bytes_max` bytes of `file`, from `from` on, where a batch must begin.
-    ///
-    /// # Errors
-    /// What the system says.
     pub fn new(file: Arc<dyn DiskFile>, from: u64, bytes_max: u64) -> io::Result<Self> {
         let len = file.len()?;
         let end = len.min(bytes_max);
@@ -93,9 +89,6 @@ impl LogWalk {
     }
 
     /// The next step; `None` at the end.
-    ///
-    /// # Errors
-    /// What the system says.
     #[allow(clippy::should_implement_trait, reason = "each batch borrows the walk")]
     pub fn next(&mut self) -> io::Result<Option<Step<'_>>> {
         let position = self.position;

@@ -64,9 +64,6 @@ impl Incoming<'_> {
 
 impl Log {
     /// Appends whole, walked batches as the partition's leader in `epoch`: they get the next offsets.
-    ///
-    /// # Errors
-    /// [`AppendError`]; nothing is in the log then.
     pub fn append_as_leader(
         &mut self,
         bytes: &[u8],
@@ -111,9 +108,6 @@ impl Log {
     /// Appends walked batches of one producer outside transactions with one write, as [`Log::append_as_leader`] would one
     /// after the other. `None`, with nothing appended, where one of them needs a decision of its own: it may be a repeat or out
     /// of order, or need a new segment.
-    ///
-    /// # Errors
-    /// The disk failed.
     pub fn append_joined(
         &mut self,
         batches: &[Cow<'_, [u8]>],
@@ -307,9 +301,6 @@ impl Log {
 
     /// Seals the active segment and begins a new one at the log's end. Does nothing where the active one is
     /// empty. The sealed one is on disk after the next flush.
-    ///
-    /// # Errors
-    /// The disk failed.
     pub fn roll(&mut self, now_ms: i64) -> Result<bool, StorageError> {
         if self.active().size == 0 {
             return Ok(false);

@@ -113,9 +113,6 @@ impl Log {
 
     /// How much of the log is dirty and may be cleaned at `now_ms`: never the active segment, nothing above the
     /// last stable offset, and no segment with a record younger than the least lag.
-    ///
-    /// # Errors
-    /// The disk failed.
     pub fn dirtiness(&self, rules: &CompactionRules, now_ms: i64) -> Result<Dirtiness, StorageError> {
         let start = self.log_start_offset;
         let known = self.cleaner_point.unwrap_or(start);

@@ -71,9 +71,6 @@ impl FlushTicket {
 
 impl Log {
     /// What is to be synced so that all that is in the log now survives; `None` where it does already.
-    ///
-    /// # Errors
-    /// A file cannot be opened.
     pub fn flush_ticket(&mut self) -> Result<Option<FlushTicket>, StorageError> {
         self.owes_flush = false;
         let is_flushed = self.flushed_offset >= self.log_end_offset;
@@ -167,9 +164,6 @@ impl Log {
     }
 
     /// Flushes while the owner waits: for shutdown and the quorum's log.
-    ///
-    /// # Errors
-    /// The disk failed; the directory is offline.
     pub fn flush(&mut self) -> Result<(), StorageError> {
         if let Some(ticket) = self.flush_ticket()? {
             ticket.sync()?;

@@ -245,9 +245,6 @@ impl Log {
 
     /// Moves the folder out of the way, under a name that the next start removes; returns the new path. Readers
     /// that hold regions are not disturbed.
-    ///
-    /// # Errors
-    /// The disk failed.
     pub fn rename_for_delete(&mut self, unique: Uuid) -> Result<PathBuf, StorageError> {
         self.generation.advance();
         self.rename_folder(&folder_name_for_delete(&self.partition, unique))

@@ -48,7 +48,6 @@ use super::place::Place;
 use super::producer_state::{ActiveProducer, ProducerStates};
 use super::segment::Segment;
 
-/// See the module.
 #[derive(Debug)]
 pub struct Log {
     place: Place,

@@ -50,9 +50,6 @@ impl ReadSlice {
 impl Log {
     /// Finds where a read of `from` begins, unless that would wait for the disk: the owner then releases its lock, and waits
     /// with the [`ColdSeek`].
-    ///
-    /// # Errors
-    /// The disk failed, or the log is damaged.
     pub fn seek(&self, from: Offset, upper: Offset) -> Result<Result<ReadStart, ColdSeek>, ReadError> {
         if !(self.local_log_start_offset()..upper.min(self.log_end_offset)).contains(&from) {
             return Ok(Ok(from.into()));
@@ -146,9 +143,6 @@ impl Log {
 
     /// The first record whose timestamp is `timestamp_ms` or later. The caller compares its offset with what the
     /// reader may see.
-    ///
-    /// # Errors
-    /// The disk failed, or the log is damaged.
     pub fn offset_for_timestamp(&self, timestamp_ms: i64) -> Result<Option<TimestampOffset>, StorageError> {
         for segment in &self.segments[self.segment_slot(self.log_start_offset)..] {
             if segment.size == 0 || segment.largest(&self.place)?.timestamp_ms < timestamp_ms {
@@ -163,9 +157,6 @@ impl Log {
     }
 
     /// The first record that holds the log's largest timestamp.
-    ///
-    /// # Errors
-    /// The disk failed, or the log is damaged.
     pub fn max_timestamp(&self) -> Result<Option<TimestampOffset>, StorageError> {
         let mut youngest = None;
         for segment in self.segments.iter().filter(|segment| segment.size > 0) {

@@ -38,9 +38,6 @@ pub struct Extract {
 
 impl Log {
     /// The batches that a future log which ends at `from` lacks, about `max_bytes` of them and at least one.
-    ///
-    /// # Errors
-    /// The disk failed.
     pub fn extract(&self, from: Offset, max_bytes: usize) -> Result<Extract, StorageError> {
         let (start, end) = (self.local_log_start_offset, self.log_end_offset);
         // What lies before was deleted meanwhile, or was cut off: the future log follows.
@@ -83,9 +80,6 @@ impl Log {
 
     /// What the current log knows beyond its batches: producers whose batches are deleted, epochs that wrote
     /// nothing, where it begins, how far it is committed and clean. It is not cleaned while it moves.
-    ///
-    /// # Errors
-    /// The disk failed.
     pub fn take_over(&mut self, current: &Self) -> Result<(), StorageError> {
         assert!(
             self.log_end_offset == current.log_end_offset,

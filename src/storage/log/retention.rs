@@ -22,9 +22,6 @@ pub struct Deleted {
 impl Log {
     /// Deletes the segments that retention does not keep at `now_ms`: both of its steps. While the cleaner works on
     /// them they wait.
-    ///
-    /// # Errors
-    /// The disk failed.
     pub fn apply_retention(&mut self, now_ms: i64) -> Result<Deleted, StorageError> {
         self.retire(now_ms)?;
         self.delete_retired(now_ms)
@@ -33,9 +30,6 @@ impl Log {
     /// Moves the log start behind the segments that retention does not keep at `now_ms`. `true` where segments
     /// lie below it now: once `log-start-offset-checkpoint` says so they may be deleted, and a power cut that
     /// brings back some of their files, and not all, leaves no hole.
-    ///
-    /// # Errors
-    /// The disk failed.
     pub fn retire(&mut self, now_ms: i64) -> Result<bool, StorageError> {
         if self.is_being_cleaned() {
             return Ok(false);
@@ -62,9 +56,6 @@ impl Log {
     }
 
     /// Deletes the segments below the log start.
-    ///
-    /// # Errors
-    /// The disk failed.
     pub fn delete_retired(&mut self, now_ms: i64) -> Result<Deleted, StorageError> {
         let count = self.count_below_log_start();
         if count == 0 || self.is_being_cleaned() {
@@ -77,9 +68,6 @@ impl Log {
     }
 
     /// DeleteRecords: nothing before `offset` can be read any more. The segments go with the next retention.
-    ///
-    /// # Errors
-    /// `OutOfRange` behind the high watermark.
     pub fn delete_records_before(&mut self, offset: Offset) -> Result<Offset, ReadError> {
         if offset > self.high_watermark {
             let (start, end) = (self.log_start_offset, self.high_watermark);

@@ -13,9 +13,6 @@ use crate::error::StorageError;
 impl Log {
     /// Where the log ends once it is cut at `offset`: before a batch that holds `offset` and begins before it. A
     /// log that ended inside a batch would have a hole there, which the next recovery takes for a loss.
-    ///
-    /// # Errors
-    /// The disk failed.
     pub fn end_cut_at(&self, offset: Offset) -> Result<Offset, StorageError> {
         if offset >= self.log_end_offset || offset < self.first_segment_base_offset() {
             return Ok(offset);
@@ -27,9 +24,6 @@ impl Log {
     /// Removes everything from `offset` on; a batch that holds `offset` goes whole, and the log ends where it
     /// began ([`Log::end_cut_at`]). `true` where anything went. The removed segments keep their files under
     /// `.deleted` names for `file.delete.delay.ms`.
-    ///
-    /// # Errors
-    /// The disk failed.
     pub fn truncate_to(&mut self, offset: Offset, now_ms: i64) -> Result<bool, StorageError> {
         assert!(offset.0 >= 0, "offsets are not negative");
         let offset = self.end_cut_at(offset)?;
@@ -63,9 +57,6 @@ impl Log {
     }
 
     /// Removes everything; the next batch gets `offset`.
-    ///
-    /// # Errors
-    /// The disk failed.
     pub fn truncate_fully_and_start_at(&mut self, offset: Offset, now_ms: i64) -> Result<(), StorageError> {
         self.generation.advance();
         self.checkpoints.forget(&*self.place.disk, slice::from_ref(&self.partition))?;

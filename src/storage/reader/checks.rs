@@ -39,9 +39,6 @@ pub(super) struct End {
 
 impl LogReader {
     /// All damage that the ends of the segments show, from `from` on.
-    ///
-    /// # Errors
-    /// What the system says.
     pub fn damage_from(&self, from: Offset) -> Result<Vec<Damage>, StorageError> {
         let start = self.log_start_offset()?;
         let mut found = Vec::from_iter(if from <= start { self.damage_at_start()? } else { None });
@@ -60,9 +57,6 @@ impl LogReader {
 
     /// The corrupt batches from `from` on among those that the next start will check, and may cut off with all behind
     /// them. Reads every one of them.
-    ///
-    /// # Errors
-    /// What the system says.
     pub fn damage_before_recovery(&self, from: Offset) -> Result<Vec<Damage>, StorageError> {
         let mut found = Vec::new();
         let Some((directory, partition)) = &self.home else { return Ok(found) };
@@ -78,9 +72,6 @@ impl LogReader {
     }
 
     /// Whether the log begins elsewhere than retention and DeleteRecords have left it.
-    ///
-    /// # Errors
-    /// What the system says.
     pub fn damage_at_start(&self) -> Result<Option<Damage>, StorageError> {
         let Some((directory, partition)) = self.home.as_ref().filter(|_| !self.is_tiered) else {
             return Ok(None);
@@ -117,9 +108,6 @@ impl LogReader {
     }
 
     /// Whether the log ends earlier than it did, or with bytes that no writer is about to complete.
-    ///
-    /// # Errors
-    /// What the system says.
     pub fn damage_at_end(&self) -> Result<Option<Damage>, StorageError> {
         let end = self.end()?;
         match self.early_end(end.as_ref())? {

@@ -84,9 +84,6 @@ impl LogCursor {
     }
 
     /// As [`LogCursor::read`], going on behind damage, which is shown to `on_damage`.
-    ///
-    /// # Errors
-    /// What the system says.
     pub fn read_intact(
         &mut self,
         max_bytes: usize,

@@ -19,9 +19,6 @@ const TIME_ENTRY_BYTES: u64 = 12;
 
 impl LogReader {
     /// The first record whose timestamp is `timestamp_ms` or later.
-    ///
-    /// # Errors
-    /// What the system says, or a corrupt batch that may hold it.
     pub fn offset_for_timestamp(&self, timestamp_ms: i64) -> Result<Option<TimestampOffset>, StorageError> {
         let start = self.log_start_offset()?;
         let is_it = |record: &TimestampOffset| record.timestamp_ms >= timestamp_ms && record.offset >= start;
@@ -39,9 +36,6 @@ impl LogReader {
     }
 
     /// The first record that holds the largest timestamp.
-    ///
-    /// # Errors
-    /// What the system says, or a corrupt batch that may hold it.
     pub fn max_timestamp(&self) -> Result<Option<TimestampOffset>, StorageError> {
         let mut largest: Option<(Scanned, Vec<u8>)> = None;
         self.visit_by_time(

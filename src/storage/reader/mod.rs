@@ -90,9 +90,6 @@ impl PartitionFolder {
 
 impl DirectoryReader {
     /// A reader of the directory at `path`.
-    ///
-    /// # Errors
-    /// Where there is no such directory.
     pub fn open(disk: Arc<dyn Disk>, path: &Path) -> Result<Self, StorageError> {
         disk.list(path).map_err(|error| match error.kind() {
             io::ErrorKind::NotADirectory => {
@@ -110,9 +107,6 @@ impl DirectoryReader {
     }
 
     /// The size of the file system it is on.
-    ///
-    /// # Errors
-    /// What the system says.
     pub fn space(&self) -> Result<DiskSpace, StorageError> {
         self.disk.space(&self.path).map_err(StorageError::io("read", &self.path))
     }
@@ -126,17 +120,11 @@ impl DirectoryReader {
     }
 
     /// Whether the last broker here stopped in order and none has started since.
-    ///
-    /// # Errors
-    /// What the system says.
     pub fn is_clean(&self) -> Result<bool, StorageError> {
         Ok(self.size_of(CLEAN_SHUTDOWN_FILE)?.is_some())
     }
 
     /// Whether a broker, or a command that writes, has its lock now.
-    ///
-    /// # Errors
-    /// What the system says.
     pub fn is_in_use(&self) -> Result<bool, StorageError> {
         let path = self.path.join(LOCK_FILE);
         match self.disk.is_locked(&path) {
@@ -160,17 +148,11 @@ impl DirectoryReader {
     }
 
     /// One of the offset checkpoints, by its file name; empty where it is missing.
-    ///
-    /// # Errors
-    /// Where it cannot be read, or is none.
     pub fn checkpoint(&self, file: &str) -> Result<BTreeMap<TopicPartition, Offset>, StorageError> {
         Ok(self.parsed(&self.path.join(file), checkpoint::parse_offsets)?.unwrap_or_default())
     }
 
     /// The folders of partitions, in order.
-    ///
-    /// # Errors
-    /// What the system says.
     pub fn folders(&self) -> Result<Vec<PartitionFolder>, StorageError> {
         let entries = self.disk.list(&self.path).map_err(StorageError::io("read", &self.path))?;
         let folders = entries.iter().filter(|entry| entry.is_folder);
@@ -288,9 +270,6 @@ impl LogReader {
     }
 
     /// The segments, oldest first.
-    ///
-    /// # Errors
-    /// What the system says.
     pub fn segments(&self) -> Result<Vec<SegmentFile>, StorageError> {
         let read = |error| StorageError::io("read", &self.folder)(error);
         let mut bases = BTreeSet::new();
@@ -331,25 +310,16 @@ impl LogReader {
     }
 
     /// Bytes of all its `.log` files.
-    ///
-    /// # Errors
-    /// What the system says.
     pub fn size_bytes(&self) -> Result<u64, StorageError> {
         Ok(self.segments()?.iter().map(|segment| segment.bytes).sum())
     }
 
     /// The first offset that may be read.
-    ///
-    /// # Errors
-    /// What the system says.
     pub fn log_start_offset(&self) -> Result<Offset, StorageError> {
         Ok(self.segments()?.first().map_or(self.start, |first| first.base.max(self.start)))
     }
 
     /// The offset behind the last whole batch.
-    ///
-    /// # Errors
-    /// What the system says.
     pub fn log_end_offset(&self) -> Result<Offset, StorageError> {
         Ok(self.end()?.map_or(self.start, |end| end.next.max(self.start)))
     }

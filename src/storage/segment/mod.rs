@@ -61,7 +61,6 @@ pub struct TimestampOffset {
     pub leader_epoch: LeaderEpoch,
 }
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct Segment {
     pub(super) base: Offset,

@@ -49,7 +49,6 @@ impl WrongEntries {
     }
 }
 
-/// See the module.
 pub(super) struct Beside {
     severity: Severity,
     /// Of what was not finished.

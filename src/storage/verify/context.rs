@@ -44,7 +44,6 @@ pub(super) struct SegmentFiles {
     pub(super) bytes: u64,
 }
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct Context {
     pub(super) disk: Arc<dyn Disk>,

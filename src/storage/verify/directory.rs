@@ -42,9 +42,6 @@ pub struct Plan {
 }
 
 /// Whether files of a log directory itself are in `path`.
-///
-/// # Errors
-/// What the system says.
 pub fn is_log_directory(disk: &dyn Disk, path: &Path) -> io::Result<bool> {
     for name in [META_PROPERTIES_FILE, RECOVERY_POINT_FILE, HIGH_WATERMARK_FILE, LOCK_FILE] {
         if disk.stat(&path.join(name))?.is_some() {
@@ -56,9 +53,6 @@ pub fn is_log_directory(disk: &dyn Disk, path: &Path) -> io::Result<bool> {
 
 impl Plan {
     /// Everything in a log directory, or in a folder of partitions' folders.
-    ///
-    /// # Errors
-    /// What the system says.
     pub fn directory(disk: &Arc<dyn Disk>, path: &Path, known: Option<&Known>) -> io::Result<Self> {
         let mut plan = Self::files(disk, path, known)?;
         let Some(facts) = plan.facts.take() else { return Ok(plan) };
@@ -70,9 +64,6 @@ impl Plan {
     }
 
     /// The own files of a log directory, and the names in it.
-    ///
-    /// # Errors
-    /// What the system says.
     pub fn files(disk: &Arc<dyn Disk>, path: &Path, known: Option<&Known>) -> io::Result<Self> {
         let facts = Facts::read(&**disk, path, known)?;
         let mut plan = Self {
@@ -112,9 +103,6 @@ impl Plan {
     }
 
     /// One partition's folder; its directory is consulted, if it is in one.
-    ///
-    /// # Errors
-    /// What the system says.
     pub fn partition(disk: &Arc<dyn Disk>, path: &Path, known: Option<&Known>) -> io::Result<Self> {
         let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
         let facts = match parent {

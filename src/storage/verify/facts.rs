@@ -121,7 +121,6 @@ impl Known {
 /// An offset checkpoint; `None` where it is missing, or none.
 pub(super) type Offsets = Option<BTreeMap<TopicPartition, Offset>>;
 
-/// See the module.
 #[derive(Debug)]
 pub struct Facts {
     pub(super) path: PathBuf,
@@ -137,9 +136,6 @@ pub struct Facts {
 
 impl Facts {
     /// Reads the directory's own files.
-    ///
-    /// # Errors
-    /// What the system says.
     pub fn read(disk: &dyn Disk, path: &Path, known: Option<&Known>) -> io::Result<Self> {
         let mut facts = Self {
             path: path.to_owned(),
@@ -319,9 +315,6 @@ pub(super) fn properties_remedy(bytes: &[u8], known: Option<&Known>) -> Remedy {
 }
 
 /// How a log directory was left, at this moment.
-///
-/// # Errors
-/// What the system says.
 pub fn state_of(disk: &dyn Disk, path: &Path) -> io::Result<State> {
     if disk.is_locked(&path.join(LOCK_FILE))? {
         return Ok(State::Running);

@@ -294,7 +294,6 @@ impl Findings {
         self.damage
     }
 
-    /// Whether there is none.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.list.is_empty()

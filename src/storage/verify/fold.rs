@@ -16,7 +16,6 @@ use crate::disk::read_small;
 use crate::place::Suffix;
 use crate::producer_snapshot;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Fold {
     /// The unit that is joined next; those behind it wait here.

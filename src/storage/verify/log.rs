@@ -114,9 +114,6 @@ struct Names {
 
 impl LogCheck {
     /// Looks at the folder's names and small files.
-    ///
-    /// # Errors
-    /// What the system says.
     pub fn plan(
         disk: Arc<dyn Disk>,
         folder: &Path,
@@ -223,9 +220,6 @@ impl LogCheck {
     }
 
     /// Reads a unit. Any thread may read any unit, each once.
-    ///
-    /// # Errors
-    /// What the system says.
     pub fn read(&self, unit: usize, tools: &mut Tools, progress: &(dyn Fn(u64) + Sync)) -> io::Result<()> {
         let read = read_unit(&self.context, &self.units[unit], tools, progress);
         // What cannot be read must not hold up those that come behind it.

@@ -31,7 +31,6 @@ impl Suspect {
     }
 }
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct Order {
     next: Offset,

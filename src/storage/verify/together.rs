@@ -44,9 +44,6 @@ pub struct Node {
 
 impl Surveyed {
     /// Looks at the names in `path`, and at the directory's own files.
-    ///
-    /// # Errors
-    /// What the system says.
     pub fn read(disk: &dyn Disk, path: &Path) -> io::Result<Self> {
         let facts = Facts::read(disk, path, None)?;
         let mut entries = disk.list(path)?;

@@ -85,7 +85,6 @@ fn pieces(position: u64, len: usize) -> impl Iterator<Item = Piece> {
     })
 }
 
-/// See the module.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Contents {
     live: Image,

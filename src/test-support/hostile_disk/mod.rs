@@ -84,7 +84,6 @@ impl Moment {
     }
 }
 
-/// See the module.
 pub struct HostileDisk {
     state: Arc<Mutex<State>>,
     stats: Arc<DiskStats>,

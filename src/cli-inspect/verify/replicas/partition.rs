@@ -79,7 +79,6 @@ enum Comparison {
     Records(Box<Records>),
 }
 
-/// See the module.
 pub(super) struct Partition {
     cluster: Cluster,
     clock: Arc<dyn Clock>,

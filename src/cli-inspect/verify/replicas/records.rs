@@ -15,7 +15,6 @@ use crate::verify::replicas::read::{Checked, Finding, Kind, Read};
 /// So many records that a copy lacks are kept in mind: some 100 MiB.
 const PENDING_MAX: usize = 1 << 20;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Records {
     decoded: Vec<VecDeque<Entry>>,

@@ -26,7 +26,6 @@ struct Row {
     unjudged: u64,
 }
 
-/// See the module.
 pub(super) struct Report {
     json: bool,
     quiet: bool,
@@ -45,9 +44,6 @@ impl Report {
     }
 
     /// A copy of which nothing, or not all, was compared.
-    ///
-    /// # Errors
-    /// Where stdout takes no more.
     pub(super) fn not_compared(
         &mut self,
         partition: &TopicPartition,
@@ -71,9 +67,6 @@ impl Report {
     }
 
     /// What came of a partition.
-    ///
-    /// # Errors
-    /// Where stdout takes no more.
     pub(super) fn take(
         &mut self,
         partition: &TopicPartition,
@@ -120,9 +113,6 @@ impl Report {
     }
 
     /// Says the rest; the exit code.
-    ///
-    /// # Errors
-    /// Where stdout takes no more.
     pub(super) fn conclude(self, output: &mut Output) -> anyhow::Result<Exit> {
         for ((broker, why), mut partitions) in self.not_compared {
             partitions.sort();

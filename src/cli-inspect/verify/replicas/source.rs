@@ -52,9 +52,6 @@ pub(super) enum Answer {
 pub(super) type CopyStarts = BTreeMap<TopicPartition, Result<i64, ErrorCode>>;
 
 /// Where the broker's copies begin. A copy may fail alone.
-///
-/// # Errors
-/// Where the broker does not answer at all.
 pub(super) async fn starts(
     cluster: &Cluster,
     broker: BrokerId,
@@ -111,9 +108,6 @@ fn starts_request(partitions: &[TopicPartition], timestamp: i64) -> ListOffsetsR
 
 /// What the broker's copy holds from `offset` on, a whole batch at least if `bytes_max` does for one. Failures that may
 /// pass are tried again.
-///
-/// # Errors
-/// Where the broker does not answer, or refuses.
 pub(super) async fn fetch(
     cluster: &Cluster,
     broker: BrokerId,

@@ -24,7 +24,6 @@ const ANSWER_MAX: Duration = Duration::from_secs(10);
 /// So many topics are asked about in one request.
 const TOPICS_MAX: usize = 500;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Survey {
     pub(super) tasks: Vec<Task>,
@@ -35,9 +34,6 @@ pub(super) struct Survey {
 }
 
 /// Asks the cluster; all topics where none is named.
-///
-/// # Errors
-/// Where it does not answer.
 pub(super) async fn survey(
     cluster: &Cluster,
     names: &[String],

@@ -365,9 +365,6 @@ fn refused(response: &AddPartitionsToTxnResponse) -> (Str, i16) {
 /// Only of a producer with a transactional id ([`ProducerOptions::transactional_id`]); of others these do nothing.
 impl Producer {
     /// Begins a transaction. Nothing is asked of the cluster but for the first one, and after a failure.
-    ///
-    /// # Errors
-    /// Where the transactional id cannot be had.
     pub async fn begin(&mut self) -> Result<(), TransactionError> {
         let Some(transactions) = &mut self.transactions else { return Ok(()) };
         let identity = transactions.identity().await?;

@@ -13,9 +13,6 @@ pub const TOPIC: &str = "__cluster_metadata";
 pub const TOPIC_ID: Uuid = Uuid::ONE;
 
 /// Whose requests are answered: those that name no cluster, or this one.
-///
-/// # Errors
-/// INCONSISTENT_CLUSTER_ID.
 pub fn check_cluster(asked: Option<&Str>, own: &str) -> Result<(), ErrorCode> {
     match asked {
         Some(asked) if **asked != *own => Err(ErrorCode::InconsistentClusterId),

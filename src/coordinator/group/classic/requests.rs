@@ -214,9 +214,6 @@ impl ClassicGroup {
     }
 
     /// Whether offsets may be committed by whoever says this of itself.
-    ///
-    /// # Errors
-    /// Kafka's code.
     pub(crate) fn check_offset_commit(
         &self,
         member_id: &str,

@@ -15,9 +15,6 @@ impl ConsumerGroup {
     /// Whether these offsets may be committed, all of them. A commit that was under way while its member came to
     /// a newer epoch is taken for partitions that the member has had all the time. Who is no member may commit
     /// while the group is empty.
-    ///
-    /// # Errors
-    /// Kafka's code.
     pub fn check_offset_commit(
         &self,
         image: &Image,
@@ -43,9 +40,6 @@ impl ConsumerGroup {
     }
 
     /// Whether offsets may be fetched.
-    ///
-    /// # Errors
-    /// Kafka's code.
     pub fn check_offset_fetch(&self, member_id: Option<&Str>, member_epoch: i32) -> Result<(), ErrorCode> {
         if member_id.is_none() && member_epoch < 0 {
             return Ok(());

@@ -22,7 +22,6 @@ impl Owned {
         })
     }
 
-    /// Whether there is none.
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

@@ -22,7 +22,6 @@ use crate::step::Step;
 /// The most that a topic takes in the record beside its name and its partitions.
 const TOPIC_BYTES_MAX: usize = 24;
 
-/// See the module.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Inventory(BTreeMap<Uuid, Entry>);
 

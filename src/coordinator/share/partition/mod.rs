@@ -58,7 +58,6 @@ impl Terms<'_> {
     }
 }
 
-/// See the module.
 #[derive(Debug)]
 pub struct SharePartition {
     state_epoch: i32,

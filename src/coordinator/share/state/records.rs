@@ -139,9 +139,6 @@ fn update_of(value: &ShareUpdateValue) -> Result<Change, Refusal> {
 }
 
 /// Records as batches, each of at most `batch_bytes_max`.
-///
-/// # Errors
-/// [`LogError`]: a field that its record cannot carry.
 pub fn batches_of(
     records: &[StateRecord],
     now_ms: i64,
@@ -154,9 +151,6 @@ pub fn batches_of(
 
 /// Makes the whole batches in `bytes` that stand at `from` or behind it hold in a shard. Returns the offset behind the
 /// last. A record that is none of this topic's is passed over with a line in the log.
-///
-/// # Errors
-/// [`LogError::Batch`]: the log is damaged.
 pub fn replay(shard: &mut Shard, bytes: &Bytes, from: Offset) -> Result<Offset, LogError> {
     read_batches(bytes, from, |header, record| {
         if header.is_control() {

@@ -103,9 +103,6 @@ impl Connection {
 
     /// As [`Connection::connect`], to whatever `target` is. An address has until `deadline` on the options' clock; a
     /// [`Dial`] decides by itself how long it waits.
-    ///
-    /// # Errors
-    /// As [`Connection::connect`].
     pub fn connect_until<'a>(
         target: &'a Target<'a>,
         options: &'a ConnectionOptions,
@@ -266,9 +263,6 @@ impl Connection {
     }
 
     /// The highest version of `R` that both sides know, at most `at_most`.
-    ///
-    /// # Errors
-    /// [`ConnectionError::UnsupportedVersion`] where there is none.
     pub fn version_of<R: Request>(&self, at_most: i16) -> Result<i16, ConnectionError> {
         self.versions().choose(R::KEY, at_most, &self.shared.peer)
     }
@@ -322,9 +316,6 @@ impl Connection {
     }
 
     /// Sends a request of any type, and waits for the frame of its answer.
-    ///
-    /// # Errors
-    /// As [`Connection::call`].
     pub async fn call_any(&self, api: ApiKey, request: &(dyn AnyMessage + Sync), version: i16) -> Answer {
         let asked = self.start_any(api, request, version, self.shared.options.request_timeout)?;
         asked.frame().await
@@ -468,9 +459,6 @@ pub struct Written {
 
 impl Written {
     /// Waits until the system has the last byte.
-    ///
-    /// # Errors
-    /// Where the connection broke before.
     pub async fn done(self) -> Result<(), ConnectionError> {
         self.receiver.await.map_err(|_| self.shared.gone())
     }

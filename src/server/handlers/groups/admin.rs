@@ -20,9 +20,6 @@ use crate::handlers::coordinated::{answer_all, client_of, failure};
 use crate::node::Node;
 
 /// DescribeGroups, versions 0 to 6.
-///
-/// # Errors
-/// The request is malformed.
 pub fn describe(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
     let request: DescribeGroupsRequest = call.decode()?;
     let shows_operations = request.include_authorized_operations;
@@ -49,9 +46,6 @@ pub fn describe(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
 }
 
 /// DeleteGroups, versions 0 to 3. One that is named twice is asked for once.
-///
-/// # Errors
-/// The request is malformed.
 pub fn delete(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
     let mut request: DeleteGroupsRequest = call.decode()?;
     let mut seen = HashSet::new();
@@ -93,9 +87,6 @@ pub(super) fn each(
 }
 
 /// ListGroups, versions 0 to 5: of all coordinators here.
-///
-/// # Errors
-/// The request is malformed.
 pub fn list(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
     let request: ListGroupsRequest = call.decode()?;
     let asked = node.groups.ask_all(node, call.version, || Request::ListGroups {

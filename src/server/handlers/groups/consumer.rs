@@ -25,9 +25,6 @@ use crate::node::Node;
 pub(super) const HIDDEN_TOPICS: &str = "The group reads topics that the client is not allowed to describe.";
 
 /// ConsumerGroupHeartbeat, versions 0 and 1.
-///
-/// # Errors
-/// The request is malformed.
 pub fn heartbeat(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
     let request: ConsumerGroupHeartbeatRequest = call.decode()?;
     if !node.config().groups.serves_consumer_protocol {
@@ -78,9 +75,6 @@ pub(super) fn hides_any<'a>(rights: &Rights, names: impl Iterator<Item = &'a Str
 }
 
 /// ConsumerGroupDescribe, versions 0 and 1. A group with a topic that the client may not know of is refused as a whole.
-///
-/// # Errors
-/// The request is malformed.
 pub fn describe(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
     let request: ConsumerGroupDescribeRequest = call.decode()?;
     let shows_operations = request.include_authorized_operations;

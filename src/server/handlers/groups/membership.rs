@@ -28,9 +28,6 @@ const PROTOCOL_NULLABLE_FROM: i16 = 7;
 const PROTOCOL_SAID_FROM: i16 = 5;
 
 /// JoinGroup, versions 0 to 9.
-///
-/// # Errors
-/// The request is malformed.
 pub fn join(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
     let request: JoinGroupRequest = call.decode()?;
     let (group_id, member_id, version) =
@@ -54,9 +51,6 @@ pub fn join(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
 }
 
 /// SyncGroup, versions 0 to 5.
-///
-/// # Errors
-/// The request is malformed.
 pub fn sync(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
     let request: SyncGroupRequest = call.decode()?;
     let is_told = request.protocol_type.is_some() && request.protocol_name.is_some();
@@ -74,9 +68,6 @@ pub fn sync(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
 }
 
 /// Heartbeat, versions 0 to 4.
-///
-/// # Errors
-/// The request is malformed.
 pub fn heartbeat(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
     let request: HeartbeatRequest = call.decode()?;
     let group_id = request.group_id.clone();
@@ -91,9 +82,6 @@ pub fn heartbeat(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
 }
 
 /// LeaveGroup, versions 0 to 5.
-///
-/// # Errors
-/// The request is malformed.
 pub fn leave(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
     let mut request: LeaveGroupRequest = call.decode()?;
     let version = call.version;

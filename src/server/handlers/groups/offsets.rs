@@ -37,9 +37,6 @@ const MANY_GROUPS_FROM: i16 = 8;
 const TOP_LEVEL_ERROR_FROM: i16 = 2;
 
 /// OffsetCommit, versions 2 to 10.
-///
-/// # Errors
-/// The request is malformed.
 pub fn commit(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
     let mut request: OffsetCommitRequest = call.decode()?;
     let group_id = request.group_id.clone();
@@ -163,9 +160,6 @@ pub(super) fn merged(
 }
 
 /// OffsetFetch, versions 1 to 10.
-///
-/// # Errors
-/// The request is malformed.
 pub fn fetch(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
     let mut request: OffsetFetchRequest = call.decode()?;
     let (version, image) = (call.version, node.image());
@@ -342,9 +336,6 @@ fn as_single(groups: Vec<OffsetFetchResponseGroup>, version: i16) -> OffsetFetch
 }
 
 /// OffsetDelete, version 0.
-///
-/// # Errors
-/// The request is malformed.
 pub fn delete(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
     let mut request: OffsetDeleteRequest = call.decode()?;
     let image = node.image();

@@ -26,9 +26,6 @@ use crate::node::Node;
 use crate::share::{SWITCHED_OFF, is_switched_on};
 
 /// ShareGroupHeartbeat, version 1.
-///
-/// # Errors
-/// The request is malformed.
 pub fn heartbeat(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
     let request: ShareGroupHeartbeatRequest = call.decode()?;
     let group_id = request.group_id.clone();
@@ -47,9 +44,6 @@ pub fn heartbeat(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
 }
 
 /// ShareGroupDescribe, version 1. A group with a topic that the client may not know of is refused as a whole.
-///
-/// # Errors
-/// The request is malformed.
 pub fn describe(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
     let ShareGroupDescribeRequest { group_ids, include_authorized_operations, .. } = call.decode()?;
     let asked = group_ids.iter().map(|id| {
@@ -84,9 +78,6 @@ fn described(rights: &Rights, group_id: Str, outcome: Outcome<Answer>) -> Descri
 }
 
 /// AlterShareGroupOffsets, version 0. The coordinator asks for the right to each topic.
-///
-/// # Errors
-/// The request is malformed.
 pub fn alter_offsets(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
     let request: AlterShareGroupOffsetsRequest = call.decode()?;
     let group_id = request.group_id.clone();
@@ -102,9 +93,6 @@ pub fn alter_offsets(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError>
 }
 
 /// DeleteShareGroupOffsets, version 0. The coordinator asks for the right to each topic.
-///
-/// # Errors
-/// The request is malformed.
 pub fn delete_offsets(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
     let request: DeleteShareGroupOffsetsRequest = call.decode()?;
     let group_id = request.group_id.clone();

@@ -41,9 +41,6 @@ struct Wanted {
 
 /// DescribeShareGroupOffsets, versions 0 and 1. A partition that the group has not begun, or that does not exist, has
 /// start offset -1.
-///
-/// # Errors
-/// The request is malformed.
 pub fn describe(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
     let request: DescribeShareGroupOffsetsRequest = call.decode()?;
     if in_flight::is_asked(&request) {

@@ -37,9 +37,6 @@ const TOPIC_IDS_FROM: i16 = 6;
 const LOADING_FROM: i16 = 2;
 
 /// Keeps offsets until their transaction ends.
-///
-/// # Errors
-/// The request is malformed.
 pub fn commit(node: &Arc<Node>, mut call: Call) -> Result<Reply, DecodeError> {
     let request: TxnOffsetCommitRequest = call.decode()?;
     let version = call.version;

@@ -50,9 +50,6 @@ const HINTS_FROM: i16 = 10;
 const ANY_EPOCH: i32 = -1;
 
 /// Appends, or queues the append behind those that wait.
-///
-/// # Errors
-/// The request is malformed.
 pub fn handle(node: &Arc<Node>, session: &mut Session, call: Call) -> Result<Reply, DecodeError> {
     let request: ProduceRequest = call.decode()?;
     let mut job = Job::new(node, call, &request);

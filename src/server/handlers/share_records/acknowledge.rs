@@ -18,9 +18,6 @@ use crate::node::Node;
 use crate::share::{CLOSING_EPOCH, OPENING_EPOCH, Turn};
 
 /// Takes acknowledgements, and answers when they are safe.
-///
-/// # Errors
-/// The request is malformed.
 pub fn acknowledge(node: &Arc<Node>, mut call: Call) -> Result<Reply, DecodeError> {
     let request: ShareAcknowledgeRequest = call.decode()?;
     let turn = match begin(node, &call, &request) {

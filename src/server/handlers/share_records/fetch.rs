@@ -33,9 +33,6 @@ use crate::share::{CLOSING_EPOCH, OPENING_EPOCH, PartitionId, Room, ShareSlot, T
 const RECORD_LIMIT: i8 = 1;
 
 /// Takes acknowledgements, and answers with records.
-///
-/// # Errors
-/// The request is malformed.
 pub fn fetch(node: &Arc<Node>, session: &mut Session, mut call: Call) -> Result<Reply, DecodeError> {
     let request: ShareFetchRequest = call.decode()?;
     call.forget_frame();

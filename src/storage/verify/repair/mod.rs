@@ -54,9 +54,6 @@ impl Done {
 }
 
 /// Mends the log in `folder`, as far as its findings can be. The folder's partition must be known by its name.
-///
-/// # Errors
-/// The disk failed.
 pub fn mend_folder(
     disk: &Arc<dyn Disk>,
     folder: &Path,
@@ -126,9 +123,6 @@ fn mend_files(disk: &dyn Disk, folder: &Path, findings: &[&Finding]) -> io::Resu
 }
 
 /// Mends files of the log directory itself that no log says anything about: whose it is, and what it began with.
-///
-/// # Errors
-/// The disk failed.
 pub fn mend_own(disk: &dyn Disk, directory: &Path, findings: &[Finding]) -> Result<Vec<Done>, StorageError> {
     let is_own = |finding: &&Finding| {
         finding.file.parent() == Some(directory)
@@ -175,9 +169,6 @@ fn put_away(disk: &dyn Disk, findings: &[&Finding]) -> io::Result<Vec<Done>> {
 
 /// Writes those of the directory's checkpoints anew that `findings` name, or that say something else of the logs in
 /// `mended`. Logs of a directory that was clean, and those just mended, are flushed up to their ends.
-///
-/// # Errors
-/// The disk failed.
 pub fn mend_checkpoints(
     disk: &dyn Disk,
     facts: &Facts,
