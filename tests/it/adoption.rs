@@ -8,6 +8,7 @@ use std::time::SystemTime;
 
 use klamm_config::{BrokerConfig, Layers};
 use klamm_metadata::MetadataRecord;
+use klamm_node::{NodeOptions, RunningNode};
 use klamm_protocol::encode_to_bytes;
 use klamm_protocol::messages::access_control_entry_record::AccessControlEntryRecord;
 use klamm_protocol::messages::begin_transaction_record::BeginTransactionRecord;
@@ -18,7 +19,6 @@ use klamm_protocol::messages::voters_record::{Voter, VotersRecord};
 use klamm_record::{BatchBuilder, Compression, ControlType};
 use klamm_security::Principal;
 use klamm_security::rights::acl::{Operation, PatternType, Permission, ResourceType};
-use klamm_server::{NodeOptions, RunningNode};
 use klamm_types::Uuid;
 use tempfile::TempDir;
 use tokio::net::UnixStream;

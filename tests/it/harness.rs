@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use klamm_config::{BrokerConfig, Layers};
+use klamm_node::{NodeOptions, RunningNode, StopError};
 use klamm_protocol::codec::decode_whole;
 use klamm_protocol::frame::{ResponseHeader, encode_request, join};
 use klamm_protocol::messages::create_topics_request::{
@@ -16,7 +17,6 @@ use klamm_protocol::messages::produce_response::PartitionProduceResponse;
 use klamm_protocol::{Decoder, ErrorCode, Records, Request, Str};
 use klamm_record::{BatchBuilder, Compression, InflateLimits, ProducerState, Scratch, batches};
 use klamm_security::Principal;
-use klamm_server::{NodeOptions, RunningNode, StopError};
 use klamm_storage::{Disk, RealDisk};
 use klamm_types::{ProducerEpoch, ProducerId, Uuid};
 use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use klamm_config::{BrokerConfig, Layers, ListenAddress};
 use klamm_net::outgoing::{Address, Connection, ConnectionOptions};
+use klamm_node::{NodeOptions, RunningNode};
 use klamm_protocol::messages::api_versions_request::ApiVersionsRequest;
 use klamm_protocol::messages::api_versions_response::ApiVersionsResponse;
 use klamm_protocol::messages::describe_quorum_request::{self, DescribeQuorumRequest};
@@ -12,7 +13,6 @@ use klamm_protocol::messages::fetch_request::{FetchPartition, FetchRequest, Fetc
 use klamm_protocol::messages::sasl_handshake_request::SaslHandshakeRequest;
 use klamm_protocol::{Records, Request};
 use klamm_record::{Codec, batches};
-use klamm_server::{NodeOptions, RunningNode};
 use tempfile::TempDir;
 
 use crate::harness::{TestBroker, batch, name_of};

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_config::{BrokerConfig, Layers};
+use klamm_node::{NodeOptions, RunningNode};
 use klamm_protocol::Str;
 use klamm_protocol::messages::alter_client_quotas_request as alter;
 use klamm_protocol::messages::alter_client_quotas_request::AlterClientQuotasRequest;
@@ -16,7 +17,6 @@ use klamm_protocol::messages::incremental_alter_configs_request::{
 };
 use klamm_protocol::messages::metadata_request::MetadataRequest;
 use klamm_protocol::messages::produce_request::ProduceRequest;
-use klamm_server::{NodeOptions, RunningNode};
 use klamm_types::{Clock as _, ManualClock};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};

@@ -10,7 +10,7 @@ use std::time::Duration;
 use anyhow::{anyhow, bail};
 use klamm_cli_base::runtime::Runtime;
 use klamm_config::{BrokerConfig, Layers, STANDARD_AUTHORIZER};
-use klamm_server::{NodeOptions, RunningNode, StartError, Work};
+use klamm_node::{NodeOptions, RunningNode, StartError, Work};
 use klamm_storage::disk::{LockFile, LockState};
 use nix::unistd::geteuid;
 use tokio::net::UnixStream;

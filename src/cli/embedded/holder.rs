@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_config::BrokerConfig;
-use klamm_server::{NodeOptions, RunningNode, StartError};
+use klamm_node::{NodeOptions, RunningNode, StartError};
 use klamm_storage::disk::{LockError, Reservation};
 use klamm_storage::{DirectoryError, RealDisk};
 use klamm_types::{Clock, SystemClock, task};

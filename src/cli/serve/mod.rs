@@ -32,11 +32,11 @@ use klamm_config::{
     BrokerConfig, ClientAuth, ConfigError, Layers, Listener, ListenerTls, REGISTRY_URL, SecurityProtocol,
     properties,
 };
-use klamm_registry::RunningRegistry;
-use klamm_server::{
+use klamm_node::{
     AskedTopic, AskedUser, AuditFile, AuditLog, AuditTarget, ClientCertificate, ClientFiles, KnowSchemas,
     NamedSchema, NodeOptions, OwnTls, OwnUsers, Reached, Ready, RunningNode, StopError,
 };
+use klamm_registry::RunningRegistry;
 use klamm_storage::disk::return_large_allocations;
 use klamm_types::{TopicName, parse_duration};
 use topics::TopicArgs;

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use std::process::Stdio;
 
 use klamm_config::{BrokerConfig, Layers};
-use klamm_server::{NodeOptions, RunningNode};
+use klamm_node::{NodeOptions, RunningNode};
 use tempfile::TempDir;
 use tokio::net::UnixStream;
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use klamm_config::{BrokerConfig, Layers};
 use klamm_net::outgoing::{Address, Connection, ConnectionError, ConnectionOptions, Login};
+use klamm_node::{NodeOptions, RunningNode, StartError};
 use klamm_protocol::messages::alter_user_scram_credentials_request::{
     AlterUserScramCredentialsRequest, ScramCredentialDeletion, ScramCredentialUpsertion,
 };
@@ -12,7 +13,6 @@ use klamm_protocol::messages::metadata_request::MetadataRequest;
 use klamm_security::client::Proof;
 use klamm_security::scram::{Hash, salted_password};
 use klamm_security::{Secret, plain};
-use klamm_server::{NodeOptions, RunningNode, StartError};
 use klamm_types::ManualClock;
 use tempfile::TempDir;
 use tokio::net::UnixStream;

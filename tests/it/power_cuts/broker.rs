@@ -6,6 +6,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use klamm_config::{BrokerConfig, Layers};
+use klamm_node::{NodeOptions, RunningNode};
 use klamm_protocol::Str;
 use klamm_protocol::messages::delete_records_request::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
@@ -15,7 +16,6 @@ use klamm_protocol::messages::list_offsets_request::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
 use klamm_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
-use klamm_server::{NodeOptions, RunningNode};
 use klamm_test_support::hostile_disk::{HostileDisk, Moment, Survival};
 use tokio::net::UnixStream;
 use tokio::runtime::Runtime;

@@ -1,7 +1,7 @@
 //! klamm's own commands over TLS, with properties by the names of Java's clients and of librdkafka.
 
 use klamm_config::{BrokerConfig, Layers};
-use klamm_server::{NodeOptions, RunningNode};
+use klamm_node::{NodeOptions, RunningNode};
 use tempfile::TempDir;
 
 use super::authority::{Authority, settings};

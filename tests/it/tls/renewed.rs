@@ -4,10 +4,10 @@
 use std::fs;
 
 use klamm_config::{BrokerConfig, Layers};
+use klamm_node::{NodeOptions, RunningNode};
 use klamm_protocol::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
-use klamm_server::{NodeOptions, RunningNode};
 use rustls::version::TLS13;
 use tempfile::TempDir;
 
