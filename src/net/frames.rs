@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn s1_8_a_declared_size_alone_allocates_next_to_nothing() {
+    fn limits_a_declared_size_alone_allocates_next_to_nothing() {
         let mut reader = FrameReader::new(100 << 20);
         feed(&mut reader, &(100_i32 << 20).to_be_bytes());
         assert_eq!(reader.next_frame().unwrap(), None);
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn s1_8_sizes_that_are_none_are_refused_at_four_bytes() {
+    fn limits_sizes_that_are_none_are_refused_at_four_bytes() {
         let refused = |prefix: [u8; 4]| {
             let mut reader = FrameReader::new(100 << 20);
             feed(&mut reader, &prefix);

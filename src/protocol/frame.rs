@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn s1_8_sizes_that_no_frame_has_are_refused() {
+    fn limits_sizes_that_no_frame_has_are_refused() {
         let max = 100;
         assert_eq!(frame_size((-1i32).to_be_bytes(), max), Err(InvalidFrameSize::Negative(-1)));
         assert_eq!(frame_size(i32::MIN.to_be_bytes(), max), Err(InvalidFrameSize::Negative(i32::MIN)));

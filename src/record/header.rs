@@ -336,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn s1_8_sizes_and_magics_that_cannot_be_are_refused() {
+    fn limits_sizes_and_magics_that_cannot_be_are_refused() {
         let with = |at: usize, bytes: &[u8]| {
             let mut header = header().to_bytes();
             header[at..at + bytes.len()].copy_from_slice(bytes);

@@ -317,7 +317,7 @@ fn a_start_that_cannot_be_says_what_is_in_the_way() {
 }
 
 #[test]
-fn s1_8_a_tls_hello_on_a_plain_port_costs_one_log_line() {
+fn limits_a_tls_hello_on_a_plain_port_costs_one_log_line() {
     let folder = tempfile::tempdir().unwrap();
     let mut child =
         Server::command(&folder.path().join("data"), &["--listen", "127.0.0.1:0"]).spawn().unwrap();

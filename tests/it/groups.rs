@@ -319,7 +319,7 @@ fn fetch_request(version: i16, group: &str, topic_id: Option<Uuid>) -> OffsetFet
 }
 
 #[tokio::test]
-async fn s1_8_group_id_and_other_bad_input_gets_kafkas_code_and_costs_nobody_else() {
+async fn limits_group_id_and_other_bad_input_gets_kafkas_code_and_costs_nobody_else() {
     let broker = broker().await;
     let mut client = ready(&broker).await;
     client.create_topic("t", 1, &[]).await;
@@ -368,7 +368,7 @@ async fn s1_8_group_id_and_other_bad_input_gets_kafkas_code_and_costs_nobody_els
 
 /// What does not fit into a record costs its sender an answer, and nobody whose group lives in the same partition.
 #[tokio::test]
-async fn s1_8_a_subscription_too_large_for_a_record_is_refused_and_costs_nobody_else() {
+async fn limits_a_subscription_too_large_for_a_record_is_refused_and_costs_nobody_else() {
     let settings = [("group.initial.rebalance.delay.ms", "0"), ("offsets.topic.num.partitions", "1")];
     let broker = TestBroker::with(1, &settings).await;
     let mut client = ready(&broker).await;

@@ -403,37 +403,37 @@ fn a_sound_history_has_no_anomaly() {
 }
 
 #[test]
-fn s1_2_lost_write_is_an_acknowledged_value_that_readers_passed() {
+fn jepsen_lost_write_is_an_acknowledged_value_that_readers_passed() {
     let history = [send(1, 10, 0), send(1, 11, 1), send(1, 12, 2), poll(2, &[(0, 10)]), poll(3, &[(2, 12)])];
     assert_eq!(anomalies(&history), [Anomaly::LostWrite(0, 11)]);
 }
 
 #[test]
-fn s1_2_unseen_is_an_acknowledged_value_behind_all_that_was_read() {
+fn jepsen_unseen_is_an_acknowledged_value_behind_all_that_was_read() {
     let history = [send(1, 10, 0), send(1, 11, 1), poll(2, &[(0, 10)])];
     assert_eq!(anomalies(&history), [Anomaly::Unseen(0, 11)]);
 }
 
 #[test]
-fn s1_2_inconsistent_offsets_are_two_values_at_one_offset() {
+fn jepsen_inconsistent_offsets_are_two_values_at_one_offset() {
     let history = [poll(1, &[(0, 10), (1, 11)]), poll(2, &[(0, 10), (1, 12)])];
     assert_eq!(anomalies(&history), [Anomaly::InconsistentOffsets(0, 1, [11, 12].into())]);
 }
 
 #[test]
-fn s1_2_duplicate_is_one_value_at_two_offsets() {
+fn jepsen_duplicate_is_one_value_at_two_offsets() {
     let history = [send(1, 10, 0), poll(2, &[(0, 10), (1, 10)])];
     assert_eq!(anomalies(&history), [Anomaly::Duplicate(0, 10, [0, 1].into())]);
 }
 
 #[test]
-fn s1_2_nonmonotonic_poll_is_a_reader_that_went_back() {
+fn jepsen_nonmonotonic_poll_is_a_reader_that_went_back() {
     let history = [poll(1, &[(0, 10), (1, 11)]), poll(1, &[(1, 11)])];
     assert_eq!(anomalies(&history), [Anomaly::NonmonotonicPoll(0, 1, 1)]);
 }
 
 #[test]
-fn s1_2_poll_skip_is_a_reader_that_jumped_over_what_another_saw() {
+fn jepsen_poll_skip_is_a_reader_that_jumped_over_what_another_saw() {
     let history = [poll(1, &[(0, 10), (1, 11), (2, 12)]), poll(2, &[(0, 10)]), poll(2, &[(2, 12)])];
     assert_eq!(anomalies(&history), [Anomaly::PollSkip(0, 0, 2)]);
     let hole = [poll(1, &[(0, 10)]), poll(1, &[(5, 12)])];
@@ -441,7 +441,7 @@ fn s1_2_poll_skip_is_a_reader_that_jumped_over_what_another_saw() {
 }
 
 #[test]
-fn s1_2_nonmonotonic_send_is_a_producer_whose_values_stand_reversed() {
+fn jepsen_nonmonotonic_send_is_a_producer_whose_values_stand_reversed() {
     let history = [send(1, 10, 1), send(1, 11, 0), poll(2, &[(0, 11), (1, 10)])];
     assert_eq!(anomalies(&history), [Anomaly::NonmonotonicSend(0, 10, 11)]);
 }
@@ -473,19 +473,19 @@ fn a_sound_history_of_transactions_has_no_anomaly() {
 }
 
 #[test]
-fn s1_2_g1a_is_a_value_of_an_aborted_transaction_that_was_read() {
+fn jepsen_g1a_is_a_value_of_an_aborted_transaction_that_was_read() {
     let history = [transaction(End::Aborted, [sent(10, 0)]), poll(2, &[(0, 10)])];
     assert_eq!(anomalies(&history), [Anomaly::AbortedRead(0, 10)]);
 }
 
 #[test]
-fn s1_2_precommitted_read_is_a_transaction_that_reads_what_it_wrote() {
+fn jepsen_precommitted_read_is_a_transaction_that_reads_what_it_wrote() {
     let history = [transaction(End::Committed, [sent(10, 0), polled(&[(0, 10)])])];
     assert_eq!(anomalies(&history), [Anomaly::PrecommittedRead(0, 10)]);
 }
 
 #[test]
-fn s1_2_int_nonmonotonic_poll_is_a_transaction_that_went_back() {
+fn jepsen_int_nonmonotonic_poll_is_a_transaction_that_went_back() {
     let read = [polled(&[(0, 10), (1, 11)]), polled(&[(0, 10)])];
     assert_eq!(anomalies(&[transaction(End::Committed, read)]), [Anomaly::IntNonmonotonicPoll(0, 1, 0)]);
     let apart =
@@ -494,20 +494,20 @@ fn s1_2_int_nonmonotonic_poll_is_a_transaction_that_went_back() {
 }
 
 #[test]
-fn s1_2_int_poll_skip_is_a_transaction_that_jumped_over_what_another_saw() {
+fn jepsen_int_poll_skip_is_a_transaction_that_jumped_over_what_another_saw() {
     let read = [polled(&[(0, 10)]), polled(&[(2, 12)])];
     let history = [transaction(End::Committed, read), poll(2, &[(0, 10), (1, 11), (2, 12)])];
     assert_eq!(anomalies(&history), [Anomaly::IntPollSkip(0, 0, 2)]);
 }
 
 #[test]
-fn s1_2_int_nonmonotonic_send_is_a_transaction_whose_values_stand_reversed() {
+fn jepsen_int_nonmonotonic_send_is_a_transaction_whose_values_stand_reversed() {
     let history = [transaction(End::Committed, [sent(10, 1), sent(11, 0)]), poll(2, &[(0, 11), (1, 10)])];
     assert_eq!(anomalies(&history), [Anomaly::IntNonmonotonicSend(0, 10, 11)]);
 }
 
 #[test]
-fn s1_2_consume_counts_are_one_for_each_offset_that_committed_transactions_took() {
+fn jepsen_consume_counts_are_one_for_each_offset_that_committed_transactions_took() {
     let takes = |end, offsets, value| {
         let step = Step::Consume { partition: 7, offsets };
         transaction(end, [step, Step::Send { partition: 0, value, offset: None }])
@@ -523,7 +523,7 @@ fn s1_2_consume_counts_are_one_for_each_offset_that_committed_transactions_took(
 }
 
 #[test]
-fn s1_2_int_send_skip_is_told_and_no_anomaly() {
+fn jepsen_int_send_skip_is_told_and_no_anomaly() {
     let other = Op::Transaction { process: 2, steps: vec![sent(11, 1)], end: End::Committed };
     let read = poll(3, &[(0, 10), (1, 11), (2, 12)]);
     let history = [transaction(End::Committed, [sent(10, 0), sent(12, 2)]), other, read];
@@ -533,7 +533,7 @@ fn s1_2_int_send_skip_is_told_and_no_anomaly() {
 }
 
 #[test]
-fn s1_2_g0_is_told_and_no_anomaly() {
+fn jepsen_g0_is_told_and_no_anomaly() {
     let at = |partition, value, offset| Step::Send { partition, value, offset: Some(offset) };
     let writes = |process, steps| Op::Transaction { process, steps, end: End::Committed };
     let read = |partition, records: &[_]| Op::Poll { process: 3, partition, records: records.to_vec() };

@@ -186,7 +186,7 @@ async fn connect(port: u16) -> Cluster {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn s1_2_kills_under_load_lose_double_and_reorder_nothing() {
+async fn jepsen_kills_under_load_lose_double_and_reorder_nothing() {
     let mut random = Random::new();
     let dir = tempfile::tempdir().unwrap();
     let port = free_port();

@@ -99,7 +99,7 @@ fn cve_2023_34455_a_snappy_block_that_claims_gigabytes_is_refused_before_allocat
 }
 
 #[test]
-fn s1_8_decompression_bombs_stop_at_the_cap() {
+fn limits_decompression_bombs_stop_at_the_cap() {
     let limits = InflateLimits { floor_bytes: 1 << 20, ratio: 10 };
     let zeros = vec![0; 8 << 20];
     let mut scratch = Scratch::new();
@@ -116,7 +116,7 @@ fn s1_8_decompression_bombs_stop_at_the_cap() {
 }
 
 #[test]
-fn s1_8_a_zstd_frame_may_not_ask_for_a_window_beyond_the_limits() {
+fn limits_a_zstd_frame_may_not_ask_for_a_window_beyond_the_limits() {
     // Magic, a descriptor without content size, a window of 2^31 bytes, and of 2^27.
     let frame = |exponent: u8| [0x28, 0xb5, 0x2f, 0xfd, 0x00, (exponent - 10) << 3, 1, 0, 0];
     let refused = |exponent, floor_bytes| {
@@ -128,7 +128,7 @@ fn s1_8_a_zstd_frame_may_not_ask_for_a_window_beyond_the_limits() {
 }
 
 #[test]
-fn s1_8_pieces_that_end_early_or_go_on_are_broken() {
+fn limits_pieces_that_end_early_or_go_on_are_broken() {
     let mut scratch = Scratch::new();
     let mut refused =
         |codec, piece: &[u8]| inflate_to_vec(codec, piece, &InflateLimits::default(), &mut scratch).is_err();
@@ -174,12 +174,12 @@ proptest! {
     }
 
     #[test]
-    fn s1_8_no_bytes_make_a_codec_panic(input: Vec<u8>, which in 1usize..5) {
+    fn limits_no_bytes_make_a_codec_panic(input: Vec<u8>, which in 1usize..5) {
         let _ = inflate(Codec::ALL[which], &input);
     }
 
     #[test]
-    fn s1_8_no_flipped_byte_makes_a_codec_panic(at: prop::sample::Index, flip in 1u8.., which in 1usize..5) {
+    fn limits_no_flipped_byte_makes_a_codec_panic(at: prop::sample::Index, flip in 1u8.., which in 1usize..5) {
         let codec = Codec::ALL[which];
         let mut piece = compress(codec.into(), &sample(500)).unwrap().to_vec();
         let at = at.index(piece.len());

@@ -88,7 +88,7 @@ fn records_larger_than_the_window_stream_past_it() {
 }
 
 #[test]
-fn s1_8_no_batch_and_two_batches_are_invalid() {
+fn limits_no_batch_and_two_batches_are_invalid() {
     assert_eq!(kind(&[]), WalkErrorKind::InvalidRecord);
     let mut two = batch(Codec::None, 2);
     two.extend(batch(Codec::None, 1));
@@ -136,7 +136,7 @@ fn a_batch_stamped_with_log_append_time_becomes_one_of_create_time() {
 }
 
 #[test]
-fn s1_8_half_a_batch_is_invalid_at_every_length() {
+fn limits_half_a_batch_is_invalid_at_every_length() {
     let whole = batch(Codec::Lz4, 3);
     for len in 0..whole.len() {
         assert_eq!(kind(&whole[..len]), WalkErrorKind::InvalidRecord, "{len}");
@@ -144,7 +144,7 @@ fn s1_8_half_a_batch_is_invalid_at_every_length() {
 }
 
 #[test]
-fn s1_8_negative_and_giant_lengths_are_refused() {
+fn limits_negative_and_giant_lengths_are_refused() {
     for length in [i32::MIN, -1, 0, 48] {
         let bytes = patched(batch(Codec::None, 1), 8, &length.to_be_bytes());
         assert_eq!(kind(&bytes), WalkErrorKind::CorruptMessage, "{length}");
@@ -154,7 +154,7 @@ fn s1_8_negative_and_giant_lengths_are_refused() {
 }
 
 #[test]
-fn s1_8_old_magics_are_named_and_refused() {
+fn limits_old_magics_are_named_and_refused() {
     for magic in [0u8, 1] {
         let error = refused(&patched(batch(Codec::None, 1), 16, &[magic]), &rules());
         assert_eq!(error.kind, WalkErrorKind::InvalidRecord);
@@ -164,7 +164,7 @@ fn s1_8_old_magics_are_named_and_refused() {
 }
 
 #[test]
-fn s1_8_a_wrong_crc_is_corrupt() {
+fn limits_a_wrong_crc_is_corrupt() {
     for codec in Codec::ALL {
         let whole = batch(codec, 2);
         for at in BATCH_HEADER_SIZE..whole.len() {
@@ -176,7 +176,7 @@ fn s1_8_a_wrong_crc_is_corrupt() {
 }
 
 #[test]
-fn s1_8_counts_and_deltas_that_disagree_are_invalid() {
+fn limits_counts_and_deltas_that_disagree_are_invalid() {
     for codec in Codec::ALL {
         for (at, value) in [(57, 0), (57, -1), (57, 2), (57, 4), (57, i32::MAX), (23, 1), (23, 3), (23, -1)] {
             let bytes = patched(batch(codec, 3), at, &i32::to_be_bytes(value));
@@ -192,7 +192,7 @@ fn s1_8_counts_and_deltas_that_disagree_are_invalid() {
 }
 
 #[test]
-fn s1_8_offset_deltas_out_of_step_name_the_record() {
+fn limits_offset_deltas_out_of_step_name_the_record() {
     let mut builder = BatchBuilder::new(Compression::NONE);
     builder.append(NOW_MS, None, None, []);
     builder.append_at(5, NOW_MS, None, None, []);
@@ -204,12 +204,12 @@ fn s1_8_offset_deltas_out_of_step_name_the_record() {
 }
 
 #[test]
-fn s1_8_a_base_offset_other_than_zero_is_invalid() {
+fn limits_a_base_offset_other_than_zero_is_invalid() {
     assert_eq!(kind(&patched(batch(Codec::None, 1), 0, &1i64.to_be_bytes())), WalkErrorKind::InvalidRecord);
 }
 
 #[test]
-fn s1_8_a_clients_control_bit_is_invalid() {
+fn limits_a_clients_control_bit_is_invalid() {
     let marker = BatchBuilder::end_marker(ProducerId(1), ProducerEpoch(0), NOW_MS, true, 0).unwrap();
     let error = refused(&marker, &rules());
     assert_eq!(error.kind, WalkErrorKind::InvalidRecord);
@@ -217,7 +217,7 @@ fn s1_8_a_clients_control_bit_is_invalid() {
 }
 
 #[test]
-fn s1_8_codecs_that_do_not_exist_and_garbage_are_invalid() {
+fn limits_codecs_that_do_not_exist_and_garbage_are_invalid() {
     for id in [5u8, 6, 7] {
         let bytes = patched(batch(Codec::None, 1), ATTRIBUTES_AT + 1, &[id]);
         let error = refused(&bytes, &rules());
@@ -231,7 +231,7 @@ fn s1_8_codecs_that_do_not_exist_and_garbage_are_invalid() {
 }
 
 #[test]
-fn s1_8_nested_compression_is_only_bytes() {
+fn limits_nested_compression_is_only_bytes() {
     let inner = batch(Codec::Gzip, 3);
     let mut builder = BatchBuilder::new(Codec::Gzip.into());
     builder.append(NOW_MS, None, Some(&inner), []);
@@ -240,7 +240,7 @@ fn s1_8_nested_compression_is_only_bytes() {
 }
 
 #[test]
-fn s1_8_timestamps_beyond_the_limit_name_their_records() {
+fn limits_timestamps_beyond_the_limit_name_their_records() {
     for codec in Codec::ALL {
         let mut builder = BatchBuilder::new(codec.into());
         let rules = WalkRules { timestamp_before_max_ms: 1_000, ..rules() };
@@ -269,7 +269,7 @@ fn a_producer_that_gets_every_record_wrong_is_answered_briefly() {
 }
 
 #[test]
-fn s1_8_a_max_timestamp_that_lies_is_stamped_right() {
+fn limits_a_max_timestamp_that_lies_is_stamped_right() {
     for codec in Codec::ALL {
         let lying = patched(batch(codec, 9), MAX_TIMESTAMP_AT, &(NOW_MS + 900).to_be_bytes());
         let mut scratch = Scratch::new();
@@ -281,7 +281,7 @@ fn s1_8_a_max_timestamp_that_lies_is_stamped_right() {
 }
 
 #[test]
-fn s1_8_log_append_time_is_stamped_in_place() {
+fn limits_log_append_time_is_stamped_in_place() {
     let rules = WalkRules { timestamp_type: TimestampType::LogAppendTime, ..rules() };
     let mut bytes = batch(Codec::Gzip, 9);
     let walked = walk(&bytes, &rules, &mut Scratch::new()).unwrap();
@@ -300,7 +300,7 @@ fn s1_8_log_append_time_is_stamped_in_place() {
 }
 
 #[test]
-fn s1_8_another_codec_than_the_topics_is_recompressed() {
+fn limits_another_codec_than_the_topics_is_recompressed() {
     let mut scratch = Scratch::new();
     for from in Codec::ALL {
         for to in Codec::ALL {
@@ -344,7 +344,7 @@ fn old_requests_may_not_carry_zstd_and_no_request_more_than_the_topic_takes() {
 }
 
 #[test]
-fn s1_8_records_that_break_the_grammar_are_invalid() {
+fn limits_records_that_break_the_grammar_are_invalid() {
     // length 6, attributes, deltas, null key, null value, no headers: the good one to bend.
     let good = [0x0c, 0, 0, 0, 1, 1, 0];
     assert!(walk(&raw_batch(&good, 1), &rules(), &mut Scratch::new()).is_ok());

@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn s1_8_a_length_beyond_the_file_allocates_nothing() {
+    fn limits_a_length_beyond_the_file_allocates_nothing() {
         let mut lying = batch(10);
         lying[8..12].copy_from_slice(&i32::MAX.to_be_bytes());
         scan(&lying, |scan| {

@@ -298,7 +298,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn s1_8_folder_names_on_their_way_out_fit_the_file_system() {
+    fn limits_folder_names_on_their_way_out_fit_the_file_system() {
         let unique = Uuid([0xab; 16]);
         let short = TopicPartition::new(TopicName::new("t").unwrap(), 3);
         let hex = "ab".repeat(16);

@@ -114,7 +114,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn s1_8_a_future_folders_name_tells_its_partition_or_there_is_none() {
+    fn limits_a_future_folders_name_tells_its_partition_or_there_is_none() {
         let unique = Uuid([0xab; 16]);
         let named = |topic: &str| {
             folder_name_for_future(&TopicPartition::new(TopicName::new(topic).unwrap(), 3), unique)

@@ -41,7 +41,7 @@ fn number(name: &str) -> Option<u64> {
 }
 
 #[test]
-fn s1_2_torn_transactions_and_lost_or_double_copies_are_not_there() {
+fn jepsen_torn_transactions_and_lost_or_double_copies_are_not_there() {
     if let Some(seed) = number("KLAMM_SEED") {
         eprintln!("{:?}", run(seed, None));
         return;
@@ -92,6 +92,6 @@ found! {
     kafka_17507_a_marker_answered_before_the_offsets_are_there_is_found: Flaw::AnswersBeforeOffsets;
     kafka_18575_a_partition_added_while_a_transaction_completes_is_found: Flaw::AddsWhileCompleting;
     kafka_18464_a_producer_told_its_old_epoch_is_found: Flaw::TellsOldEpoch;
-    s1_2_precommitted_read_of_what_is_open_is_found: Flaw::ReadsWhatIsOpen;
+    jepsen_precommitted_read_of_what_is_open_is_found: Flaw::ReadsWhatIsOpen;
     kafka_19999_a_repeated_marker_that_is_refused_is_found: Flaw::RefusesRepeats;
 }
