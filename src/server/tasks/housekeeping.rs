@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use klamm_replication::Partition;
 use klamm_storage::Checkpoint;
-use klamm_storage::disk::{release_freed_memory, release_program_pages};
 use klamm_types::duration_of_ms;
 use tokio::task::spawn_blocking;
 use tracing::{error, info};
@@ -19,8 +18,6 @@ const FLUSH_LOOK: Duration = Duration::from_millis(500);
 const METADATA_LOOK: Duration = Duration::from_secs(60);
 /// How long nothing waits for longer, so that a clock that jumps is noticed.
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
-/// By then a start is over, and its code is not needed again.
-const SETTLED: Duration = Duration::from_secs(4);
 
 /// The jobs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,7 +49,6 @@ const JOBS: [Job; 9] = [
 pub async fn run(node: Arc<Node>) {
     let first = duration_of_ms(node.config().log_initial_task_delay_ms);
     let mut due = JOBS.map(|job| node.clock.elapsed() + first.min(interval(&node, job)));
-    let mut settled_at = Some(node.clock.elapsed() + SETTLED);
     loop {
         let next = due.iter().min().copied().unwrap_or_default();
         let now = node.clock.elapsed();
@@ -62,10 +58,6 @@ pub async fn run(node: Arc<Node>) {
             () = node.stopping() => return,
         }
         let now = node.clock.elapsed();
-        if settled_at.take_if(|at| *at <= now).is_some() {
-            release_freed_memory();
-            release_program_pages();
-        }
         for (due, job) in
             due.iter_mut().zip(JOBS).filter(|(_, job)| matches!(job, Job::Deletions | Job::Flush))
         {
