@@ -359,11 +359,6 @@ fn set_options(stream: &TcpStream, limits: &Limits) {
         // The peer is gone already; the connection will find out.
         debug!("cannot set socket options: {error}");
     }
-    if stream.peer_addr().is_ok_and(|peer| peer.ip().to_canonical().is_loopback()) {
-        // Within one machine nothing is congested, and an algorithm that paces (BBR) only sets timers. Where the system
-        // refuses, its own stays.
-        let _ = socket.set_tcp_congestion(b"reno");
-    }
 }
 
 fn serve<S: Service>(shared: &Arc<Shared<S>>, socket: Socket, peer: Peer, place: Option<Place>) {
