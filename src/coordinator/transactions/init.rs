@@ -55,6 +55,16 @@ impl State {
         if known.status.is_prepared() {
             return Ok(Err(ErrorCode::ConcurrentTransactions));
         }
+        // As in Kafka, only the producer id is checked while a transaction is ongoing: a request with a stale epoch
+        // aborts it too, and is rejected with PRODUCER_FENCED on the retry.
+        if known.status == Status::Ongoing && [NO_ID, known.producer_id].contains(&request.producer_id) {
+            // The retry finds the transaction aborted. The bumped epoch is used only by the abort markers.
+            let (producer_id, epoch) = (known.producer_id, known.producer_epoch);
+            self.fence(step, id)?;
+            info!(%id, producer_id, epoch, client = %client.id, host = %client.host,
+                "a new producer has fenced the previous one; its open transaction is aborted");
+            return Ok(Err(ErrorCode::ConcurrentTransactions));
+        }
         let next = match next_of(known, (request.producer_id, request.producer_epoch)) {
             Ok(next) => next,
             Err(code) => {
@@ -64,14 +74,6 @@ impl State {
                 return Ok(Err(code));
             }
         };
-        if known.status == Status::Ongoing {
-            // Its next try finds the transaction aborted. The epoch of the fence goes to nobody but the markers.
-            let (producer_id, epoch) = (known.producer_id, known.producer_epoch);
-            self.fence(step, id)?;
-            info!(%id, producer_id, epoch, client = %client.id, host = %client.host,
-                "a new producer has fenced the previous one; its open transaction is aborted");
-            return Ok(Err(ErrorCode::ConcurrentTransactions));
-        }
         let transaction = Transaction { timeout_ms, ..initialized(step, known, next)? };
         if next == Next::Begin {
             info!(%id, producer_id = transaction.producer_id, epoch = transaction.producer_epoch,
