@@ -34,7 +34,7 @@ impl Bounded {
             _ => return Ok(()),
         };
         let bound = broker_key(self.key, bound);
-        Err(ConfigError::Conflict(format!("{} may not be {side} {bound}, {limit}", self.key)))
+        Err(ConfigError::Conflict(format!("{} must not be {side} {bound}, {limit}", self.key)))
     }
 
     fn set_in(&self, own: &BTreeMap<String, String>) -> Option<i32> {
@@ -87,7 +87,7 @@ impl BoundedTimes {
         let Self { session_timeout: session, heartbeat_interval: beat, assignment_interval } = self;
         [session, beat, assignment_interval].iter().try_for_each(|time| time.check(own))?;
         if session.of(own) <= beat.of(own) {
-            return Err(ConfigError::Conflict(format!("{} has to be longer than {}", session.key, beat.key)));
+            return Err(ConfigError::Conflict(format!("{} must be greater than {}", session.key, beat.key)));
         }
         Ok(())
     }

@@ -369,7 +369,7 @@ impl Default for BrokerConfig {
     fn default() -> Self {
         let built = Self::build(BrokerLayers::default());
         // Every default of the table parses: a test holds that.
-        assert!(built.is_ok(), "the defaults of the table are legal");
+        assert!(built.is_ok(), "the defaults in the table are valid");
         built.unwrap_or_else(|_| unreachable!("checked above"))
     }
 }
@@ -447,9 +447,9 @@ fn log_dirs(layers: &BrokerLayers) -> Result<Vec<PathBuf>, ConfigError> {
 /// A directory of this machine, not of the one that the file was written for.
 fn directory(key: &str, dir: String) -> Result<PathBuf, ConfigError> {
     let why = if matches!(dir.as_bytes(), [drive, b':', ..] if drive.is_ascii_alphabetic()) {
-        "this is a Windows path; name a directory of this machine"
+        "this is a Windows path; specify a directory on this machine"
     } else if dir.contains(char::is_control) {
-        "it has a control character; write a backslash twice in a file"
+        "it contains a control character; in a properties file, escape each backslash by doubling it"
     } else {
         return Ok(dir.into());
     };
@@ -493,7 +493,7 @@ fn connection_overrides(layers: &BrokerLayers) -> Result<BTreeMap<String, usize>
         let (host, limit) = pair.ok_or_else(|| ConfigError::InvalidValue {
             name: KEY.to_owned(),
             value: text.clone(),
-            why: format!("{entry:?} is malformed: HOST:COUNT is expected"),
+            why: format!("{entry:?} is malformed: expected HOST:COUNT"),
         })?;
         overrides.insert(host.trim().to_owned(), limit);
     }
@@ -580,7 +580,7 @@ log.retention.check.interval.ms=300000
         assert_eq!(config.offsets_topic_replication_factor, Some(1));
         assert_eq!(
             warnings,
-            ["num.recovery.threads.per.data.dir=1 has no effect: klamm sizes its threads itself"]
+            ["num.recovery.threads.per.data.dir=1 has no effect: klamm sizes its thread pools automatically"]
         );
     }
 

@@ -7,7 +7,7 @@ use super::properties::shortened;
 /// A configuration that is refused.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum ConfigError {
-    #[error("there is no configuration {:?}{}", shortened(.name), suggestion(.nearest.as_deref()))]
+    #[error("unknown configuration {:?}{}", shortened(.name), suggestion(.nearest.as_deref()))]
     UnknownKey {
         /// The key as it was given.
         name: String,
@@ -24,7 +24,7 @@ pub enum ConfigError {
         why: String,
     },
     /// The value asks for a part that is not there.
-    #[error("{name}={value} is refused: klamm does not support {part} yet; leave {name} at its default")]
+    #[error("{name}={value} is rejected: klamm does not support {part} yet; leave {name} at its default")]
     NotBuilt {
         name: String,
         /// The value; hidden where it is a password.
@@ -36,7 +36,7 @@ pub enum ConfigError {
     #[error("{0}")]
     Conflict(String),
     /// Several things at once, so that they can be put right at once.
-    #[error("{} settings are refused:{}", .0.len(), lines(.0))]
+    #[error("{} settings are invalid:{}", .0.len(), lines(.0))]
     Several(Vec<ConfigError>),
     /// The text of a properties file cannot be read.
     #[error("line {line}: {why}")]
@@ -86,12 +86,12 @@ pub enum Warning {
     #[error("unknown configurations are ignored: {}", .0.iter().map(|name| shortened(name)).collect::<Vec<_>>().join(", "))]
     UnknownKeys(Vec<String>),
     /// Keys of listeners with TLS or SASL, where there is none.
-    #[error("no listener has {part}, and these have no effect: {}", .names.join(", "))]
+    #[error("no listener uses {part}, so these settings have no effect: {}", .names.join(", "))]
     OfNoListener { part: &'static str, names: Vec<String> },
     /// Keys of a file whose values Kafka would read as other text.
     #[error(
-        "klamm reads the file as UTF-8, Apache Kafka as ISO 8859-1, so these values differ: {}; write \\uXXXX for \
-        both",
+        "klamm reads the file as UTF-8, Apache Kafka as ISO 8859-1, so these values differ: {}; use \\uXXXX \
+        escapes, which both read the same way",
         .0.join(", ")
     )]
     Encoding(Vec<String>),

@@ -207,7 +207,7 @@ impl ConfigKey {
                     self.doc
                 )
             }
-            Effect::LoneNode => format!("{} Matters with more than one node.", self.doc),
+            Effect::LoneNode => format!("{} Applies only to clusters with more than one node.", self.doc),
             Effect::NoEffect(why) => format!("{} No effect in klamm: {why}.", self.doc),
             Effect::Waits(part) => {
                 format!("{} No effect until klamm supports {part}.", self.doc)

@@ -175,7 +175,7 @@ pub(super) fn parse_protocol_map(text: &str) -> Result<BTreeMap<String, Security
             invalid(KEY, text, format!("{protocol:?} is not PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL"))
         })?;
         if map.insert(name.trim().to_ascii_uppercase(), protocol).is_some() {
-            return Err(invalid(KEY, text, format!("the map has {name} twice")));
+            return Err(invalid(KEY, text, format!("duplicate listener name {name}")));
         }
     }
     Ok(map)
@@ -232,7 +232,7 @@ impl ListenerSettings<'_> {
         for (name, address) in endpoints {
             let protocol = self.protocol(&map, &name)?;
             if protocol.has_tls() && matches!(address, ListenAddress::Unix(_)) {
-                let why = format!("{name} speaks TLS, which a socket of this machine alone does not need");
+                let why = format!("{name} uses TLS, which is not supported on a Unix socket");
                 return Err(invalid("listeners", self.listeners, why));
             }
             let controller = controllers.contains(&name);
@@ -243,7 +243,7 @@ impl ListenerSettings<'_> {
         }
         if let Some(other) = listeners.iter().find(|listener| !self.is_broker && !listener.controller) {
             let why = format!(
-                "{} is for clients, which a node with only the role controller does not serve",
+                "{} is a client listener, but a controller-only node does not serve clients",
                 other.name
             );
             return Err(invalid("listeners", self.listeners, why));
@@ -318,7 +318,7 @@ impl ListenerSettings<'_> {
         let missing = controllers.iter().all(|name| endpoints.iter().all(|(known, _)| known != name));
         if missing && self.is_controller && !controllers.is_empty() {
             return Err(ConfigError::Conflict(format!(
-                "controller.listener.names={} names no listener of listeners={}",
+                "controller.listener.names={} matches no listener in listeners={}",
                 controllers.join(","),
                 self.listeners
             )));
@@ -345,7 +345,11 @@ impl ListenerSettings<'_> {
             if matches!(&address, ListenAddress::Tcp { host, .. } if !host.is_empty())
                 && address.is_wildcard()
             {
-                return Err(invalid(KEY, text, format!("clients cannot connect to {address}; name a host")));
+                return Err(invalid(
+                    KEY,
+                    text,
+                    format!("clients cannot connect to {address}; specify a host name"),
+                ));
             }
             if advertised.iter().any(|known| known.name == name) {
                 return Err(invalid(KEY, text, format!("the name {name} is used twice")));
@@ -432,7 +436,7 @@ pub(super) fn from_flags(
             told.push((name.clone(), address));
         }
         if told.len() < advertise.len() {
-            return Err(ConfigError::Conflict("there are more --advertise than listeners".to_owned()));
+            return Err(ConfigError::Conflict("more --advertise addresses than listeners".to_owned()));
         }
         settings.retain(|(name, _)| name != "advertised.listeners");
         settings.push(("advertised.listeners".to_owned(), print_endpoints(&told)));
@@ -507,9 +511,9 @@ mod tests {
             ("PLAINTEXT://:1,PLAINTEXT://:2", None, &[][..], "used twice"),
             ("PLAINTEXT://:1,IN://:1", None, &[], "used twice"),
             ("NONE://:1", None, &[], "no security protocol"),
-            ("SSL://unix:/run/k", None, &[], "does not need"),
+            ("SSL://unix:/run/k", None, &[], "not supported on a Unix socket"),
             ("PLAINTEXT://:1", Some("IN://h:1"), &[], "has no listener IN"),
-            ("PLAINTEXT://:1", None, &["CONTROLLER"], "names no listener"),
+            ("PLAINTEXT://:1", None, &["CONTROLLER"], "matches no listener"),
             ("CONTROLLER://:1", None, &["CONTROLLER"], "for clients"),
             (":9092", None, &[], "NAME://HOST:PORT"),
         ] {

@@ -268,7 +268,7 @@ mod tests {
             ("num.partition", "3"),
         ])
         .unwrap_err();
-        assert!(said.starts_with("4 settings are refused:\n"), "{said}");
+        assert!(said.starts_with("4 settings are invalid:\n"), "{said}");
         for word in [
             "config.providers=env",
             "authorizer.class.name=",

@@ -13,7 +13,7 @@ pub(super) fn metrics_listener(layers: &BrokerLayers) -> Result<Option<ListenAdd
     let Some(text) = layers.text(METRICS_LISTENER)?.filter(|text| !text.is_empty()) else { return Ok(None) };
     let why = match ListenAddress::parse(&text) {
         Ok(address @ ListenAddress::Tcp { .. }) => return Ok(Some(address)),
-        Ok(ListenAddress::Unix(_)) => "Prometheus reads no Unix sockets; it must be HOST:PORT".to_owned(),
+        Ok(ListenAddress::Unix(_)) => "Prometheus cannot scrape a Unix socket; expected HOST:PORT".to_owned(),
         Err(why) => why,
     };
     Err(ConfigError::InvalidValue { name: METRICS_LISTENER.to_owned(), value: text, why })

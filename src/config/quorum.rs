@@ -74,13 +74,13 @@ impl QuorumConfig {
             return Ok(None);
         }
         if is_controller && !listeners.iter().any(|listener| listener.controller) {
-            let why = "a controller in a quorum of several needs its own listener: set controller.listener.names and \
+            let why = "a controller in a multi-node quorum needs a controller listener: set controller.listener.names and \
                 listeners";
             return Err(ConfigError::Conflict(why.to_owned()));
         }
         let joins = layers.boolean("controller.quorum.auto.join.enable")?;
         if joins && !is_controller {
-            let why = "controller.quorum.auto.join.enable needs the role controller in process.roles";
+            let why = "controller.quorum.auto.join.enable requires the controller role in process.roles";
             return Err(ConfigError::Conflict(why.to_owned()));
         }
         let is_listed = node_id.is_none_or(|id| voters.iter().any(|(voter, _)| *voter == id));
@@ -89,7 +89,7 @@ impl QuorumConfig {
                 "process.roles={}, but controller.quorum.voters={} {} node {}",
                 roles.join(","),
                 voter_list.join(","),
-                if is_listed { "names" } else { "does not name" },
+                if is_listed { "includes" } else { "does not include" },
                 node_id.unwrap_or_default()
             )));
         }
@@ -116,9 +116,10 @@ fn parse_voter(text: &str) -> Result<(i32, ControllerAddress), ConfigError> {
         value: text.to_owned(),
         why: why.to_owned(),
     };
-    let (id, address) = text.split_once('@').ok_or_else(|| wrong("a voter is ID@HOST:PORT"))?;
-    let id = id.trim().parse().ok().filter(|id| *id >= 0).ok_or_else(|| wrong("the id is not a node id"))?;
-    let address = parse_address(address).ok_or_else(|| wrong("a voter is ID@HOST:PORT"))?;
+    let (id, address) = text.split_once('@').ok_or_else(|| wrong("expected ID@HOST:PORT"))?;
+    let id =
+        id.trim().parse().ok().filter(|id| *id >= 0).ok_or_else(|| wrong("the id is not a valid node id"))?;
+    let address = parse_address(address).ok_or_else(|| wrong("expected ID@HOST:PORT"))?;
     Ok((id, address))
 }
 
@@ -126,7 +127,7 @@ fn parse_server(text: &str) -> Result<ControllerAddress, ConfigError> {
     parse_address(text).ok_or_else(|| ConfigError::InvalidValue {
         name: "controller.quorum.bootstrap.servers".to_owned(),
         value: text.to_owned(),
-        why: "a server is HOST:PORT".to_owned(),
+        why: "expected HOST:PORT".to_owned(),
     })
 }
 

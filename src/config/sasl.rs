@@ -95,7 +95,8 @@ impl ListenerSasl {
         let names: Vec<&str> = names.split(',').map(str::trim).filter(|name| !name.is_empty()).collect();
         if names.is_empty() {
             let (name, value) = layers.place_for_listener(listener, KEY);
-            let why = format!("listener {listener} asks for a login, and no mechanism is enabled");
+            let why =
+                format!("listener {listener} requires SASL authentication, but no mechanism is enabled");
             return Err(ConfigError::InvalidValue { name, value, why });
         }
         let mechanisms = names.into_iter().map(|name| SaslMechanism::resolve(layers, listener, name));

@@ -130,7 +130,7 @@ impl ShareSettings {
             Some(topic) if topic.starts_with("__") => Err(ConfigError::InvalidValue {
                 name: DEAD_LETTER_TOPIC.to_owned(),
                 value: topic,
-                why: "names that begin with __ are for internal topics".to_owned(),
+                why: "names that begin with __ are reserved for internal topics".to_owned(),
             }),
             _ => Ok(()),
         }

@@ -124,7 +124,10 @@ impl TlsSettings {
         let file = text("ssl.truststore.location").map(|path| Source::File(path.into()));
         let trusted = password("ssl.truststore.certificates").map(Source::Text);
         if file.is_some() && trusted.is_some() {
-            return Err(wrong("ssl.truststore.certificates", "ssl.truststore.location is set as well"));
+            return Err(wrong(
+                "ssl.truststore.certificates",
+                "ssl.truststore.location is also set; set only one",
+            ));
         }
         let trust_store = file
             .or(trusted)
@@ -134,7 +137,7 @@ impl TlsSettings {
             Some(text) if text.trim().is_empty() => ServerCheck::Authority,
             Some(text) if text.trim().eq_ignore_ascii_case("https") => ServerCheck::Name,
             Some(_) => {
-                let why = "https is expected, or nothing, which checks no host names";
+                let why = "expected https, or an empty value to disable host name verification";
                 return Err(wrong("ssl.endpoint.identification.algorithm", why));
             }
         };
@@ -170,7 +173,7 @@ fn wrong(key: &'static str, why: &str) -> WrongTlsSetting {
 fn check_store_type(key: &'static str, given: Option<String>) -> Result<(), WrongTlsSetting> {
     let is_known =
         |given: String| ["JKS", "PEM", "PKCS12"].iter().any(|name| name.eq_ignore_ascii_case(given.trim()));
-    if given.is_none_or(is_known) { Ok(()) } else { Err(wrong(key, "klamm reads PEM and PKCS12")) }
+    if given.is_none_or(is_known) { Ok(()) } else { Err(wrong(key, "klamm supports only PEM and PKCS12")) }
 }
 
 fn items(text: &str) -> Vec<String> {
@@ -189,11 +192,14 @@ fn key_store(
         (Some(file), None, None) => (file.clone(), file),
         (None, Some(chain), Some(key)) => (Source::Text(chain), Source::Text(key)),
         (Some(_), _, _) => {
-            return Err(wrong("ssl.keystore.location", "the key stands in ssl.keystore.key as well"));
+            return Err(wrong(
+                "ssl.keystore.location",
+                "ssl.keystore.key or ssl.keystore.certificate.chain is also set",
+            ));
         }
-        (None, None, Some(_)) => return Err(wrong(CHAIN, "the certificate of ssl.keystore.key is missing")),
+        (None, None, Some(_)) => return Err(wrong(CHAIN, "the certificate for ssl.keystore.key is missing")),
         (None, Some(_), None) => {
-            return Err(wrong(KEY, "the key of ssl.keystore.certificate.chain is missing"));
+            return Err(wrong(KEY, "the private key for ssl.keystore.certificate.chain is missing"));
         }
     };
     let (password, key_password) = (password("ssl.keystore.password"), password("ssl.key.password"));
@@ -209,10 +215,14 @@ fn versions(text: &str) -> Result<Vec<TlsVersion>, WrongTlsSetting> {
             "tlsv1.2" => versions.push(TlsVersion::V1_2),
             "tlsv1.3" => versions.push(TlsVersion::V1_3),
             "tlsv1" | "tlsv1.1" | "sslv3" | "sslv2hello" => {}
-            _ => return Err(wrong(KEY, "TLSv1.2 and TLSv1.3 are expected")),
+            _ => return Err(wrong(KEY, "expected TLSv1.2 or TLSv1.3")),
         }
     }
-    if versions.is_empty() { Err(wrong(KEY, "klamm speaks TLSv1.2 and TLSv1.3 only")) } else { Ok(versions) }
+    if versions.is_empty() {
+        Err(wrong(KEY, "klamm supports TLSv1.2 and TLSv1.3 only"))
+    } else {
+        Ok(versions)
+    }
 }
 
 impl ListenerTls {
@@ -240,7 +250,7 @@ impl ListenerTls {
             _ => ClientAuth::None,
         };
         if client_auth != ClientAuth::None && settings.trust_store.is_none() {
-            let why = "nothing says whose certificates are good: set ssl.truststore.location or \
+            let why = "no trust store to verify client certificates: set ssl.truststore.location or \
                 ssl.truststore.certificates";
             return Err(invalid(wrong("ssl.client.auth", why)));
         }
@@ -261,7 +271,7 @@ impl ListenerTls {
         if tls.settings.key_store.is_none() {
             let prefix = format!("listener.name.{}", listener.name.to_ascii_lowercase());
             return Err(ConfigError::Conflict(format!(
-                "listener {} speaks TLS and has no certificate: set ssl.keystore.location (or {prefix}.ssl.keystore.location) \
+                "listener {} uses TLS but has no certificate: set ssl.keystore.location (or {prefix}.ssl.keystore.location) \
                 and ssl.keystore.type=PEM",
                 listener.name
             )));
@@ -319,8 +329,8 @@ mod tests {
     fn what_a_tls_listener_lacks_is_said_at_the_start() {
         let store = ("ssl.keystore.location", "/k.pem");
         for (settings, word) in [
-            (&[][..], "listener SSL speaks TLS and has no certificate"),
-            (&[("ssl.keystore.key", "k")], "the certificate of ssl.keystore.key is missing"),
+            (&[][..], "listener SSL uses TLS but has no certificate"),
+            (&[("ssl.keystore.key", "k")], "the certificate for ssl.keystore.key is missing"),
             (&[store, ("ssl.client.auth", "required")], "ssl.truststore.location"),
             (&[store, ("ssl.enabled.protocols", "TLSv1.1")], "TLSv1.2 and TLSv1.3 only"),
             (&[store, ("ssl.keystore.type", "BCFKS")], "PEM and PKCS12"),

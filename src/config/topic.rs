@@ -74,9 +74,9 @@ pub fn consequence_for_topics(error: &ConfigError) -> &'static str {
         keys.iter().any(behind)
     };
     if stands_behind(DELETING) {
-        "; klamm deletes no records of topics that have no such setting of their own"
+        "; klamm deletes no records of topics that do not override this setting"
     } else if stands_behind(COMPACTING) {
-        "; klamm does not compact topics that have no such setting of their own"
+        "; klamm does not compact topics that do not override this setting"
     } else {
         ""
     }

@@ -61,7 +61,7 @@ impl ImageBuilder {
 
     fn stage(&mut self, record: MetadataRecord) -> Result<(), String> {
         match (record, &mut self.image.open_transaction) {
-            (MetadataRecord::BeginTransaction(_), Some(_)) => Err("a transaction is open already".to_owned()),
+            (MetadataRecord::BeginTransaction(_), Some(_)) => Err("a transaction is already open".to_owned()),
             (MetadataRecord::BeginTransaction(_), none) => {
                 *none = Some(Arc::default());
                 Ok(())
@@ -187,7 +187,7 @@ impl ImageBuilder {
         if Arc::make_mut(&mut self.image.topics).insert(name, record.topic_id) {
             return Ok(());
         }
-        Err(format!("topic {} or its id {} is there already", record.name.as_str(), record.topic_id))
+        Err(format!("topic {} or its id {} already exists", record.name.as_str(), record.topic_id))
     }
 
     fn remove_topic(&mut self, record: &RemoveTopicRecord) -> Result<(), String> {

@@ -32,13 +32,13 @@ pub enum RecordError {
     #[error("the frame of the metadata record is malformed: {0}")]
     Frame(String),
     /// A record type that Kafka 4.4 does not have.
-    #[error("metadata record type {0} is not known: the directory was written by a newer version")]
+    #[error("unknown metadata record type {0}: the directory was written by a newer version")]
     UnknownType(u32),
     /// The message is damaged, or of a newer version.
     #[error(transparent)]
     Message(#[from] DecodeError),
     /// Bytes follow the message.
-    #[error("{count} bytes follow the metadata record {name}")]
+    #[error("{count} trailing bytes after metadata record {name}")]
     Trailing {
         /// The record's name.
         name: &'static str,
@@ -285,7 +285,7 @@ mod tests {
             ("01ff0100", "type 255"),
             ("010c63", "FeatureLevelRecord"),
             ("010c00", "FeatureLevelRecord"),
-            ("01140000ff", "1 bytes follow"),
+            ("01140000ff", "1 trailing bytes"),
             ("01ffffffffffffff", "frame"),
         ] {
             let error = MetadataRecord::decode(hex(bytes)).unwrap_err().to_string();

@@ -31,7 +31,7 @@ pub enum ReplayError {
     #[error("offset {offset}: {source}")]
     Apply { offset: Offset, source: ApplyError },
     /// The log goes on behind a hole.
-    #[error("batches are missing: offset {expected} was expected, the next batch is at {found}")]
+    #[error("batches are missing: expected offset {expected}, but the next batch is at {found}")]
     Gap {
         /// The offset that was due.
         expected: Offset,

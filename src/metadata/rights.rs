@@ -105,7 +105,7 @@ impl<K> Deref for Allowed<'_, K> {
 
 /// Somebody asked for what they may not have. The text has no name in it: who asked by an id may not know it.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("{who} is not allowed to {operation} {}.", in_words(*.resource_type))]
+#[error("{who} is not authorized to {operation} {}.", in_words(*.resource_type))]
 pub struct Denied {
     who: Box<str>,
     operation: Operation,
@@ -306,7 +306,7 @@ mod tests {
         let rights = rights(&[(ResourceType::Topic, "a", Operation::Read)]);
         assert_eq!(rights.topic(Operation::Read, "a").unwrap().name(), "a");
         let denied = rights.topic(Operation::Write, "a").unwrap_err();
-        assert_eq!(denied.to_string(), "User:anna is not allowed to WRITE this topic.");
+        assert_eq!(denied.to_string(), "User:anna is not authorized to WRITE this topic.");
         assert_eq!(ErrorCode::from(denied), ErrorCode::TopicAuthorizationFailed);
         let code = |denied: Denied| ErrorCode::from(denied);
         assert_eq!(

@@ -54,7 +54,7 @@ pub struct Holder {
 
 /// Bytes that are no certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("it is no X.509 certificate")]
+#[error("not a valid X.509 certificate")]
 pub struct NoCertificate;
 
 impl Holder {

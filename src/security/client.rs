@@ -68,11 +68,11 @@ impl Exchange {
     pub fn answer(&mut self, message: &[u8]) -> Result<Option<Vec<u8>>, Refused> {
         match self {
             Self::Said | Self::Bearer if message.is_empty() => Ok(None),
-            Self::Said => Err(Refused::new("the server asks for more than the mechanism has")),
+            Self::Said => Err(Refused::new("the server sent an unexpected SASL challenge")),
             Self::Scram(client) => client.answer(message),
             Self::Bearer => {
                 let why = String::from_utf8_lossy(message);
-                *self = Self::Refused(Refused::new(format!("the server refuses the token: {why}")));
+                *self = Self::Refused(Refused::new(format!("the server rejected the token: {why}")));
                 Ok(Some(UNDERSTOOD.to_vec()))
             }
             Self::Refused(refused) => Err(refused.clone()),

@@ -33,7 +33,7 @@ pub struct Entry {
 
 /// A line that is none. It is not repeated: there are passwords in it.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("the JAAS line {0}")]
+#[error("the JAAS configuration {0}")]
 pub struct JaasError(String);
 
 /// What stands in a line.
@@ -162,7 +162,7 @@ impl Tokens<'_> {
     }
 
     fn quoted(&mut self, quote: char) -> Result<String, JaasError> {
-        let unended = || JaasError("has a text whose quotes do not end".to_owned());
+        let unended = || JaasError("has an unterminated quoted string".to_owned());
         let mut text = String::new();
         loop {
             match self.rest.next().filter(|c| !matches!(c, '\n' | '\r')).ok_or_else(unended)? {
@@ -213,7 +213,7 @@ impl Tokens<'_> {
             }
             last = c;
         }
-        Err(JaasError("has a comment that does not end".to_owned()))
+        Err(JaasError("has an unterminated comment".to_owned()))
     }
 }
 
@@ -279,7 +279,7 @@ mod tests {
             (PLAIN, "'required'"),
             ("M password=\"hunter2\";", "'required'"),
             ("M required password=\"hunter2\"", "semicolon"),
-            ("M required password=\"hunter2", "quotes"),
+            ("M required password=\"hunter2", "unterminated quoted"),
             ("M required password \"hunter2\";", "NAME"),
             ("M required \"hunter2\";", "NAME"),
             ("M required =\"hunter2\";", "equals"),

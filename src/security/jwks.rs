@@ -62,12 +62,12 @@ impl Jwks {
     /// # Errors
     /// The text is no set, or has no key that signatures can be checked with.
     pub fn read(text: &str) -> Result<Self, Refused> {
-        let set: Value = serde_json::from_str(text).map_err(|_| Refused::new("it is not JSON"))?;
+        let set: Value = serde_json::from_str(text).map_err(|_| Refused::new("it is not valid JSON"))?;
         let keys = set.get("keys").and_then(Value::as_array);
-        let keys = keys.ok_or_else(|| Refused::new("it has no list \"keys\""))?;
+        let keys = keys.ok_or_else(|| Refused::new("it has no \"keys\" array"))?;
         let keys: Vec<Jwk> = keys.iter().filter_map(Jwk::read).collect();
         if keys.is_empty() {
-            return Err(Refused::new("it has no public key of RSA, P-256, P-384 or Ed25519 for signatures"));
+            return Err(Refused::new("it has no RSA, P-256, P-384 or Ed25519 public key for signatures"));
         }
         Ok(Self { keys })
     }
@@ -87,7 +87,7 @@ impl Jwks {
         signature: &[u8],
     ) -> Result<(), Refused> {
         let check = check_of(algorithm)
-            .ok_or_else(|| Refused::new(format!("tokens signed by {algorithm:?} are not accepted")))?;
+            .ok_or_else(|| Refused::new(format!("unsupported token signature algorithm {algorithm:?}")))?;
         let is_meant = |key: &&Jwk| {
             id.is_none_or(|id| key.id.as_deref() == Some(id))
                 && key.algorithm.as_deref().is_none_or(|only| only == algorithm)
@@ -95,12 +95,12 @@ impl Jwks {
         let mut meant = self.keys.iter().filter(is_meant).peekable();
         if meant.peek().is_none() {
             let named = id.map(|id| format!(" {id:?}")).unwrap_or_default();
-            return Err(Refused::new(format!("there is no key{named} for {algorithm}")));
+            return Err(Refused::new(format!("the JWKS has no key{named} for {algorithm}")));
         }
         if meant.any(|key| key.key.has_signed(&check, said, signature)) {
             return Ok(());
         }
-        Err(Refused::new("the token's signature is wrong"))
+        Err(Refused::new("invalid token signature"))
     }
 }
 

@@ -35,10 +35,10 @@ enum Case {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum InvalidRules {
     #[error(
-        "{0:?} is no rule; expected RULE:PATTERN/REPLACEMENT/, the same with L or U at its end, or DEFAULT"
+        "{0:?} is not a valid rule; expected RULE:PATTERN/REPLACEMENT/, optionally followed by L or U, or DEFAULT"
     )]
     Rule(String),
-    #[error("the pattern {pattern:?} cannot be followed: {why}")]
+    #[error("invalid or unsupported pattern {pattern:?}: {why}")]
     Pattern { pattern: String, why: String },
 }
 

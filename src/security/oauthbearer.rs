@@ -27,7 +27,7 @@ pub struct Bearer {
 impl Bearer {
     /// Reads a client's message.
     pub fn read(message: &[u8]) -> Result<Self, Refused> {
-        let malformed = || Refused::new("the message is not OAUTHBEARER's");
+        let malformed = || Refused::new("malformed OAUTHBEARER message");
         let text = std::str::from_utf8(message).map_err(|_| malformed())?;
         let (header, pairs) = text.split_once(SEPARATOR).ok_or_else(malformed)?;
         let authzid =

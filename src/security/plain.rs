@@ -15,16 +15,19 @@ impl Login {
     /// # Errors
     /// The message is none, or asks to act as somebody else.
     pub fn read(message: &[u8]) -> Result<Self, Refused> {
-        let text = std::str::from_utf8(message).map_err(|_| Refused::new("the message is not UTF-8"))?;
+        let text =
+            std::str::from_utf8(message).map_err(|_| Refused::new("malformed PLAIN message: not UTF-8"))?;
         let parts: Vec<&str> = text.split('\0').collect();
         let [authzid, user, password] = parts[..] else {
-            return Err(Refused::new("the message does not consist of three parts"));
+            return Err(Refused::new("malformed PLAIN message: expected three parts"));
         };
         if user.is_empty() || password.is_empty() {
-            return Err(Refused::new("name or password is empty"));
+            return Err(Refused::new("empty user name or password"));
         }
         if !authzid.is_empty() && authzid != user {
-            return Err(Refused::new(format!("{user:?} asks to act as {authzid:?}")));
+            return Err(Refused::new(format!(
+                "authorization id {authzid:?} differs from user name {user:?}"
+            )));
         }
         Ok(Self { user: user.to_owned(), password: Secret::new(password) })
     }

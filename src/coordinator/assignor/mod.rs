@@ -66,7 +66,7 @@ pub enum AssignorError {
     #[error("a member is subscribed to topic {0}, which does not exist")]
     UnknownTopic(Uuid),
     /// The members' quotas do not add up to the partitions.
-    #[error("partitions were left without an owner")]
+    #[error("some partitions were left unassigned")]
     LeftOver,
 }
 

@@ -38,7 +38,7 @@ pub(super) fn check_room(step: &Step<'_>, said_bytes: usize) -> Result<(), Refus
     if said_bytes <= room {
         return Ok(());
     }
-    let message = format!("the member's subscription has {said_bytes} bytes; its record has room for {room}");
+    let message = format!("the member's subscription is too large: {said_bytes} bytes, the limit is {room}");
     Err(Refusal::new(ErrorCode::UnknownServerError, message))
 }
 

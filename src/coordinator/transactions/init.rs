@@ -62,7 +62,7 @@ impl State {
             let (producer_id, epoch) = (known.producer_id, known.producer_epoch);
             self.fence(step, id)?;
             info!(%id, producer_id, epoch, client = %client.id, host = %client.host,
-                "a new producer has fenced the previous one; its open transaction is aborted");
+                "transaction aborted: InitProducerId fenced its producer");
             return Ok(Err(ErrorCode::ConcurrentTransactions));
         }
         let next = match next_of(known, (request.producer_id, request.producer_epoch)) {
@@ -70,14 +70,14 @@ impl State {
             Err(code) => {
                 let epoch = request.producer_epoch;
                 info!(%id, epoch, current = known.producer_epoch, client = %client.id, host = %client.host,
-                    "a fenced producer asks for its transactional id");
+                    "InitProducerId from a fenced producer rejected (PRODUCER_FENCED)");
                 return Ok(Err(code));
             }
         };
         let transaction = Transaction { timeout_ms, ..initialized(step, known, next)? };
         if next == Next::Begin {
             info!(%id, producer_id = transaction.producer_id, epoch = transaction.producer_epoch,
-                client = %client.id, host = %client.host, "a producer takes over a transactional id");
+                client = %client.id, host = %client.host, "a new producer took over the transactional id; earlier epochs are fenced");
         }
         Ok(Ok(self.hand_out(step, id, transaction)))
     }

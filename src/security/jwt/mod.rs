@@ -11,6 +11,7 @@ use crate::{Refused, Secret};
 
 /// The longest token that is looked at: no real one comes near it.
 const TOKEN_BYTES_MAX: usize = 64 << 10;
+const CLAIM_CHARS_LOGGED: usize = 200;
 
 /// What a token must say.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -61,7 +62,12 @@ struct Token<'a> {
 }
 
 fn malformed(what: impl fmt::Display) -> Refused {
-    Refused::new(format!("the token is malformed: {what}"))
+    Refused::new(format!("malformed token: {what}"))
+}
+
+/// A claim's value for a log line: escaped and shortened, because the client chose it.
+fn quoted(claim: &str) -> String {
+    format!("{:?}", claim.chars().take(CLAIM_CHARS_LOGGED).collect::<String>())
 }
 
 impl<'a> Token<'a> {
@@ -76,7 +82,7 @@ impl<'a> Token<'a> {
         let decode = |part: &str| URL_SAFE_NO_PAD.decode(part).map_err(|_| malformed("it is not base64"));
         let object = |part: &str| match serde_json::from_slice(&decode(part)?) {
             Ok(Value::Object(object)) => Ok(object),
-            _ => Err(malformed("a part of it is no JSON object")),
+            _ => Err(malformed("its header or payload is not a JSON object")),
         };
         Ok(Self {
             header: object(header)?,
@@ -88,22 +94,25 @@ impl<'a> Token<'a> {
 
     fn algorithm(&self) -> Result<&str, Refused> {
         if self.header.contains_key("crit") {
-            return Err(malformed("it has critical extensions, and klamm knows none"));
+            return Err(malformed("it has critical header extensions (crit), which klamm does not support"));
         }
-        self.header.get("alg").and_then(Value::as_str).ok_or_else(|| malformed("it names no algorithm"))
+        self.header
+            .get("alg")
+            .and_then(Value::as_str)
+            .ok_or_else(|| malformed("its header has no algorithm (alg)"))
     }
 
     /// A time, in milliseconds since 1970.
     fn time(&self, claim: &str) -> Result<Option<i64>, Refused> {
         let Some(value) = self.claims.get(claim) else { return Ok(None) };
         let seconds = value.as_f64().filter(|seconds| *seconds >= 0.0);
-        let seconds = seconds.ok_or_else(|| malformed(format!("its claim {claim} is no time")))?;
+        let seconds = seconds.ok_or_else(|| malformed(format!("its {claim} claim is not a timestamp")))?;
         Ok(Some((seconds * 1e3) as i64))
     }
 
     /// A text or a list of texts.
     fn texts(&self, claim: &str) -> Result<Vec<&str>, Refused> {
-        let wrong = || malformed(format!("its claim {claim} is neither text nor a list of it"));
+        let wrong = || malformed(format!("its {claim} claim is not a string or a list of strings"));
         match self.claims.get(claim) {
             None | Some(Value::Null) => Ok(Vec::new()),
             Some(Value::String(text)) => Ok(vec![text]),
@@ -114,34 +123,37 @@ impl<'a> Token<'a> {
 
     fn check(&self, rules: &Rules, now_ms: i64) -> Result<Accepted, Refused> {
         let skew = rules.clock_skew_ms;
-        let expires_ms = self.time("exp")?.ok_or_else(|| malformed("it has no claim exp"))?;
+        let expires_ms = self.time("exp")?.ok_or_else(|| malformed("it has no exp claim"))?;
         if expires_ms <= now_ms.saturating_sub(skew) {
-            return Err(Refused::new("the token has expired"));
+            return Err(Refused::new("token has expired (exp)"));
         }
         if self.time("nbf")?.is_some_and(|from| from > now_ms.saturating_add(skew)) {
-            return Err(Refused::new("the token does not hold yet"));
+            return Err(Refused::new("token is not yet valid (nbf)"));
         }
-        if let Some(issuer) = &rules.issuer
-            && self.claims.get("iss").and_then(Value::as_str) != Some(issuer)
+        let issuer = self.claims.get("iss").and_then(Value::as_str);
+        if let Some(expected) = &rules.issuer
+            && issuer != Some(expected)
         {
-            return Err(Refused::new("somebody else than the expected issuer has issued the token"));
+            let issuer = issuer.map_or_else(|| "(none)".to_owned(), quoted);
+            return Err(Refused::new(format!("unexpected issuer {issuer}, expected {expected:?}")));
         }
         let audiences = self.texts("aud")?;
         let is_meant = |audience: &String| audiences.contains(&audience.as_str());
         if !rules.audiences.is_empty() && !rules.audiences.iter().any(is_meant) {
-            return Err(Refused::new("the token is for another audience"));
+            let (found, expected) = (quoted(&audiences.join(",")), rules.audiences.join(","));
+            return Err(Refused::new(format!("unexpected audience {found}, expected one of {expected:?}")));
         }
         // A scope may be one text with several words.
         let scopes = self.texts(&rules.scope_claim)?;
         let scopes: Vec<&str> = scopes.into_iter().flat_map(str::split_whitespace).collect();
         let missing = rules.required_scopes.iter().find(|wanted| !scopes.contains(&wanted.as_str()));
         if let Some(missing) = missing {
-            return Err(Refused::new(format!("the token lacks the scope {missing:?}")));
+            return Err(Refused::new(format!("token lacks the required scope {missing:?}")));
         }
         let subject = self.claims.get(&rules.subject_claim).and_then(Value::as_str).map(str::trim);
         match subject {
             Some(subject) if !subject.is_empty() => Ok(Accepted { subject: subject.to_owned(), expires_ms }),
-            _ => Err(malformed(format!("its claim {} names nobody", rules.subject_claim))),
+            _ => Err(malformed(format!("its {} claim is missing or empty", rules.subject_claim))),
         }
     }
 }
@@ -161,7 +173,7 @@ pub fn check_signed(token: &Secret, keys: &Jwks, rules: &Rules, now_ms: i64) -> 
     let id = token.header.get("kid").and_then(Value::as_str);
     keys.check(token.algorithm()?, id, token.said, &token.signature)?;
     if !token.claims.contains_key("iat") {
-        return Err(malformed("it has no claim iat"));
+        return Err(malformed("it has no iat claim"));
     }
     token.check(rules, now_ms)
 }
@@ -173,7 +185,7 @@ pub fn check_signed(token: &Secret, keys: &Jwks, rules: &Rules, now_ms: i64) -> 
 pub fn check_unsecured(token: &Secret, rules: &Rules, now_ms: i64) -> Result<Accepted, Refused> {
     let token = Token::read(token.reveal())?;
     if token.algorithm()? != "none" || !token.signature.is_empty() {
-        return Err(Refused::new("the token is signed, and no keys are configured to check it with"));
+        return Err(Refused::new("token is signed, but no JWKS endpoint is configured to verify it"));
     }
     token.check(rules, now_ms)
 }

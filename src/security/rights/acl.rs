@@ -198,7 +198,7 @@ pub struct AclFilter<'a> {
 
 /// A number that is not Kafka's for anything.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("{what} {id} is unknown")]
+#[error("unknown {what} {id}")]
 pub struct UnknownNumber {
     pub what: &'static str,
     pub id: i8,

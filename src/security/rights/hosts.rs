@@ -18,7 +18,7 @@ pub(crate) enum Hosts {
 
 /// A range of addresses that is none.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("{0:?} is not a range of addresses, such as 10.0.0.0/8 or 2001:db8::/32")]
+#[error("{0:?} is not a valid CIDR range, such as 10.0.0.0/8 or 2001:db8::/32")]
 pub struct InvalidRange(String);
 
 /// Checks the host of a new entry, where it is a range of addresses.

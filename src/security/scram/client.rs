@@ -43,13 +43,15 @@ impl Client {
             Some(expected) => {
                 let signature = match attributes(message)?[..] {
                     [("v", signature), ..] => signature,
-                    [("e", why), ..] => return Err(Refused::new(format!("the server refuses: {why}"))),
+                    [("e", why), ..] => {
+                        return Err(Refused::new(format!("the server rejected the authentication: {why}")));
+                    }
                     _ => return Err(malformed()),
                 };
                 if are_same(&decode(signature)?, expected) {
                     return Ok(None);
                 }
-                Err(Refused::new("the server does not know the password: it is not the one it says it is"))
+                Err(Refused::new("invalid SCRAM server signature: the server does not know the credential"))
             }
         }
     }
@@ -59,11 +61,13 @@ impl Client {
             return Err(malformed());
         };
         if !nonce.starts_with(&self.nonce) || nonce.len() == self.nonce.len() {
-            return Err(Refused::new("the server answers another login"));
+            return Err(Refused::new("the server's SCRAM nonce does not extend the client's nonce"));
         }
         let iterations: u32 = iterations.parse().map_err(|_| malformed())?;
         if !(*ITERATIONS.start()..=ITERATIONS_MAX).contains(&iterations) {
-            return Err(Refused::new(format!("the server asks for {iterations} iterations")));
+            return Err(Refused::new(format!(
+                "the server requested an unacceptable SCRAM iteration count: {iterations}"
+            )));
         }
         let salted = salted_password(self.hash, self.password.reveal(), &decode(salt)?, iterations);
         let without_proof = format!("c={},r={nonce}", encode(b"n,,"));

@@ -12,7 +12,7 @@ pub(super) fn attributes(text: &str) -> Result<Vec<(&str, &str)>, Refused> {
 }
 
 pub(super) fn malformed() -> Refused {
-    Refused::new("a message is not SCRAM's")
+    Refused::new("malformed SCRAM message")
 }
 
 pub(super) fn text(message: &[u8]) -> Result<&str, Refused> {

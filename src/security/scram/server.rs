@@ -30,7 +30,7 @@ impl ClientFirst {
         };
         if !matches!(binding, "n" | "y") {
             return Err(Refused::new(
-                "the client wants to bind the connection to TLS, which Kafka does not do",
+                "the client requires SCRAM channel binding, which Kafka does not support",
             ));
         }
         let attributes = attributes(bare)?;
@@ -42,7 +42,9 @@ impl ClientFirst {
         if !authzid.is_empty() {
             let wanted = unescape(authzid.strip_prefix("a=").ok_or_else(malformed)?)?;
             if wanted != user {
-                return Err(Refused::new(format!("{user:?} asks to act as {wanted:?}")));
+                return Err(Refused::new(format!(
+                    "authorization id {wanted:?} differs from user name {user:?}"
+                )));
             }
         }
         let by_token = extensions
@@ -89,20 +91,22 @@ impl Server {
     /// Checks the proof; what comes back proves the server to the client.
     ///
     /// # Errors
-    /// The message is none, answers another question, or the password is wrong.
+    /// The message is none, answers another question, or invalid password.
     pub fn check(self, message: &[u8]) -> Result<Vec<u8>, Refused> {
         let (without_proof, proof) = text(message)?.rsplit_once(",p=").ok_or_else(malformed)?;
         let [("c", header), ("r", nonce), ..] = attributes(without_proof)?[..] else {
             return Err(malformed());
         };
         if decode(header)? != self.header.as_bytes() {
-            return Err(Refused::new("the client repeats another header than it sent"));
+            return Err(Refused::new(
+                "the GS2 header in the client's final SCRAM message differs from its first",
+            ));
         }
         // Versions of librdkafka before 2.6.1 say their own part twice.
         let once =
             nonce.strip_prefix(&self.clients_nonce).filter(|rest| rest.starts_with(&self.clients_nonce));
         if !are_same(once.unwrap_or(nonce).as_bytes(), self.nonce.as_bytes()) {
-            return Err(Refused::new("the client answers the question of another login"));
+            return Err(Refused::new("the nonce in the client's final SCRAM message does not match"));
         }
         let said = format!("{},{without_proof}", self.said);
         let signature = self.hash.hmac(&self.credential.stored_key, said.as_bytes());
@@ -113,8 +117,8 @@ impl Server {
                 let signature = self.hash.hmac(&self.credential.server_key, said.as_bytes());
                 Ok(format!("v={}", encode(&signature)).into_bytes())
             }
-            (true, false) => Err(Refused::new("the password is wrong")),
-            (false, _) => Err(Refused::new("there is no such user")),
+            (true, false) => Err(Refused::new("invalid password")),
+            (false, _) => Err(Refused::new("unknown user")),
         }
     }
 }

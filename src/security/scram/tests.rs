@@ -85,10 +85,10 @@ fn names_may_have_commas_and_equals_signs() {
 fn a_wrong_password_and_a_user_who_does_not_exist_are_asked_alike() {
     let credential = Credential::new(Hash::Sha256, "right", SALT, 8_192);
     let (said, outcome) = log_in(Hash::Sha256, "anna", "wrong", Some(&credential));
-    assert_eq!(outcome, Err(Refused::new("the password is wrong")));
+    assert_eq!(outcome, Err(Refused::new("invalid password")));
     let shape = |question: &str| question.split(',').map(str::len).collect::<Vec<_>>();
     let (unknown, outcome) = log_in(Hash::Sha256, "nobody", "wrong", None);
-    assert_eq!(outcome, Err(Refused::new("there is no such user")));
+    assert_eq!(outcome, Err(Refused::new("unknown user")));
     assert_eq!(shape(&said[1]), shape(&unknown[1]));
 
     let like = |user| Credential::of_nobody(Hash::Sha256, user, Some(&credential));
@@ -111,7 +111,7 @@ fn cve_2024_56128_a_proof_answers_the_question_that_was_asked() {
     let (_, (server, _)) = ask("second");
     assert_eq!(
         server.check(&overheard),
-        Err(Refused::new("the client answers the question of another login"))
+        Err(Refused::new("the nonce in the client's final SCRAM message does not match"))
     );
 }
 

@@ -141,14 +141,14 @@ impl ClassicGroup {
         self.add(member, &request.protocol_type);
         let at_ms = step.now.timer_ms + NEW_MEMBER_JOIN_TIMEOUT_MS;
         step.timers.set(&self.id, Timer::Session(member_id), at_ms);
-        self.rebalance_or_complete(step, "a new member");
+        self.rebalance_or_complete(step, "a new member joined");
         None
     }
 
     /// A member that is known joins again.
     fn rejoin(&mut self, step: &mut Step<'_>, join: &Join<'_>, member_id: &Str) -> Option<JoinGroupResponse> {
         self.update(step, join, member_id);
-        self.rebalance_or_complete(step, "a member joined again");
+        self.rebalance_or_complete(step, "a member rejoined");
         None
     }
 
@@ -180,12 +180,12 @@ impl ClassicGroup {
                 self.take_back(step, join, leader_before, member_id)
             }
             ClassicState::Stable => {
-                self.rebalance_or_complete(step, "a static member changed the vote");
+                self.rebalance_or_complete(step, "a static member changed the selected protocol");
                 None
             }
             // Its old id may be on its way to the leader: the assignment would miss it.
             ClassicState::CompletingRebalance => {
-                self.prepare_rebalance(step, "a static member came back");
+                self.prepare_rebalance(step, "a static member rejoined");
                 None
             }
             _ => {

@@ -54,7 +54,7 @@ impl ClassicGroup {
         self.pending_sync.clear();
         step.timers.cancel(&self.id, Timer::Sync);
         let is_first = self.state == ClassicState::Empty;
-        debug!(group = %self.id, generation = self.generation, state = self.state.name(), reason, "rebalancing");
+        debug!(group = %self.id, generation = self.generation, state = self.state.name(), reason, "preparing to rebalance");
         self.transition(step, ClassicState::PreparingRebalance);
         if is_first {
             // Registries of schemas have nothing to share out: the first one stays their writer, whoever comes later.
@@ -121,7 +121,7 @@ impl ClassicGroup {
             return;
         }
         self.transition(step, ClassicState::CompletingRebalance);
-        debug!(group = %self.id, generation = self.generation, members = self.members.len(), "all have joined");
+        debug!(group = %self.id, generation = self.generation, members = self.members.len(), "all members joined, completing rebalance");
         self.answer_joins(step);
         step.timers.set(&self.id, Timer::Sync, step.now.timer_ms + self.rebalance_timeout_ms());
     }
@@ -178,7 +178,7 @@ impl ClassicGroup {
                 member.assignment = Bytes::new();
             }
             self.propagate_error(step, ErrorCode::UnknownServerError);
-            self.rebalance_or_complete(step, "the assignment does not fit into a record");
+            self.rebalance_or_complete(step, "the assignment is too large for a record");
             return;
         }
         self.write(step, value);
@@ -230,7 +230,7 @@ impl ClassicGroup {
         for member_id in std::mem::take(&mut self.pending_sync) {
             self.remove(step, &member_id);
         }
-        self.prepare_rebalance(step, "members did not sync in time");
+        self.prepare_rebalance(step, "members did not send SyncGroup in time");
     }
 
     /// The group as it stands, for the log.

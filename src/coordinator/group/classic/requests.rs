@@ -169,7 +169,7 @@ impl ClassicGroup {
             return;
         }
         self.remove(step, member_id);
-        self.rebalance_or_complete(step, "a member's session ended");
+        self.rebalance_or_complete(step, "a member's session timed out");
     }
 
     /// The group has been loaded: its members are given their time from now on.
@@ -180,9 +180,9 @@ impl ClassicGroup {
             step.timers.set(&self.id, Timer::Session(member.id.clone()), at_ms);
         }
         if self.members.len() > step.settings.max_size {
-            self.prepare_rebalance(step, "the group has more members than group.consumer.max.size");
+            self.prepare_rebalance(step, "the group has more members than group.max.size");
         } else if self.leader.is_none() && !self.members.is_empty() {
-            self.prepare_rebalance(step, "the group is no longer a consumer group");
+            self.prepare_rebalance(step, "the group was downgraded to the classic protocol");
         }
     }
 

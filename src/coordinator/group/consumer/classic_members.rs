@@ -164,7 +164,7 @@ impl ConsumerGroup {
         let all_support = |name: &str| self.classic_protocols.of(name) == self.classic_members;
         let is_consumer = request.protocol_type == *embedded::PROTOCOL_TYPE;
         if !is_consumer || !request.protocols.iter().any(|protocol| all_support(&protocol.name)) {
-            let message = format!("none of {member_id}'s assignors is one that all classic members have");
+            let message = format!("member {member_id} has no assignor in common with all classic members");
             return Err(Refusal::new(ErrorCode::InconsistentGroupProtocol, message));
         }
         Ok(())
@@ -195,7 +195,7 @@ impl ConsumerGroup {
         };
         if member.classic.is_none() {
             let message =
-                format!("{member_id} uses the consumer protocol, but sent a request of the classic one");
+                format!("{member_id} uses the consumer protocol, but sent a classic protocol request");
             return Err(Refusal::new(ErrorCode::UnknownMemberId, message));
         }
         Ok(member)
@@ -231,7 +231,7 @@ fn check_generation(member: &Member, generation: i32) -> Result<(), Refusal> {
         return Ok(());
     }
     let message =
-        format!("generation {generation} is not the one that {} is at, {}", member.id, member.epoch);
+        format!("illegal generation {generation}: member {} is at generation {}", member.id, member.epoch);
     Err(Refusal::new(ErrorCode::IllegalGeneration, message))
 }
 

@@ -112,7 +112,7 @@ impl State {
         for member_id in &ids {
             classic.renew_session(step, member_id);
         }
-        classic.prepare_rebalance(step, "the group is no longer a consumer group");
+        classic.prepare_rebalance(step, "the group was downgraded to the classic protocol");
         let generation = classic.generation;
         self.groups.insert(group_id, Group::Classic(Box::new(classic)));
         generation
@@ -145,11 +145,11 @@ impl ClassicGroup {
     /// Whether the group, which has members, may become a consumer group.
     pub(super) fn check_upgrade(&self, step: &Step<'_>) -> Result<(), Refusal> {
         let refuse = |why: &str| {
-            let message = format!("group {} stays with the classic protocol: {why}", self.id);
+            let message = format!("cannot upgrade classic group {} to the consumer protocol: {why}", self.id);
             Err(Refusal::new(ErrorCode::GroupIdNotFound, message))
         };
         if !step.settings.consumer_migration.upgrade {
-            return refuse("group.consumer.migration.policy does not let it change");
+            return refuse("group.consumer.migration.policy does not allow upgrades");
         }
         if self.protocol_type.as_deref() != Some(embedded::PROTOCOL_TYPE) {
             return refuse("its members are not consumers");
@@ -164,7 +164,7 @@ impl ClassicGroup {
     /// is the first one's, and the others are told to join again without it.
     fn upgraded_members(&self, image: &Image) -> Result<Vec<Member>, Refusal> {
         let refuse = |why: &str| {
-            let message = format!("group {} stays with the classic protocol: {why}", self.id);
+            let message = format!("cannot upgrade classic group {} to the consumer protocol: {why}", self.id);
             Refusal::new(ErrorCode::GroupIdNotFound, message)
         };
         let malformed = || refuse("the subscription of a member is malformed");
@@ -175,7 +175,7 @@ impl ClassicGroup {
                 let assignment = embedded::assignment(&member.assignment).ok_or_else(malformed)?;
                 if assignment.user_data.as_ref().is_some_and(|data| !data.is_empty()) {
                     return Err(refuse(
-                        "its assignor stores data of its own, which the consumer protocol does not support; change \
+                        "its assignor stores custom user data, which the consumer protocol does not support; change \
                         to range, roundrobin or cooperative-sticky first",
                     ));
                 }

@@ -233,7 +233,7 @@ impl ShareGroup {
                 topic = topic.name.as_str(),
                 partition,
                 code = code.name(),
-                "cannot initialise a share group's state in __share_group_state; trying again in {pause_ms} ms"
+                "cannot initialize a share group's state in __share_group_state; retrying in {pause_ms} ms"
             );
         }
     }

@@ -100,7 +100,7 @@ impl ShareGroup {
             Some(known) if [0, LEAVE, known.epoch, known.previous_epoch].contains(&epoch) => Ok(()),
             Some(known) => {
                 let message = format!(
-                    "member {member_id} is at epoch {}, not at {epoch}; it has to join again with epoch 0",
+                    "member {member_id} is at epoch {}, not at {epoch}; it must rejoin with epoch 0",
                     known.epoch
                 );
                 Err(Refusal::new(ErrorCode::FencedMemberEpoch, message))

@@ -147,7 +147,7 @@ impl Inventory {
             return Ok(());
         }
         let message = format!(
-            "the list of the group's partitions would have {bytes} bytes, and its record has room for {room}; \
+            "the group's partition metadata record would be too large: {bytes} bytes, the limit is {room}; \
              raise max.message.bytes of __consumer_offsets"
         );
         Err(Refusal::new(ErrorCode::UnknownServerError, message))

@@ -242,7 +242,7 @@ fn deletions(topic: &Topic) -> impl Iterator<Item = ((Uuid, i32), StateChange)> 
 /// The topic, if the client may read it.
 fn readable<'a>(step: &'a Step<'_>, name: &str) -> Result<&'a Topic, Refusal> {
     if let Err(denied) = step.rights.topic(Operation::Read, name) {
-        return Err(Refusal::new(denied.into(), "the client is not allowed to read the topic"));
+        return Err(Refusal::new(denied.into(), "the client is not authorized to read the topic"));
     }
     let topic = step.image.topic(name).ok_or_else(|| unknown("the topic does not exist".to_owned()))?;
     Ok(topic)

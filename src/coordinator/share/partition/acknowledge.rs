@@ -30,16 +30,16 @@ pub struct Acknowledgement {
 /// Why acknowledgements do not count.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Error)]
 pub enum AcknowledgeError {
-    #[error("the acknowledgement from offset {0} on is out of order, or ends before it begins")]
+    #[error("the acknowledgement batch at offset {0} is out of order, or ends before it begins")]
     OutOfOrder(i64),
-    #[error("the acknowledgement from offset {0} on needs one type, or one for each offset")]
+    #[error("the acknowledgement batch at offset {0} must have one type, or one per offset")]
     CountOfTypes(i64),
-    #[error("this request may not have the acknowledge type {0}")]
+    #[error("acknowledge type {0} is not valid in this request")]
     Type(i8),
-    #[error("offset {0} has not been handed out")]
+    #[error("offset {0} has not been acquired")]
     BeyondEnd(i64),
     #[error(
-        "the member does not hold offset {0}: its lock has expired, or the record is acknowledged already"
+        "offset {0} is not acquired by this member: its lock has expired, or the record is already acknowledged"
     )]
     NotHeld(i64),
     #[error("the group does not allow renewals: see share.renew.acknowledge.enable")]

@@ -82,17 +82,17 @@ pub type Answer = Result<State, Refusal>;
 pub enum Refusal {
     #[error("the {0} must not be negative")]
     Negative(&'static str),
-    #[error("a state batch has no range of offsets, or an unknown delivery state")]
+    #[error("a state batch has an invalid offset range or an unknown delivery state")]
     InvalidBatch,
     #[error(
-        "the share partition is not initialized; its group's coordinator does that when a member subscribes"
+        "the share partition is not initialized; the group coordinator initializes it when a member subscribes"
     )]
     Uninitialized,
-    #[error("the share partition has been read in the leader epoch {current}, which is later than {asked}")]
+    #[error("leader epoch {asked} is fenced: the share partition was read at leader epoch {current}")]
     LeaderEpoch { asked: i32, current: i32 },
-    #[error("the share partition has the state epoch {current}, not {asked}")]
+    #[error("state epoch {asked} is fenced: the share partition is at state epoch {current}")]
     StateEpoch { asked: i32, current: i32 },
-    #[error("the share partition has changed since this write was made; read its state again")]
+    #[error("stale write: the share partition has changed since; read its state again")]
     Overtaken,
     #[error("{}", .0.message())]
     Code(ErrorCode),
