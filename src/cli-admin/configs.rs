@@ -24,7 +24,7 @@ use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use klamm_types::plural;
 
-/// Read and change configurations.
+/// Show and change the configuration of topics, brokers, groups and clients.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -43,7 +43,7 @@ enum Action {
     Unset(UnsetArgs),
 }
 
-/// Show configurations and where each value comes from.
+/// Show configuration values and their sources.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -61,11 +61,11 @@ struct GetArgs {
     #[arg(value_name = "KEY")]
     keys: Vec<String>,
 
-    /// Also keys with their default value
+    /// Include keys that have their default value
     #[arg(short, long)]
     all: bool,
 
-    /// One JSON object a line, with synonyms and documentation
+    /// Print one JSON object per line, with synonyms and documentation
     #[arg(long)]
     json: bool,
 
@@ -73,7 +73,7 @@ struct GetArgs {
     connection: Connection,
 }
 
-/// Set configurations while brokers run.
+/// Set configuration values without restarting brokers.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -87,7 +87,8 @@ struct SetArgs {
     #[arg(value_name = "ENTITY")]
     entity: Entity,
 
-    /// KEY=VALUE sets, KEY+=VALUE adds to a list, KEY-=VALUE removes from a list. Durations and sizes may have a unit: 7d, 1GiB
+    /// KEY=VALUE sets a value, KEY+=VALUE appends to a list, KEY-=VALUE removes from a list. Durations and sizes accept
+    /// units: 7d, 1GiB
     #[arg(required = true, value_name = "KEY=VALUE")]
     changes: Vec<Change>,
 
@@ -98,11 +99,11 @@ struct SetArgs {
 /// How a change is made and told.
 #[derive(Debug, clap::Args)]
 struct How {
-    /// Only ask the cluster whether it would accept this
+    /// Only validate the change; do not apply it
     #[arg(long)]
     validate_only: bool,
 
-    /// One JSON object for each change: entity, key, operation, value, applied
+    /// Print one JSON object for each change: entity, key, operation, value, applied
     #[arg(long)]
     json: bool,
 
@@ -110,7 +111,7 @@ struct How {
     connection: Connection,
 }
 
-/// Remove configurations, so that the broker's setting or the default applies again.
+/// Remove configuration overrides, so that the broker's setting or the default applies again.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -289,8 +290,8 @@ fn change(entity: &Entity, changes: &[Change], how: &How, output: &mut Output) -
             }
             return Ok(Exit::Done);
         }
-        let verb = if validate_only { "would take" } else { "took" };
-        output.say(format_args!("{entity} {verb} {}", plural(changes.len(), "change")));
+        let verb = if validate_only { "validated" } else { "applied" };
+        output.say(format_args!("{entity}: {verb} {}", plural(changes.len(), "change")));
         Ok(Exit::Done)
     })
 }

@@ -42,7 +42,7 @@ enum Action {
     Trim(TrimArgs),
 }
 
-/// Look up the offsets of partitions at a time, or at their start or end.
+/// Look up the start or end offsets of partitions, or the offsets at a time.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -55,11 +55,11 @@ struct GetArgs {
     #[arg(required = true, value_name = "TOPIC[:PARTITIONS]")]
     partitions: Vec<Partitions>,
 
-    /// earliest, latest, max-timestamp, or a time: the first record at or after it; may be repeated
-    #[arg(long, value_name = "WHERE", default_value = "latest", value_parser = parse_point, allow_hyphen_values = true)]
+    /// earliest, latest, max-timestamp, or a time (the first record at or after it); may be repeated
+    #[arg(long, value_name = "POSITION", default_value = "latest", value_parser = parse_point, allow_hyphen_values = true)]
     at: Vec<Point>,
 
-    /// One JSON object a line
+    /// Print one JSON object per line
     #[arg(long)]
     json: bool,
 
@@ -83,7 +83,7 @@ struct TrimArgs {
     #[arg(long)]
     execute: bool,
 
-    /// One JSON object a line
+    /// Print one JSON object per line
     #[arg(long)]
     json: bool,
 
@@ -417,7 +417,7 @@ fn report_cut(
             "deleted": true,
         }))?;
     } else {
-        output.say(format_args!("{about} now begins at {}", partition.low_watermark));
+        output.say(format_args!("{about} now starts at offset {}", partition.low_watermark));
     }
     Ok(true)
 }

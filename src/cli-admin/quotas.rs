@@ -13,15 +13,15 @@ use klamm_security::quotas::Quota;
 use klamm_types::{ByteSize, plural};
 use serde_json::json;
 
-/// Limit how much users, clients and addresses may use.
+/// Show and set quotas for users, clients and IP addresses.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Quotas:
-  producer_byte_rate        bytes a second that are written
-  consumer_byte_rate        bytes a second that are read
-  request_percentage        processor time, 100 being one whole processor
-  controller_mutation_rate  partitions a second that are created or deleted
-  connection_creation_rate  connections a second from an address
+  producer_byte_rate        bytes produced per second
+  consumer_byte_rate        bytes fetched per second
+  request_percentage        processing time, where 100 is one CPU
+  controller_mutation_rate  partitions created or deleted per second
+  connection_creation_rate  new connections per second from an IP address
 
 Examples:
   klamm quotas list
@@ -39,10 +39,10 @@ enum Action {
     Unset(UnsetArgs),
 }
 
-/// Show who is limited, and to what.
+/// List quotas.
 ///
-/// Of several quotas that fit a client the most exact one holds: that of its user and client id, of the user, of the
-/// client id; and each of them before the default of its kind.
+/// If several quotas match a client, the most specific one applies: user and client id, then user, then client id. At
+/// each level a named entity takes precedence over the default.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -50,11 +50,11 @@ Examples:
   klamm quotas list user:anna --json
   klamm quotas list -d /var/lib/klamm")]
 struct ListArgs {
-    /// Only what has to do with user:NAME, client:NAME or ip:ADDRESS; without a name, with the default
-    #[arg(value_name = "WHO")]
+    /// Only entities that include user:NAME, client:NAME or ip:ADDRESS; without a name, the default entity
+    #[arg(value_name = "ENTITY")]
     holder: Option<Holder>,
 
-    /// One JSON object a line, a line a quota: entity, quota, value
+    /// Print one JSON object per quota: entity, quota, value
     #[arg(long)]
     json: bool,
 
@@ -62,7 +62,7 @@ struct ListArgs {
     connection: Connection,
 }
 
-/// Set quotas, in force at once.
+/// Set quotas. They take effect immediately.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -71,11 +71,12 @@ Examples:
   klamm quotas set user:anna/client:batch producer_byte_rate=1MiB
   klamm quotas set ip connection_creation_rate=100")]
 struct SetArgs {
-    /// user:NAME, client:NAME, user:NAME/client:NAME or ip:ADDRESS; without a name, all that have no quota of their own
-    #[arg(value_name = "WHO")]
+    /// user:NAME, client:NAME, user:NAME/client:NAME or ip:ADDRESS; without a name, the default for all that have no
+    /// quota of their own
+    #[arg(value_name = "ENTITY")]
     holder: Holder,
 
-    /// What to limit, and to how much a second
+    /// Quotas and their limits per second
     #[arg(required = true, value_name = "QUOTA=VALUE")]
     limits: Vec<Limit>,
 
@@ -91,7 +92,7 @@ Examples:
   klamm quotas unset user:anna/client:batch producer_byte_rate")]
 struct UnsetArgs {
     /// user:NAME, client:NAME, user:NAME/client:NAME or ip:ADDRESS; without a name, the default
-    #[arg(value_name = "WHO")]
+    #[arg(value_name = "ENTITY")]
     holder: Holder,
 
     /// Quotas to remove [default: all that are set]
@@ -104,11 +105,11 @@ struct UnsetArgs {
 
 #[derive(Debug, clap::Args)]
 struct How {
-    /// Only ask the cluster whether it would accept this
+    /// Only validate the change; do not apply it
     #[arg(long)]
     validate_only: bool,
 
-    /// One JSON object for each change: entity, quota, value, applied
+    /// Print one JSON object for each change: entity, quota, value, applied
     #[arg(long)]
     json: bool,
 
@@ -130,7 +131,7 @@ fn quota_name(text: &str) -> Result<&'static str, String> {
     let names = Quota::ALL.map(Quota::name);
     let nearest =
         suggest(text, names.into_iter()).map(|near| format!("; did you mean {near}?")).unwrap_or_default();
-    Err(format!("{text:?} is no quota{nearest}; there are {}", names.join(", ")))
+    Err(format!("unknown quota {text:?}{nearest}; valid quotas are {}", names.join(", ")))
 }
 
 impl FromStr for Limit {
@@ -154,7 +155,7 @@ pub fn limit(quota: &str, text: &str) -> Result<f64, String> {
         return Ok(number);
     }
     if !is_of_bytes(quota) {
-        return Err(format!("{quota}={text}: a quota is a number"));
+        return Err(format!("{quota}={text}: a quota must be a number"));
     }
     text.parse::<ByteSize>().map(|size| size.0 as f64).map_err(|error| error.to_string())
 }
@@ -244,8 +245,8 @@ fn alter(
             }))?;
         }
         if !how.json {
-            let verb = if how.validate_only { "would take" } else { "took" };
-            output.say(format_args!("{holder} {verb} {}", plural(changes.len(), "change")));
+            let verb = if how.validate_only { "validated" } else { "applied" };
+            output.say(format_args!("{holder}: {verb} {}", plural(changes.len(), "change")));
         }
         Ok(Exit::Done)
     })

@@ -13,7 +13,7 @@ use klamm_client::ClientConfig;
 use klamm_schemas::Kind;
 use serde_json::{Value, json};
 
-/// List, register, check and delete schemas, on any registry that Confluent's clients know.
+/// List, register, check and delete schemas in any Confluent-compatible schema registry.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -45,7 +45,7 @@ struct Common {
     properties: ClientProperties,
 }
 
-/// Show the subjects, each with its versions, the id and the kind of its latest schema.
+/// List subjects with their versions, and the id and type of the latest schema.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -53,15 +53,15 @@ Examples:
   klamm schemas list orders- --json
   klamm schemas list --schemas https://schemas.example.org --schemas-user anna=env:PASSWORD")]
 struct ListArgs {
-    /// Only subjects whose names begin so
+    /// Only subjects with this prefix
     #[arg(value_name = "PREFIX")]
     prefix: Option<String>,
 
-    /// Also those that are deleted, but not for good
+    /// Include soft-deleted subjects and versions
     #[arg(long)]
     deleted: bool,
 
-    /// One JSON object a line, a line a version
+    /// Print one JSON object per version
     #[arg(long)]
     json: bool,
 
@@ -69,7 +69,7 @@ struct ListArgs {
     common: Common,
 }
 
-/// Print a schema, by subject and version or by its id.
+/// Print a schema by subject and version, or by id.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -77,19 +77,19 @@ Examples:
   klamm schemas get orders-value 3 > order.avsc
   klamm schemas get --id 17 --json")]
 struct GetArgs {
-    /// The subject: TOPIC-value or TOPIC-key, usually
+    /// Subject, usually TOPIC-value or TOPIC-key
     #[arg(required_unless_present = "id")]
     subject: Option<String>,
 
-    /// The version
+    /// Schema version
     #[arg(default_value = "latest")]
     version: String,
 
-    /// The schema with this id, as records name it
+    /// Look up the schema by the id that records carry
     #[arg(long, value_name = "ID", conflicts_with = "subject")]
     id: Option<i32>,
 
-    /// All that the registry knows of it, as one JSON object
+    /// Print the registry's full response as one JSON object
     #[arg(long)]
     json: bool,
 
@@ -97,10 +97,10 @@ struct GetArgs {
     common: Common,
 }
 
-/// Register a schema, or check whether it could be: exit 4 where it is not compatible.
+/// Register a schema, or check its compatibility; exit 4 if the check fails.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-The kind follows from the file's name: .avsc is Avro, .json JSON Schema, .proto Protobuf.
+The schema type is inferred from the file extension: .avsc is Avro, .json is JSON Schema, .proto is Protobuf.
 
 Examples:
   klamm schemas register orders-value order.avsc
@@ -108,25 +108,25 @@ Examples:
   klamm schemas check orders-value order.avsc && echo compatible
   klamm schemas check orders-value - --type AVRO < order.avsc")]
 struct RegisterArgs {
-    /// The subject: TOPIC-value or TOPIC-key, usually
+    /// Subject, usually TOPIC-value or TOPIC-key
     subject: String,
 
-    /// The file with the schema; - is standard input
+    /// Schema file; - is standard input
     file: PathBuf,
 
-    /// AVRO, JSON or PROTOBUF, where the file's name does not say it
-    #[arg(long = "type", value_name = "KIND")]
+    /// AVRO, JSON or PROTOBUF, if the type cannot be inferred from the file extension
+    #[arg(long = "type", value_name = "TYPE")]
     kind: Option<String>,
 
-    /// A schema that this one mentions, as NAME=SUBJECT:VERSION
+    /// A reference to another schema; may be repeated
     #[arg(long = "reference", value_name = "NAME=SUBJECT:VERSION")]
     references: Vec<String>,
 
-    /// Register it in the words in which the order of properties does not count
+    /// Normalize the schema, so that the order of its properties does not matter
     #[arg(long)]
     normalize: bool,
 
-    /// Print the registry's answer as one JSON object
+    /// Print the registry's response as one JSON object
     #[arg(long)]
     json: bool,
 
@@ -134,7 +134,7 @@ struct RegisterArgs {
     common: Common,
 }
 
-/// Delete a subject, or one of its versions. Records can still be read until it is deleted once more with --permanent.
+/// Soft-delete a subject or one of its versions. Records remain readable until it is deleted again with --permanent.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -142,13 +142,13 @@ Examples:
   klamm schemas delete orders-value
   klamm schemas delete orders-value --permanent")]
 struct DeleteArgs {
-    /// The subject
+    /// Subject to delete
     subject: String,
 
-    /// Only this version
+    /// Delete only this version
     version: Option<String>,
 
-    /// Delete for good what has been deleted
+    /// Permanently delete a subject or version that is already soft-deleted
     #[arg(long)]
     permanent: bool,
 
@@ -239,9 +239,7 @@ fn body(args: &RegisterArgs) -> anyhow::Result<Value> {
         _ => None,
     };
     let kind = args.kind.as_deref().map_or_else(by_name, Kind::of_name);
-    let kind = kind.ok_or_else(|| {
-        usage("the kind of the schema is not known: '--type AVRO', JSON or PROTOBUF says it")
-    })?;
+    let kind = kind.ok_or_else(|| usage("unknown schema type: specify '--type AVRO', JSON or PROTOBUF"))?;
     let reference = |text: &String| {
         let (name, rest) = text.split_once('=')?;
         let (subject, version) = rest.rsplit_once(':')?;
@@ -292,7 +290,7 @@ async fn delete(args: &DeleteArgs, registry: &Registry, output: &mut Output) -> 
         || answer.to_string(),
         |all| all.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "),
     );
-    let how = if args.permanent { "deleted for good" } else { "deleted; records can still be read" };
+    let how = if args.permanent { "permanently deleted" } else { "soft-deleted; records can still be read" };
     output.say(format_args!("{}: version {numbers} {how}", args.subject));
     Ok(Exit::Done)
 }

@@ -23,20 +23,20 @@ use crate::saved;
 const DEFAULT_BOOTSTRAP: &str = "localhost:9092";
 
 /// The heading of what says where a command works, in every help.
-pub const WHERE_TO: &str = "Where to";
+pub const WHERE_TO: &str = "Connection";
 
 /// Which cluster or which directory, and how to talk to it: `#[command(flatten)] connection: Connection`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Connection {
-    /// Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]
+    /// Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]
     #[arg(short, long, value_name = "HOST:PORT[,…]", conflicts_with = "dir", help_heading = WHERE_TO)]
     pub bootstrap: Option<String>,
 
-    /// Work on a log directory of klamm or Apache Kafka, without a broker [env: KLAMM_DIR]
+    /// Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]
     #[arg(short, long, value_name = "DIR", help_heading = WHERE_TO)]
     pub dir: Option<PathBuf>,
 
-    /// Give up when the brokers, or the process that holds the directory, do not answer for this long
+    /// Fail if the brokers, or the process that holds the directory lock, do not respond within this time
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = TimeoutParser,
           help_heading = WHERE_TO)]
     pub timeout: Timeout,
@@ -79,12 +79,12 @@ impl TypedValueParser for TimeoutParser {
 /// Client properties, from a file and one by one.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct ClientProperties {
-    /// Read client properties from a file, as Kafka's tools do; -X wins over it [env: KLAMM_CLIENT_CONFIG]
+    /// Read client properties from a file, as Kafka's tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]
     #[arg(short = 'F', long, value_name = "FILE",
           value_parser = PathBufValueParser::new().map(|path| Properties::read(&path)), help_heading = WHERE_TO)]
     pub command_config: Option<Result<Properties, String>>,
 
-    /// Set a client property, by its name in Java or in librdkafka; others see it in ps, so keep passwords in a file
+    /// Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file
     #[arg(short = 'X', value_name = "KEY=VALUE", value_parser = parse_property, help_heading = WHERE_TO)]
     pub x: Vec<(String, String)>,
 }
@@ -218,7 +218,9 @@ impl Connection {
                 adjust(&mut options);
                 Ok(Cluster::connect(bootstrap, options).await?)
             }
-            Target::Dir(_) => Err(usage("this command needs a broker: name one with '-b HOST:PORT'")),
+            Target::Dir(_) => {
+                Err(usage("this command requires a running broker: specify one with '-b HOST:PORT'"))
+            }
         }
     }
 

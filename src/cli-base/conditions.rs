@@ -51,7 +51,7 @@ impl Conditions {
         };
         self.has_reported = true;
         output.warn(format_args!(
-            "'--where' left out {left_out} not JSON; '--schemas' decodes Avro and Protobuf"
+            "'--where' skipped {left_out} not JSON; '--schemas' decodes Avro and Protobuf"
         ));
     }
 

@@ -25,7 +25,10 @@ pub fn no_right(options: &ClientOptions, right: &str, resource: &str) -> String 
         (None, Some(_)) => None,
     };
     let subject = who.map_or_else(|| "this client".to_owned(), |who| format!("user {who}"));
-    format!("{subject} lacks the right '{right}' to {resource}; {}", grant(who, right, resource))
+    format!(
+        "{subject} is not authorized for operation '{right}' on {resource}; {}",
+        grant(who, right, resource)
+    )
 }
 
 /// `error`, or [`no_right`] with the broker's code where it is a denial.
@@ -48,6 +51,6 @@ pub fn explain(
 pub fn grant(who: Option<&str>, right: &str, resource: &str) -> String {
     // Others would need a shell's quotes.
     let is_plain = |who: &&str| who.chars().all(|it| it.is_alphanumeric() || "-_.@".contains(it));
-    let who = who.filter(is_plain).unwrap_or("WHO");
-    format!("somebody with the right to change ACLs can run 'klamm acls allow {who} {right} {resource}'")
+    let who = who.filter(is_plain).unwrap_or("PRINCIPAL");
+    format!("a user with permission to alter ACLs can run 'klamm acls allow {who} {right} {resource}'")
 }

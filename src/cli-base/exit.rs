@@ -85,7 +85,7 @@ pub fn bad_file(message: impl Into<String>) -> anyhow::Error {
 
 /// Whoever read our stdout has gone: the command ends quietly with exit 0, as `| head` expects.
 #[derive(Debug, Error)]
-#[error("the reader of standard output has closed it")]
+#[error("standard output was closed by its reader")]
 pub struct StdoutClosed;
 
 impl StdoutClosed {

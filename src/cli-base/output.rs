@@ -142,7 +142,7 @@ impl Output {
         writeln!(self, "{}", printable(&line.to_string()))
     }
 
-    /// One JSON object, one line.
+    /// Print one JSON object, one line.
     pub fn json(&mut self, value: &impl Serialize) -> io::Result<()> {
         let mut json = serde_json::Serializer::with_formatter(&mut *self, PrintableJson);
         value.serialize(&mut json).map_err(io::Error::from)?;

@@ -53,14 +53,14 @@ impl FromStr for Partitions {
 /// What is said of a topic that is not there, and where to look for the others.
 #[must_use]
 pub fn no_such_topic(name: &str) -> String {
-    format!("topic {name} does not exist; 'klamm topics list' shows those that do")
+    format!("topic {name} does not exist; 'klamm topics list' shows the existing topics")
 }
 
 /// What is said of a topic that a cluster tells nothing about for want of a right.
 #[must_use]
 pub fn hidden_topic(cluster: &Cluster, name: &str) -> String {
     let denial = no_right(cluster.options(), "describe", &format!("topic:{name}"));
-    format!("you may not see topic {name}, whether it exists or not: {denial}")
+    format!("cannot access topic {name}, which may or may not exist: {denial}")
 }
 
 /// Reads `0,2-4`.

@@ -176,7 +176,7 @@ fn unanswered(partition: &TopicPartition) -> ClientError {
     BrokerError {
         code: ErrorCode::UnknownServerError,
         about: partition.to_string(),
-        message: Some("the broker did not answer for it".to_owned()),
+        message: Some("missing from the broker's response".to_owned()),
     }
     .into()
 }
@@ -193,8 +193,7 @@ async fn list_offsets(
     if timestamp == MAX_TIMESTAMP
         && connection.version_of::<ListOffsetsRequest>(i16::MAX)? < MAX_TIMESTAMP_FROM
     {
-        let message =
-            Some("the record with the largest timestamp is found by Kafka 3.0 and later".to_owned());
+        let message = Some("looking up the maximum timestamp requires Kafka 3.0 or later".to_owned());
         let about = format!("broker {leader}");
         return Err(BrokerError { code: ErrorCode::UnsupportedVersion, about, message }.into());
     }

@@ -85,8 +85,8 @@ pub fn decode(bytes: &[u8]) -> Result<String, String> {
 #[must_use]
 pub fn password_warning(password: &str) -> Option<&'static str> {
     (password.trim() != password).then_some(
-        "the password begins or ends with a blank, which counts as part of it; some clients, kcat among them, drop such \
-         blanks from their properties files and then cannot log in",
+        "the password begins or ends with whitespace, which is part of it; some clients, such as kcat, trim values in \
+         their properties files and then fail to authenticate",
     )
 }
 
@@ -102,20 +102,22 @@ fn characters(bytes: &[u8]) -> Result<String, String> {
     let decoded: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(unit)).collect();
     match decoded {
         Ok(text) if rest.is_empty() => Ok(text),
-        _ => Err("it begins like UTF-16 but is not valid; save it as UTF-8".to_owned()),
+        _ => Err("invalid UTF-16 after a UTF-16 byte-order mark; save it as UTF-8".to_owned()),
     }
 }
 
 fn utf8(text: &[u8]) -> Result<String, String> {
     if let Some(encoding) = unmarked_utf16(text) {
-        return Err(format!("it is {encoding}; 'iconv -f {encoding} -t UTF-8' makes UTF-8 of it"));
+        return Err(format!(
+            "the encoding is {encoding}; 'iconv -f {encoding} -t UTF-8' converts it to UTF-8"
+        ));
     }
     match std::str::from_utf8(text) {
         Ok(text) => Ok(text.to_owned()),
         Err(error) => {
             let line = 1 + text[..error.valid_up_to()].iter().filter(|&&byte| byte == b'\n').count();
             Err(format!(
-                "line {line} is not UTF-8; if it was saved on Windows, 'iconv -f WINDOWS-1252 -t UTF-8' makes UTF-8 of it"
+                "line {line} is not UTF-8; if the file was saved on Windows, 'iconv -f WINDOWS-1252 -t UTF-8' converts it"
             ))
         }
     }

@@ -239,9 +239,10 @@ pub fn single_replica_warning(cluster: &Cluster, topic: &str) -> Option<String> 
     let brokers = cluster.latest().brokers.len();
     (brokers > 1).then(|| {
         format!(
-            "topic {topic} is created with only one replica on a cluster of {brokers} brokers, so one lost disk loses its \
-             records; 'klamm reassign plan {topic} --replication-factor {} | klamm reassign run -' adds replicas, and \
-             'klamm topics create -r' or the brokers' default.replication.factor gives new topics more",
+            "topic {topic} is created with only one replica on a cluster of {brokers} brokers, so a single disk failure \
+             loses its records; 'klamm reassign plan {topic} --replication-factor {} | klamm reassign run -' adds \
+             replicas, and 'klamm topics create -r' or the brokers' default.replication.factor sets the number for new \
+             topics",
             brokers.min(3)
         )
     })

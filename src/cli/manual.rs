@@ -18,7 +18,7 @@ use crate::command;
 /// The name of the page of configuration keys.
 const SETTINGS: &str = "klamm.properties";
 
-/// Show the manual page of a command, or of the configuration keys. Into a file or pipe, print its source.
+/// Show the manual page of a command or of the configuration keys. If stdout is not a terminal, print its roff source.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -27,12 +27,12 @@ Examples:
   klamm man klamm.properties
   klamm man consume > ~/.local/share/man/man1/klamm-consume.1")]
 pub struct ManArgs {
-    /// The command, or klamm.properties for the configuration keys [default: klamm itself]
+    /// A command, or klamm.properties for the configuration keys [default: klamm itself]
     #[arg(value_name = "COMMAND")]
     names: Vec<String>,
 }
 
-/// Print completions for a shell.
+/// Print a shell completion script.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -41,7 +41,7 @@ Examples:
   klamm completions zsh > \"${fpath[1]}/_klamm\"
   klamm completions fish > ~/.config/fish/completions/klamm.fish")]
 pub struct CompletionsArgs {
-    /// The shell
+    /// Shell to generate the script for
     shell: Shell,
 }
 
@@ -61,8 +61,10 @@ pub fn print_page(args: &ManArgs, output: &mut Output) -> anyhow::Result<Exit> {
         return Ok(Exit::Done);
     }
     let instead = || match name.as_str() {
-        SETTINGS => "man cannot show it here; 'klamm configs get broker:1 --all' lists the keys".to_owned(),
-        name => format!("man cannot show it here; 'klamm {name} --help' says the same"),
+        SETTINGS => {
+            "cannot display the page with man; 'klamm configs get broker:1 --all' lists the keys".to_owned()
+        }
+        name => format!("cannot display the page with man; 'klamm {name} --help' has the same content"),
     };
     let mut man =
         Process::new("man").args(["-l", "-"]).stdin(Stdio::piped()).spawn().with_context(instead)?;
@@ -125,9 +127,9 @@ pub fn settings_page() -> Vec<u8> {
     page.control("TH", [SETTINGS, "5"]);
     page.control("SH", ["NAME"]).text([roman(format!("{SETTINGS} - configuration keys of klamm"))]);
     page.control("SH", ["DESCRIPTION"]).text([roman(
-        "'klamm serve --config FILE' reads a server.properties of Apache Kafka, one KEY=VALUE a line. \
-         'klamm serve --set KEY=VALUE' sets a key for one run, and wins over the file. \
-         'klamm configs set' changes keys of running brokers, topics and groups, and wins over both.",
+        "'klamm serve --config FILE' reads an Apache Kafka server.properties file, with one KEY=VALUE per line. 'klamm \
+         serve --set KEY=VALUE' sets a key for one run and overrides the file. 'klamm configs set' changes keys of \
+         running brokers, topics and groups, and overrides both.",
     )]);
     for (scope, title) in [
         (Scope::Broker, "BROKERS"),
@@ -163,9 +165,9 @@ fn facts(key: &ConfigKey) -> String {
     }
     facts += match key.update {
         _ if key.scope != Scope::Broker => "",
-        _ if !key.is_dynamic() => "; read at the start",
-        Update::ClusterWide => "; changes while brokers run, for one or all",
-        Update::PerBroker | Update::ReadOnly => "; changes while the broker runs",
+        _ if !key.is_dynamic() => "; read-only, requires a restart",
+        Update::ClusterWide => "; dynamic, per broker or cluster-wide",
+        Update::PerBroker | Update::ReadOnly => "; dynamic, per broker",
     };
     facts
 }

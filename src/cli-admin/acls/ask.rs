@@ -38,7 +38,10 @@ pub(super) async fn of_target(
     if let Target::Dir(dir) = connection.target()? {
         let directory = Directory::open(&dir)?;
         let image = directory.image().with_context(|| {
-            format!("{} has no metadata log: ACLs are in the first directory of a broker", dir.display())
+            format!(
+                "{} has no metadata log: ACLs are stored in a broker's first log directory",
+                dir.display()
+            )
         })?;
         let found = image.acls().iter().filter(|(_, acl)| filters.iter().any(|filter| filter.matches(acl)));
         return Ok(found.map(|(_, acl)| Entry::from(&acl)).collect());
@@ -107,7 +110,7 @@ pub(super) async fn of_cluster(
         }
     }
     if unknown > 0 {
-        output.warn(format_args!("{unknown} ACL(s) are left out: they have words of a later Kafka"));
+        output.warn(format_args!("skipped {unknown} ACL(s) with values from a newer Kafka version"));
     }
     Ok(found)
 }
@@ -195,12 +198,12 @@ fn check(code: i16, message: Option<&str>) -> anyhow::Result<()> {
     let Err(error) = BrokerError::check(code, || "ACLs".to_owned(), message) else { return Ok(()) };
     Err(match error.code {
         ErrorCode::SecurityDisabled => anyhow!(
-            "the cluster has no authorizer, so everybody may do everything ({}): to have ACLs, start its nodes with \
+            "the cluster has no authorizer, so all operations are allowed ({}): to use ACLs, start its nodes with \
              authorizer.class.name={STANDARD_AUTHORIZER} and super.users=User:NAME",
             error.code.name()
         ),
         ErrorCode::ClusterAuthorizationFailed => anyhow!(
-            "{error}: to see ACLs you need the right 'describe' to the cluster, to change them 'alter'"
+            "{error}: listing ACLs requires 'describe' permission on the cluster, changing them requires 'alter'"
         ),
         _ => error.into(),
     })

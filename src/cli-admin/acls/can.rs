@@ -15,41 +15,41 @@ use super::entry::Entry;
 use super::verdict::{Judge, Verdict};
 use super::words::{Resource, Who, Word, combine, word};
 
-/// Tell whether somebody may do something, and why. Exit 4 if not.
+/// Check whether a principal is authorized for an operation, and show why. Exit 4 if it is not.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-A super user (super.users) may do everything, whatever ACLs say. Apache Kafka does not tell who is one.
+Super users (super.users) are authorized for everything, regardless of ACLs. Apache Kafka does not disclose who they are.
 
 Examples:
   klamm acls can anna read topic:orders
   klamm acls can anna consume topic:orders group:billing
   klamm acls can anna write topic:orders --host 10.0.0.5")]
 pub(super) struct CanArgs {
-    /// A user, or TYPE:NAME
-    #[arg(value_name = "WHO")]
+    /// A user name, or TYPE:NAME
+    #[arg(value_name = "PRINCIPAL")]
     who: Who,
 
-    /// What, and to which resource, as for 'klamm acls allow'
-    #[arg(required = true, value_name = "RIGHT|RESOURCE", value_parser = Word::definite)]
+    /// Operations and resources, as for 'klamm acls allow'
+    #[arg(required = true, value_name = "OPERATION|RESOURCE", value_parser = Word::definite)]
     words: Vec<Word>,
 
     #[command(flatten)]
     how: How,
 }
 
-/// Show what somebody may do, by all ACLs together.
+/// Show the effective permissions of a principal.
 ///
-/// Rights that everybody has are among them. What is not shown is denied.
+/// Permissions granted to all users are included. Anything not shown is denied.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-A super user (super.users) may do everything, whatever ACLs say. Apache Kafka does not tell who is one.
+Super users (super.users) are authorized for everything, regardless of ACLs. Apache Kafka does not disclose who they are.
 
 Examples:
   klamm acls of anna
   klamm acls of anna --host 10.0.0.5 --json")]
 pub(super) struct OfArgs {
-    /// A user, or TYPE:NAME
-    #[arg(value_name = "WHO")]
+    /// A user name, or TYPE:NAME
+    #[arg(value_name = "PRINCIPAL")]
     who: Who,
 
     #[command(flatten)]
@@ -58,11 +58,11 @@ pub(super) struct OfArgs {
 
 #[derive(Debug, clap::Args)]
 struct How {
-    /// The address that they come from [default: any that no ACL names]
+    /// Client address [default: an address that no ACL names]
     #[arg(long, value_name = "ADDRESS")]
     host: Option<IpAddr>,
 
-    /// One JSON object a line: operation, resource_type, resource_name, pattern_type, principal, allowed, by, reason
+    /// Print one JSON object per line: operation, resource_type, resource_name, pattern_type, principal, allowed, by, reason
     #[arg(long)]
     json: bool,
 
@@ -142,7 +142,8 @@ pub(super) fn can(args: &CanArgs, output: &mut Output) -> anyhow::Result<Exit> {
         say_left_out(elsewhere, output);
         let may_all = answers.iter().all(|answer| answer.verdict.allows());
         if !may_all && !knows_super_users {
-            output.say("super users (super.users) may do it all the same; nothing here tells who is one");
+            output.say("super users (super.users) are authorized regardless of ACLs; the list of super users is not available \
+                 here");
         }
         Ok(if may_all { Exit::Done } else { Exit::Condition })
     })
@@ -151,7 +152,7 @@ pub(super) fn can(args: &CanArgs, output: &mut Output) -> anyhow::Result<Exit> {
 /// Says which entries hold for some addresses alone, and were not asked about.
 fn say_left_out<'e>(entries: impl Iterator<Item = &'e Entry>, output: &mut Output) {
     for entry in entries.collect::<BTreeSet<_>>() {
-        output.say(format_args!("left out without '--host ADDRESS': {entry}"));
+        output.say(format_args!("not evaluated without '--host ADDRESS': {entry}"));
     }
 }
 
@@ -190,11 +191,12 @@ pub(super) fn of(args: &OfArgs, output: &mut Output) -> anyhow::Result<Exit> {
         }
         output.table(&table)?;
         if entries.is_empty() {
-            output.say(format_args!("no ACL is about {who}"));
+            output.say(format_args!("no ACL applies to {who}"));
         }
         if is_super_user {
-            output
-                .say(format_args!("{who} is a super user (super.users), and may do everything all the same"));
+            output.say(format_args!(
+                "{who} is a super user (super.users) and is authorized for everything, regardless of ACLs"
+            ));
         }
         if how.host.is_none() {
             say_left_out(entries.iter().filter(|entry| entry.host != "*"), output);

@@ -15,7 +15,7 @@ use super::verdict::{Judge, Verdict};
 use super::wanted::Wanted;
 use super::words::{Resource, Right, Who, Word, combine, word};
 
-/// Give somebody rights, in force at once.
+/// Add ACLs that allow operations. They take effect immediately.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -29,9 +29,9 @@ pub(super) struct AllowArgs {
     new: New,
 }
 
-/// Forbid something, whatever else is allowed.
+/// Add ACLs that deny operations, overriding ACLs that allow them.
 ///
-/// Who has no right needs no denial: only what an ACL allows is allowed. A denial makes an exception of a wider right.
+/// Anything that no ACL allows is already denied. Use a deny ACL to make an exception to a broader allow ACL.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -44,19 +44,19 @@ pub(super) struct DenyArgs {
 
 #[derive(Debug, clap::Args)]
 struct New {
-    /// A user, or TYPE:NAME; '*' is everybody
-    #[arg(value_name = "WHO")]
+    /// A user name, or TYPE:NAME; '*' means all users
+    #[arg(value_name = "PRINCIPAL")]
     who: Who,
 
-    /// What, and to which resource: topic:NAME, 'topic:PREFIX*' or 'topic:*'
-    #[arg(required = true, value_name = "RIGHT|RESOURCE", value_parser = Word::definite)]
+    /// Operations and resources: topic:NAME, 'topic:PREFIX*' or 'topic:*'
+    #[arg(required = true, value_name = "OPERATION|RESOURCE", value_parser = Word::definite)]
     words: Vec<Word>,
 
-    /// Only from this address, or from a range of addresses; repeatable [default: from anywhere]
+    /// Apply only to this client address or CIDR range; may be repeated [default: any address]
     #[arg(long, value_name = "ADDRESS", value_parser = host)]
     host: Vec<String>,
 
-    /// One JSON object a line: resource_type, resource_name, pattern_type, principal, permission, operation, host, added
+    /// Print one JSON object per line: resource_type, resource_name, pattern_type, principal, permission, operation, host, added
     #[arg(long)]
     json: bool,
 
@@ -64,10 +64,10 @@ struct New {
     connection: Connection,
 }
 
-/// Take rights back.
+/// Remove ACLs.
 ///
-/// Whoever is named with rights and resources loses these at once. Where one of the three is left out, all that fits is
-/// shown, and --execute removes it.
+/// If a principal, operations and resources are all given, the matching ACLs are removed immediately. If any of the
+/// three is omitted, the matching ACLs are only shown, and --execute removes them.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -76,23 +76,23 @@ Examples:
   klamm acls revoke anna --denials --execute    # removes them
   klamm acls revoke topic:orders --execute")]
 pub(super) struct RevokeArgs {
-    /// From whom, what, and to which resource, as for 'klamm acls allow'
-    #[arg(required = true, value_name = "WHO|RIGHT|RESOURCE")]
+    /// Principal, operations and resources, as for 'klamm acls allow'
+    #[arg(required = true, value_name = "PRINCIPAL|OPERATION|RESOURCE")]
     words: Vec<String>,
 
-    /// Only what is allowed or denied from this address or range
+    /// Only ACLs for this client address or CIDR range
     #[arg(long, value_name = "ADDRESS", value_parser = host)]
     host: Option<String>,
 
-    /// Remove denials too
+    /// Also remove deny ACLs
     #[arg(long)]
     denials: bool,
 
-    /// Remove all that fits. Without it, only show it where not all is named
+    /// Remove all matching ACLs, even if the principal, operations or resources are omitted
     #[arg(long)]
     execute: bool,
 
-    /// One JSON object a line: resource_type, resource_name, pattern_type, principal, permission, operation, host, removed
+    /// Print one JSON object per line: resource_type, resource_name, pattern_type, principal, permission, operation, host, removed
     #[arg(long)]
     json: bool,
 
@@ -113,7 +113,8 @@ fn host(text: &str) -> Result<String, String> {
         // Java writes every group of digits.
         Ok(IpAddr::V6(address)) => Ok(address.segments().map(|group| format!("{group:x}")).join(":")),
         Err(_) => {
-            Err("an IP address is expected, or a range such as 10.0.0.0/8: ACLs know no names".to_owned())
+            Err("an IP address is expected, or a range such as 10.0.0.0/8: ACLs do not support host names"
+                .to_owned())
         }
     }
 }
@@ -163,7 +164,7 @@ fn add(args: &New, permission: Permission, words: &[Word], output: &mut Output) 
             match (args.json, is_new) {
                 (true, _) => output.json(&entry.json(Some(("added", is_new))))?,
                 (false, true) => output.say(format_args!("added: {entry}")),
-                (false, false) => output.say(format_args!("nothing to do, it is there: {entry}")),
+                (false, false) => output.say(format_args!("already exists: {entry}")),
             }
         }
         all.extend(entries.iter().cloned());
@@ -173,12 +174,12 @@ fn add(args: &New, permission: Permission, words: &[Word], output: &mut Output) 
         if words.iter().any(is_member)
             && entries.iter().all(|entry| entry.resource.kind != ResourceType::Group)
         {
-            output.say("consumers in a group need a right to it too: name it with 'group:NAME'");
+            output.say("consumers in a group also need permission on the group: add 'group:NAME'");
         }
         if matches!(args.connection.target()?, Target::Dir(_)) {
             output.say(
-                "a broker on this directory allows only what ACLs allow, from its next start on; start it with \
-                 '--set super.users=User:NAME' to name who may do everything",
+                "from its next start, a broker on this directory allows only what ACLs allow; start it with '--set \
+                 super.users=User:NAME' to configure a super user",
             );
         }
         Ok(Exit::Done)
@@ -195,7 +196,7 @@ fn say_denied(given: &Entries, all: &Entries, output: &mut Output) {
             {
                 let right = word(entry.operation.name());
                 output.warn(format_args!(
-                    "{} still may not {right} {}: {other}",
+                    "{} is still denied '{right}' on {}: {other}",
                     entry.principal, entry.resource
                 ));
             }
@@ -212,7 +213,7 @@ fn say_allowed(taken: &[&Entry], left: &Entries, output: &mut Output) {
             let verdict = judge.decide(&entry.principal, entry.operation, &entry.resource);
             if verdict.allows() {
                 output.warn(format_args!(
-                    "{} still may {} {}: {}",
+                    "{} is still allowed '{}' on {}: {}",
                     entry.principal,
                     word(entry.operation.name()),
                     entry.resource,
@@ -258,14 +259,14 @@ pub(super) fn revoke(args: &RevokeArgs, output: &mut Output) -> anyhow::Result<E
             }
         }
         match (meant.is_empty(), executes) {
-            (true, _) => output.say("nothing to do: no such ACL is there"),
+            (true, _) => output.say("nothing to do: no matching ACL"),
             (false, false) => output.say("nothing was removed: add --execute to remove"),
             (false, true) => {}
         }
         if !denials.is_empty() {
             output.say(match denials.len() {
-                1 => "1 denial of the same stays: --denials removes it too".to_owned(),
-                count => format!("{count} denials of the same stay: --denials removes them too"),
+                1 => "1 matching deny ACL remains: --denials removes it too".to_owned(),
+                count => format!("{count} matching deny ACLs remain: --denials removes them too"),
             });
         }
         if executes {

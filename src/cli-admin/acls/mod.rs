@@ -14,14 +14,17 @@ use clap::Subcommand;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
 
-/// Give rights to users, take them back, and see who may do what and why.
+/// Add, remove and list ACLs, and check what a principal is authorized to do.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Who: a user's name, TYPE:NAME, or '*' for everybody.
-Rights: read, write, create, delete, alter, describe, describe-configs, alter-configs, cluster-action, idempotent-write, \
-two-phase-commit, create-tokens, describe-tokens, all. 'produce' and 'consume' are all that clients need who write or read.
-Resources: topic:NAME, group:NAME, transactional-id:NAME, cluster, delegation-token:ID, user:NAME. 'topic:orders-*' is every \
-topic whose name begins so, 'topic:*' every topic.
+Principals: a user name, TYPE:NAME, or '*' for all users.
+
+Operations: read, write, create, delete, alter, describe, describe-configs, alter-configs, cluster-action, \
+idempotent-write, two-phase-commit, create-tokens, describe-tokens, all. 'produce' and 'consume' stand for all operations \
+that a producer or a consumer needs.
+
+Resources: topic:NAME, group:NAME, transactional-id:NAME, cluster, delegation-token:ID, user:NAME. 'topic:orders-*' \
+matches every topic with that prefix, and 'topic:*' every topic.
 
 Examples:
   klamm acls allow anna consume topic:orders group:billing

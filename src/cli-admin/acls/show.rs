@@ -8,9 +8,9 @@ use super::ask::of_target;
 use super::wanted::Wanted;
 use super::words::word;
 
-/// List ACLs: all, or those of somebody, of a right, or of a resource.
+/// List ACLs, optionally filtered by principal, operation or resource.
 ///
-/// For the name of a resource, that is all that holds for it: ACLs of its prefixes and of '*' too.
+/// A resource name selects every ACL that applies to that resource, including prefixed and wildcard ('*') ACLs.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -20,11 +20,11 @@ Examples:
   klamm acls list topic --json
   klamm acls list -d /var/lib/klamm")]
 pub(super) struct ListArgs {
-    /// Of whom, of which right, or of which resource or type of resources [default: all]
-    #[arg(value_name = "WHO|RIGHT|RESOURCE")]
+    /// Filter by principal, operation, resource or resource type [default: all]
+    #[arg(value_name = "PRINCIPAL|OPERATION|RESOURCE")]
     words: Vec<String>,
 
-    /// One JSON object a line: resource_type, resource_name, pattern_type, principal, permission, operation, host
+    /// Print one JSON object per line: resource_type, resource_name, pattern_type, principal, permission, operation, host
     #[arg(long)]
     json: bool,
 
@@ -53,7 +53,7 @@ pub(super) fn list(args: &ListArgs, output: &mut Output) -> anyhow::Result<Exit>
         }
         output.table(&table)?;
         if entries.is_empty() && !args.json {
-            output.say(if args.words.is_empty() { "there is no ACL" } else { "no ACL fits" });
+            output.say(if args.words.is_empty() { "no ACLs" } else { "no matching ACLs" });
         }
         Ok(Exit::Done)
     })

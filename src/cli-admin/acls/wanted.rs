@@ -107,8 +107,8 @@ mod tests {
             let found = wanted.who.as_ref().map(|who| &*who.0);
             assert_eq!((found, wanted.is_definite()), (who, is_definite), "{line}");
         }
-        assert!(wanted("anna bert").unwrap_err().to_string().contains("A right is one of"));
-        assert!(wanted("topic:").unwrap_err().to_string().contains("a name is missing"));
+        assert!(wanted("anna bert").unwrap_err().to_string().contains("An operation is one of"));
+        assert!(wanted("topic:").unwrap_err().to_string().contains("missing name"));
     }
 
     #[test]

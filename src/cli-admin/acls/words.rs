@@ -47,13 +47,14 @@ impl FromStr for Who {
     fn from_str(text: &str) -> Result<Self, String> {
         let (kind, name) = text.split_once(':').unwrap_or((USER, text));
         if kind.is_empty() || name.is_empty() {
-            return Err("a user's name is expected, or TYPE:NAME".to_owned());
+            return Err("a user name or TYPE:NAME is expected".to_owned());
         }
         if kind.eq_ignore_ascii_case(USER) {
             return Ok(Self(format!("{USER}:{name}")));
         }
         match ResourceType::EACH.iter().any(|known| kind == word(known.name())) {
-            true => Err("it is a resource: first say who, then what, then to which resource".to_owned()),
+            true => Err("a principal is expected, not a resource: the order is PRINCIPAL OPERATION RESOURCE"
+                .to_owned()),
             false => Ok(Self(text.to_owned())),
         }
     }
@@ -137,7 +138,7 @@ impl Word {
         match Self::read(text)? {
             Self::Kind(kind) => {
                 let kind = word(kind.name());
-                Err(format!("which {kind}? {kind}:NAME is expected, or '{kind}:*' for all"))
+                Err(format!("missing {kind} name: {kind}:NAME is expected, or '{kind}:*' for all"))
             }
             Self::Other => Err(unknown(text)),
             word => Ok(word),
@@ -160,14 +161,14 @@ pub(super) fn combine(words: &[Word]) -> anyhow::Result<Vec<(Resource, Operation
         .filter_map(|word| if let Word::Resource(resource) = word { Some(resource) } else { None })
         .collect();
     if rights.is_empty() {
-        return Err(usage("say what may be done: 'read', 'write', 'describe' …"));
+        return Err(usage("specify an operation: 'read', 'write', 'describe' …"));
     }
     if resources.is_empty() {
-        return Err(usage("say to which resource: 'topic:NAME', 'group:NAME', 'cluster' …"));
+        return Err(usage("specify a resource: 'topic:NAME', 'group:NAME', 'cluster' …"));
     }
     let means_nothing = |right: &Right, resource: &Resource| {
         let all: Vec<String> = resource.kind.operations().iter().map(|known| word(known.name())).collect();
-        usage(format!("'{right}' means nothing for {resource}: its rights are {}", all.join(", ")))
+        usage(format!("'{right}' does not apply to {resource}: its operations are {}", all.join(", ")))
     };
     for right in &rights {
         if resources.iter().all(|resource| right.operations(resource.kind).is_empty()) {
@@ -202,7 +203,7 @@ pub(super) fn unknown(text: &str) -> String {
     let near = suggest(typed, known.iter().map(String::as_str));
     let near = near.map(|near| format!("did you mean {near}? ")).unwrap_or_default();
     format!(
-        "{near}A right is one of {}; a resource is TYPE:NAME, of type {}",
+        "{near}An operation is one of {}; a resource is TYPE:NAME, where TYPE is one of {}",
         rights.join(", "),
         kinds.join(", ")
     )
@@ -225,8 +226,8 @@ impl Resource {
             }
         };
         match kind {
-            _ if text.is_empty() => Err(format!("a name is missing behind '{}:'", word(kind.name()))),
-            ResourceType::Cluster if text != CLUSTER_NAME => Err("'cluster' needs no name".to_owned()),
+            _ if text.is_empty() => Err(format!("missing name after '{}:'", word(kind.name()))),
+            ResourceType::Cluster if text != CLUSTER_NAME => Err("'cluster' takes no name".to_owned()),
             // The name of a user as a resource is that of the principal.
             ResourceType::User if text != ANY && !text.contains(':') => {
                 Ok(Self { name: format!("{USER}:{}", resource.name), ..resource })
@@ -321,8 +322,8 @@ mod tests {
         };
         assert_eq!(all("read,write topic:t group:g").unwrap(), "READ topic:t, WRITE topic:t, READ group:g");
         assert_eq!(all("consume read topic:t").unwrap(), "READ topic:t, DESCRIBE topic:t");
-        assert!(all("read,write group:g").unwrap_err().contains("'write' means nothing for group:g"));
-        assert!(all("read topic:t cluster").unwrap_err().contains("'read' means nothing for cluster"));
+        assert!(all("read,write group:g").unwrap_err().contains("'write' does not apply to group:g"));
+        assert!(all("read topic:t cluster").unwrap_err().contains("'read' does not apply to cluster"));
         assert!(all("read").unwrap_err().contains("topic:NAME"));
         assert!(all("topic:t").unwrap_err().contains("'read'"));
     }

@@ -11,10 +11,11 @@ use klamm_client::Bootstrap;
 
 use self::report::Report;
 
-/// Find out whether clients can connect from here, and which step fails.
+/// Check whether clients can connect from this machine, and show which step fails.
 ///
-/// It goes the way of a client: name, port, TLS, login, then each address that the brokers give to clients. Exit 4 if a step
-/// fails; its line says why, and the next one what to do.
+/// The steps are those of a client: name resolution, TCP connection, TLS handshake and SASL authentication, then a
+/// connection to each broker's advertised address. Exit 4 if a step fails; its line gives the reason, and the next line
+/// a remedy.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -22,15 +23,15 @@ Examples:
   klamm check -b kafka1:9093 -F client.properties
   klamm check --topic orders --group billing --json")]
 pub struct Args {
-    /// Look at a topic too: its leaders, and whether you may read or write; repeatable
+    /// Also check a topic: its leaders, and your permission to read or write it; may be repeated
     #[arg(long, value_name = "TOPIC")]
     topic: Vec<String>,
 
-    /// Look at a consumer group too. Then the topics have to be readable
+    /// Also check a consumer group; the topics must then be readable
     #[arg(long, value_name = "GROUP")]
     group: Option<String>,
 
-    /// One JSON object a line: step, ok, found, remedy
+    /// Print one JSON object per line: step, ok, found, remedy
     #[arg(long)]
     json: bool,
 
@@ -44,7 +45,7 @@ pub struct Args {
 /// Where stdout cannot take what was found, or a property is wrong.
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let Target::Cluster(list) = args.connection.target()? else {
-        return Err(usage("this command needs a broker: name one with '-b HOST:PORT'"));
+        return Err(usage("this command requires a running broker: specify one with '-b HOST:PORT'"));
     };
     let bootstrap = Bootstrap::parse(&list).map_err(|error| usage(format!("'--bootstrap': {error}")))?;
     let Bootstrap::Addresses(addresses) = bootstrap else { return Ok(Exit::Done) };

@@ -27,9 +27,11 @@ pub(super) async fn to_first(
         Ok(arrival) => Ok(Some(arrival)),
         Err(Obstacle { step, why }) => {
             let remedy = match step {
-                Step::Name => Some("check the name, and how this machine resolves names (DNS, /etc/hosts)"),
+                Step::Name => {
+                    Some("check the host name and this machine's name resolution (DNS, /etc/hosts)")
+                }
                 Step::Port => {
-                    Some("check host and port, that the broker runs, and what firewalls let through")
+                    Some("check the host and port, that the broker is running, and the firewall rules")
                 }
                 _ => None,
             };
@@ -97,10 +99,11 @@ fn judge(
         Some(Err(Obstacle { step: at, why })) => {
             return Finding::failed(step, format!("{address}: {at}: {why}"), None);
         }
-        None => format!("{address} is no address"),
+        None => format!("{address} is not a valid address"),
     };
     let remedy = format!(
-        "the cluster sends clients there: set advertised.listeners of broker {id} to an address that this machine reaches"
+        "the cluster advertises this address to clients: set advertised.listeners of broker {id} to an address that this \
+         machine can reach"
     );
     Finding::failed(step, why, Some(remedy))
 }

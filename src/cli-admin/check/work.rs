@@ -43,7 +43,7 @@ pub(super) async fn topic(
         Err(error) => return report.add(&Finding::failed(step, error.to_string(), None)),
     };
     let Some(topic) = answer.topics.first() else {
-        return report.add(&Finding::failed(step, "the broker says nothing of it", None));
+        return report.add(&Finding::failed(step, "missing from the broker's response", None));
     };
     let ids = reached.keys().copied().collect();
     let leaders = judge_leaders(name, who, topic, &ids);
@@ -69,7 +69,7 @@ fn judge_leaders(
             return Finding::failed(step, "it does not exist", Some(remedy));
         }
         ErrorCode::TopicAuthorizationFailed => {
-            let why = "you may not see it, whether it exists or not";
+            let why = "not authorized to describe it; it may or may not exist";
             return Finding::failed(step, why, Some(grant(who, "describe", &format!("topic:{name}"))));
         }
         code => return Finding::failed(step, format!("{} ({})", code.message(), code.name()), None),
@@ -81,7 +81,7 @@ fn judge_leaders(
     let leaderless = partitions(&|leader| leader.0 < 0);
     if !leaderless.is_empty() {
         let remedy =
-            format!("start the brokers of their replicas: 'klamm topics describe {name}' names them");
+            format!("start the brokers that host their replicas: 'klamm topics describe {name}' lists them");
         return Finding::failed(step, format!("partition(s) without a leader: {leaderless}"), Some(remedy));
     }
     let far = partitions(&|leader| !reached.contains(&leader));
@@ -178,7 +178,7 @@ fn judge_group(name: &str, who: Option<&str>, outcome: Result<GroupFacts, Client
     let step = format!("group {name}");
     let forbidden = || {
         let remedy = grant(who, "read", &format!("group:{name}"));
-        Finding::failed(step.clone(), "you may not read with it", Some(remedy))
+        Finding::failed(step.clone(), "not authorized to read with this group", Some(remedy))
     };
     match outcome {
         Ok(GroupFacts { coordinator, is_reached: false, .. }) => {
@@ -231,7 +231,7 @@ mod tests {
         let missing = failed(ErrorCode::UnknownTopicOrPartition);
         assert!(missing.remedy.unwrap().contains("klamm topics create t"));
         let hidden = failed(ErrorCode::TopicAuthorizationFailed);
-        assert!(hidden.remedy.unwrap().contains("klamm acls allow WHO describe topic:t"));
+        assert!(hidden.remedy.unwrap().contains("klamm acls allow PRINCIPAL describe topic:t"));
     }
 
     #[test]
@@ -244,7 +244,10 @@ mod tests {
             BrokerError { code: ErrorCode::GroupAuthorizationFailed, about: "g".to_owned(), message: None };
         for outcome in [Ok(GroupFacts { may_read: false, ..facts }), Err(refusal.into())] {
             assert!(
-                judge_group("g", None, outcome).remedy.unwrap().contains("klamm acls allow WHO read group:g")
+                judge_group("g", None, outcome)
+                    .remedy
+                    .unwrap()
+                    .contains("klamm acls allow PRINCIPAL read group:g")
             );
         }
     }

@@ -20,8 +20,8 @@ const UNCLEAN: i8 = 1;
 
 /// Move leadership back to the preferred leaders.
 ///
-/// The preferred leader is the first replica. --unclean is for partitions that have no leader because no replica in
-/// sync is available: it elects a replica that may lack acknowledged records. These records are lost.
+/// The preferred leader is a partition's first replica. Use --unclean for partitions that have no leader because no
+/// in-sync replica is available: it elects a replica that may lack acknowledged records, and those records are lost.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -34,15 +34,15 @@ pub(super) struct Args {
     #[arg(value_name = "TOPIC[:PARTITIONS]")]
     partitions: Vec<Partitions>,
 
-    /// Elect replicas that are not in sync, where a partition has no leader; acknowledged records may be lost
+    /// Elect an out-of-sync replica if a partition has no leader; acknowledged records may be lost
     #[arg(long)]
     unclean: bool,
 
-    /// Elect them; needed only with --unclean, which may lose records
+    /// Run the election; required only with --unclean, which may lose records
     #[arg(long)]
     execute: bool,
 
-    /// One JSON object a line for each partition that is led by another now: topic, partition, elected
+    /// Print one JSON object per line for each partition whose leader changed: topic, partition, elected
     #[arg(long)]
     json: bool,
 
@@ -53,7 +53,7 @@ pub(super) struct Args {
 /// Has leaders elected.
 pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     if args.unclean && args.partitions.is_empty() {
-        return Err(usage("'--unclean' loses records: name the partitions, 'TOPIC[:PARTITIONS]'"));
+        return Err(usage("'--unclean' can lose records: specify the partitions as 'TOPIC[:PARTITIONS]'"));
     }
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;

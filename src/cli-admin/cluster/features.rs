@@ -18,14 +18,14 @@ const UPGRADE: i8 = 1;
 const SAFE_DOWNGRADE: i8 = 2;
 const UNSAFE_DOWNGRADE: i8 = 3;
 
-/// Show features: the level that the cluster uses, and the levels that its brokers support.
+/// Show the finalized level of each feature, and the levels that the brokers support.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   klamm cluster features
   klamm cluster features --json | jq 'select(.level < .max)'")]
 pub(super) struct Args {
-    /// One JSON object a line: feature, level, min, max, brokers
+    /// Print one JSON object per line: feature, level, min, max, brokers
     #[arg(long)]
     json: bool,
 
@@ -33,14 +33,14 @@ pub(super) struct Args {
     connection: Connection,
 }
 
-/// Raise or lower the level of a feature, for the whole cluster.
+/// Upgrade or downgrade a feature for the whole cluster.
 ///
-/// Level 0 turns a feature off. The controller refuses a lower level without '--downgrade', and one that loses metadata
-/// without '--unsafe-downgrade'.
+/// Level 0 disables a feature. The controller rejects a lower level without '--downgrade', and a downgrade that loses
+/// metadata without '--unsafe-downgrade'.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm cluster set-feature group.version=1             # asks the controller whether it would
+  klamm cluster set-feature group.version=1             # only validates the change
   klamm cluster set-feature metadata.version=29 --execute
   klamm cluster set-feature share.version=0 --downgrade --execute")]
 pub(super) struct SetArgs {
@@ -48,19 +48,19 @@ pub(super) struct SetArgs {
     #[arg(required = true, value_name = "FEATURE=LEVEL", value_parser = parse_level)]
     features: Vec<(String, i16)>,
 
-    /// Allow lower levels
+    /// Allow downgrades
     #[arg(long)]
     downgrade: bool,
 
-    /// Allow lower levels that lose metadata
+    /// Allow downgrades that lose metadata
     #[arg(long, conflicts_with = "downgrade")]
     unsafe_downgrade: bool,
 
-    /// Change it; without this, only ask the controller whether it would
+    /// Apply the change; without this, the controller only validates it
     #[arg(long)]
     execute: bool,
 
-    /// One JSON object a line: feature, level, applied
+    /// Print one JSON object per line: feature, level, applied
     #[arg(long)]
     json: bool,
 
@@ -215,7 +215,7 @@ pub(super) fn set(args: &SetArgs, output: &mut Output) -> anyhow::Result<Exit> {
             } else {
                 let before = known.get(name).map_or(0, |feature| feature.level);
                 let verb = if args.execute { "is" } else { "would be" };
-                output.say(format_args!("{name} {verb} at {level}, before {before}"));
+                output.say(format_args!("{name} {verb} at level {level} (was {before})"));
             }
         }
         if !args.execute {

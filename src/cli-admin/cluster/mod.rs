@@ -12,7 +12,7 @@ use clap::Subcommand;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
 
-/// Show the nodes, quorum and features of a cluster, and change them.
+/// Show and change the nodes, controller quorum and features of a cluster.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:

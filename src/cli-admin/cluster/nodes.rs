@@ -26,7 +26,7 @@ pub(super) struct Args {
     #[arg(long)]
     fail_if_fenced: bool,
 
-    /// One JSON object a line: node, host, port, rack, state, fenced, quorum, replicas, leaders
+    /// Print one JSON object per line: node, host, port, rack, state, fenced, quorum, replicas, leaders
     #[arg(long)]
     json: bool,
 
@@ -34,14 +34,14 @@ pub(super) struct Args {
     connection: Connection,
 }
 
-/// Print the id of the cluster.
+/// Print the cluster id.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   klamm cluster id
   klamm serve -d data --node 4 --cluster-id \"$(klamm cluster id -b kafka1:9092)\"")]
 pub(super) struct IdArgs {
-    /// One JSON object: cluster
+    /// Print one JSON object: cluster
     #[arg(long)]
     json: bool,
 
@@ -49,7 +49,7 @@ pub(super) struct IdArgs {
     connection: Connection,
 }
 
-/// Remove the registration of a broker that will not come back.
+/// Unregister a broker that has been removed permanently.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 A running broker registers itself again. Move its partitions away first: 'klamm reassign plan --decommission ID'.
@@ -58,15 +58,15 @@ Examples:
   klamm cluster unregister 3             # shows what it would do
   klamm cluster unregister 3 --execute")]
 pub(super) struct UnregisterArgs {
-    /// The broker
+    /// Broker id
     #[arg(value_name = "ID", value_parser = clap::value_parser!(i32).range(0..))]
     broker: i32,
 
-    /// Remove it; without this, only show what would change
+    /// Unregister the broker; without this, only show what would change
     #[arg(long)]
     execute: bool,
 
-    /// One JSON object: broker, replicas, unregistered
+    /// Print one JSON object: broker, replicas, unregistered
     #[arg(long)]
     json: bool,
 
@@ -83,7 +83,7 @@ pub(super) fn show(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         let quorum = match quorum::describe(&cluster).await {
             Ok(quorum) => Some(quorum),
             Err(error) => {
-                output.warn(format_args!("the quorum is not known: {error}"));
+                output.warn(format_args!("cannot describe the quorum: {error}"));
                 None
             }
         };
@@ -175,7 +175,7 @@ pub(super) fn unregister(args: &UnregisterArgs, output: &mut Output) -> anyhow::
             ));
         }
         if !broker.is_fenced {
-            output.warn(format_args!("broker {id} is running: it registers again at its next start"));
+            output.warn(format_args!("broker {id} is running: it will register again when it next starts"));
         }
         if args.execute {
             let request = UnregisterBrokerRequest { broker_id: id, ..Default::default() };

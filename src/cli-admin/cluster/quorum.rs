@@ -20,21 +20,21 @@ const METADATA_TOPIC: &str = "__cluster_metadata";
 /// How long the quorum may take to agree on another voter.
 const TIMEOUT_MS: i32 = 30_000;
 
-/// Show the quorum: leader, voters, observers, and how far each is behind.
+/// Show the controller quorum: leader, voters, observers and their lag.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Exit code 4: with --fail-above, a voter is further behind.
+Exit code 4: a voter's lag exceeds --fail-above.
 
 Examples:
   klamm cluster quorum
   klamm cluster quorum --json | jq 'select(.role == \"voter\")'
   klamm cluster quorum --fail-above 1000 || alert")]
 pub(super) struct Args {
-    /// Exit with 4 if a voter is behind by more than this many records
+    /// Exit with 4 if a voter lags by more than this many records
     #[arg(long, value_name = "N")]
     fail_above: Option<i64>,
 
-    /// One JSON object a line: node, role, directory, end_offset, lag, last_fetch_ms, last_caught_up_ms, leader_epoch,
+    /// Print one JSON object per line: node, role, directory, end_offset, lag, last_fetch_ms, last_caught_up_ms, leader_epoch,
     /// high_watermark
     #[arg(long)]
     json: bool,
@@ -43,19 +43,19 @@ pub(super) struct Args {
     connection: Connection,
 }
 
-/// Add a controller to the voters of the quorum.
+/// Add a controller as a voter of the quorum.
 ///
-/// Start the node first, so that 'klamm cluster quorum' shows it as an observer, with its directory's id.
+/// Start the node first, so that 'klamm cluster quorum' shows it as an observer with its directory id.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   klamm cluster add-voter 4 --directory mXJmoq9CT3uoKpLeYT9eXQ --listener CONTROLLER=10.0.0.4:9093")]
 pub(super) struct AddArgs {
-    /// The node
+    /// Node id
     #[arg(value_name = "ID", value_parser = clap::value_parser!(i32).range(0..))]
     node: i32,
 
-    /// The id of its directory, as 'klamm cluster quorum' shows it [default: the one it is an observer with]
+    /// Directory id, as shown by 'klamm cluster quorum' [default: the observer's current directory id]
     #[arg(long, value_name = "UUID")]
     directory: Option<Uuid>,
 
@@ -63,7 +63,7 @@ pub(super) struct AddArgs {
     #[arg(long, required = true, value_name = "NAME=HOST:PORT")]
     listener: Vec<Endpoint>,
 
-    /// One JSON object: node, directory, voter
+    /// Print one JSON object: node, directory, voter
     #[arg(long)]
     json: bool,
 
@@ -78,19 +78,19 @@ Examples:
   klamm cluster remove-voter 4             # shows what it would do
   klamm cluster remove-voter 4 --execute")]
 pub(super) struct RemoveArgs {
-    /// The node
+    /// Node id
     #[arg(value_name = "ID", value_parser = clap::value_parser!(i32).range(0..))]
     node: i32,
 
-    /// The id of its directory [default: the one it is a voter with]
+    /// Directory id [default: the voter's current directory id]
     #[arg(long, value_name = "UUID")]
     directory: Option<Uuid>,
 
-    /// Remove it; without this, only show what would change
+    /// Remove the voter; without this, only show what would change
     #[arg(long)]
     execute: bool,
 
-    /// One JSON object: node, directory, voter
+    /// Print one JSON object: node, directory, voter
     #[arg(long)]
     json: bool,
 
@@ -256,9 +256,9 @@ pub(super) fn show(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         }
         output.table(&table)?;
         if !args.json {
-            let leader = quorum.leader().map_or_else(|| "nobody".to_owned(), |leader| leader.id.to_string());
+            let leader = quorum.leader().map_or_else(|| "no node".to_owned(), |leader| leader.id.to_string());
             output.say(format_args!(
-                "{leader} leads in epoch {}; the high watermark is {}",
+                "{leader} is the leader in epoch {}; the high watermark is {}",
                 quorum.leader_epoch, quorum.high_watermark
             ));
         }
@@ -287,12 +287,12 @@ pub(super) fn add(args: &AddArgs, output: &mut Output) -> anyhow::Result<Exit> {
         let cluster = args.connection.cluster(output).await?;
         let quorum = describe(&cluster).await?;
         if quorum.role(args.node).is_some_and(|role| role != "observer") {
-            anyhow::bail!("node {} is a voter already", args.node);
+            anyhow::bail!("node {} is already a voter", args.node);
         }
         let Some(directory) = directory_of(&quorum, args.node, args.directory, "observer") else {
             anyhow::bail!(
-                "node {} does not follow the quorum, or does not say with which directory: start it as a \
-                 controller, or give '--directory'",
+                "node {} is not an observer of the quorum, or does not report its directory id: start it as a controller, \
+                 or specify '--directory'",
                 args.node
             );
         };
@@ -362,7 +362,7 @@ fn tell(
         output.json(&json!({ "node": node, "directory": directory.to_string(), "voter": is_voter }))?;
     } else {
         output.say(match (voter, done) {
-            (true, _) => format!("node {node} is a voter now"),
+            (true, _) => format!("node {node} is now a voter"),
             (false, true) => format!("node {node} is no longer a voter"),
             (false, false) => format!("node {node} would be removed from the voters; add --execute to do it"),
         });

@@ -28,15 +28,15 @@ Examples:
   klamm groups delete billing             # shows what it would delete
   klamm groups delete billing --execute")]
 pub(super) struct DeleteArgs {
-    /// The groups; they must have no members
+    /// Groups to delete; they must have no members
     #[arg(required = true, value_name = "GROUP")]
     groups: Vec<String>,
 
-    /// Delete them; without this, only show what would be deleted
+    /// Delete the groups; without this, only show what would be deleted
     #[arg(long)]
     execute: bool,
 
-    /// One JSON object a line
+    /// Print one JSON object per line
     #[arg(long)]
     json: bool,
 
@@ -44,14 +44,14 @@ pub(super) struct DeleteArgs {
     connection: Connection,
 }
 
-/// Delete a group's committed offsets of some partitions.
+/// Delete a group's committed offsets for some partitions.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   klamm groups delete-offsets billing orders             # shows what it would delete
   klamm groups delete-offsets billing orders:0,2-4 --execute")]
 pub(super) struct DeleteOffsetsArgs {
-    /// The group; no member may read the topics
+    /// Group id; no member may be subscribed to the topics
     #[arg(value_name = "GROUP")]
     group: String,
 
@@ -59,11 +59,11 @@ pub(super) struct DeleteOffsetsArgs {
     #[arg(required = true, value_name = "TOPIC[:PARTITIONS]")]
     partitions: Vec<Partitions>,
 
-    /// Delete them; without this, only show what would be deleted
+    /// Delete the offsets; without this, only show what would be deleted
     #[arg(long)]
     execute: bool,
 
-    /// One JSON object a line
+    /// Print one JSON object per line
     #[arg(long)]
     json: bool,
 
@@ -109,7 +109,7 @@ pub(super) fn groups(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<E
         for name in &args.groups {
             match delete_group(&cluster, name).await {
                 Ok(()) if args.json => output.json(&json!({ "group": name, "deleted": true }))?,
-                Ok(()) => output.say(format_args!("group {name} is deleted")),
+                Ok(()) => output.say(format_args!("group {name} deleted")),
                 Err(error) => {
                     failed = true;
                     output.error(format_args!("{error:#}"));
@@ -165,12 +165,12 @@ pub(super) fn offsets(args: &DeleteOffsetsArgs, output: &mut Output) -> anyhow::
                     output.json(&row(&args.group, partition, committed.offset, true))?;
                 }
                 ErrorCode::None => {
-                    output.say(format_args!("the offset of {partition} in group {} is deleted", args.group));
+                    output.say(format_args!("offset of {partition} in group {} deleted", args.group));
                 }
                 ErrorCode::GroupSubscribedToTopic => {
                     failed = true;
                     output.error(format_args!(
-                        "{partition}: members of group {} read this topic: stop them first",
+                        "{partition}: members of group {} are subscribed to this topic: stop them first",
                         args.group
                     ));
                 }
@@ -206,7 +206,10 @@ async fn meant(
     if view.is_share()
         && let Some(some) = args.partitions.iter().find(|named| !named.is_whole())
     {
-        bail!("a share group forgets whole topics only: name {} without partitions", some.topic);
+        bail!(
+            "a share group's offsets can only be deleted for whole topics: specify {} without partitions",
+            some.topic
+        );
     }
     if view.is_share() && is_in_use(&view, output) {
         return Err(Exit::Failed.into());
@@ -217,7 +220,7 @@ async fn meant(
     };
     committed.retain(|partition, _| is_named(partition));
     if committed.is_empty() {
-        bail!("group {} has committed nothing there", args.group);
+        bail!("group {} has no committed offsets for these partitions", args.group);
     }
     Ok((view, committed))
 }

@@ -10,11 +10,11 @@ use super::csv::Row;
 use super::show::{Which, views};
 use super::source::Source;
 
-/// Print the committed offsets of groups, to save them or to copy them to another cluster.
+/// Print the committed offsets of groups, for a backup or to copy them to another cluster.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-In CSV, names are quoted by RFC 4180 where they need it. A name that a spreadsheet would take for a formula (it begins with \
-=, +, - or @) is quoted and gets an apostrophe in front. 'klamm groups reset --from-file' takes that away again; Kafka's \
+CSV output quotes names as RFC 4180 requires. A name that a spreadsheet would interpret as a formula (it begins with =, \
++, - or @) is quoted and prefixed with an apostrophe. 'klamm groups reset --from-file' removes the apostrophe; Kafka's \
 tool does not.
 
 Examples:
@@ -29,11 +29,11 @@ pub(super) struct ExportArgs {
     #[arg(long, value_name = "TOPIC[:PARTITIONS]")]
     topic: Vec<Partitions>,
 
-    /// Print Kafka's CSV: topic,partition,offset; with the group first where there are several
+    /// Print Kafka's CSV format, topic,partition,offset; with several groups, the group comes first
     #[arg(long, conflicts_with = "json")]
     csv: bool,
 
-    /// No effect: the output is JSON anyway
+    /// No effect: JSON is the default
     #[arg(long)]
     json: bool,
 

@@ -43,15 +43,18 @@ pub(super) async fn name_transactions(
             continue;
         }
         let open_for = print_duration(std::time::Duration::from_millis(open_ms.unsigned_abs()));
-        let at = format!("group {} waits at offset {stable} of {partition} for a transaction", one.group);
+        let at = format!(
+            "group {} is blocked at offset {stable} of {partition} by an open transaction",
+            one.group
+        );
         said.push(match &known {
             Some(known) => format!(
-                "{at} of {}, open for {open_for}; 'klamm transactions terminate {} --execute' ends it",
+                "{at} of {}, open for {open_for}; 'klamm transactions terminate {} --execute' aborts it",
                 known.id, known.id
             ),
             None => format!(
-                "{at} of producer {}, silent for {open_for}, that no coordinator knows; 'klamm transactions find-hanging' \
-                 tells more",
+                "{at} of producer {}, idle for {open_for} and unknown to all coordinators; see 'klamm transactions \
+                 find-hanging'",
                 first.producer_id
             ),
         });

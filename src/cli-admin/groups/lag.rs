@@ -15,19 +15,19 @@ use super::held::name_transactions;
 use super::show::views;
 use super::source::Source;
 
-/// Show how far groups are behind the ends of the logs.
+/// Show the lag of groups, in records and in time.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Where a member's partition has no committed offset, the lag counts from the beginning of the log. The lag of a group \
-without committed offsets and without assigned partitions is unknown: - in tables, null in JSON. --fail-above treats \
-it as too large. Records of open transactions count too, although readers of committed records wait for their end: a \
-transaction that holds a group back for longer than a second is named.
+If an assigned partition has no committed offset, its lag is measured from the log start offset. The lag of a group with \
+neither committed offsets nor assigned partitions is unknown: - in tables, null in JSON. --fail-above treats an unknown \
+lag as too large. The lag includes records of open transactions, although read_committed consumers wait for those to \
+complete; a transaction that blocks a group for more than a second is reported.
 
-Of a share group, CURRENT is its start offset, before which all records are finished, and LAG counts the records behind \
-it that are not, delayed ones included.
+For a share group, CURRENT is the start offset, before which all records are finished, and LAG is the number of \
+unfinished records from there on, including delayed ones.
 
-BEHIND is the lag in time: how long the oldest record that the group has not read yet has been waiting, by its \
-timestamp. To find it klamm reads that record, and needs the right to read the topic; without it the time is unknown.
+BEHIND is the lag in time: the age, by its timestamp, of the oldest record that the group has not yet read. klamm fetches \
+that record, which requires permission to read the topic; without it the time is unknown.
 
 Examples:
   klamm groups lag
@@ -37,7 +37,7 @@ Examples:
   klamm groups lag billing --fail-above 1000 || alert
   klamm groups lag billing --fail-above 30s || alert")]
 pub(super) struct LagArgs {
-    /// The groups [default: all]
+    /// Groups to show [default: all]
     #[arg(value_name = "GROUP")]
     groups: Vec<String>,
 
@@ -45,21 +45,21 @@ pub(super) struct LagArgs {
     #[arg(long, value_name = "TOPIC[:PARTITIONS]")]
     topic: Vec<Partitions>,
 
-    /// Print one line for each group, not for each partition
+    /// Print one line per group instead of one per partition
     #[arg(long)]
     total: bool,
 
-    /// Exit with 4 if a group is further behind than so many records, or for longer than a time (30s, 5m), or nobody
-    /// knows; may be repeated
+    /// Exit with 4 if a group's lag exceeds this number of records or this time (30s, 5m), or is unknown; may be
+    /// repeated
     #[arg(long, value_name = "N|TIME", value_parser = parse_limit, allow_negative_numbers = true)]
     fail_above: Vec<Limit>,
 
-    /// Repeat, until interrupted or above --fail-above
+    /// Repeat until interrupted or until the lag exceeds --fail-above
     #[arg(long, value_name = "INTERVAL", num_args = 0..=1, default_missing_value = "2s", value_parser = parse_duration)]
     watch: Option<Duration>,
 
-    /// One JSON object a line: group, topic, partition, current, start, end, lag, member, client, host, lag_seconds,
-    /// and where the group waits for one, transaction
+    /// Print one JSON object per line: group, topic, partition, current, start, end, lag, member, client, host, lag_seconds,
+    /// and transaction if one blocks the group
     #[arg(long)]
     json: bool,
 
@@ -165,7 +165,7 @@ impl Total {
     fn add(&mut self, one: &Progress) {
         if one.is_unanswered {
             self.is_partial = true;
-            self.doubt.get_or_insert_with(|| format!("{}-{} was not answered for", one.topic, one.partition));
+            self.doubt.get_or_insert_with(|| format!("no response for {}-{}", one.topic, one.partition));
         }
         let Some(lag) = one.lag else { return };
         self.records = Some(self.records.unwrap_or(0) + lag);
@@ -197,7 +197,7 @@ impl Total {
                 Some(format!("group {group} is {longest} behind, more than {most}"))
             }
             (Limit::Time(_), .., Some(why)) => {
-                Some(format!("for how long group {group} has been behind is unknown: {why}"))
+                Some(format!("the time lag of group {group} is unknown: {why}"))
             }
             _ => None,
         }
@@ -219,8 +219,8 @@ fn judge(
         let lost = of_group().find(|one| one.lag.is_none() && (one.member.is_some() || one.end.is_some()));
         let why = match (total.records, lost) {
             (_, Some(Progress { topic, partition, current: Some(current), end: Some(end), .. })) => format!(
-                "{topic}-{partition} ends at {end}, before the committed offset {current}: its reader begins where \
-                auto.offset.reset says"
+                "{topic}-{partition} ends at {end}, before the committed offset {current}: auto.offset.reset determines \
+                 where its consumer starts"
             ),
             (_, Some(one)) => {
                 format!("{}-{} is assigned to a member, but does not exist", one.topic, one.partition)
@@ -229,7 +229,7 @@ fn judge(
             (None, None) if of_group().next().is_some() => {
                 "it has committed offsets only for deleted partitions".to_owned()
             }
-            (None, None) => "it has no committed offsets, and no member has a partition".to_owned(),
+            (None, None) => "it has no committed offsets and no assigned partitions".to_owned(),
         };
         let exceeded: Vec<String> =
             args.fail_above.iter().filter_map(|limit| total.exceeds(group, *limit)).collect();
@@ -367,7 +367,7 @@ mod tests {
         assert_eq!(total.age(), None);
         let said = |limit| total.exceeds("g", Limit::Time(Duration::from_secs(limit))).unwrap();
         assert_eq!(said(30), "group g is 1m behind, more than 30s");
-        assert_eq!(said(90), "for how long group g has been behind is unknown: why");
+        assert_eq!(said(90), "the time lag of group g is unknown: why");
         assert!(total.exceeds("g", Limit::Records(5)).is_none());
     }
 }

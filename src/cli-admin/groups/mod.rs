@@ -17,13 +17,13 @@ use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
 pub use offsets_file::parse_file as read_offsets;
 
-/// List and describe consumer and share groups, watch their lag, move and delete their offsets.
+/// List and describe consumer and share groups, monitor their lag, and reset or delete their offsets.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   klamm groups list
   klamm groups lag billing --watch
-  klamm groups lag --fail-above 10000          # exit 4 where any group is further behind
+  klamm groups lag --fail-above 10000          # exit 4 if any group's lag is larger
   klamm groups reset billing orders --to @-1h  # shows what it would change
   klamm groups reset billing orders --to @-1h --execute")]
 pub struct Args {

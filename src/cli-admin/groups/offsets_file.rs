@@ -53,7 +53,7 @@ pub fn parse_file(text: &str, group: &str) -> Result<FileOffsets, String> {
     let is_one = groups.len() == 1;
     if groups.len() > 1 && !groups.contains(group) && lines.iter().all(|(_, line)| line.group.is_some()) {
         let names: Vec<&str> = groups.into_iter().collect();
-        return Err(format!("the file has offsets of the groups {}, but none of {group}", names.join(", ")));
+        return Err(format!("the file has offsets for groups {}, but none for {group}", names.join(", ")));
     }
     let of = groups.first().filter(|of| is_one && **of != group).map(|of| (*of).to_owned());
     let is_similar = |name: &&&str| **name != group && name.trim().trim_matches('"') == group;
@@ -69,7 +69,7 @@ pub fn parse_file(text: &str, group: &str) -> Result<FileOffsets, String> {
         }
         let topic = TopicName::new(&topic).map_err(|error| at(error.to_string()))?;
         if partition < 0 || offset < 0 {
-            return Err(at("partition and offset are numbers from 0".to_owned()));
+            return Err(at("partition and offset must not be negative".to_owned()));
         }
         let partition = TopicPartition::new(topic, partition);
         let committed = Committed {

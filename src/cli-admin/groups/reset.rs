@@ -19,15 +19,14 @@ use super::offsets_file::{FileOffsets, parse_file};
 use super::plan::{Change, Target};
 use super::source::Source;
 
-/// Move a group's committed offsets.
+/// Reset a group's committed offsets.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Stop all members of the group first: they would overwrite the offsets. An offset that is out of range becomes the \
-nearest one in the log. A file with the offsets of one group can be used for another group; of a file with several \
-groups, only the lines of the named group count. Leader epochs in a file are ignored.
+Stop all members of the group first, or they would overwrite the offsets. An offset that is out of range is replaced by \
+the nearest offset in the log. A file with the offsets of one group can be applied to another group; if a file has \
+several groups, only the lines of the named group are used. Leader epochs in a file are ignored.
 
-A share group begins anew at these offsets: it forgets which records behind them are finished, and how often they were \
-delivered.
+A share group restarts at the new offsets: the state and delivery counts of later records are discarded.
 
 Examples:
   klamm groups reset billing orders --to earliest            # shows what it would change
@@ -36,7 +35,7 @@ Examples:
   klamm groups reset billing orders --shift-by -100 --execute
   klamm groups export billing > saved.json; klamm groups reset billing --from-file saved.json --execute")]
 pub(super) struct ResetArgs {
-    /// The group; it is created where it does not exist
+    /// Group id; the group is created if it does not exist
     #[arg(value_name = "GROUP")]
     group: String,
 
@@ -44,11 +43,11 @@ pub(super) struct ResetArgs {
     #[arg(value_name = "TOPIC[:PARTITIONS]", conflicts_with = "from_file")]
     partitions: Vec<Partitions>,
 
-    /// All partitions that the group has committed offsets for
+    /// All partitions for which the group has committed offsets
     #[arg(long, conflicts_with_all = ["partitions", "from_file"])]
     all_topics: bool,
 
-    /// Create a share group, for 'klamm work', where the group does not exist
+    /// If the group does not exist, create it as a share group, for 'klamm work'
     #[arg(long)]
     share: bool,
 
@@ -59,15 +58,15 @@ pub(super) struct ResetArgs {
     #[arg(long, conflicts_with = "dry_run")]
     execute: bool,
 
-    /// Kafka's name for leaving out --execute
+    /// Kafka's flag for the default behavior without --execute
     #[arg(long, hide = true)]
     dry_run: bool,
 
-    /// One JSON object a line
+    /// Print one JSON object per line
     #[arg(long)]
     json: bool,
 
-    /// Kafka's CSV: topic,partition,offset
+    /// Print Kafka's CSV format: topic,partition,offset
     #[arg(long, conflicts_with = "json")]
     csv: bool,
 
@@ -79,15 +78,15 @@ pub(super) struct ResetArgs {
 #[derive(Debug, clap::Args)]
 #[group(multiple = false)]
 struct To {
-    /// earliest, latest, current, an offset, or a time: @2026-01-01T00:00:00Z, @-15m
-    #[arg(long, value_name = "WHERE", allow_hyphen_values = true)]
+    /// New position: earliest, latest, current, an offset, or a time such as @2026-01-01T00:00:00Z or @-15m
+    #[arg(long, value_name = "POSITION", allow_hyphen_values = true)]
     to: Option<String>,
 
-    /// Move by this many records: forward, or back if negative
+    /// Shift the offsets by this many records; negative values move back
     #[arg(long, value_name = "N", allow_hyphen_values = true)]
     shift_by: Option<i64>,
 
-    /// Offsets from 'klamm groups export', or Kafka's CSV; - for standard input
+    /// Read the offsets from the output of 'klamm groups export' or from Kafka's CSV; - is standard input
     #[arg(long, value_name = "FILE")]
     from_file: Option<PathBuf>,
 
@@ -141,7 +140,9 @@ impl To {
         } else if self.to_current {
             Target::Current
         } else {
-            return Err(usage("say where to: '--to WHERE', '--shift-by N' or '--from-file FILE'"));
+            return Err(usage(
+                "specify the new offsets: '--to POSITION', '--shift-by N' or '--from-file FILE'",
+            ));
         };
         Ok(Wish::Target(target))
     }
@@ -162,7 +163,7 @@ fn duration_ms(text: &str) -> Result<i64, String> {
 pub(super) fn run(args: &ResetArgs, output: &mut Output) -> anyhow::Result<Exit> {
     let wish = args.to.wish(&args.group, SystemClock::new().now_ms())?;
     if matches!(wish, Wish::Target(_)) && args.partitions.is_empty() && !args.all_topics {
-        return Err(usage("name the topics: 'TOPIC[:PARTITIONS]…', or '--all-topics'"));
+        return Err(usage("specify the topics: 'TOPIC[:PARTITIONS]…' or '--all-topics'"));
     }
     if let Wish::File(FileOffsets { of: Some(of), .. }) = &wish {
         output.say(format_args!(
@@ -172,7 +173,7 @@ pub(super) fn run(args: &ResetArgs, output: &mut Output) -> anyhow::Result<Exit>
     }
     if let Wish::File(FileOffsets { similar: Some(similar), .. }) = &wish {
         output.warn(format_args!(
-            "the lines of group '{similar}' are not used: its name differs from '{}' by quotes or blanks",
+            "ignoring the lines of group '{similar}': its name differs from '{}' by quotes or whitespace",
             args.group
         ));
     }
@@ -209,7 +210,7 @@ async fn idle_group(
     let view = source.describe(&args.group).await?;
     match &view {
         Some(view) if view.is_active() => bail!(refusal(view)),
-        Some(view) if args.share && !view.is_share() => bail!("group {} is no share group", view.group),
+        Some(view) if args.share && !view.is_share() => bail!("group {} is not a share group", view.group),
         Some(_) => {}
         None => output.say(format_args!("group {} does not exist yet", args.group)),
     }
@@ -268,7 +269,7 @@ fn refusal(view: &GroupView) -> String {
         false => format!(" by {}", view.members_in_words()),
     };
     format!(
-        "group {} is in use{who} ({}): stop its members first, or wait until their sessions have ended",
+        "group {} is in use{who} ({}): stop its members first, or wait until their sessions expire",
         view.group, view.state
     )
 }
@@ -283,14 +284,14 @@ async fn scope(
     let wanted: Vec<Partitions> = match wish {
         Wish::Target(_) if args.all_topics => {
             if committed.is_empty() {
-                bail!("group {} has committed nothing: name the topics", args.group);
+                bail!("group {} has no committed offsets: specify the topics", args.group);
             }
             return Ok((committed.keys().cloned().collect(), true));
         }
         Wish::Target(_) => args.partitions.clone(),
         Wish::File(FileOffsets { offsets, .. }) => {
             if offsets.is_empty() {
-                bail!("the file holds no offsets of group {}", args.group);
+                bail!("the file has no offsets for group {}", args.group);
             }
             let text = |partition: &TopicPartition| format!("{}:{}", partition.topic, partition.partition);
             let parsed = offsets.keys().map(|partition| text(partition).parse().map_err(anyhow::Error::msg));
@@ -322,7 +323,7 @@ fn wanted(
         Target::Offset(offset) => offset,
         Target::Shift(by) => match current {
             Some(current) => current.saturating_add(by),
-            None => return Err("it has no committed offset to shift".to_owned()),
+            None => return Err("no committed offset to shift".to_owned()),
         },
         Target::TimeMs(_) => match times.get(partition) {
             Some(Ok(found)) if *found >= 0 => *found,
@@ -364,7 +365,7 @@ async fn commit(
             ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration | ErrorCode::RebalanceInProgress => {
                 refused = true;
                 output.error(format_args!(
-                    "{partition}: a member has joined the group meanwhile: stop it first"
+                    "{partition}: a member has joined the group in the meantime: stop it first"
                 ));
             }
             code => {

@@ -36,11 +36,12 @@ pub(super) struct ListArgs {
     #[arg(long, value_name = "STATE,…", value_delimiter = ',', value_parser = parse_state)]
     state: Vec<&'static str>,
 
-    /// Only groups of these types: classic, consumer, share, streams; simple: offsets that no member committed
+    /// Only groups of these types: classic, consumer, share, streams, or simple (offsets committed without group
+    /// membership)
     #[arg(long = "type", value_name = "TYPE,…", value_delimiter = ',', value_parser = parse_type)]
     kind: Vec<&'static str>,
 
-    /// One JSON object a line: group, type, state, protocol_type, coordinator
+    /// Print one JSON object per line: group, type, state, protocol_type, coordinator
     #[arg(long)]
     json: bool,
 
@@ -51,9 +52,9 @@ pub(super) struct ListArgs {
 /// Describe groups: state, members and lag.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Of a share group it also shows the records that were delivered and are not finished: who has each locked and for how \
-much longer, and how often it was delivered; and how many records are delayed. Only klamm's brokers tell that, \
-while the group has members. A directory (-d) has the deliveries, but no locks.
+For a share group, the output includes the in-flight records: which member has acquired each, when its lock expires and \
+its delivery count, and the number of delayed records. Only klamm brokers report these, and only while the group has \
+members. A log directory (-d) has the delivery counts but no locks.
 
 Examples:
   klamm groups describe billing
@@ -63,7 +64,7 @@ pub(super) struct DescribeArgs {
     #[command(flatten)]
     which: Which,
 
-    /// One JSON object a line, a line a group
+    /// Print one JSON object per group
     #[arg(long)]
     json: bool,
 
@@ -71,7 +72,7 @@ pub(super) struct DescribeArgs {
     connection: Connection,
 }
 
-/// List the members of groups and their partitions.
+/// List the members of groups and their assigned partitions.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -81,7 +82,7 @@ pub(super) struct MembersArgs {
     #[command(flatten)]
     which: Which,
 
-    /// One JSON object a line, a line a member
+    /// Print one JSON object per member
     #[arg(long)]
     json: bool,
 
@@ -92,7 +93,7 @@ pub(super) struct MembersArgs {
 /// Which groups a command is about.
 #[derive(Debug, clap::Args)]
 pub(super) struct Which {
-    /// The groups
+    /// Group ids
     #[arg(value_name = "GROUP")]
     pub(super) groups: Vec<String>,
 
@@ -106,7 +107,7 @@ impl Which {
     pub(super) fn named(&self) -> anyhow::Result<&[String]> {
         match self.all || !self.groups.is_empty() {
             true => Ok(&self.groups),
-            false => Err(usage("name the groups: 'GROUP…', or '--all'")),
+            false => Err(usage("specify the groups: 'GROUP…' or '--all'")),
         }
     }
 }

@@ -15,7 +15,7 @@ use klamm_client::Topics;
 use klamm_types::{BrokerId, ByteSize};
 use serde_json::json;
 
-/// Show log directories: sizes, free space, lag; and move partitions between them.
+/// Show the size, free space and lag of log directories, and move partitions between them.
 #[derive(Debug, clap::Args)]
 #[command(
     args_conflicts_with_subcommands = true,
@@ -39,11 +39,11 @@ pub struct Args {
     #[arg(long, value_name = "ID", conflicts_with = "dir")]
     broker: Vec<i32>,
 
-    /// Print a line for each partition, not for each directory
+    /// Print one line per partition instead of one per directory
     #[arg(short, long)]
     partitions: bool,
 
-    /// One JSON object a line, a line a directory
+    /// Print one JSON object per directory
     #[arg(long)]
     json: bool,
 

@@ -24,7 +24,7 @@ const LOOK: Duration = Duration::from_millis(100);
 
 /// Move partitions to another log directory of their broker, without interrupting clients.
 ///
-/// Waits until the moves are complete. When the command is interrupted, the broker continues them. To cancel a move,
+/// The command waits until the moves are complete. If it is interrupted, the broker continues them. To cancel a move,
 /// move the partition back to its current directory.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -33,11 +33,11 @@ Examples:
   klamm log-dirs move orders=/disk2 returns:0,2-4=/disk3 --broker 1
   klamm log-dirs move orders:0=/disk2 --no-wait --json")]
 pub struct Args {
-    /// Partitions, and the log directory as in the broker's log.dirs
+    /// Partitions and their target directory, written as in the broker's log.dirs
     #[arg(required = true, value_name = "TOPIC[:PARTITIONS]=DIR")]
     moves: Vec<Wish>,
 
-    /// Broker whose replicas move; needed where a partition has several
+    /// Broker whose replicas to move; required if a partition has several replicas
     #[arg(long, value_name = "ID")]
     broker: Option<i32>,
 
@@ -45,7 +45,7 @@ pub struct Args {
     #[arg(long)]
     no_wait: bool,
 
-    /// One JSON object for each partition: topic, partition, broker, directory, moved
+    /// Print one JSON object for each partition: topic, partition, broker, directory, moved
     #[arg(long)]
     json: bool,
 
@@ -88,7 +88,7 @@ struct Move {
 /// Where the cluster cannot be asked, or it is not said which replicas are meant.
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     if let Target::Dir(_) = args.connection.target()? {
-        return Err(usage("only a running broker can move partitions: name one with '-b HOST:PORT'"));
+        return Err(usage("only a running broker can move partitions: specify one with '-b HOST:PORT'"));
     }
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
@@ -315,7 +315,7 @@ fn tell(args: &Args, each: &Move, moved: bool, output: &mut Output) -> anyhow::R
             "moved": moved,
         }))?;
     } else {
-        let words = if moved { "is in" } else { "is on its way to" };
+        let words = if moved { "is in" } else { "is moving to" };
         output.say(format_args!("{partition} {words} {directory}"));
     }
     Ok(())

@@ -70,7 +70,7 @@ impl FromStr for Source {
             Some((partitions, replicas)) => {
                 let ids = replicas.split(',').map(|id| id.trim().parse::<i32>().ok().filter(|id| *id >= 0));
                 let replicas: Option<Vec<i32>> = ids.collect();
-                let replicas = replicas.ok_or("brokers are expected behind '=', like orders:0=1,2,3")?;
+                let replicas = replicas.ok_or("broker ids are expected after '=', as in orders:0=1,2,3")?;
                 check_replicas(&replicas)?;
                 Ok(Self::Wish(Wish { partitions: partitions.parse()?, replicas }))
             }
@@ -190,7 +190,7 @@ pub fn parse(text: &str) -> Result<Vec<(TopicPartition, Vec<i32>)>, String> {
         )
     })?;
     if document.version != VERSION {
-        return Err(format!("version {} is not known; {VERSION} is", document.version));
+        return Err(format!("unsupported version {}, expected {VERSION}", document.version));
     }
     let read = |entry: Entry| {
         let name = TopicName::new(&entry.topic).map_err(|error| error.to_string())?;
@@ -202,13 +202,13 @@ pub fn parse(text: &str) -> Result<Vec<(TopicPartition, Vec<i32>)>, String> {
         let (replicas, directories) = (entry.replicas.len(), entry.log_dirs.len());
         if directories > 0 && directories != replicas {
             return Err(format!(
-                "{partition}: {replicas} replicas have {directories} log_dirs; each has one"
+                "{partition}: {replicas} replicas but {directories} log_dirs; each replica needs one"
             ));
         }
         if let Some(directory) = entry.log_dirs.iter().find(|directory| *directory != ANY_DIRECTORY) {
             return Err(format!(
-                "{partition}: log directory {directory} is asked for, which is for 'klamm log-dirs move' to do; \
-                 here only \"{ANY_DIRECTORY}\" can be"
+                "{partition}: cannot assign log directory {directory}: use 'klamm log-dirs move' for that; only \
+                 \"{ANY_DIRECTORY}\" is supported here"
             ));
         }
         Ok((partition, entry.replicas))
@@ -218,7 +218,7 @@ pub fn parse(text: &str) -> Result<Vec<(TopicPartition, Vec<i32>)>, String> {
 
 fn check_replicas(replicas: &[i32]) -> Result<(), String> {
     if replicas.is_empty() {
-        return Err("no broker is named".to_owned());
+        return Err("the replica list is empty".to_owned());
     }
     for (index, id) in replicas.iter().enumerate() {
         if *id < 0 {
@@ -287,11 +287,11 @@ mod tests {
             ("[]".to_owned(), "is expected"),
             (r#"{"version":2,"partitions":[]}"#.to_owned(), "version 2"),
             (entry(r#""partition":0,"replicas":[1,1]"#), "a-0: broker 1 is given twice"),
-            (entry(r#""partition":0,"replicas":[]"#), "a-0: no broker"),
+            (entry(r#""partition":0,"replicas":[]"#), "a-0: the replica list is empty"),
             (entry(r#""partition":0,"replicas":[-1]"#), "-1 is not a broker"),
             (entry(r#""partition":-1,"replicas":[1]"#), "negative"),
             (entry(r#""partition":0,"replicas":[1],"log_dirs":["/x"]"#), "log-dirs move"),
-            (entry(r#""partition":0,"replicas":[1],"log_dirs":["any","any"]"#), "1 replicas have 2 log_dirs"),
+            (entry(r#""partition":0,"replicas":[1],"log_dirs":["any","any"]"#), "1 replicas but 2 log_dirs"),
         ];
         for (text, why) in cases {
             let error = parse(&text).unwrap_err();

@@ -14,13 +14,13 @@ use super::facts::{Ongoing, ongoing};
 use super::ids;
 use super::run::{alter, remove_throttle};
 
-/// Cancel reassignments: partitions stay on their previous brokers.
+/// Cancel reassignments, leaving partitions on their previous brokers.
 ///
-/// What was copied to the new brokers is deleted there. The throttle of these partitions is removed.
+/// Data already copied to the new brokers is deleted, and the replication throttle of these partitions is removed.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm reassign cancel orders:0             # shows what it would give up
+  klamm reassign cancel orders:0             # shows what it would cancel
   klamm reassign cancel orders --execute
   klamm reassign cancel --all --execute")]
 pub(super) struct Args {
@@ -32,7 +32,7 @@ pub(super) struct Args {
     #[arg(long, conflicts_with = "partitions")]
     all: bool,
 
-    /// Cancel them; without this, only show what would be cancelled
+    /// Cancel the reassignments; without this, only show what would be canceled
     #[arg(long)]
     execute: bool,
 
@@ -40,7 +40,7 @@ pub(super) struct Args {
     #[arg(long)]
     preserve_throttles: bool,
 
-    /// One JSON object a line: topic, partition, replicas, cancelled
+    /// Print one JSON object per line: topic, partition, replicas, cancelled
     #[arg(long)]
     json: bool,
 
@@ -51,7 +51,7 @@ pub(super) struct Args {
 /// Gives up, or shows what would be.
 pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     if args.partitions.is_empty() && !args.all {
-        return Err(usage("say which: 'TOPIC[:PARTITIONS]', or '--all'"));
+        return Err(usage("specify the partitions: 'TOPIC[:PARTITIONS]' or '--all'"));
     }
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
@@ -63,8 +63,10 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         for wanted in &args.partitions {
             if !under_way.keys().any(|partition| is_meant(partition, wanted)) {
                 failed = true;
-                output
-                    .error(format_args!("no named partition of topic {} is being reassigned", wanted.topic));
+                output.error(format_args!(
+                    "none of the specified partitions of topic {} is being reassigned",
+                    wanted.topic
+                ));
             }
         }
         under_way.retain(|partition, _| {
@@ -109,7 +111,7 @@ fn tell(args: &Args, partition: &TopicPartition, one: &Ongoing, output: &mut Out
     } else {
         let verb = if args.execute { "stays" } else { "would stay" };
         output.say(format_args!(
-            "{partition} {verb} on {}: it does not go to {}",
+            "{partition} {verb} on {} instead of moving to {}",
             ids(&before),
             ids(&one.target())
         ));

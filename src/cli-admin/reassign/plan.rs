@@ -18,12 +18,13 @@ use super::planner::{self, Broker, Change, Placed, Role, Wishes};
 /// Lines of the table before the rest is only counted.
 const ROWS_MAX: usize = 100;
 
-/// Plan which partitions move to which brokers, with as little copying as possible.
+/// Generate a reassignment plan that copies as little data as possible.
 ///
-/// Prints Kafka's reassignment JSON, for 'klamm reassign run' or kafka-reassign-partitions, and a summary on stderr. It
-/// changes nothing. Without --decommission, --replication-factor or --brokers (or with --balance) it balances replicas
-/// over brokers, topic by topic, and preferred leaders too. Replicas of a partition go to different racks where there
-/// are enough. Brokers that are down get no new replicas.
+/// The command changes nothing. It prints Kafka's reassignment JSON, for 'klamm reassign run' or
+/// kafka-reassign-partitions, and a summary on stderr. With --balance, or with none of --decommission,
+/// --replication-factor and --brokers, it balances replicas across brokers, topic by topic, and balances preferred
+/// leaders. The replicas of a partition are placed in different racks if there are enough racks. Brokers that are down
+/// receive no new replicas.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -32,11 +33,11 @@ Examples:
   klamm reassign plan orders --replication-factor 3
   klamm reassign plan orders:0-5 --brokers 4,5,6")]
 pub(super) struct Args {
-    /// Topics and partitions: orders, orders:0,2-4 [default: all, internal ones too]
+    /// Topics and partitions: orders, orders:0,2-4 [default: all, including internal topics]
     #[arg(value_name = "TOPIC[:PARTITIONS]")]
     topics: Vec<Partitions>,
 
-    /// Give each partition this many replicas
+    /// Change the number of replicas of each partition
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     replication_factor: Option<u16>,
 
@@ -48,7 +49,7 @@ pub(super) struct Args {
     #[arg(long, value_name = "IDS", value_delimiter = ',', conflicts_with = "decommission")]
     brokers: Vec<i32>,
 
-    /// Also balance replicas that could stay
+    /// Also move replicas that could stay, to balance the brokers
     #[arg(long)]
     balance: bool,
 
@@ -151,7 +152,7 @@ async fn placed(
     let alive: Vec<BrokerId> = metadata.brokers.keys().copied().collect();
     let sizes = Sizes::ask(cluster, alive, placed.iter().map(|one| &one.partition)).await;
     for (broker, why) in &sizes.troubles {
-        output.warn(format_args!("sizes are not known in full: broker {broker}: {why}"));
+        output.warn(format_args!("partition sizes are incomplete: broker {broker}: {why}"));
     }
     for one in &mut placed {
         let known = metadata.topics.get(one.partition.topic.as_str());

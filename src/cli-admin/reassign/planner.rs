@@ -74,7 +74,7 @@ impl Change {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub(super) enum NoPlan {
     /// Fewer brokers than replicas.
-    #[error("{partition} needs {wanted} replicas, but only {there} brokers are allowed")]
+    #[error("{partition} needs {wanted} replicas, but only {there} brokers are eligible")]
     TooFewBrokers {
         partition: TopicPartition,
         wanted: usize,
@@ -83,7 +83,7 @@ pub(super) enum NoPlan {
     },
     /// Racks on some brokers only: they cannot be counted with.
     #[error(
-        "broker {without} has no rack and broker {with} has one: give all brokers a rack, or '--ignore-racks'"
+        "broker {without} has no rack but broker {with} has one: set a rack on all brokers, or use '--ignore-racks'"
     )]
     SomeRacks { without: i32, with: i32 },
 }

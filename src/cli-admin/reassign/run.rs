@@ -20,39 +20,41 @@ use super::ids;
 use super::throttle::{self, Cleared, Moving, Rate};
 use super::watch::Watch;
 
-/// Reassign partitions to other brokers, and wait until it is done.
+/// Reassign partitions to other brokers, and wait for completion.
 ///
-/// The cluster does the work. When the command is interrupted, the cluster continues, and the same command can wait
-/// again.
+/// The cluster performs the reassignment. If the command is interrupted, the reassignment continues; run the same
+/// command again to resume waiting.
 ///
-/// At the end the command removes the throttle of these partitions, whether klamm or Kafka's own tool has set it. The
-/// rates on brokers stay while other reassignments need them. While nothing moves, the command says why.
+/// On completion the command removes the replication throttle of these partitions, whether klamm or Kafka's tool set
+/// it. The brokers' throttle rates remain while other reassignments need them. If a partition makes no progress, the
+/// command reports why.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Exit code 4: not done within --give-up-after; the cluster continues.
+Exit code 4: the reassignment did not complete within --give-up-after; it continues in the cluster.
 
 Examples:
   klamm reassign run plan.json
   klamm reassign plan --decommission 3 | klamm reassign run - --throttle 50MiB
   klamm reassign run orders:0=1,2,3 orders:1-3=2,3,1")]
 pub(super) struct Args {
-    /// Kafka's reassignment JSON ('-': standard input), or partitions and their brokers, the preferred leader first
+    /// A file of Kafka's reassignment JSON (- is standard input), or partitions and their brokers, with the preferred
+    /// leader first
     #[arg(required = true, value_name = "FILE|TOPIC[:PARTITIONS]=BROKERS")]
     sources: Vec<Source>,
 
-    /// Limit copying to this many bytes a second on each broker
+    /// Limit reassignment traffic to this many bytes per second on each broker
     #[arg(long, value_name = "RATE")]
     throttle: Option<Rate>,
 
-    /// Do not remove throttles at the end
+    /// Do not remove throttles on completion
     #[arg(long)]
     preserve_throttles: bool,
 
-    /// First write the current assignment to a new file, as the JSON that restores it
+    /// First save the current assignment to a new file, as reassignment JSON that restores it
     #[arg(long, value_name = "FILE")]
     rollback: Option<String>,
 
-    /// Do not wait until it is done; a throttle then stays
+    /// Do not wait for completion; throttles then remain in place
     #[arg(long, conflicts_with = "give_up_after")]
     no_wait: bool,
 
@@ -60,7 +62,7 @@ pub(super) struct Args {
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     give_up_after: Option<Duration>,
 
-    /// One JSON object a line for each partition that is done: topic, partition, replicas, moved
+    /// Print one JSON object per line for each completed partition: topic, partition, replicas, moved
     #[arg(long)]
     json: bool,
 
@@ -78,8 +80,8 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     })?;
     if exit == Exit::Interrupted && has_begun.get() {
         output.say(
-            "the cluster continues the reassignment; run the same command again to wait for its end and to remove \
-            the throttle",
+            "the reassignment continues in the cluster; run the same command again to wait for completion and remove the \
+             throttle",
         );
     }
     Ok(exit)
@@ -188,7 +190,7 @@ async fn check(
         }
         if let Stand::GoesElsewhere(to) = &stands[partition] {
             output.error(format_args!(
-                "{partition} is already being reassigned to {}; 'klamm reassign cancel {}:{}' ends that",
+                "{partition} is already being reassigned to {}; 'klamm reassign cancel {}:{}' cancels that",
                 ids(to),
                 partition.topic,
                 partition.partition
@@ -197,7 +199,7 @@ async fn check(
         }
     }
     for id in down {
-        output.warn(format_args!("broker {id} is down: replicas that move there wait for it"));
+        output.warn(format_args!("broker {id} is down: reassignments to it will wait until it is back"));
     }
     Ok(is_possible)
 }
@@ -297,7 +299,7 @@ pub(super) async fn remove_throttle(
     match throttle::clear(cluster, &partitions, &others).await? {
         Cleared::Nothing => return Ok(()),
         Cleared::Replicas => {
-            output.say("the throttle of these partitions is removed; the rates stay for other reassignments");
+            output.say("the throttle of these partitions is removed; the throttle rates remain for other reassignments");
             return Ok(());
         }
         Cleared::All => {}
@@ -305,10 +307,7 @@ pub(super) async fn remove_throttle(
     output.say("the throttle is removed");
     let (_, registered) = brokers::registered(cluster).await?;
     for broker in registered.values().filter(|broker| broker.is_fenced) {
-        output.warn(format_args!(
-            "broker {} is down: klamm could not remove a throttle's rate from it",
-            broker.id
-        ));
+        output.warn(format_args!("broker {} is down: its throttle rate could not be removed", broker.id));
     }
     Ok(())
 }

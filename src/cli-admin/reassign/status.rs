@@ -16,21 +16,21 @@ use super::run::Stand;
 use super::throttle::Throttles;
 use super::why::{self, Wait};
 
-/// Show which partitions are being reassigned, how much is left, and what they wait for.
+/// Show reassignments in progress, how much is left to copy, and what they are waiting for.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Exit code 4: a plan is given, and some of it is not done.
+Exit code 4: a plan was given, and it is not yet complete.
 
 Examples:
   klamm reassign status
   klamm reassign status plan.json && echo done
   klamm reassign status --json | jq .left_bytes")]
 pub(super) struct Args {
-    /// Show the state of these [default: all reassignments]
+    /// Show the progress of this plan [default: all reassignments]
     #[arg(value_name = "FILE|TOPIC[:PARTITIONS]=BROKERS")]
     sources: Vec<Source>,
 
-    /// One JSON object a line: topic, partition, state, replicas, adding, removing, size_bytes, left_bytes, waits_for
+    /// Print one JSON object per line: topic, partition, state, replicas, adding, removing, size_bytes, left_bytes, waits_for
     #[arg(long)]
     json: bool,
 

@@ -48,7 +48,7 @@ impl FromStr for Rate {
             text.strip_suffix("/s").unwrap_or(text).parse().map_err(|error| format!("{error}"))?;
         match size.0 {
             0..RATE_MIN => Err(format!("at least {}/s is needed", ByteSize(RATE_MIN))),
-            rate if i64::try_from(rate).is_err() => Err("that is more than Kafka allows".to_owned()),
+            rate if i64::try_from(rate).is_err() => Err("the rate exceeds Kafka's maximum".to_owned()),
             rate => Ok(Self(rate)),
         }
     }
@@ -190,7 +190,7 @@ pub(super) async fn set(
     alter(cluster, None, resources.collect()).await?;
     for broker in concerned {
         if !alive.contains(&broker) {
-            output.warn(format_args!("broker {broker} is down and gets no throttle"));
+            output.warn(format_args!("broker {broker} is down: no throttle was set on it"));
             continue;
         }
         let configs = RATES.map(|key| change(key, SET, Some(&rate.0.to_string())));

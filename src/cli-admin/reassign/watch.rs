@@ -110,10 +110,10 @@ impl<'a> Watch<'a> {
                 Err(error) if error.is_retriable() => {
                     let now = self.clock.elapsed();
                     match unheard_since {
-                        None => self.bars.suspend(|| output.warn(format_args!("{error}; trying again"))),
+                        None => self.bars.suspend(|| output.warn(format_args!("{error}; retrying"))),
                         Some(since) if now - since >= UNHEARD_MAX => {
                             return Err(anyhow::Error::from(error).context(
-                                "the cluster does not answer; run the same command again later to continue waiting",
+                                "the cluster is not responding; run the same command again later to resume waiting",
                             ));
                         }
                         Some(_) => {}
@@ -160,7 +160,10 @@ impl<'a> Watch<'a> {
                 None if waiting.lost < LOST_MAX => waiting.lost += 1,
                 None => {
                     let there = look.replicas(&partition);
-                    let why = format!("it was cancelled or replaced: the replicas are on {}", ids(&there));
+                    let why = format!(
+                        "the reassignment was canceled or replaced: the replicas are on {}",
+                        ids(&there)
+                    );
                     self.fail(&partition, &why, output)?;
                 }
             }
@@ -243,13 +246,14 @@ impl<'a> Watch<'a> {
             let reason = why::in_words(&why::waits(look, partition, &throttles));
             let Some(waiting) = self.waiting.get_mut(partition) else { continue };
             if place < REASONS_MAX {
-                self.bars.suspend(|| output.warn(format_args!("{partition} makes no progress: {reason}")));
+                self.bars
+                    .suspend(|| output.warn(format_args!("{partition} is making no progress: {reason}")));
             }
             waiting.said = reason;
         }
         if still.len() > REASONS_MAX {
             let more = still.len() - REASONS_MAX;
-            let words = format!("{more} more make no progress; 'klamm reassign status' shows them");
+            let words = format!("{more} more are making no progress; 'klamm reassign status' shows them");
             self.bars.suspend(|| output.warn(words));
         }
     }

@@ -47,7 +47,7 @@ pub struct CreateArgs {
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     partitions: Option<i32>,
 
-    /// Replicas of each partition [default: the broker's default.replication.factor]
+    /// Number of replicas of each partition [default: the broker's default.replication.factor]
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i16).range(1..))]
     replication_factor: Option<i16>,
 
@@ -56,19 +56,19 @@ pub struct CreateArgs {
           conflicts_with_all = ["partitions", "replication_factor"])]
     replica_assignment: Option<Assignment>,
 
-    /// Set a configuration of the topics; may be repeated. Durations and sizes may have a unit: 7d, 1GiB
+    /// Set a topic configuration; may be repeated. Durations and sizes accept units: 7d, 1GiB
     #[arg(long, value_name = "KEY=VALUE", value_parser = parse_property)]
     config: Vec<(String, String)>,
 
-    /// Do not fail where a topic exists already
+    /// Do not fail if a topic already exists
     #[arg(long)]
     if_not_exists: bool,
 
-    /// Only ask the cluster whether it would accept this
+    /// Only validate the request; do not create the topics
     #[arg(long)]
     validate_only: bool,
 
-    /// One JSON object a topic
+    /// Print one JSON object per topic
     #[arg(long)]
     json: bool,
 
@@ -78,7 +78,8 @@ pub struct CreateArgs {
 
 /// Add partitions to topics.
 ///
-/// Records with keys may go to other partitions than before. `klamm configs set topic:NAME` changes configurations.
+/// Afterwards a key may map to a different partition than before. To change a topic's configuration, use `klamm configs
+/// set topic:NAME`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -88,7 +89,7 @@ pub struct AlterArgs {
     #[command(flatten)]
     selection: Selection,
 
-    /// New number of partitions; it can only grow
+    /// New number of partitions; it can only increase
     #[arg(short, long, required = true, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     partitions: i32,
 
@@ -96,11 +97,11 @@ pub struct AlterArgs {
     #[arg(long, value_name = "LIST", value_parser = parse_assignment)]
     replica_assignment: Option<Assignment>,
 
-    /// Only ask the cluster whether it would accept this
+    /// Only validate the request; do not add partitions
     #[arg(long)]
     validate_only: bool,
 
-    /// One JSON object a topic
+    /// Print one JSON object per topic
     #[arg(long)]
     json: bool,
 
@@ -108,7 +109,7 @@ pub struct AlterArgs {
     connection: Connection,
 }
 
-/// Delete topics with all their records.
+/// Delete topics and all their records.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -119,15 +120,15 @@ pub struct DeleteArgs {
     #[command(flatten)]
     selection: Selection,
 
-    /// Do it; without this only what would be deleted is shown
+    /// Delete the topics; without this, only show what would be deleted
     #[arg(long)]
     execute: bool,
 
-    /// Do not fail where a topic does not exist
+    /// Do not fail if a topic does not exist
     #[arg(long)]
     if_exists: bool,
 
-    /// One JSON object a topic
+    /// Print one JSON object per topic
     #[arg(long)]
     json: bool,
 
@@ -151,7 +152,7 @@ fn parse_assignment(text: &str) -> Result<Assignment, String> {
         let brokers = brokers.map_err(|_| expected())?;
         let doubled = brokers.iter().enumerate().any(|(index, broker)| brokers[..index].contains(broker));
         match doubled || brokers.iter().any(|&broker| broker < 0) {
-            true => Err(format!("{partition:?} has a broker twice, or a negative id")),
+            true => Err(format!("{partition:?} has a duplicate or negative broker id")),
             false => Ok(brokers),
         }
     });
@@ -245,7 +246,7 @@ fn report_created(
         return Ok(true);
     }
     let verb = match (kept, args.validate_only) {
-        (true, _) => "is there already:",
+        (true, _) => "already exists:",
         (_, true) => "could be created:",
         (_, false) => "created:",
     };
@@ -454,7 +455,7 @@ async fn execute_deletion(
 /// What changes something must be told which topics: all of them is never meant by silence.
 fn require_choice(selection: &Selection) -> anyhow::Result<()> {
     if selection.topics.is_empty() && selection.regex.is_none() {
-        return Err(usage("name the topics: 'TOPIC…', or '--regex REGEX'"));
+        return Err(usage("specify the topics: 'TOPIC…' or '--regex REGEX'"));
     }
     Ok(())
 }

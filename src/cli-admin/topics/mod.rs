@@ -49,15 +49,15 @@ pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
 /// Which of the topics there are.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Selection {
-    /// Topics by name [default: all but internal ones]
+    /// Topic names [default: all except internal topics]
     #[arg(value_name = "TOPIC")]
     topics: Vec<String>,
 
-    /// Topics whose whole name matches, by RE2 syntax
+    /// Topics whose whole name matches this regular expression (RE2 syntax)
     #[arg(short = 'e', long, value_name = "REGEX", value_parser = whole_name)]
     regex: Option<Regex>,
 
-    /// Also internal topics, such as __consumer_offsets
+    /// Include internal topics, such as __consumer_offsets
     #[arg(long)]
     internal: bool,
 }

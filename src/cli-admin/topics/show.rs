@@ -10,7 +10,7 @@ use klamm_types::{ByteSize, TopicName, TopicPartition};
 
 use super::{Chosen, Selection, keep};
 
-/// List topics, one a line.
+/// List topics, one per line.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -21,7 +21,7 @@ pub struct ListArgs {
     #[command(flatten)]
     selection: Selection,
 
-    /// One JSON object a line: topic, id, partitions, replication_factor, internal
+    /// Print one JSON object per line: topic, id, partitions, replication_factor, internal
     #[arg(long)]
     json: bool,
 
@@ -32,7 +32,7 @@ pub struct ListArgs {
 /// Describe topics: leaders, replicas, offsets, sizes, configuration.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Exit code 4: with --fail-if-any, a partition is shown.
+Exit code 4: with --fail-if-any, at least one partition is shown.
 
 Examples:
   klamm topics describe orders
@@ -43,7 +43,7 @@ pub struct DescribeArgs {
     #[command(flatten)]
     selection: Selection,
 
-    /// Only partitions with replicas that are not in sync
+    /// Only under-replicated partitions, which have replicas outside the ISR
     #[arg(long)]
     under_replicated: bool,
 
@@ -51,19 +51,19 @@ pub struct DescribeArgs {
     #[arg(long, visible_alias = "unavailable")]
     offline: bool,
 
-    /// Only partitions with as many replicas in sync as min.insync.replicas asks for, or fewer
+    /// Only partitions whose ISR size is at or below min.insync.replicas
     #[arg(long)]
     at_min_isr: bool,
 
-    /// Only partitions with fewer replicas in sync than min.insync.replicas asks for
+    /// Only partitions whose ISR size is below min.insync.replicas
     #[arg(long)]
     under_min_isr: bool,
 
-    /// Exit with 4 if any partition is shown: for scripts, with the filters above
+    /// Exit with 4 if any partition is shown; for use in scripts, with the filters above
     #[arg(long)]
     fail_if_any: bool,
 
-    /// One JSON object a line, a line a topic
+    /// Print one JSON object per topic
     #[arg(long)]
     json: bool,
 

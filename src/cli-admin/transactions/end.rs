@@ -19,25 +19,25 @@ use super::ask::{self, Active};
 use super::hanging::{is_expected, known};
 use super::show::{active_table, described_table, no_such_id};
 
-/// Take back the open transactions of transactional ids, and shut their producers out.
+/// Abort the open transactions of transactional ids, and fence their producers.
 ///
-/// The coordinator ends them as if they had outlasted their time. A producer that still has the id cannot use it any more
-/// until it begins anew.
+/// The coordinator aborts them as if they had timed out. A fenced producer cannot use its transactional id until it
+/// initializes again.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm transactions terminate import             # shows what it would end
+  klamm transactions terminate import             # shows what it would abort
   klamm transactions terminate import --execute")]
 pub(super) struct TerminateArgs {
     /// Transactional ids
     #[arg(required = true, value_name = "ID")]
     ids: Vec<String>,
 
-    /// Do it; without this only what would be ended is shown
+    /// Abort the transactions; without this, only show what would be aborted
     #[arg(long)]
     execute: bool,
 
-    /// One JSON object a line, as 'klamm transactions describe' has them
+    /// Print one JSON object per line, with the fields of 'klamm transactions describe'
     #[arg(long)]
     json: bool,
 
@@ -72,7 +72,7 @@ pub(super) fn terminate(args: &TerminateArgs, output: &mut Output) -> anyhow::Re
             false => output.table(&described_table(&meant))?,
         }
         if !args.execute && !meant.is_empty() {
-            output.say("nothing was ended; '--execute' does it");
+            output.say("nothing was aborted: add --execute to abort");
         }
         Ok(Exit::failed_if(failed))
     })
@@ -92,30 +92,30 @@ async fn shut_out(cluster: &Cluster, id: &str, transaction_timeout_ms: i32) -> a
     Ok(BrokerError::check(response.error_code, || format!("transactional id {id}"), None)?)
 }
 
-/// End a hanging transaction in one partition: one that its coordinator has forgotten.
+/// Abort a hanging transaction in one partition.
 ///
-/// The partition's leader writes the marker that its coordinator does not write. What the transaction wrote there does not
-/// count.
+/// The partition leader writes the abort marker that the coordinator never sent. The transaction's records in this
+/// partition are not committed.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm transactions find-hanging                     # shows where they begin
-  klamm transactions abort orders:0=1200              # shows what it would end
+  klamm transactions find-hanging                     # shows their start offsets
+  klamm transactions abort orders:0=1200              # shows what it would abort
   klamm transactions abort orders:0=1200 --execute")]
 pub(super) struct AbortArgs {
-    /// Partitions, and the offset where the transaction begins
+    /// Partition and start offset of each transaction
     #[arg(required = true, value_name = "TOPIC:PARTITION=OFFSET")]
     places: Vec<Place>,
 
-    /// Do it; without this only what would be ended is shown
+    /// Abort the transactions; without this, only show what would be aborted
     #[arg(long)]
     execute: bool,
 
-    /// Also where the coordinator is going to end it, which it then cannot
+    /// Abort even if the coordinator still tracks the transaction; it can then no longer complete it in this partition
     #[arg(long)]
     force: bool,
 
-    /// One JSON object a line, as 'klamm transactions producers' has them
+    /// Print one JSON object per line, with the fields of 'klamm transactions producers'
     #[arg(long)]
     json: bool,
 
@@ -171,7 +171,7 @@ pub(super) fn abort(args: &AbortArgs, output: &mut Output) -> anyhow::Result<Exi
             false => output.table(&active_table(&active))?,
         }
         if !args.execute && !active.is_empty() {
-            output.say("nothing was ended; '--execute' does it");
+            output.say("nothing was aborted: add --execute to abort");
         }
         Ok(Exit::failed_if(failed))
     })
@@ -189,18 +189,18 @@ async fn find(args: &AbortArgs, cluster: &Cluster, place: &Place) -> anyhow::Res
         let starts: Vec<String> =
             open.iter().filter_map(|one| one.start_offset).map(|start| start.to_string()).collect();
         let others = match starts.is_empty() {
-            true => "none is open there".to_owned(),
-            false => format!("open ones begin at {}", starts.join(", ")),
+            true => "the partition has no open transactions".to_owned(),
+            false => format!("open transactions start at {}", starts.join(", ")),
         };
-        bail!("{partition}: no open transaction begins at {start_offset}; {others}");
+        bail!("{partition}: no open transaction starts at offset {start_offset}; {others}");
     };
     let (known, _) = known(cluster, std::slice::from_ref(found)).await?;
     if let Some(known) = known.get(&found.producer_id).filter(|known| is_expected(found, Some(known)))
         && !args.force
     {
         bail!(
-            "{partition}: the transaction is that of {}, whose coordinator is going to end it; 'klamm transactions \
-             terminate {} --execute' ends it now, everywhere",
+            "{partition}: the transaction belongs to {} and is not hanging: its coordinator will complete it; 'klamm \
+             transactions terminate {} --execute' aborts it now, in all partitions",
             known.id,
             known.id
         );

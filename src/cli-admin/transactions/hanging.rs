@@ -16,10 +16,10 @@ use klamm_types::{BrokerId, Clock, SystemClock, TopicName, TopicPartition, parse
 use super::ask::{self, Active, Described, Wanted};
 use super::show::active_table;
 
-/// Find open transactions that nobody will end.
+/// Find hanging transactions: open transactions that no coordinator will complete.
 ///
-/// They hold up whoever reads committed records, for good, and keep logs from being compacted. Exit code 3: there are
-/// some.
+/// They block read_committed consumers indefinitely and prevent log compaction. Exit code 3: hanging transactions were
+/// found.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -27,19 +27,19 @@ Examples:
   klamm transactions find-hanging orders --json
   klamm transactions find-hanging --longer-than 1h || alert")]
 pub(super) struct Args {
-    /// Topics and partitions; all, Kafka's own among them, where none is named
+    /// Topics and partitions [default: all, including internal topics]
     #[arg(value_name = "TOPIC[:PARTITIONS]")]
     partitions: Vec<Partitions>,
 
-    /// Only those that this broker has replicas of, as it knows them
+    /// Check only the replicas on this broker, using its own producer state
     #[arg(long, value_name = "ID")]
     broker: Option<i32>,
 
-    /// The longest that a transaction may take here (the brokers' transaction.max.timeout.ms)
+    /// Maximum transaction timeout (the brokers' transaction.max.timeout.ms)
     #[arg(long, value_name = "DURATION", default_value = "15m", value_parser = parse_duration)]
     longer_than: Duration,
 
-    /// One JSON object a line, as 'klamm transactions producers' has them
+    /// Print one JSON object per line, with the fields of 'klamm transactions producers'
     #[arg(long)]
     json: bool,
 
@@ -70,7 +70,7 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         }
         if let Some(Active { topic, partition, start_offset: Some(offset), .. }) = open.first() {
             output.say(format_args!(
-                "'klamm transactions abort {topic}:{partition}={offset} --execute' ends the first of them"
+                "'klamm transactions abort {topic}:{partition}={offset} --execute' aborts the first of them"
             ));
             return Ok(Exit::Damage);
         }

@@ -9,10 +9,11 @@ use clap::Subcommand;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
 
-/// List and describe transactions, find those that hang, and end them.
+/// List, describe and abort transactions, and find hanging ones.
 ///
-/// Whoever reads committed records reads up to the first open transaction and waits there. 'klamm groups lag' names the
-/// transaction that a group waits for; 'terminate' ends it. One that its coordinator has forgotten hangs until 'abort'.
+/// A read_committed consumer reads up to the first open transaction (the last stable offset) and waits there. 'klamm
+/// groups lag' reports the transaction that blocks a group, and 'terminate' aborts it. A transaction that its
+/// coordinator no longer tracks hangs until it is aborted with 'abort'.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:

@@ -23,11 +23,11 @@ const STATES: [&str; 8] = [
     "Dead",
 ];
 
-/// List transactional ids: who has one, and whether a transaction is open.
+/// List transactional ids and their transaction states.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-States: Ongoing (open), PrepareCommit and PrepareAbort (ended, which partitions are being told), CompleteCommit and \
-CompleteAbort (over), Empty (none yet).
+States: Ongoing (open), PrepareCommit and PrepareAbort (markers are being written), CompleteCommit and CompleteAbort \
+(finished), Empty (no transaction yet).
 
 Examples:
   klamm transactions list
@@ -38,15 +38,15 @@ pub(super) struct ListArgs {
     #[arg(long, value_name = "STATE", value_parser = parse_state)]
     state: Vec<&'static str>,
 
-    /// Only transactions that have been open for longer; asks for Kafka 3.8 or later
+    /// Only transactions that have been open for longer than this; requires Kafka 3.8 or later
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     longer_than: Option<Duration>,
 
-    /// Only ids that match, as a whole
+    /// Only ids that match this regular expression in full
     #[arg(long, value_name = "PATTERN", value_parser = parse_pattern)]
     pattern: Option<Regex>,
 
-    /// One JSON object a line: id, state, producer_id, coordinator
+    /// Print one JSON object per line: id, state, producer_id, coordinator
     #[arg(long)]
     json: bool,
 
@@ -56,7 +56,7 @@ pub(super) struct ListArgs {
 
 fn parse_state(text: &str) -> Result<&'static str, String> {
     let known = STATES.into_iter().find(|state| state.eq_ignore_ascii_case(text));
-    known.ok_or_else(|| format!("there are {}", STATES.join(", ")))
+    known.ok_or_else(|| format!("one of {} is expected", STATES.join(", ")))
 }
 
 fn parse_pattern(text: &str) -> Result<Regex, String> {
@@ -90,7 +90,7 @@ pub(super) fn list(args: &ListArgs, output: &mut Output) -> anyhow::Result<Exit>
     })
 }
 
-/// Show transactional ids and what their open transactions have written to.
+/// Describe transactional ids and the partitions of their open transactions.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -101,7 +101,7 @@ pub(super) struct DescribeArgs {
     #[arg(required = true, value_name = "ID")]
     ids: Vec<String>,
 
-    /// One JSON object a line: id, state, producer_id, producer_epoch, coordinator, timeout_ms, started, partitions
+    /// Print one JSON object per line: id, state, producer_id, producer_epoch, coordinator, timeout_ms, started, partitions
     #[arg(long)]
     json: bool,
 
@@ -133,7 +133,7 @@ pub(super) fn describe(args: &DescribeArgs, output: &mut Output) -> anyhow::Resu
 
 /// What is said of an id that is not there.
 pub(super) fn no_such_id(id: &str) -> String {
-    format!("there is no transactional id {id}; 'klamm transactions list' shows those that there are")
+    format!("transactional id {id} does not exist; 'klamm transactions list' shows the existing ids")
 }
 
 /// Transactional ids as a table.
@@ -162,27 +162,27 @@ pub(super) fn print_millis(millis: i64) -> String {
     print_duration(duration_of_ms(millis))
 }
 
-/// Show the producers that partitions remember, and where their open transactions begin.
+/// Show the active producers of partitions, and the start offsets of their open transactions.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   klamm transactions producers orders:0
   klamm transactions producers orders --open
-  klamm transactions producers orders:0 --broker 2     # as this replica knows them")]
+  klamm transactions producers orders:0 --broker 2     # the producer state of this replica")]
 pub(super) struct ProducersArgs {
     /// Topics and partitions: orders, orders:0, orders:0,2-4
     #[arg(required = true, value_name = "TOPIC[:PARTITIONS]")]
     partitions: Vec<Partitions>,
 
-    /// Only those with an open transaction
+    /// Only producers with an open transaction
     #[arg(long)]
     open: bool,
 
-    /// Ask this broker, which has replicas of them, and not their leaders
+    /// Query the replicas on this broker instead of the leaders
     #[arg(long, value_name = "ID")]
     broker: Option<i32>,
 
-    /// One JSON object a line: topic, partition, producer_id, producer_epoch, coordinator_epoch, last_sequence,
+    /// Print one JSON object per line: topic, partition, producer_id, producer_epoch, coordinator_epoch, last_sequence,
     /// last_timestamp, start_offset
     #[arg(long)]
     json: bool,

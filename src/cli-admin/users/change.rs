@@ -16,9 +16,9 @@ use serde_json::json;
 use super::password::Source;
 use super::{ScramMechanism, name, of_cluster, of_target};
 
-/// Add a user. The password is typed, or comes from a file.
+/// Add a user. The password is prompted for or read from a file.
 ///
-/// Clients log in with the user's name and password, and SCRAM-SHA-512 or SCRAM-SHA-256 as their sasl.mechanism.
+/// Clients authenticate with the user name and password, and sasl.mechanism set to SCRAM-SHA-512 or SCRAM-SHA-256.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -26,18 +26,18 @@ Examples:
   klamm users add anna --password-file FILE
   openssl rand -base64 24 | tee anna.password | klamm users add anna")]
 pub(super) struct AddArgs {
-    /// The user's name
+    /// User name
     #[arg(value_name = "USER")]
     user: String,
 
     #[command(flatten)]
     password: Source,
 
-    /// Mechanisms that the user may log in by
+    /// SASL mechanisms to create credentials for
     #[arg(long, value_name = "MECHANISM", value_enum, default_values = ["SCRAM-SHA-256", "SCRAM-SHA-512"])]
     mechanism: Vec<ScramMechanism>,
 
-    /// How often the password is hashed: more makes guessing dearer, and each login too
+    /// SCRAM iteration count; higher values slow down password guessing, and each authentication too
     #[arg(long, value_name = "COUNT", default_value_t = *ITERATIONS.start(),
           value_parser = clap::value_parser!(u32).range(i64::from(*ITERATIONS.start())..=i64::from(*ITERATIONS.end())))]
     iterations: u32,
@@ -46,14 +46,14 @@ pub(super) struct AddArgs {
     connection: Connection,
 }
 
-/// Change a user's password. Connections that are logged in stay.
+/// Change a user's password. Authenticated connections stay open.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   klamm users passwd anna
   klamm users passwd anna --password-file FILE")]
 pub(super) struct PasswdArgs {
-    /// The user's name
+    /// User name
     #[arg(value_name = "USER")]
     user: String,
 
@@ -64,22 +64,22 @@ pub(super) struct PasswdArgs {
     connection: Connection,
 }
 
-/// Delete users: they can log in no more. Connections that are logged in stay.
+/// Delete users, so that they can no longer authenticate. Authenticated connections stay open.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   klamm users delete anna             # shows what it would delete
   klamm users delete anna --execute")]
 pub(super) struct DeleteArgs {
-    /// Users by name
+    /// User names
     #[arg(required = true, value_name = "USER")]
     users: Vec<String>,
 
-    /// Delete them; without this, only show what would be deleted
+    /// Delete the users; without this, only show what would be deleted
     #[arg(long)]
     execute: bool,
 
-    /// One JSON object a line: user, deleted
+    /// Print one JSON object per line: user, deleted
     #[arg(long)]
     json: bool,
 
@@ -93,12 +93,12 @@ pub(super) fn add(args: &AddArgs, output: &mut Output) -> anyhow::Result<Exit> {
     args.connection.for_writing(output, async |cluster, output| {
         let user = &args.user;
         if of_cluster(&cluster).await?.contains_key(user) {
-            bail!("user {user} exists already: 'klamm users passwd {user}' changes the password");
+            bail!("user {user} already exists: 'klamm users passwd {user}' changes the password");
         }
         for ScramMechanism(hash) in &args.mechanism {
             set(&cluster, user, *hash, &password, args.iterations).await?;
         }
-        output.say(format_args!("user {user} is added"));
+        output.say(format_args!("user {user} added"));
         Ok(Exit::Done)
     })
 }
@@ -109,12 +109,12 @@ pub(super) fn passwd(args: &PasswdArgs, output: &mut Output) -> anyhow::Result<E
     args.connection.for_changing(output, async |cluster, output| {
         let user = &args.user;
         let Some(mechanisms) = of_cluster(&cluster).await?.remove(user) else {
-            bail!("user {user} does not exist: 'klamm users add {user}' adds one");
+            bail!("user {user} does not exist: 'klamm users add {user}' adds it");
         };
         for (hash, iterations) in mechanisms {
             set(&cluster, user, hash, &password, iterations.cast_unsigned()).await?;
         }
-        output.say(format_args!("the password of {user} is changed"));
+        output.say(format_args!("password of {user} changed"));
         Ok(Exit::Done)
     })
 }
@@ -161,7 +161,7 @@ pub(super) fn delete(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<E
             }
             match args.json {
                 true => output.json(&json!({ "user": user, "deleted": true }))?,
-                false => output.say(format_args!("user {user} is deleted")),
+                false => output.say(format_args!("user {user} deleted")),
             }
         }
         Ok(Exit::failed_if(failed))

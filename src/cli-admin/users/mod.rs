@@ -18,11 +18,11 @@ use klamm_protocol::messages::describe_user_scram_credentials_request::DescribeU
 use klamm_security::Mechanism;
 use klamm_security::scram::Hash;
 
-/// Add users who log in by password (SCRAM), change their passwords, and remove them.
+/// Add and delete SCRAM users, and change their passwords.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm users add anna                     # asks for the password
+  klamm users add anna                     # prompts for the password
   klamm users add anna --password-file FILE
   klamm users list
   klamm users delete anna --execute")]

@@ -28,7 +28,7 @@ impl Source {
                 let Some(first) = typed("Password: ")? else { return Ok(None) };
                 let Some(second) = typed("Again: ")? else { return Ok(None) };
                 if first != second {
-                    return Err(usage("the two passwords differ"));
+                    return Err(usage("the passwords do not match"));
                 }
                 first
             }
@@ -65,7 +65,7 @@ impl Drop for Restored {
 
 /// A line that does not show while it is typed.
 fn typed(prompt: &str) -> anyhow::Result<Option<String>> {
-    let before = tcgetattr(io::stdin()).context("cannot ask for a password here")?;
+    let before = tcgetattr(io::stdin()).context("cannot prompt for a password on this terminal")?;
     let mut unseen = before.clone();
     unseen.local_modes -= LocalModes::ECHO;
     // An interrupt ends the line instead of the process, so that the terminal is as it was.

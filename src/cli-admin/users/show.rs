@@ -7,14 +7,14 @@ use serde_json::json;
 
 use super::{Users, name, of_target};
 
-/// List users by name.
+/// List user names.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   klamm users list
   klamm users list -d /var/lib/klamm")]
 pub(super) struct ListArgs {
-    /// One JSON object a line: user, mechanisms
+    /// Print one JSON object per line: user, mechanisms
     #[arg(long)]
     json: bool,
 
@@ -22,18 +22,18 @@ pub(super) struct ListArgs {
     connection: Connection,
 }
 
-/// Show by which mechanisms users may log in, and how often their passwords are hashed.
+/// Show the SCRAM mechanisms and iteration counts of users.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   klamm users describe
   klamm users describe anna bert")]
 pub(super) struct DescribeArgs {
-    /// Users by name [default: all]
+    /// User names [default: all]
     #[arg(value_name = "USER")]
     users: Vec<String>,
 
-    /// One JSON object a line: user, mechanisms
+    /// Print one JSON object per line: user, mechanisms
     #[arg(long)]
     json: bool,
 

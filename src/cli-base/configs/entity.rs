@@ -115,7 +115,7 @@ impl FromStr for Entity {
             return Err(format!("one of {} is expected", known.join(", ")));
         };
         match (kind, name) {
-            (_, Some("")) => Err("a name is missing behind ':'".to_owned()),
+            (_, Some("")) => Err("missing name after ':'".to_owned()),
             (Kind::Topic, Some(name)) => TopicName::new(name).map(|_| ()).map_err(|error| error.to_string()),
             (Kind::Broker | Kind::BrokerLogger, Some(id)) => match id.parse::<i32>() {
                 Ok(id) if id >= 0 => Ok(()),
@@ -123,7 +123,7 @@ impl FromStr for Entity {
             },
             // Brokers have a default for all of them.
             (Kind::Broker, None) | (_, Some(_)) => Ok(()),
-            (_, None) => Err(format!("which one? {text}:NAME is expected")),
+            (_, None) => Err(format!("missing name: {text}:NAME is expected")),
         }?;
         Ok(Self::Resource(Resource { kind, name: name.map(str::to_owned) }))
     }

@@ -39,7 +39,7 @@ impl Settings {
         for result in queries::configs(cluster, broker, vec![resource], false).await? {
             BrokerError::check(
                 result.error_code,
-                || format!("the settings of {name}"),
+                || format!("the configuration of {name}"),
                 result.error_message.as_deref(),
             )?;
             all.extend(views_of(&result));

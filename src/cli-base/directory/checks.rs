@@ -22,7 +22,7 @@ pub fn refuse_partition_folder(dir: &Path) -> anyhow::Result<()> {
     }
     let as_typed = dir.parent().filter(|typed| typed.canonicalize().is_ok_and(|typed| typed == parent));
     let (dir, parent) = (dir.display(), as_typed.unwrap_or(parent).display());
-    bail!("{dir} is the folder of partition {}, not a log directory: use '-d {parent}'", folder.partition)
+    bail!("{dir} is the directory of partition {}, not a log directory: use '-d {parent}'", folder.partition)
 }
 
 /// Refuses what no broker has used.
@@ -116,8 +116,8 @@ impl Directory {
         let (start, end) = (log.log_start_offset().ok()?, log.log_end_offset().ok()?);
         let severity = if self.reader.is_clean().ok()? { Severity::Damage } else { Severity::Warning };
         let text = format!(
-            "{}: it has no high watermark of {partition}, so that offsets {start} to {} are not known to be \
-            committed and are left out. Ask a broker with -b, or read the files with 'klamm dump-segment'",
+            "{}: no high watermark for {partition}, so offsets {start} to {} are not known to be committed and are \
+             skipped. Read from a broker with -b, or read the files with 'klamm dump-segment'",
             self.path().join(HIGH_WATERMARK_FILE).display(),
             end + -1
         );
@@ -158,7 +158,7 @@ impl Directory {
             let mut those = absent.iter().filter(|partition| self.whereabouts(partition) == whereabouts);
             let Some(first) = those.next() else { continue };
             let subject =
-                format!("the groups in {} of {topic} are left out", plural(1 + those.count(), "partition"));
+                format!("the groups in {} of {topic} are omitted", plural(1 + those.count(), "partition"));
             self.absence(first).about(&subject).report();
         }
         Ok(here)
@@ -170,12 +170,13 @@ impl Directory {
         match self.whereabouts(partition) {
             Whereabouts::OtherBrokers => Finding::new(
                 Severity::Warning,
-                format!("{not_here}, but on other brokers: ask the cluster with -b"),
+                format!("{not_here}, but on other brokers: connect to the cluster with -b"),
             ),
             Whereabouts::OtherDirectory => Finding::new(
                 Severity::Failure,
                 format!(
-                    "{not_here}, but in another log directory of this node: name that with -d, or ask the node with -b"
+                    "{not_here}, but in another log directory of this node: specify that one with -d, or connect to the \
+                     node with -b"
                 ),
             ),
             Whereabouts::Lost => {
@@ -185,7 +186,7 @@ impl Directory {
                     DamageKind::Missing,
                     &folder,
                     lost,
-                    "the partition's folder is gone",
+                    "the partition directory is missing",
                 ))
             }
             Whereabouts::NotCreated => Finding::new(Severity::Warning, not_here),
@@ -221,8 +222,8 @@ impl Directory {
             return format!("the metadata log in {path} cannot be read");
         }
         format!(
-            "{path} has no metadata log, which a node keeps in its first log directory: name that with -d, or ask the \
-            node with -b"
+            "{path} has no metadata log, which is in a node's first log directory: specify that one with -d, or connect \
+             to the node with -b"
         )
     }
 
@@ -234,7 +235,7 @@ impl Directory {
         }
         let subject = match here {
             [] => format!("topic {topic} may be in another log directory"),
-            _ => format!("topic {topic} may have partitions in other log directories, which are left out"),
+            _ => format!("topic {topic} may have partitions in other log directories, which are omitted"),
         };
         Finding::new(Severity::Warning, self.lacks_metadata()).about(&subject).report();
     }
@@ -258,7 +259,7 @@ impl Directory {
             let severity = if is_empty && self.has_served()? { Severity::Failure } else { Severity::Warning };
             if self.meta.is_some() {
                 Finding::new(severity, self.lacks_metadata())
-                    .about("only the partitions that are here are known")
+                    .about("only the partitions in this directory are known")
                     .report();
             }
             return Ok(());
@@ -270,8 +271,8 @@ impl Directory {
         if self.is_metadata_damaged || (!self.reader.is_in_use()? && first.path.exists()) {
             let severity = if self.is_metadata_damaged { Severity::Damage } else { Severity::Warning };
             let text = format!(
-                "{}: the metadata log has no topic {}: it was deleted, or the metadata log is incomplete. 'klamm \
-                dump-segment' reads the folder",
+                "{}: the metadata log has no topic {}: the topic was deleted, or the metadata log is incomplete. 'klamm \
+                 dump-segment' can read the partition directory",
                 first.path.display(),
                 first.partition.topic
             );

@@ -80,7 +80,7 @@ impl Directory {
                 // A partition's folder is created only after its topic's record is on the disk.
                 if is_blank && directory.current_folders().next().is_some() && log.segments()?.is_empty() {
                     let nothing = Offset::ZERO..Offset::ZERO;
-                    Some(Damage::new(DamageKind::Missing, log.folder(), nothing, "it has no segment"))
+                    Some(Damage::new(DamageKind::Missing, log.folder(), nothing, "no segment files"))
                 } else {
                     log.damage_at_end()?
                 }
@@ -429,7 +429,7 @@ impl Directory {
             Some(ConfigResourceType::Broker) => self.broker_config(image, Some(name))?.describe(),
             Some(ConfigResourceType::Group) => self.broker_config(image, None)?.describe_group(&own),
             Some(ConfigResourceType::ClientMetrics) => klamm_config::describe_client_metrics(&own),
-            _ => bail!("only a running broker has {entity}: ask it with -b HOST:PORT"),
+            _ => bail!("{entity} is only available from a running broker: specify one with -b HOST:PORT"),
         };
         Ok(described.into_iter().map(view_of).collect())
     }

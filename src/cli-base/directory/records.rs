@@ -187,7 +187,7 @@ impl PartitionReader {
         if damage.kind == DamageKind::Corrupt {
             let (partition, offset) = (self.assignment.partition.partition, self.position);
             return Err(unreadable(format_args!(
-                "{damage}. To read on behind it: -p {partition} -o {offset}"
+                "{damage}. To continue after it: -p {partition} -o {offset}"
             )));
         }
         self.notices.push_back(Finding::of(damage));
@@ -277,10 +277,10 @@ impl PartitionReader {
             return Err(unreadable(now.absence(&self.assignment.partition).text));
         }
         if self.assignment.end.is_some() {
-            return Err(unreadable("the topic was deleted while it was read"));
+            return Err(unreadable("the topic was deleted while it was being read"));
         }
         self.stage = Stage::Deleted;
-        let deleted = "the topic was deleted; if it is created again, it is read from its beginning";
+        let deleted = "the topic was deleted; if it is recreated, it will be read from the beginning";
         Ok(self.reopen()?.or_else(|| Some(Pulled::Warning(self.partition(), deleted.to_owned()))))
     }
 

@@ -44,8 +44,8 @@ impl Fates {
             Ok(Some(marker)) => marker,
             Err(StorageError::Damaged(damage)) => {
                 let text = format!(
-                    "the transaction of producer {producer} from offset {offset} on is left out, because its end may \
-                    be among offsets {} to {}; --uncommitted prints it",
+                    "skipping the transaction of producer {producer} that starts at offset {offset}: its commit or abort \
+                     marker may be among offsets {} to {}; --uncommitted prints it",
                     damage.offsets.start,
                     damage.offsets.end + -1
                 );

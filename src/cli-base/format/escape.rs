@@ -35,9 +35,12 @@ pub(super) fn escape(text: &[u8]) -> Result<(u8, usize), String> {
             return byte.map(|byte| (byte, 4)).ok_or_else(|| "\\x needs two hex digits".to_owned());
         }
         Some(&other) => {
-            return Err(format!("\\{} is no escape: \\n \\r \\t \\0 \\\\ \\xNN are", other as char));
+            return Err(format!(
+                "unknown escape \\{}: expected \\n \\r \\t \\0 \\\\ or \\xNN",
+                other as char
+            ));
         }
-        None => return Err("a lone backslash at the end; write \\\\".to_owned()),
+        None => return Err("trailing backslash; write \\\\ for a literal one".to_owned()),
     };
     Ok((simple, 2))
 }

@@ -129,15 +129,18 @@ pub fn read_with(line: &[u8], has_schemas: (bool, bool)) -> Result<InputRecord<'
             *part = part.to_string().into();
         }
     }
-    let mut object = match value {
-        Value::Object(object) => object,
-        Value::Array(_) => return Err("a list; 'jq -c .[]' puts each JSON object of it on a line".to_owned()),
-        _ => return Err("a JSON object is expected".to_owned()),
-    };
+    let mut object =
+        match value {
+            Value::Object(object) => object,
+            Value::Array(_) => return Err(
+                "a JSON object is expected, not an array; 'jq -c .[]' prints each element on its own line"
+                    .to_owned(),
+            ),
+            _ => return Err("a JSON object is expected".to_owned()),
+        };
     let key = bytes(&mut object, &["key"])?.flatten();
     let value = bytes(&mut object, &["value", "payload"])?.ok_or_else(|| {
-        "there is no \"value\" (nor \"value_base64\", nor \"payload\"); a tombstone is \"value\":null"
-            .to_owned()
+        "missing \"value\" (or \"value_base64\" or \"payload\"); a tombstone is \"value\":null".to_owned()
     })?;
     let record = InputRecord {
         topic: topic(&mut object)?,
@@ -148,7 +151,7 @@ pub fn read_with(line: &[u8], has_schemas: (bool, bool)) -> Result<InputRecord<'
         headers: headers(object.remove("headers"))?,
     };
     match object.keys().find(|name| !IGNORED.contains(&name.as_str())) {
-        Some(name) => Err(format!("a record has no field {name:?}")),
+        Some(name) => Err(format!("unknown record field {name:?}")),
         None => Ok(record),
     }
 }
@@ -157,12 +160,12 @@ pub fn read_with(line: &[u8], has_schemas: (bool, bool)) -> Result<InputRecord<'
 fn not_json(line: &[u8], error: &serde_json::Error) -> String {
     match std::str::from_utf8(line) {
         Ok(_) if error.to_string().starts_with("recursion limit") => {
-            format!("JSON that is nested too deeply, at column {}: 127 levels are read", error.column())
+            format!("JSON is nested too deeply at column {}: the limit is 127 levels", error.column())
         }
         Ok(_) => format!("not JSON: {error}"),
         Err(error) => format!(
-            "not UTF-8 from byte {} on, so not JSON; bytes that are no text stand in base64, as \"value_base64\" \
-             or \"key_base64\": 'klamm consume --json' prints them so, kcat -J does not",
+            "not JSON: invalid UTF-8 at byte {}; binary data must be base64-encoded as \"value_base64\" or \
+             \"key_base64\", which 'klamm consume --json' does and kcat -J does not",
             error.valid_up_to() + 1
         ),
     }
@@ -177,7 +180,7 @@ fn bytes(object: &mut Map<String, Value>, names: &[&str]) -> Result<Option<Nulla
         for (name, is_base64) in [((*name).to_owned(), false), (format!("{name}_base64"), true)] {
             let Some(value) = object.remove(&name) else { continue };
             if found.is_some() {
-                return Err(format!("{name:?} repeats another field"));
+                return Err(format!("{name:?} duplicates another field"));
             }
             found = Some(match value {
                 Value::Null => None,
@@ -210,7 +213,7 @@ fn partition(object: &mut Map<String, Value>) -> Result<Option<i32>, String> {
         None | Some(Value::Null) => Ok(None),
         Some(value) => {
             let number = value.as_i64().and_then(|number| i32::try_from(number).ok());
-            number.filter(|&n| n >= 0).map(Some).ok_or_else(|| format!("\"partition\" is {value}"))
+            number.filter(|&n| n >= 0).map(Some).ok_or_else(|| format!("invalid \"partition\": {value}"))
         }
     }
 }
@@ -236,7 +239,7 @@ fn headers(given: Option<Value>) -> Result<Vec<InputHeader<'static>>, String> {
     let list = match given {
         None | Some(Value::Null) => return Ok(Vec::new()),
         Some(Value::Array(list)) => list,
-        Some(_) => return Err("\"headers\" is not a list".to_owned()),
+        Some(_) => return Err("\"headers\" is not an array".to_owned()),
     };
     if list.first().is_some_and(Value::is_string) {
         return flat_headers(list);
@@ -250,11 +253,11 @@ fn object_header(index: usize, header: Value) -> Result<InputHeader<'static>, St
         return Err(wrong("an object with \"key\" and \"value\" is expected".to_owned()));
     };
     let key = bytes(&mut header, &["key"]).map_err(wrong)?.flatten();
-    let key = key.ok_or_else(|| wrong("there is no \"key\"".to_owned()))?;
+    let key = key.ok_or_else(|| wrong("missing \"key\"".to_owned()))?;
     let value = bytes(&mut header, &["value"]).map_err(wrong)?;
-    let value = value.ok_or_else(|| wrong("there is no \"value\"".to_owned()))?;
+    let value = value.ok_or_else(|| wrong("missing \"value\"".to_owned()))?;
     match header.keys().next() {
-        Some(name) => Err(wrong(format!("a header has no field {name:?}"))),
+        Some(name) => Err(wrong(format!("unknown header field {name:?}"))),
         None => Ok(InputHeader { key, value }),
     }
 }
@@ -363,11 +366,11 @@ mod tests {
             ("{\"key\":\"a\"}", "\"value\""),
             ("{\"vlaue\":\"a\",\"value\":\"b\"}", "vlaue"),
             ("{\"value\":1}", "neither"),
-            ("{\"value\":\"a\",\"payload\":\"b\"}", "repeats"),
+            ("{\"value\":\"a\",\"payload\":\"b\"}", "duplicates"),
             ("{\"value\":\"a\",\"partition\":-1}", "partition"),
             ("{\"value\":\"a\",\"partition\":1.5}", "partition"),
             ("{\"value\":\"a\",\"timestamp\":\"soon\"}", "timestamp"),
-            ("{\"value\":\"a\",\"headers\":{\"a\":1}}", "not a list"),
+            ("{\"value\":\"a\",\"headers\":{\"a\":1}}", "not an array"),
             ("{\"value\":\"a\",\"headers\":[\"a\"]}", "alternate"),
             ("{\"value\":\"a\",\"headers\":[{\"value\":\"x\"}]}", "header 0"),
             ("{\"value_base64\":\"!\"}", "value_base64"),

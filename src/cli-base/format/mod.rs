@@ -108,8 +108,8 @@ pub struct InputHeader<'a> {
 pub fn seconds_warning(timestamp: i64) -> Option<String> {
     (100_000_000..10_000_000_000).contains(&timestamp).then(|| {
         format!(
-            "the timestamp {timestamp} looks like seconds, but timestamps are milliseconds: it is sent as it is, a time in \
-            1970, and retention may delete such records at once; multiply it by 1000"
+            "timestamp {timestamp} looks like seconds, but timestamps are in milliseconds: it is sent unchanged, as a \
+             time in 1970, and retention may delete such records immediately; multiply it by 1000"
         )
     })
 }

@@ -245,7 +245,7 @@ impl Step {
             'h' => return Self::headers(argument),
             'a' => return attribute(argument),
             'R' => return Ok(Self::Number(Number::ValueLength, number_form(verb, argument, "big32")?)),
-            verb => Number::from_verb(verb).ok_or_else(|| format!("%{verb} is not a verb"))?,
+            verb => Number::from_verb(verb).ok_or_else(|| format!("unknown format verb %{verb}"))?,
         };
         Ok(Self::Number(number, number_form(verb, argument, "")?))
     }
@@ -258,7 +258,7 @@ impl Step {
             Piece::Verb(verb @ ('v' | 's'), form) => text_form(verb, form).map(HeaderStep::Value),
             Piece::Verb('K', form) => number_form('K', form, "").map(HeaderStep::KeyLength),
             Piece::Verb(verb @ ('V' | 'S'), form) => number_form(verb, form, "").map(HeaderStep::ValueLength),
-            Piece::Verb(verb, _) => Err(format!("%{verb} is not a verb of a header: %k %K %v %V are")),
+            Piece::Verb(verb, _) => Err(format!("unknown header verb %{verb}: expected %k, %K, %v or %V")),
         });
         steps.collect::<Result<_, _>>().map(Self::Headers)
     }
@@ -270,21 +270,23 @@ fn attribute(argument: Option<&str>) -> Result<Step, String> {
         Some("timestamp-type") => Ok(Step::TimestampType),
         Some("transactional-bit") => Ok(Step::Number(Number::IsTransactional, NumberForm::Ascii)),
         Some("control-bit") => Ok(Step::Number(Number::IsControl, NumberForm::Ascii)),
-        _ => Err("%a wants {compression}, {timestamp-type}, {transactional-bit} or {control-bit}".to_owned()),
+        _ => Err("%a needs {compression}, {timestamp-type}, {transactional-bit} or {control-bit}".to_owned()),
     }
 }
 
 pub(super) fn text_form(verb: char, argument: Option<&str>) -> Result<TextForm, String> {
     let name = argument.unwrap_or_default();
     TextForm::parse(name).ok_or_else(|| {
-        format!("%{verb}{{{name}}}: {name:?} is no encoding; hex, base64, base64raw, base64url and json are")
+        format!(
+            "%{verb}{{{name}}}: unknown encoding {name:?}; expected hex, base64, base64raw, base64url or json"
+        )
     })
 }
 
 pub(super) fn number_form(verb: char, argument: Option<&str>, default: &str) -> Result<NumberForm, String> {
     let name = argument.unwrap_or(default);
     NumberForm::parse(name).ok_or_else(|| {
-        format!("%{verb}{{{name}}}: {name:?} is no form of a number; ascii, hex, big32, little16 … are")
+        format!("%{verb}{{{name}}}: unknown number format {name:?}; expected ascii, hex, big32, little16 …")
     })
 }
 

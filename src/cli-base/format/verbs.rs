@@ -253,7 +253,7 @@ pub(super) fn pieces(format: &str) -> Result<Vec<Piece<'_>>, String> {
             }
             '%' => {
                 let verb = format[at + 1..].chars().next();
-                let verb = verb.ok_or_else(|| "a lone % at the end; write %%".to_owned())?;
+                let verb = verb.ok_or_else(|| "trailing %; write %% for a literal one".to_owned())?;
                 at += 1 + verb.len_utf8();
                 if matches!(verb, '%' | '{' | '}') {
                     literal.push(verb as u8);

@@ -252,7 +252,7 @@ fn about(group: &Group) -> String {
 }
 
 fn unanswered(group: &Group) -> ClientError {
-    let message = Some("the coordinator did not answer for it".to_owned());
+    let message = Some("missing from the coordinator's response".to_owned());
     BrokerError { code: ErrorCode::UnknownServerError, about: about(group), message }.into()
 }
 

@@ -64,7 +64,7 @@ fn part(text: &str) -> Result<(String, Option<String>), String> {
         return Err("user:NAME, client:NAME, user:NAME/client:NAME or ip:ADDRESS is expected".to_owned());
     };
     if name == Some("") {
-        return Err("a name is missing behind ':'".to_owned());
+        return Err("missing name after ':'".to_owned());
     }
     Ok(((*kind).to_owned(), name.map(ToOwned::to_owned)))
 }

@@ -26,11 +26,11 @@ const ANSWER_BYTES_MAX: usize = 256 << 20;
 /// Where the registry is, and as whom it is asked.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct RegistryArgs {
-    /// Registry of schemas; 'auto' asks the broker for it [env: KLAMM_SCHEMAS]
+    /// Schema registry URL; 'auto' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]
     #[arg(long = "schemas", value_name = "URL", help_heading = crate::args::WHERE_TO)]
     url: Option<String>,
 
-    /// Log in to the registry; SOURCE of the password is file:PATH or env:VARIABLE
+    /// Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE
     #[arg(long = "schemas-user", value_name = "NAME=SOURCE", help_heading = crate::args::WHERE_TO)]
     user: Option<String>,
 }
@@ -63,7 +63,8 @@ impl RegistryArgs {
             return Ok(self.clone());
         }
         let url = told(&connection.cluster(output).await?).await?.ok_or_else(|| {
-            usage(format!("'--schemas auto': no broker says where its registry is ({REGISTRY_URL}); name it with '--schemas URL'"))
+            usage(format!("'--schemas auto': no broker advertises a schema registry ({REGISTRY_URL}); specify one with '--schemas \
+                 URL'"))
         })?;
         Ok(Self { url: Some(url), ..self.clone() })
     }
@@ -155,7 +156,8 @@ impl Registry {
         let question = Question { method, path, fields: &fields, body: body.as_bytes() };
         let answered = self.url.ask(&question, self.tls.as_ref(), ANSWER_BYTES_MAX, &*self.clock).await;
         let Answered { status, body, .. } = answered.with_context(|| {
-            format!("the registry {} cannot be asked; '--schemas URL' names another one, 'klamm registry' starts one", self.url)
+            format!("request to schema registry {} failed; '--schemas URL' selects another registry, 'klamm registry' starts \
+                 one", self.url)
         })?;
         let answer: Value = serde_json::from_slice(&body).unwrap_or(Value::Null);
         if (200..300).contains(&status) {
@@ -164,7 +166,7 @@ impl Registry {
         let code = answer.get("error_code").and_then(Value::as_u64).unwrap_or(u64::from(status));
         match answer.get("message").and_then(Value::as_str) {
             Some(message) => Err(Refused { code, message: message.to_owned() }.into()),
-            None => anyhow::bail!("the registry {} answers {code}", self.url),
+            None => anyhow::bail!("schema registry {} responded with error {code}", self.url),
         }
     }
 }

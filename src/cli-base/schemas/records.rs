@@ -108,16 +108,16 @@ impl Decoder {
         let schema = self.schema(id).with_context(|| format!("schema {id}"))?;
         let value = match &*schema {
             Parsed::Avro(document) => avro::decode::decode(document, data)?,
-            Parsed::Json(_) => serde_json::from_slice(data).context("the data is no JSON")?,
+            Parsed::Json(_) => serde_json::from_slice(data).context("the data is not JSON")?,
             Parsed::Protobuf(document) => {
                 let (indexes, data) = if header.is_some() {
                     (prefix::split_indexes(indexes).map_or(vec![0], |(indexes, _)| indexes), data)
                 } else {
-                    document.split_message(data).context("the data does not say which message it is")?
+                    document.split_message(data).context("the data has no valid Protobuf message indexes")?
                 };
                 let message = document.message(&indexes);
                 protobuf::record::decode(
-                    message.with_context(|| format!("the file has no message {indexes:?}"))?,
+                    message.with_context(|| format!("the Protobuf schema has no message {indexes:?}"))?,
                     data,
                 )?
             }
@@ -145,7 +145,7 @@ impl Registry {
         let answer = self.ask("GET", path, None).await?;
         let text = |value: &Value| value.get("schema").and_then(Value::as_str).unwrap_or_default().to_owned();
         let kind = answer.get("schemaType").and_then(Value::as_str).map_or(Some(Kind::Avro), Kind::of_name);
-        let kind = kind.context("this kind of schema is not known")?;
+        let kind = kind.context("unknown schema type")?;
         // Each reference after those that it needs: a schema stays open until all of its own are found.
         let mut found: Vec<(String, String)> = Vec::new();
         let mut seen = HashSet::new();
@@ -155,7 +155,7 @@ impl Registry {
                 Some((name, subject, version)) if seen.insert(name.clone()) => {
                     ensure!(
                         seen.len() <= REFERENCES_MAX,
-                        "the schema needs more than {REFERENCES_MAX} others"
+                        "the schema has more than {REFERENCES_MAX} references"
                     );
                     let reference = self.referred(schema, &subject, version).await?;
                     open.push((Some(name), references(&reference), reference));
@@ -221,7 +221,7 @@ impl Encoder {
         let (answer, schema) =
             registry.parsed(&format!("/subjects/{}/versions/{version}", coded(subject))).await?;
         let id = answer.get("id").and_then(Value::as_i64).and_then(|id| i32::try_from(id).ok());
-        let mut prefix = prefix::of_id(id.context("the registry does not say the schema's id")?);
+        let mut prefix = prefix::of_id(id.context("the registry's response has no schema id")?);
         let mut indexes = Vec::new();
         if let Parsed::Protobuf(document) = &schema {
             indexes = match message {
@@ -255,7 +255,7 @@ impl Encoder {
                 value.to_string().into_bytes()
             }
             Parsed::Protobuf(document) => {
-                let message = document.message(&self.message).ok_or("the file has no message")?;
+                let message = document.message(&self.message).ok_or("the Protobuf schema has no message")?;
                 protobuf::record::encode(&message, &value).map_err(|error| error.to_string())?
             }
         };

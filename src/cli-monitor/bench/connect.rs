@@ -10,7 +10,7 @@ use super::report::{Report, histogram};
 use super::run::{Lane, Meter, Plan, Taken, drive};
 use super::setup::{Place, places};
 
-/// Open and close connections, one after the other on each thread.
+/// Measure connection setup: each thread opens and closes connections in a loop.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:

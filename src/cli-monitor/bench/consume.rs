@@ -24,7 +24,7 @@ const FETCH_VERSION_MAX: i16 = 12;
 /// A fetch offset that is looked for in the encoded request, so that it can be patched there.
 const OFFSET_MARK: i64 = 0x0123_4567_89ab_cdef;
 
-/// Read as fast as the broker sends.
+/// Measure fetch throughput.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -36,23 +36,23 @@ pub struct Args {
     #[command(flatten)]
     pub(super) shared: Shared,
 
-    /// Stop after this many records over all connections, or a few more: whole answers count
+    /// Stop after at least this many records over all connections; whole responses are counted
     #[arg(short = 'n', long, value_name = "N", conflicts_with_all = ["duration", "warm_up"])]
     records: Option<u64>,
 
-    /// At the end, begin again until the duration is over
+    /// At the end of the log, start over until the duration has elapsed
     #[arg(long)]
     repeat: bool,
 
-    /// Bytes to fetch from a partition at once
+    /// Maximum bytes to fetch from a partition per request
     #[arg(long, value_name = "SIZE", default_value = "1MiB")]
     max_bytes: ByteSize,
 
-    /// Bytes that the broker gathers before it answers
+    /// Minimum bytes that the broker accumulates before it responds
     #[arg(long, value_name = "SIZE", default_value = "1")]
     min_bytes: ByteSize,
 
-    /// Longest time that the broker waits for them
+    /// Maximum time that the broker waits for --min-bytes
     #[arg(long, value_name = "DURATION", default_value = "500ms", value_parser = parse_duration)]
     max_wait: Duration,
 
@@ -60,8 +60,8 @@ pub struct Args {
     #[arg(long)]
     verify: bool,
 
-    /// Fetch as readers of committed records do: only what no open transaction holds back, and with it the list of
-    /// aborted transactions. Their records come, too, and are counted: leaving them out is a reader's own work
+    /// Fetch with isolation level read_committed: up to the last stable offset, with the list of aborted transactions.
+    /// Aborted records are transferred and counted too, because it is the consumer that filters them out
     #[arg(long)]
     committed: bool,
 }
@@ -148,8 +148,8 @@ impl FetchTemplate {
             }],
             ..Default::default()
         };
-        let frame =
-            frame::join(&encode(&request, version, 0)?).context("a fetch request holds no records")?;
+        let frame = frame::join(&encode(&request, version, 0)?)
+            .context("the fetch request cannot be encoded as one buffer")?;
         let frame = frame.to_vec();
         let mark = OFFSET_MARK.to_be_bytes();
         let offset_at =
@@ -190,7 +190,7 @@ impl FetchTemplate {
         let answer = decode::<FetchRequest>(answer, self.version, id)?;
         BrokerError::check(answer.error_code, || self.about.clone(), None)?;
         let partition = answer.responses.first().and_then(|topic| topic.partitions.first());
-        let partition = partition.context("Fetch was answered with nothing")?;
+        let partition = partition.context("empty Fetch response")?;
         BrokerError::check(partition.error_code, || self.about.clone(), None)?;
         match &partition.records {
             Some(Records::Inline(records)) => look(records),

@@ -28,7 +28,7 @@ const STAMPED_VALUE_BYTES_MIN: u64 = STAMP_BYTES as u64;
 /// How long readers wait for what was acknowledged.
 const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Measure how long answers take, one at a time or at a fixed rate.
+/// Measure produce latency, one request at a time or at a fixed rate.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -39,23 +39,24 @@ pub struct Args {
     #[command(flatten)]
     pub(super) shared: Shared,
 
-    /// Requests a second over all connections, sent when they are due; without it, one after the other
+    /// Requests per second over all connections, sent on schedule; without this, each request waits for the previous
+    /// response
     #[arg(long, value_name = "N", value_parser = at_least_one)]
     rate: Option<usize>,
 
-    /// Also measure how long a record takes to a reader that waits for it
+    /// Also measure the latency from produce to delivery to a waiting consumer
     #[arg(long)]
     end_to_end: bool,
 
-    /// Records in a batch; a request holds one batch
+    /// Records per batch; each request carries one batch
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = at_least_one)]
     batch: usize,
 
-    /// Bytes in a record's value
+    /// Size of each record's value
     #[arg(short = 's', long, value_name = "SIZE", default_value = "100")]
     record_size: ByteSize,
 
-    /// Acknowledgements: 1 (the leader) or all (all replicas in sync)
+    /// Acknowledgments: 1 (the leader) or all (all in-sync replicas)
     #[arg(short, long, value_name = "1|all", default_value = "all", value_parser = parse_answering_acks)]
     acks: i16,
 
@@ -66,7 +67,7 @@ pub struct Args {
 
 fn parse_answering_acks(text: &str) -> Result<i16, String> {
     match parse_acks(text) {
-        Ok(0) | Err(_) => Err("1 or all is expected: with 0 there is no answer to wait for".to_owned()),
+        Ok(0) | Err(_) => Err("1 or all is expected: with 0 there is no response to wait for".to_owned()),
         acks => acks,
     }
 }
@@ -331,7 +332,7 @@ impl Lane for Tail {
                 }
             }
             let late = plan.deadline.is_some_and(|deadline| deadline.elapsed() > ARRIVAL_TIMEOUT);
-            anyhow::ensure!(!late, "acknowledged records do not arrive at the reader");
+            anyhow::ensure!(!late, "timed out waiting for acknowledged records to reach the consumer");
         }
     }
 }
@@ -349,7 +350,7 @@ fn stamps(
         let Some((batch, rest)) = records.split_at_checked(header.size()) else { break };
         if batch.len() == batch_bytes {
             let stamp = batch.get(stamp_at..).and_then(|rest| rest.first_chunk::<STAMP_BYTES>());
-            stamps.push(u64::from_be_bytes(*stamp.context("a batch is too short for its stamp")?));
+            stamps.push(u64::from_be_bytes(*stamp.context("a batch is too short to contain its send time")?));
         }
         *next = header.next_offset().0;
         records = rest;

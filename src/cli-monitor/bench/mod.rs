@@ -32,7 +32,7 @@ use report::Report;
 /// How long a run takes that nothing else ends.
 const DURATION_DEFAULT: Duration = Duration::from_secs(10);
 
-/// Measure a broker: throughput, latency, processor time and memory.
+/// Benchmark a broker: throughput, latency, CPU time and memory.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -69,35 +69,36 @@ struct Shared {
     #[arg(short, long, value_name = "N", default_value_t = 1, value_parser = at_least_one)]
     connections: usize,
 
-    /// How long to run, without the warm-up [default: 10s, unless another end is given]
+    /// How long to run, excluding the warm-up [default: 10s, unless another limit is given]
     #[arg(short = 't', long, value_name = "DURATION", value_parser = parse_duration)]
     duration: Option<Duration>,
 
-    /// How long to run before counting
+    /// How long to run before measuring
     #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = parse_duration)]
     warm_up: Duration,
 
-    /// Touch so much memory first and give it back: on virtual machines fresh memory costs more than a broker
+    /// First touch and release this much memory; on virtual machines, first-touch page faults can cost more than the
+    /// broker itself
     #[arg(long, value_name = "SIZE")]
     warm_memory: Option<ByteSize>,
 
-    /// Report the processor time and memory of this process, the broker; may be repeated
+    /// Report the CPU time and memory of this broker process; may be repeated
     #[arg(long, value_name = "PID")]
     pid: Vec<u32>,
 
-    /// One JSON object
+    /// Print one JSON object
     #[arg(long)]
     json: bool,
 
-    /// Brokers to ask first; also unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]
+    /// Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]
     #[arg(short, long, value_name = "HOST:PORT[,…]", conflicts_with = "dir", help_heading = WHERE_TO)]
     bootstrap: Option<String>,
 
-    /// Measure a broker in this process on a log directory [env: KLAMM_DIR]
+    /// Benchmark an in-process broker on this log directory [env: KLAMM_DIR]
     #[arg(short, long, value_name = "DIR", help_heading = WHERE_TO)]
     dir: Option<PathBuf>,
 
-    /// Give up when no broker answers for this long
+    /// Fail if no broker responds within this time
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse_duration,
           help_heading = WHERE_TO)]
     timeout: Duration,

@@ -27,7 +27,7 @@ pub fn sample(pid: u32) -> anyhow::Result<Sample> {
     let read = |file: &str| {
         fs::read_to_string(format!("/proc/{pid}/{file}")).with_context(|| format!("process {pid} (--pid)"))
     };
-    let Some(cpu_ms) = cpu_ms(&read("stat")?) else { bail!("/proc/{pid}/stat is not what Linux writes") };
+    let Some(cpu_ms) = cpu_ms(&read("stat")?) else { bail!("/proc/{pid}/stat has an unexpected format") };
     let status = read("status")?;
     Ok(Sample {
         cpu_ms,

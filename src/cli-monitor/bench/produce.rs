@@ -26,7 +26,7 @@ const TRANSACTION_TIMEOUT_MS: i32 = 60_000;
 /// From here on Produce's headers and bodies are of the flexible kind.
 const PRODUCE_FLEXIBLE_FROM: i16 = 9;
 
-/// Send batches as fast as the broker takes them.
+/// Measure produce throughput.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -41,15 +41,15 @@ pub struct Args {
     #[arg(short = 'n', long, value_name = "N", conflicts_with_all = ["duration", "warm_up"])]
     records: Option<u64>,
 
-    /// Records in a batch; a request holds one batch
+    /// Records per batch; each request carries one batch
     #[arg(long, value_name = "N", default_value_t = 128, value_parser = at_least_one)]
     batch: usize,
 
-    /// Bytes in a record's value
+    /// Size of each record's value
     #[arg(short = 's', long, value_name = "SIZE", default_value = "100")]
     record_size: ByteSize,
 
-    /// Bytes in a record's key; 0 is no key
+    /// Size of each record's key; 0 means no key
     #[arg(long, value_name = "SIZE", default_value = "0")]
     key_size: ByteSize,
 
@@ -57,15 +57,15 @@ pub struct Args {
     #[arg(long, value_name = "N", default_value_t = 8, value_parser = at_least_one)]
     depth: usize,
 
-    /// Compress batches: none, gzip, snappy, lz4, zstd (once, beforehand)
+    /// Compression: none, gzip, snappy, lz4 or zstd; the batch is compressed once, before the run
     #[arg(short = 'z', long, value_name = "CODEC", default_value = "none", value_parser = parse_codec)]
     compression: Codec,
 
-    /// Acknowledgements: 0 (none), 1 (the leader) or all (all replicas in sync)
+    /// Acknowledgments: 0 (none), 1 (the leader) or all (all in-sync replicas)
     #[arg(short, long, value_name = "0|1|all", default_value = "all", value_parser = parse_acks)]
     acks: i16,
 
-    /// Send as an idempotent producer: the broker checks every batch's sequence
+    /// Send as an idempotent producer, so that the broker checks each batch's sequence number
     #[arg(long)]
     idempotent: bool,
 }
@@ -238,7 +238,7 @@ fn around(pieces: &[EncodedPiece], batch: &[u8], records: usize) -> anyhow::Resu
     for piece in pieces {
         match piece {
             EncodedPiece::Gap { len } if *len == batch.len() && !gap => gap = true,
-            EncodedPiece::Gap { .. } => bail!("the request has a gap that is not its batch"),
+            EncodedPiece::Gap { .. } => bail!("the encoded request has a gap that does not match its batch"),
             EncodedPiece::Bytes(bytes) if gap => after.push(bytes.clone()),
             EncodedPiece::Bytes(bytes) => before.push(bytes.clone()),
         }
@@ -312,10 +312,10 @@ impl Answers {
     fn refusal(&self, answer: Bytes, correlation_id: i32) -> anyhow::Result<()> {
         let answer = decode::<ProduceRequest>(answer, self.version, correlation_id)?;
         let partition = answer.responses.first().and_then(|topic| topic.partition_responses.first());
-        let partition = partition.context("Produce was answered with nothing")?;
+        let partition = partition.context("empty Produce response")?;
         let message = partition.error_message.as_deref();
         BrokerError::check(partition.error_code, || self.about.clone(), message)?;
-        bail!("{}: {} where a refusal was expected", self.about, ErrorCode::None.name())
+        bail!("{}: unexpected Produce response layout with error code {}", self.about, ErrorCode::None.name())
     }
 }
 

@@ -51,7 +51,7 @@ impl Watch {
         }
         match uses.pop() {
             Some(own) => Ok((uses, own)),
-            None => anyhow::bail!("nothing was watched"),
+            None => anyhow::bail!("no process was sampled"),
         }
     }
 }

@@ -56,7 +56,7 @@ pub fn places(connection: &Connection, topics: &[String], output: &mut Output) -
     let bootstrap = match connection.target()? {
         Target::Cluster(bootstrap) => bootstrap,
         Target::Dir(_) => {
-            return Err(usage("this benchmark needs a broker: name one with '-b HOST:PORT'"));
+            return Err(usage("this benchmark requires a running broker: specify one with '-b HOST:PORT'"));
         }
     };
     let Bootstrap::Addresses(addresses) = Bootstrap::parse(&bootstrap).map_err(|e| usage(e.to_string()))?
@@ -96,7 +96,7 @@ fn places_of(
 ) -> anyhow::Result<Vec<Place>> {
     let name = topic.name.as_deref().unwrap_or_default();
     if ErrorCode::from_wire(topic.error_code) == ErrorCode::UnknownTopicOrPartition {
-        bail!("topic {name} does not exist: `klamm topics create {name} -p 1` makes it");
+        bail!("topic {name} does not exist: `klamm topics create {name} -p 1` creates it");
     }
     BrokerError::check(topic.error_code, || format!("topic {name}"), None)?;
     let place = |partition: &MetadataResponsePartition| {
@@ -121,7 +121,7 @@ fn first_that_answers(addresses: &[Address], security: &Security, timeout: Durat
             }
         }
         if begun.elapsed() + RETRY_PAUSE >= timeout {
-            return Err(last.unwrap_or_else(|| anyhow::anyhow!("no broker to ask")));
+            return Err(last.unwrap_or_else(|| anyhow::anyhow!("no bootstrap server to connect to")));
         }
         pause(RETRY_PAUSE);
     }
@@ -151,7 +151,7 @@ pub fn offset_at(wire: &mut Wire, place: &Place, timestamp: i64, isolation_level
         ..Default::default()
     })?;
     let partition = answer.topics.first().and_then(|topic| topic.partitions.first());
-    let partition = partition.context("ListOffsets was answered with nothing")?;
+    let partition = partition.context("empty ListOffsets response")?;
     BrokerError::check(partition.error_code, || format!("{}-{}", place.topic, place.partition), None)?;
     Ok(partition.offset)
 }

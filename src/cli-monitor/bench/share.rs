@@ -27,12 +27,12 @@ const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(30);
 /// With `--rate`, what was sent last has so long to arrive.
 const LAST_ARRIVAL: Duration = Duration::from_millis(200);
 
-/// Measure a share group: records a second, or the time from produce to delivery.
+/// Measure a share group: records per second, or the latency from produce to delivery.
 #[derive(Debug, clap::Args)]
 #[command(mut_arg("connections", |arg| arg.help("Number of members, each with its own thread")))]
 #[command(after_help = "\
-The members join a new group before the clock runs, and accept what the topics hold, to their end or for --duration. \
-The group is deleted afterwards.
+The members join a new share group before the measurement starts, and accept the records in the topics until they reach \
+the end or --duration has elapsed. The group is deleted afterwards.
 
 Examples:
   klamm bench produce jobs --records 10000000 && klamm bench share jobs -c 16
@@ -42,19 +42,19 @@ pub struct Args {
     #[command(flatten)]
     pub(super) shared: Shared,
 
-    /// Records that a member asks for at once
+    /// Maximum records per fetch
     #[arg(long, value_name = "N", default_value_t = 500, value_parser = at_least_one)]
     max_records: usize,
 
-    /// Take no more than --max-records; without it, brokers give whole batches
+    /// Never acquire more than --max-records; without this, brokers deliver whole batches
     #[arg(long)]
     record_limit: bool,
 
-    /// Begin at the end, produce so many records a second, and measure how long each takes to a member
+    /// Start at the end of the log, produce this many records per second, and measure their delivery latency
     #[arg(long, value_name = "N", value_parser = at_least_one)]
     rate: Option<usize>,
 
-    /// With --rate, bytes in a record's value, at least 8
+    /// With --rate, the size of each record's value; at least 8 bytes
     #[arg(short = 's', long, value_name = "SIZE", default_value = "100", requires = "rate")]
     record_size: ByteSize,
 }
@@ -126,7 +126,10 @@ fn join(members: &mut [Member<'_>], starts: &[(TopicPartition, i64)]) -> anyhow:
         if epochs.iter().all(|epoch| epoch.is_some() && *epoch == epochs[0]) {
             return Ok(());
         }
-        ensure!(begun.elapsed() < JOIN_TIMEOUT, "the coordinator does not give all members partitions");
+        ensure!(
+            begun.elapsed() < JOIN_TIMEOUT,
+            "timed out waiting for the coordinator to assign partitions to all members"
+        );
         pause(RETRY_PAUSE);
     }
 }
@@ -181,7 +184,7 @@ impl<'a> Member<'a> {
                 Some(ShareEvent::Trouble(why) | ShareEvent::Unconfirmed(why)) => bail!(why),
                 None => ensure!(
                     deadline.is_some() || *left.borrow() < before,
-                    "{before} offsets are not delivered"
+                    "{before} offsets were not delivered"
                 ),
             }
         }

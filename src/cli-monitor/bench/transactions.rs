@@ -36,11 +36,12 @@ const OF_TRANSACTIONS: i8 = 1;
 /// How long a client waits before it asks again whether its last transaction is over.
 const ASK_AGAIN: Duration = Duration::from_millis(1);
 
-/// Write transactions, one after the other on each connection.
+/// Measure transactions: each connection runs them one after another.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-A transaction is one batch, acknowledged by all replicas in sync, and its commit. Each connection has a partition and a
-transactional id of its own, which begins with 'klamm-bench-'. Records and bytes of aborted transactions are counted, too.
+Each transaction is one batch, acknowledged by all in-sync replicas, and its commit. Each connection has its own \
+partition and its own transactional id, which begins with 'klamm-bench-'. Records and bytes of aborted transactions are \
+counted too.
 
 Examples:
   klamm bench transactions events
@@ -54,15 +55,15 @@ pub struct Args {
     #[arg(short = 'n', long, value_name = "N", conflicts_with_all = ["duration", "warm_up"])]
     transactions: Option<u64>,
 
-    /// Records in a transaction
+    /// Records per transaction
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = at_least_one)]
     batch: usize,
 
-    /// Bytes in a record's value
+    /// Size of each record's value
     #[arg(short = 's', long, value_name = "SIZE", default_value = "100")]
     record_size: ByteSize,
 
-    /// Abort each N-th transaction instead of committing it
+    /// Abort every Nth transaction instead of committing it
     #[arg(long, value_name = "N", value_parser = at_least_one)]
     abort_every: Option<usize>,
 }
@@ -142,7 +143,7 @@ impl Transactor {
             let answer = wire.call_version(&request, version)?;
             let topic = answer.results_by_topic_v3_and_below.first();
             let partition = topic.and_then(|topic| topic.results_by_partition.first());
-            let partition = partition.context("AddPartitionsToTxn was answered with nothing")?;
+            let partition = partition.context("empty AddPartitionsToTxn response")?;
             Ok(BrokerError::check(partition.partition_error_code, || self.id.clone(), None)?)
         })
     }

@@ -89,8 +89,8 @@ impl Wire {
     /// # Errors
     /// Where nobody answers within `timeout`, what answers is no Kafka broker, or it does not let us in.
     pub fn connect(address: &Address, security: &Security, timeout: Duration) -> anyhow::Result<Self> {
-        let socket =
-            connect_any(address, timeout).with_context(|| format!("no broker answers at {address}"))?;
+        let socket = connect_any(address, timeout)
+            .with_context(|| format!("cannot connect to a broker at {address}"))?;
         socket.set_read_timeout(Some(ANSWER_TIMEOUT.max(timeout)))?;
         socket.set_write_timeout(Some(ANSWER_TIMEOUT.max(timeout)))?;
         let line = match (&security.tls, address) {
@@ -107,7 +107,7 @@ impl Wire {
         wire.versions =
             answer.api_keys.iter().map(|api| (api.api_key, (api.min_version, api.max_version))).collect();
         if let Some(login) = &security.login {
-            wire.log_in(login).with_context(|| format!("{} refuses the login", wire.peer))?;
+            wire.log_in(login).with_context(|| format!("authentication with {} failed", wire.peer))?;
         }
         Ok(wire)
     }
@@ -126,12 +126,12 @@ impl Wire {
     pub fn version<R: Request>(&self, at_most: i16) -> anyhow::Result<i16> {
         let name = R::KEY.name();
         let Some(&(min, max)) = self.versions.get(&R::KEY.key()) else {
-            bail!("{} does not know {name}", self.peer);
+            bail!("{} does not support {name}", self.peer);
         };
         let version = max.min(*R::VERSIONS.end()).min(at_most);
         if version < min || version < *R::VERSIONS.start() {
             bail!(
-                "{} knows {name} {min} to {max}; klamm bench speaks {} to {at_most}",
+                "{} supports {name} versions {min} to {max}; klamm bench supports {} to {at_most}",
                 self.peer,
                 R::VERSIONS.start()
             );
@@ -156,7 +156,8 @@ impl Wire {
         let id = self.next_correlation_id;
         self.next_correlation_id += 1;
         let pieces = encode(request, version, id)?;
-        let bytes = frame::join(&pieces).with_context(|| format!("{} holds records", R::KEY.name()))?;
+        let bytes = frame::join(&pieces)
+            .with_context(|| format!("{} cannot be encoded as one buffer", R::KEY.name()))?;
         self.send(&bytes)?;
         let mut answer = Vec::new();
         self.read_frame(&mut answer)?;
@@ -250,7 +251,7 @@ impl Buffer for bytes::BytesMut {
 pub fn frame_size(bytes: [u8; 4]) -> anyhow::Result<usize> {
     match usize::try_from(i32::from_be_bytes(bytes)) {
         Ok(size) if size <= ANSWER_BYTES_MAX => Ok(size),
-        _ => bail!("the broker announces an answer of {} bytes", i32::from_be_bytes(bytes)),
+        _ => bail!("invalid response size from the broker: {} bytes", i32::from_be_bytes(bytes)),
     }
 }
 
@@ -271,7 +272,7 @@ pub fn decode<R: Request>(answer: Bytes, version: i16, correlation_id: i32) -> a
     let mut decoder = Decoder::new(answer);
     let header = frame::ResponseHeader::decode(&mut decoder, R::KEY, version)?;
     if header.correlation_id != correlation_id {
-        bail!("an answer to request {} came where {correlation_id} was due", header.correlation_id);
+        bail!("unexpected correlation id {} in a response, expected {correlation_id}", header.correlation_id);
     }
     Ok(decode_whole(&mut decoder, version)?)
 }
@@ -298,6 +299,6 @@ fn connect_any(address: &Address, timeout: Duration) -> anyhow::Result<Socket> {
     }
     match last {
         Some(error) => Err(error.into()),
-        None => bail!("the name has no address"),
+        None => bail!("the host name does not resolve to an address"),
     }
 }

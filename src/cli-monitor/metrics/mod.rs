@@ -15,15 +15,15 @@ use regex::Regex;
 use scrapes::Scrapes;
 use survey::Survey;
 
-/// Print or serve metrics of any Kafka cluster for Prometheus, by the names of kafka_exporter.
+/// Print or serve Prometheus metrics for any Kafka cluster, compatible with kafka_exporter.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Brokers, topics, partitions and consumer groups have the names and labels of kafka_exporter, so its dashboards and \
-alerts go on working. Besides, klamm_consumergroup_lag_seconds is how long the oldest record that a group has not read \
-yet has been waiting; to find it klamm reads that record, and needs the right to read the topic.
+Metrics of brokers, topics, partitions and consumer groups use the names and labels of kafka_exporter, so its dashboards \
+and alerts keep working. In addition, klamm_consumergroup_lag_seconds is the age of the oldest record that a group has \
+not yet read; klamm fetches that record, which requires permission to read the topic.
 
-With --listen, each request for /metrics asks the cluster anew, and requests at the same time share an answer. While no \
-broker can be reached the answer is 503, and Prometheus' own metric up is 0. /health says that klamm runs.
+With --listen, each request for /metrics queries the cluster, and concurrent requests share one result. While no broker \
+is reachable the response is 503, so Prometheus sets its up metric to 0. /health reports that klamm is running.
 
 Examples:
   klamm metrics -b kafka1:9092
@@ -31,7 +31,7 @@ Examples:
   klamm metrics --groups '^billing' --exclude-topics '^__' --topic-config retention.ms
   klamm metrics > kafka.prom.new && mv kafka.prom.new /var/lib/node_exporter/kafka.prom")]
 pub struct Args {
-    /// Serve the metrics over HTTP until stopped, instead of printing them; without a host, on all addresses
+    /// Serve the metrics over HTTP until stopped, instead of printing them; without a host, listen on all addresses
     #[arg(long, value_name = "[HOST]:PORT", value_parser = parse_listen)]
     listen: Option<String>,
 
@@ -54,7 +54,7 @@ struct Chosen {
     #[arg(long, value_name = "PATTERN")]
     topics: Option<Regex>,
 
-    /// No topics whose name matches this pattern
+    /// Exclude topics whose name matches this pattern
     #[arg(long, value_name = "PATTERN")]
     exclude_topics: Option<Regex>,
 
@@ -62,11 +62,11 @@ struct Chosen {
     #[arg(long, value_name = "PATTERN")]
     groups: Option<Regex>,
 
-    /// No groups whose name matches this pattern
+    /// Exclude groups whose name matches this pattern
     #[arg(long, value_name = "PATTERN")]
     exclude_groups: Option<Regex>,
 
-    /// Show this setting of each topic too; may be repeated
+    /// Also export this configuration key for each topic; may be repeated
     #[arg(long, value_name = "KEY,…", value_delimiter = ',')]
     topic_config: Vec<String>,
 }
@@ -111,7 +111,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
 /// The cluster that is meant, and a client whose patience with each broker is `--timeout`: Prometheus waits for seconds.
 fn where_to(connection: &Connection, output: &mut Output) -> anyhow::Result<(Bootstrap, ClientOptions)> {
     let Target::Cluster(bootstrap) = connection.target()? else {
-        return Err(usage("this command needs a broker: name one with '-b HOST:PORT'"));
+        return Err(usage("this command requires a running broker: specify one with '-b HOST:PORT'"));
     };
     let bootstrap = Bootstrap::parse(&bootstrap).map_err(|error| usage(format!("'--bootstrap': {error}")))?;
     let mut options = connection.client_config(output)?.client;

@@ -20,13 +20,13 @@ const TOPIC_CONFIG: Metric = Metric {
     name: "kafka_topic_config",
     kind: Kind::Gauge,
     labels: &["topic", "config"],
-    help: "Setting of the topic that is a number.",
+    help: "Value of a numeric topic configuration.",
 };
 const TOPIC_CONFIG_INFO: Metric = Metric {
     name: "kafka_topic_config_info",
     kind: Kind::Gauge,
     labels: &["topic", "config", "value"],
-    help: "1 for each setting of the topic that is no number.",
+    help: "1 for each non-numeric topic configuration.",
 };
 
 /// The page. What is not known is left out.

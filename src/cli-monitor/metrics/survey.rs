@@ -147,7 +147,7 @@ impl Survey {
                 let name = topic.resource_name.to_string();
                 if let Err(error) = klamm_client::BrokerError::check(
                     topic.error_code,
-                    || format!("the settings of topic {name}"),
+                    || format!("the configuration of topic {name}"),
                     topic.error_message.as_deref(),
                 ) {
                     self.troubles.insert(error.to_string());

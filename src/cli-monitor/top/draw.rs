@@ -48,16 +48,16 @@ const KEYS: &[(&str, &str)] = &[
     ("?", "help"),
 ];
 const HELP: &[(&str, &str)] = &[
-    ("↑ ↓  k j", "choose a row; PageUp, PageDown, Home and End go further"),
+    ("↑ ↓  k j", "select a row; PageUp, PageDown, Home and End move further"),
     ("Tab", "go to the next list"),
-    ("Enter  →", "look into a broker, a topic or a group"),
+    ("Enter  →", "open a broker, topic or group"),
     ("Esc  ←", "go back"),
-    ("s  S", "sort by the next column, or the one before"),
-    ("r", "turn the order around"),
-    ("/", "list only names that contain a text; Esc ends it"),
-    ("u", "list the partitions with replicas that are not in sync"),
-    ("p  Space", "pause, and go on"),
-    ("Ctrl-Z", "go into the background"),
+    ("s  S", "sort by the next or previous column"),
+    ("r", "reverse the sort order"),
+    ("/", "filter by name; Esc clears the filter"),
+    ("u", "list under-replicated partitions"),
+    ("p  Space", "pause or resume"),
+    ("Ctrl-Z", "suspend"),
     ("q  Ctrl-C", "quit"),
 ];
 
@@ -181,7 +181,7 @@ fn draw_silence(silence: &Silence, line: Rect, buffer: &mut Buffer) {
     let since = local(silence.since_ms);
     let is_today = since.date() == local(silence.until_ms).date();
     let since = since.strftime(if is_today { "%H:%M:%S" } else { "%b %-d, %H:%M" });
-    let said = format!("no broker answers since {since}: {}", printable(&silence.why));
+    let said = format!("no broker has responded since {since}: {}", printable(&silence.why));
     write(buffer, line, &fit(&said, line.width), TROUBLE);
 }
 
@@ -225,7 +225,7 @@ fn draw_foot(view: &View, line: Rect, buffer: &mut Buffer) {
     let shown = if view.has_filter() {
         let cursor = Span::styled(if view.is_typing { " " } else { "" }, CURSOR);
         let typed = Span::styled(format!("/{}", printable(&view.filter)), STRONG);
-        Line::from(vec![typed, cursor, Span::styled("  Esc shows all again", QUIET)])
+        Line::from(vec![typed, cursor, Span::styled("  Esc clears the filter", QUIET)])
     } else {
         let key = |(key, what)| [Span::styled(key, STRONG), Span::styled(format!(" {what}   "), QUIET)];
         Line::from_iter(KEYS.iter().copied().flat_map(key))

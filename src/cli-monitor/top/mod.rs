@@ -30,14 +30,16 @@ const PATIENCE: Duration = Duration::from_secs(2);
 /// So many rounds are left out at most before the first one that is printed.
 const UNMEASURED_MAX: u64 = 5;
 
-/// Watch a cluster live: brokers, topics by rate, groups by lag, replicas that are not in sync.
+/// Monitor a cluster live: brokers, topics by rate, groups by lag, and under-replicated partitions.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Keys: arrows or j and k choose a row, Enter looks into it, Esc goes back, Tab goes to the next list, s sorts by the next \
-column, r turns the order around, / filters by name, u lists what is not in sync, p pauses, ? helps, q quits.
-Rates are those between two rounds of questions. BYTES/S and SIZE are what the leaders store. LAG counts records, \
-BEHIND is how long the oldest unread one has been waiting, and a group's RECORDS/S are those that it commits.
-Where stdout is no terminal, plain tables are printed, once unless -c says more.
+Keys: the arrows or j and k select a row, Enter opens it, Esc goes back, Tab moves to the next list, s sorts by the next \
+column, r reverses the order, / filters by name, u lists under-replicated partitions, p pauses, ? shows help, q quits.
+
+Rates are measured between two refreshes. BYTES/S and SIZE refer to the leader replicas. LAG is in records, BEHIND is the \
+age of the oldest unread record, and a group's RECORDS/S is the rate at which its committed offsets advance.
+
+If stdout is not a terminal, plain tables are printed: once, or as often as -c specifies.
 
 Examples:
   klamm top
@@ -45,15 +47,15 @@ Examples:
   klamm top -c 1 | grep -A99 ^GROUP
   klamm top --json | jq '.groups[] | select(.lag > 10000)'")]
 pub struct Args {
-    /// Time between two rounds
+    /// Refresh interval
     #[arg(short, long, value_name = "DURATION", default_value = "2s", value_parser = parse_interval)]
     interval: Duration,
 
-    /// Print so many rounds and end, without taking over the terminal
+    /// Print this many refreshes and exit, without taking over the terminal
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
 
-    /// One JSON object a line and round, until interrupted or -c
+    /// Print one JSON object per refresh, until interrupted or -c is reached
     #[arg(long)]
     json: bool,
 
@@ -63,7 +65,7 @@ pub struct Args {
 
 fn parse_interval(text: &str) -> Result<Duration, String> {
     match parse_duration(text) {
-        Ok(interval) if interval < Duration::from_millis(100) => Err("100ms is the shortest".to_owned()),
+        Ok(interval) if interval < Duration::from_millis(100) => Err("the minimum is 100ms".to_owned()),
         outcome => outcome.map_err(|error| error.to_string()),
     }
 }

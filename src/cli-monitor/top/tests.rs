@@ -345,7 +345,10 @@ fn old_figures_are_not_shown_as_new_ones() {
     model.hear_nothing(Silence { since_ms: 0, until_ms: 9, why: "connection refused".to_owned() });
     let screen = screen(&model, &View::default(), 80, 24);
     let shown = text(&screen);
-    assert!(shown.contains(" no broker answers since ") && shown.contains(": connection refused"), "{shown}");
+    assert!(
+        shown.contains(" no broker has responded since ") && shown.contains(": connection refused"),
+        "{shown}"
+    );
     assert!(shown.contains("silent kafka1:9092") && !shown.contains("10.0k"), "{shown}");
     let mut below = screen.content().iter().skip(3 * 80).take(18 * 80).filter(|cell| cell.symbol() != " ");
     assert!(below.all(|cell| cell.modifier.contains(Modifier::DIM)));

@@ -138,7 +138,7 @@ impl Watch {
             {
                 let mut model = self.model.lock();
                 for &id in &busy {
-                    model.hear_broker(id, Some("it does not answer".to_owned()));
+                    model.hear_broker(id, Some("no response".to_owned()));
                 }
                 if is_answered || model.brokers.values().any(|broker| broker.state() == "up") {
                     first.answered_ms = self.now_ms();
@@ -238,7 +238,7 @@ struct First {
 impl First {
     /// For a cluster that has answered just now.
     fn new(answered_ms: i64) -> Self {
-        let (begun, usual, why) = (Duration::ZERO, Duration::ZERO, "the connection is lost".to_owned());
+        let (begun, usual, why) = (Duration::ZERO, Duration::ZERO, "connection lost".to_owned());
         Self { asked: JoinSet::new(), begun, usual, answered_ms, why }
     }
 

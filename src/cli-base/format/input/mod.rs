@@ -34,7 +34,7 @@ pub enum Splitter {
     Delimited(Box<Delimited>),
     /// A compiled format string.
     Format(InputFormat),
-    /// One JSON object a line.
+    /// Print one JSON object per line.
     Json,
     /// The same, where schemas make bytes of keys, or values: these may be any JSON.
     JsonValues { key: bool, value: bool },
@@ -206,7 +206,7 @@ fn take_part<'a>(
         }
         None => {
             let delimiter = key_delimiter.escape_ascii();
-            Take::Wrong(taken, format!("it has no key delimiter \"{delimiter}\" and is not sent"))
+            Take::Wrong(taken, format!("no key delimiter \"{delimiter}\"; the record is not sent"))
         }
     }
 }
@@ -222,8 +222,8 @@ fn take_json(bytes: &[u8], is_last: bool, has_schemas: (bool, bool)) -> Take<'_>
     match line.trim_ascii() {
         b"" => return Take::Skip(taken),
         b"{" | b"[" => {
-            let why = "this JSON has several lines: 'jq -c .' puts an object on one line, 'jq -c .[]' each object of \
-            a list";
+            let why = "multi-line JSON is not supported: 'jq -c .' prints an object on one line, 'jq -c .[]' each object of an \
+                 array";
             return Take::Wrong(0, why.to_owned());
         }
         _ => {}
@@ -349,10 +349,10 @@ impl InputFormat {
         let mut record = InputRecord::default();
         match input.read(&self.steps, &mut record) {
             Ok(()) if input.at == 0 => {
-                Take::Wrong(0, "the format matches without taking anything".to_owned())
+                Take::Wrong(0, "the format matches without consuming any input".to_owned())
             }
             Ok(()) => Take::Record(input.at, record),
-            Err(Mismatch::More) if is_last => Take::Wrong(0, "the input ends inside of it".to_owned()),
+            Err(Mismatch::More) if is_last => Take::Wrong(0, "unexpected end of input".to_owned()),
             Err(Mismatch::More) => Take::More,
             Err(Mismatch::Wrong(why)) => Take::Wrong(0, why),
         }
@@ -377,7 +377,7 @@ fn compile(format: &str, in_header: bool) -> Result<Vec<Step>, String> {
             _ if argument.is_some_and(|argument| argument.starts_with("re[")) => Ok(Until::End),
             Some(Piece::Literal(literal)) => Ok(Until::Literal(literal.clone())),
             None if !in_header => Ok(Until::End),
-            _ => Err(format!("%{verb} needs its length in front of it, or a literal behind it")),
+            _ => Err(format!("%{verb} needs a length before it or a literal after it")),
         };
         let step = match verb {
             't' if !in_header => text(Field::Topic, verb, argument, until(false)?)?,
@@ -401,11 +401,14 @@ fn compile(format: &str, in_header: bool) -> Result<Vec<Step>, String> {
                     let inner = compile(inside, true)?;
                     // A header that takes nothing could be counted for ever.
                     if !inner.iter().any(|step| matches!(step, Step::Text { field: Field::Key, .. })) {
-                        return Err("%h{…} wants the header's name %k in it".to_owned());
+                        return Err("%h{…} must contain the header key %k".to_owned());
                     }
                     Step::Headers(inner)
                 }
-                _ => return Err("%h wants their count %H in front, and %h{…} around one header".to_owned()),
+                _ => return Err(
+                    "%h needs the header count %H before it, and the format of one header in braces: %h{…}"
+                        .to_owned(),
+                ),
             },
             'T' | 'd' if !in_header && matches!(argument, Some("rfc3339" | "iso" | "iso8601")) => {
                 Step::Time(until(false)?)
@@ -435,7 +438,9 @@ fn text(field: Field, verb: char, argument: Option<&str>, until: Until) -> Resul
         None => Form::Text(text_form(verb, argument)?),
     };
     if matches!((&form, &until), (Form::Text(TextForm::Json), Until::Length)) {
-        return Err(format!("%{verb}{{json}} cannot have a length: how long it is depends on its escapes"));
+        return Err(format!(
+            "%{verb}{{json}} cannot have a length prefix: its length depends on its escapes"
+        ));
     }
     Ok(Step::Text { field, form, until })
 }
@@ -558,7 +563,7 @@ impl<'a> Input<'a> {
             (_, Until::Length, Some(-1)) => return Ok(None),
             (Form::Text(form), Until::Length, Some(length)) => {
                 let count = usize::try_from(length).ok().and_then(|length| form.encoded_length(length));
-                let count = count.ok_or_else(|| Mismatch::Wrong(format!("{length} is no length")))?;
+                let count = count.ok_or_else(|| Mismatch::Wrong(format!("invalid length {length}")))?;
                 (self.take(count)?, true)
             }
             (Form::Text(_), until, _) => (self.until(until)?, false),
@@ -599,7 +604,7 @@ fn store_number(
         Number::Timestamp => record.timestamp_ms = Some(value),
         Number::Partition => {
             let partition =
-                i32::try_from(value).map_err(|_| Mismatch::Wrong(format!("partition {value}")))?;
+                i32::try_from(value).map_err(|_| Mismatch::Wrong(format!("invalid partition {value}")))?;
             record.partition = Some(partition);
         }
         Number::Ignored => {}
@@ -617,7 +622,7 @@ fn store_text<'a>(
         Field::Value => record.value = text,
         Field::Topic => {
             let name = String::from_utf8(text.unwrap_or_default().into_owned())
-                .map_err(|_| Mismatch::Wrong("the topic's name is not UTF-8".to_owned()))?;
+                .map_err(|_| Mismatch::Wrong("the topic name is not UTF-8".to_owned()))?;
             record.topic = Some(Cow::Owned(name));
         }
     }

@@ -136,9 +136,9 @@ fn formats_that_cannot_be_read_are_refused() {
 fn input_that_does_not_fit_is_named() {
     for (format, bytes, named) in [
         ("a%v\n", &b"b\n"[..], "expected \"a\""),
-        ("%V{big32}%v", b"\0\0\0\x05ab", "ends inside"),
+        ("%V{big32}%v", b"\0\0\0\x05ab", "unexpected end of input"),
         ("%p %v\n", b"x y\n", "not a number"),
-        ("%V %v", b"-2 ", "no length"),
+        ("%V %v", b"-2 ", "invalid length"),
         ("%v{hex}\n", b"zz\n", "hexadecimal"),
     ] {
         let splitter = Splitter::Format(InputFormat::compile(format, false).unwrap());
