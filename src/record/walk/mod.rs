@@ -219,7 +219,7 @@ fn check_counts(header: &BatchHeader) -> Result<(), WalkError> {
         return Err(WalkError::invalid(format!("the last offset delta is {last}")));
     }
     if count <= 0 {
-        return Err(WalkError::invalid(format!("the batch counts {count} records")));
+        return Err(WalkError::invalid(format!("the batch has an invalid record count: {count}")));
     }
     if i64::from(last) + 1 != i64::from(count) {
         let message = format!("the last offset delta {last} does not match the record count {count}");
@@ -237,9 +237,9 @@ fn check_counts(header: &BatchHeader) -> Result<(), WalkError> {
 
 /// What one record's grammar yields; its bytes were stepped over.
 pub(super) struct Stepped {
-    timestamp_delta: i64,
+    pub(super) timestamp_delta: i64,
     pub(super) offset_delta: i32,
-    has_key: bool,
+    pub(super) has_key: bool,
 }
 
 /// What has been seen of the records so far.
@@ -317,7 +317,7 @@ impl<'r> Tally<'r> {
         let message = if record.offset_delta != index {
             format!("its offset delta is {}, expected {index}", record.offset_delta)
         } else if self.rules.key_required && !record.has_key {
-            "a compacted topic takes no record without a key".to_owned()
+            "a compacted topic cannot accept a record without a key".to_owned()
         } else {
             self.any_bad_timestamp = true;
             let (limit_ms, direction, key) = match timestamp_ms > self.latest_ms {
@@ -349,7 +349,7 @@ impl<'r> Tally<'r> {
             WalkErrorKind::InvalidRecord
         };
         let message = format!(
-            "{} of {} records are refused; the first is record {}: {}",
+            "{} of {} records were rejected; the first is record {}: {}",
             self.error_count, self.header.record_count, first.index, first.message
         );
         Err(WalkError { kind, message, record_errors: std::mem::take(&mut self.errors) })
