@@ -485,43 +485,6 @@ pub fn return_large_allocations() {
     }
 }
 
-/// Gives the memory back that a start has allocated and freed.
-pub fn release_freed_memory() {
-    #[cfg(target_env = "gnu")]
-    // SAFETY: the allocator guards itself, and gives up only pages that nothing is allocated in.
-    unsafe {
-        libc::malloc_trim(0);
-    }
-}
-
-/// Unmaps the pages of this program's file, most of which only its start has needed. They stay in the page cache, where the
-/// kernel may take them first, and what is used again comes back by itself.
-pub fn release_program_pages() {
-    let (Ok(maps), Ok(program)) = (fs::read_to_string("/proc/self/smaps"), std::env::current_exe()) else {
-        return;
-    };
-    let program = format!(" {}", program.display());
-    let mut read_only = None;
-    for line in maps.lines() {
-        let mut words = line.split_whitespace();
-        match (words.next(), words.next()) {
-            (Some(range), Some("r--p" | "r-xp")) if line.ends_with(&program) => {
-                let address = |text| usize::from_str_radix(text, 16).ok();
-                read_only = range.split_once('-').and_then(|(from, to)| address(from).zip(address(to)));
-            }
-            (Some("Anonymous:" | "Swap:"), Some(kib)) if kib != "0" => read_only = None,
-            (Some("Swap:"), _) => {
-                if let Some((from, to)) = read_only.take() {
-                    // SAFETY: the range is a read-only map of the program, which stays as long as the process. It has no page
-                    // of its own, in memory or swapped (relocations, breakpoints): the file gives the same bytes again.
-                    unsafe { libc::madvise(from as *mut libc::c_void, to - from, libc::MADV_DONTNEED) };
-                }
-            }
-            _ => {}
-        }
-    }
-}
-
 /// Makes a folder and those above it, so that a power cut does not take their names.
 pub fn create_folder_durably(disk: &dyn Disk, path: &Path) -> io::Result<()> {
     let mut made = Vec::new();
