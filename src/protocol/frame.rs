@@ -23,7 +23,7 @@ pub const SIZE_PREFIX: usize = 4;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum InvalidFrameSize {
     /// Below zero.
-    #[error("a frame of {0} bytes")]
+    #[error("invalid frame size: {0} bytes")]
     Negative(i32),
     /// Not even room for a header.
     #[error("a frame of {0} bytes is too short for a header")]

@@ -155,7 +155,7 @@ impl BatchBuilder {
         value: Option<&[u8]>,
         headers: impl IntoIterator<Item = HeaderRef<'h>, IntoIter: Clone>,
     ) {
-        assert!(offset_delta > self.last_offset_delta, "offsets grow within a batch");
+        assert!(offset_delta > self.last_offset_delta, "offsets must increase within a batch");
         if self.record_count == 0 {
             self.base_timestamp_ms = self.delete_horizon_ms.unwrap_or(timestamp_ms);
         }
@@ -189,7 +189,7 @@ impl BatchBuilder {
 
     /// Appends a control record whose value is an encoded message.
     pub fn append_control(&mut self, timestamp_ms: i64, kind: ControlType, value: &[u8]) -> i32 {
-        assert!(self.is_control, "control records stand in control batches");
+        assert!(self.is_control, "control records belong in control batches");
         self.append(timestamp_ms, Some(&ControlKey::new(kind).to_bytes()), Some(value), [])
     }
 

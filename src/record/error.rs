@@ -67,7 +67,7 @@ pub enum BatchError {
         fault: RecordFault,
     },
     /// The record count is negative.
-    #[error("the batch counts {count} records")]
+    #[error("the batch has an invalid record count: {count}")]
     InvalidCount { count: i32 },
     /// Bytes are left after the last counted record.
     #[error("bytes follow the last of the batch's {count} records")]
@@ -81,7 +81,7 @@ pub enum RecordFault {
     #[error("it is truncated by the end of the batch")]
     OutOfBytes,
     /// A varint that does not end within 5 (varlong: 10) bytes.
-    #[error("a varint does not end")]
+    #[error("a varint is too long")]
     EndlessVarint,
     /// A negative record length.
     #[error("its length is {0}")]

@@ -12,7 +12,7 @@ pub const NOT_BEFORE_HEADER: &str = "klamm-not-before";
 /// The header's value is no time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[error(
-    "the header {NOT_BEFORE_HEADER} names no time; write it as text: milliseconds since 1970, or as in 2027-01-31T08:00:00Z"
+    "the header {NOT_BEFORE_HEADER} is not a valid time; write it as text: milliseconds since 1970, or as in 2027-01-31T08:00:00Z"
 )]
 pub struct NoTime;
 

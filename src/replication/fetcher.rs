@@ -146,7 +146,7 @@ impl Fetcher {
                 Err(why) => {
                     // Said once, however long it lasts.
                     if !std::mem::replace(&mut self.is_cut_off, true) {
-                        warn!(leader = %self.leader, "fetching from the leader fails: {why}");
+                        warn!(leader = %self.leader, "replica fetcher cannot fetch from the leader: {why}");
                     }
                     self.connection = None;
                     self.session.reset();
@@ -281,7 +281,7 @@ impl Fetcher {
             // The session begins anew with the next request.
             Answered::SessionEnded => {}
             Answered::Refused(code) => {
-                info!(leader = %self.leader, "the leader refuses fetches: {}", code.name());
+                info!(leader = %self.leader, "the leader rejected the fetch request: {}", code.name());
                 self.partitions
                     .keys()
                     .copied()
@@ -341,7 +341,7 @@ impl Fetcher {
                 self.resume(connection, &partition, asked).await
             }
             code => {
-                debug!(partition = %partition.id(), leader = %self.leader, "the leader refuses to send the partition: {}", code.name());
+                debug!(partition = %partition.id(), leader = %self.leader, "the leader returned a fetch error for the partition: {}", code.name());
                 if is_about_the_leader(code) {
                     return self.disagree(key);
                 }
@@ -354,7 +354,7 @@ impl Fetcher {
             }
             Ok(false) => self.delay(key),
             Err(error) => {
-                warn!(partition = %partition.id(), leader = %self.leader, "cannot store the fetched records: {error}");
+                warn!(partition = %partition.id(), leader = %self.leader, "cannot append the fetched records: {error}");
                 self.sources.note_failure(&partition, &error);
                 self.delay(key);
             }
@@ -437,7 +437,7 @@ impl Fetcher {
                 partition = %partition.id(),
                 leader = %self.leader,
                 offset = %asked.fetch_offset,
-                "out of range of the leader's log, {start} to {end}: {resumed:?}"
+                "fetch offset is out of range (OFFSET_OUT_OF_RANGE); the leader's log has offsets {start} to {end}: {resumed:?}"
             );
         }
         // One that is in range, and yet was refused, asks again later.

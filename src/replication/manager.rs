@@ -126,10 +126,10 @@ impl Partitions {
             if !topic.is_some_and(|topic| topic.is_offline(id.partition)) {
                 match planned.put_away_as_stray(random::id()) {
                     Ok(path) => {
-                        warn!(partition = %id, "the folder belongs to no topic and is renamed to {}", path.display());
+                        warn!(partition = %id, "the directory belongs to no topic: stray partition renamed to {}", path.display());
                     }
                     Err(error) => {
-                        error!(partition = %id, "the folder belongs to no topic and cannot be renamed: {error}");
+                        error!(partition = %id, "the directory belongs to no topic: cannot rename the stray partition: {error}");
                     }
                 }
             }
@@ -138,7 +138,7 @@ impl Partitions {
         let now_ms = self.clock.now_ms();
         if *planned.directory().path() == **partition.directory() {
             if let Err(error) = planned.put_away_for_delete(random::id(), now_ms) {
-                error!(partition = %id, "cannot delete the second log of the partition: {error}");
+                error!(partition = %id, "cannot delete the future log of the partition: {error}");
             }
             return;
         }
@@ -322,7 +322,7 @@ impl Partitions {
                 partition.set_offline();
             }
             if partition.future_directory().is_some_and(|directory| failed.contains(&directory.as_path())) {
-                warn!(partition = %partition.id(), "the move is cancelled: the target log directory has failed");
+                warn!(partition = %partition.id(), "the move is canceled: the target log directory has failed");
                 partition.cancel_move();
             }
         }
@@ -344,7 +344,7 @@ impl Partitions {
             points.lock().push(point);
             if let Some(mut future) = partition.cancel_move() {
                 if let Err(error) = future.close_clean() {
-                    error!(partition = %partition.id(), "cannot close the copy in another log directory: {error}");
+                    error!(partition = %partition.id(), "cannot close the future log in another log directory: {error}");
                 }
                 points.lock().push(future.point());
             }
@@ -434,10 +434,10 @@ impl Partitions {
             }
             match planned.put_away_as_stray(random::id()) {
                 Ok(path) => {
-                    warn!(partition = %id, "the folder belongs to no topic and is renamed to {}", path.display());
+                    warn!(partition = %id, "the directory belongs to no topic: stray partition renamed to {}", path.display());
                 }
                 Err(error) => {
-                    error!(partition = %id, "the folder belongs to no topic and cannot be renamed: {error}");
+                    error!(partition = %id, "the directory belongs to no topic: cannot rename the stray partition: {error}");
                 }
             }
             return None;

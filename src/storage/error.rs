@@ -47,7 +47,7 @@ pub enum StorageError {
     #[error("{0}")]
     Damaged(Box<Damage>),
     /// The log of that partition exists already.
-    #[error("{} exists already", path.display())]
+    #[error("{} already exists", path.display())]
     Exists {
         /// The partition's folder.
         path: PathBuf,
@@ -62,7 +62,7 @@ pub enum StorageError {
 pub fn room_hint(error: &io::Error) -> &'static str {
     match error.kind() {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
-            ": make room for a few MiB there and start again; then topics can be deleted and records trimmed"
+            ": free a few MiB there and restart; then topics can be deleted and records trimmed"
         }
         _ => "",
     }
@@ -98,7 +98,7 @@ pub enum ReadError {
         end: Offset,
     },
     /// The log has the offset, and its batches are in tiered storage alone.
-    #[error("offset {requested} is not on this disk, where the log begins at {start}")]
+    #[error("offset {requested} is not on this disk: the local log start offset is {start}")]
     NotLocal {
         /// What was asked for.
         requested: Offset,
@@ -131,7 +131,7 @@ pub enum AppendError {
     },
     /// The sequence does not follow the producer's last one, and is none of its last five batches.
     #[error(
-        "out of order sequence of producer {producer_id}: got {sequence}, the last was {}",
+        "out of order sequence number for producer {producer_id}: got {sequence}, the last was {}",
         last_sequence.map_or_else(|| "none".to_owned(), |last| last.to_string())
     )]
     OutOfOrderSequence {
@@ -160,7 +160,9 @@ pub enum AppendError {
         current: i32,
     },
     /// A batch outside the transaction that its producer has open.
-    #[error("producer {producer_id} has a transaction open since offset {since}; a batch outside it came")]
+    #[error(
+        "producer {producer_id} sent a non-transactional batch, but has a transaction open since offset {since}"
+    )]
     InvalidTransactionState {
         producer_id: ProducerId,
         /// The first offset of the open transaction.
@@ -178,7 +180,7 @@ pub enum AppendError {
         expected: Offset,
     },
     /// What is left on the disk is kept for the node's own files.
-    #[error("the disk is full: no records are taken until there is room; delete topics or trim records")]
+    #[error("the disk is full: records are rejected until space is freed; delete topics or trim records")]
     NoRoom,
     /// The disk failed.
     #[error(transparent)]

@@ -180,7 +180,7 @@ impl DiskFile for GuardedFile {
     }
 
     fn set_modified_ms(&self, modified_ms: i64) -> io::Result<()> {
-        self.health.look("stamp", &self.path, || self.inner.set_modified_ms(modified_ms))
+        self.health.look("set mtime of", &self.path, || self.inner.set_modified_ms(modified_ms))
     }
 
     fn map(&self, len: usize) -> io::Result<Mapped> {

@@ -225,7 +225,7 @@ impl<const N: usize> IndexFile<N> {
 
     /// Adds an entry; the file is preallocated to `preallocated_len` first where it is shorter.
     pub(super) fn push(&mut self, entry: &[u8; N], preallocated_len: u64) -> io::Result<()> {
-        assert!(!self.sealed, "a sealed index takes no entry");
+        assert!(!self.sealed, "cannot append to a sealed index");
         if self.file_len < preallocated_len {
             self.file.set_len(preallocated_len)?;
             self.file_len = preallocated_len;
@@ -259,7 +259,7 @@ impl<const N: usize> IndexFile<N> {
 
     /// Keeps the first `entries` entries; the file stays open for more.
     pub(super) fn truncate(&mut self, entries: u32) -> io::Result<()> {
-        assert!(entries <= self.entries, "an index is cut, not stretched");
+        assert!(entries <= self.entries, "truncation cannot grow an index");
         self.write_out()?;
         self.sealed = false;
         (self.marks, self.block, self.map) = Default::default();

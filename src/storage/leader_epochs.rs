@@ -42,11 +42,11 @@ impl LeaderEpochs {
         match parse_epochs(&bytes) {
             Ok(entries) if entries.windows(2).all(grows) => Ok((Self { entries }, true)),
             Ok(_) => {
-                tracing::warn!(path = %path.display(), "leader epochs do not grow; they are read from the log");
+                tracing::warn!(path = %path.display(), "leader epochs are out of order; rebuilding them from the log");
                 Ok((Self::default(), false))
             }
             Err(error) => {
-                tracing::warn!(path = %path.display(), %error, "leader epochs are read from the log");
+                tracing::warn!(path = %path.display(), %error, "malformed leader epoch checkpoint; rebuilding it from the log");
                 Ok((Self::default(), false))
             }
         }
@@ -107,7 +107,7 @@ impl LeaderEpochs {
         let contradicts = |entry: &&(LeaderEpoch, Offset)| entry.0 >= epoch || entry.1 > start;
         let dropped = self.entries.iter().filter(contradicts).count();
         if dropped > 0 {
-            tracing::warn!(%epoch, %start, dropped, "conflicting leader epochs");
+            tracing::warn!(%epoch, %start, dropped, "removed conflicting leader epochs");
         }
         self.entries.retain(|entry| entry.0 < epoch && entry.1 < start);
         self.entries.push((epoch, start));

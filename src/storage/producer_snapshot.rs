@@ -66,7 +66,7 @@ pub fn parse(bytes: &[u8]) -> Result<Vec<SnapshotEntry>, String> {
     let stored = u32::from_be_bytes([header[2], header[3], header[4], header[5]]);
     let computed = klamm_record::crc32c(&bytes[CRC_FROM..]);
     if stored != computed {
-        return Err(format!("CRC-32C mismatch: the file says {stored}, its bytes give {computed}"));
+        return Err(format!("CRC-32C mismatch: stored {stored}, computed {computed}"));
     }
     let count = i32::from_be_bytes([header[6], header[7], header[8], header[9]]);
     let (entries, rest) = body.as_chunks::<ENTRY_SIZE>();

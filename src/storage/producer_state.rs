@@ -462,7 +462,7 @@ impl ProducerStates {
                     return Ok(());
                 }
                 Err(why) => {
-                    tracing::warn!(path = %path.display(), why, "producer snapshot is not used");
+                    tracing::warn!(path = %path.display(), why, "ignoring a corrupt producer snapshot");
                     self.remove_snapshot(place, offset)?;
                 }
             }

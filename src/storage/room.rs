@@ -41,7 +41,7 @@ pub(super) fn settle(lock: &dyn DiskLock, space: DiskSpace) -> bool {
     let wanted = if has_room { bytes } else { 0 };
     if let Err(error) = lock.keep_room(wanted) {
         // A file system that cannot do it has no room in advance.
-        tracing::debug!(%error, wanted, "room kept in the lock's file");
+        tracing::debug!(%error, wanted, "cannot preallocate reserved space in the lock file");
     }
     has_room
 }
@@ -73,11 +73,11 @@ impl Room {
             if is_short {
                 tracing::error!(
                     usable_bytes,
-                    "the disk is full: no records are taken until there is room; delete topics (klamm topics delete), \
-                     trim records (klamm offsets trim), or give it more"
+                    "the disk is full: records are rejected until space is freed; delete topics (klamm topics delete), \
+                     trim records (klamm offsets trim), or enlarge the disk"
                 );
             } else {
-                tracing::info!(usable_bytes, "the disk has room again: records are taken");
+                tracing::info!(usable_bytes, "the disk has free space again: records are accepted");
             }
         }
         !is_short

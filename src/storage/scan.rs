@@ -76,7 +76,7 @@ impl Scanned {
             Some(header) => BatchRef { header, bytes }.check_crc().map_err(|error| error.to_string()),
             None if LegacyMessage::first(bytes).is_ok_and(|message| message.is_valid()) => Ok(()),
             // What a torn write has left may look like a message of an old magic: zeros are magic 0.
-            None => Err("neither a batch nor a whole message of an old magic".to_owned()),
+            None => Err("neither a record batch nor a valid message of format v0 or v1".to_owned()),
         }
     }
 
@@ -133,7 +133,7 @@ pub(super) struct Scanner<'a> {
 
 impl<'a> Scanner<'a> {
     pub(super) fn new(file: &'a dyn DiskFile, position: u64, end: u64, window: &'a mut [u8]) -> Self {
-        assert!(window.len() >= BATCH_HEADER_SIZE, "a window holds a header");
+        assert!(window.len() >= BATCH_HEADER_SIZE, "the window must fit a batch header");
         Self { file, position, end, window, window_start: 0, window_len: 0, waits_for_disk: true }
     }
 

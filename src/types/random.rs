@@ -8,7 +8,7 @@ use crate::Uuid;
 #[must_use]
 pub fn bytes<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
-    assert!(getrandom::fill(&mut bytes).is_ok(), "the operating system gives random bytes");
+    assert!(getrandom::fill(&mut bytes).is_ok(), "cannot get random bytes from the operating system");
     bytes
 }
 

@@ -23,7 +23,7 @@ pub enum InvalidTopicName {
     #[error("the topic name is {0} characters long; {max} is the longest allowed", max = TopicName::LENGTH_MAX)]
     TooLong(usize),
     /// A character outside `[a-zA-Z0-9._-]`.
-    #[error("the topic name {0:?} is illegal: it may hold only ASCII letters, digits, '.', '_' and '-'")]
+    #[error("the topic name {0:?} is illegal: it may contain only ASCII letters, digits, '.', '_' and '-'")]
     IllegalCharacter(String),
 }
 

@@ -205,7 +205,7 @@ impl Block {
         let mut words = line.split_whitespace();
         let kind = words.next().unwrap_or_default().to_owned();
         if !KINDS.contains(&kind.as_str()) {
-            return Err(format!("{kind} is none of {KINDS:?}"));
+            return Err(format!("{kind} is not one of {KINDS:?}"));
         }
         let name = words.next().ok_or("a message without a name")?;
         let mut message = Message {
@@ -220,9 +220,9 @@ impl Block {
         };
         for word in words {
             let (attribute, value) = word.split_once('=').unwrap_or((word, ""));
-            let versions = || Versions::parse(value).ok_or_else(|| format!("{value} are no versions"));
+            let versions = || Versions::parse(value).ok_or_else(|| format!("invalid versions {value}"));
             match attribute {
-                "key" => message.key = value.parse().map_err(|_| format!("{value} is no key"))?,
+                "key" => message.key = value.parse().map_err(|_| format!("invalid key {value}"))?,
                 "versions" => message.versions = versions()?,
                 "flexible" => {
                     message.flexible_from = if value == "none" { i16::MAX } else { versions()?.lowest }
@@ -258,7 +258,7 @@ impl Block {
         }
         if owner.is_empty() {
             if depth != 1 {
-                return Err(format!("{} stands under a field that has no struct", field.name));
+                return Err(format!("{} is nested under a field that is not a struct", field.name));
             }
             self.message.fields.push(field);
         } else {
@@ -302,7 +302,7 @@ fn parse_field(words: &[&str], message: Versions) -> Result<Field, String> {
         return Err("a field is NAME TYPE VERSIONS".to_owned());
     };
     let holds = Holds::parse(holds).ok_or_else(|| format!("unknown type {holds}"))?;
-    let parse = |text: &str| Versions::parse(text).ok_or_else(|| format!("{text} are no versions"));
+    let parse = |text: &str| Versions::parse(text).ok_or_else(|| format!("invalid versions {text}"));
     let versions = parse(versions)?.and(message);
     let mut field = Field {
         name: (*name).to_owned(),
@@ -319,11 +319,11 @@ fn parse_field(words: &[&str], message: Versions) -> Result<Field, String> {
         match attribute {
             "nullable" => field.nullable = parse(value)?.and(versions),
             "tag" => {
-                let (tag, tagged) = value.split_once('@').ok_or_else(|| format!("{word} is no tag"))?;
+                let (tag, tagged) = value.split_once('@').ok_or_else(|| format!("invalid tag {word}"))?;
                 if !parse(tagged)?.covers(versions) {
                     return Err(format!("{name} must be tagged in all of its versions"));
                 }
-                field.tag = Some(tag.parse().map_err(|_| format!("{word} is no tag"))?);
+                field.tag = Some(tag.parse().map_err(|_| format!("invalid tag {word}"))?);
             }
             "default" => field.default = Some(value.to_owned()),
             "ignorable" => field.ignorable = true,

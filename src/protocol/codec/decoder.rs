@@ -55,7 +55,7 @@ pub enum DecodeFault {
         field: &'static str,
     },
     /// A variable-length integer of more than 32 bits.
-    #[error("a variable-length integer does not end within 32 bits")]
+    #[error("a varint is longer than 32 bits")]
     InvalidVarint,
     /// Tagged fields must come in growing order, each once.
     #[error("tag {tag} comes after tag {previous}")]

@@ -34,7 +34,7 @@ pub enum EncodeFault {
     #[error("a value of {length} bytes or elements is too long")]
     TooLong { length: usize },
     /// Records that stand elsewhere, where plain bytes were asked for.
-    #[error("records stand outside of the message")]
+    #[error("the records are stored outside of the message")]
     RecordsOutside,
 }
 

@@ -209,7 +209,7 @@ impl Cleaning {
     pub fn abandon(&mut self, log: &Log) {
         for output in std::mem::take(&mut self.outputs) {
             if let Err(error) = log.remove_cleaned(output.segment.base) {
-                tracing::debug!(partition = %self.partition, %error, "left for the next start");
+                tracing::debug!(partition = %self.partition, %error, "cannot remove the .cleaned files; the next startup removes them");
             }
         }
     }
@@ -397,7 +397,7 @@ impl Cleaning {
             }
             output.segment.files_to_sync(&place, true, &mut files)?;
             let log_file = output.segment.log_file(&place)?;
-            log_file.set_modified_ms(modified_ms).map_err(StorageError::io("stamp", &path))?;
+            log_file.set_modified_ms(modified_ms).map_err(StorageError::io("set mtime of", &path))?;
             for file in files {
                 file.sync().map_err(StorageError::io("sync", &path))?;
             }

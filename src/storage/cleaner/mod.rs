@@ -75,7 +75,7 @@ impl Default for CleaningLimits {
 #[derive(Debug, Error)]
 pub enum CleanError {
     /// The log was truncated, deleted, or lost records meanwhile.
-    #[error("the cleaning was aborted")]
+    #[error("log cleaning was aborted")]
     Aborted,
     /// The map of keys cannot hold the first dirty batch.
     #[error("log.cleaner.dedupe.buffer.size is too small for the first dirty batch")]

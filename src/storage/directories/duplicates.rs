@@ -44,8 +44,8 @@ pub(super) fn resolve(
         let stray = spare.put_away_as_stray(unique)?;
         error!(
             %partition,
-            "the partition had two logs. {served} is served; the other has records that it lacks, and is set aside as \
-            {}. Read them with 'klamm dump-segment', and remove the folder when they are no longer needed",
+            "the partition had two logs. {served} is served; the other has records that it lacks, and was renamed to \
+            {}. Read them with 'klamm dump-segment', and remove that directory when they are no longer needed",
             stray.display()
         );
     }

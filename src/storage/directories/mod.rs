@@ -38,7 +38,7 @@ impl LogDirectories {
     /// # Errors
     /// One is locked by another broker, has a `meta.properties` that is none, or all have failed.
     pub fn open(disk: &Arc<dyn Disk>, paths: &[PathBuf]) -> Result<Self, DirectoryError> {
-        tracing::debug!(limit = raise_open_files_limit(), "open files");
+        tracing::debug!(limit = raise_open_files_limit(), "open files limit");
         let mut directories = Vec::with_capacity(paths.len());
         let mut failed = Vec::new();
         for path in paths {
@@ -132,7 +132,7 @@ impl LogDirectories {
                     return foreign("node.id", found.to_string(), node_id.to_string());
                 }
                 (_, _, Some(id)) if ids.contains(&id) => {
-                    let own = "an id of its own: the directory is a copy of another".to_owned();
+                    let own = "a unique id: the directory is a copy of another".to_owned();
                     return foreign("directory.id", id.to_string(), own);
                 }
                 (_, _, id) => ids.extend(id),

@@ -246,11 +246,11 @@ impl LogDirectory {
                     self.home.deletions.add_folder(folder, now_ms);
                 }
                 Some(PartitionFolder { kind: FolderKind::Stray, .. }) => tracing::warn!(
-                    folder = %folder.display(),
-                    "the folder was set aside and is not served; 'klamm dump-segment' reads its records"
+                    directory = %folder.display(),
+                    "stray partition directory is not served; 'klamm dump-segment' reads its records"
                 ),
                 _ => {
-                    tracing::warn!(folder = %folder.display(), "the folder is not a partition's and is ignored");
+                    tracing::warn!(directory = %folder.display(), "ignoring a directory that is not named <topic>-<partition>");
                 }
             }
         }
@@ -287,7 +287,7 @@ impl LogDirectory {
     ) -> Result<Log, StorageError> {
         let name = folder_name_for_future(&partition, unique).ok_or_else(|| {
             StorageError::Refused(format!(
-                "{partition}: the topic's name is too long for the name of a second folder"
+                "{partition}: the topic's name is too long for the name of a future log directory"
             ))
         })?;
         let log = Log::create(&self.home, &self.path.join(name), partition, Some(topic_id), options, now_ms)?;

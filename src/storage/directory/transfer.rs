@@ -38,8 +38,8 @@ impl PlannedLog {
         let temporary = folder_name_for_delete(&self.partition, unique);
         move_folder(disk, (&source.path, &self.folder), (&target.path, &folder), &temporary).map_err(|error| {
             StorageError::Refused(format!(
-                "cannot move {} to {}: {error}. Partitions belong in log.dirs, not in metadata.log.dir; make room \
-                there and start again",
+                "cannot move {} to {}: {error}. Partitions belong in log.dirs, not in metadata.log.dir; free disk space \
+                there and restart",
                 self.folder.display(),
                 folder.display()
             ))

@@ -28,7 +28,7 @@ impl Owner {
     fn give(self, file: &fs::File, path: &Path) {
         if let Err(error) = fchown(file, Some(self.uid), Some(self.gid)) {
             // Some file systems have no owners, and some do not let root change them.
-            tracing::debug!(path = %path.display(), %error, "the new file does not get the directory's owner");
+            tracing::debug!(path = %path.display(), %error, "cannot chown the new file to the directory's owner");
         }
     }
 }

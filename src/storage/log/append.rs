@@ -78,7 +78,7 @@ impl Log {
         }
         let mut next = self.log_end_offset;
         for batch in &mut incoming {
-            assert!(batch.header.last_offset_delta >= 0, "batches are walked before they are appended");
+            assert!(batch.header.last_offset_delta >= 0, "batches are validated before they are appended");
             if batch.header.has_producer() {
                 if origin == AppendOrigin::Client
                     && let Some(duplicate) = self.producers.duplicate(&batch.header)

@@ -266,7 +266,7 @@ fn log_missing_folder(home: &LogHome, folder: &Path, partition: &TopicPartition)
     let said = |kind| home.checkpoints.offset(kind, partition).unwrap_or_default();
     let lost = said(Checkpoint::LogStartOffset)..said(Checkpoint::RecoveryPoint);
     if !lost.is_empty() && folder.ends_with(partition.to_string()) {
-        let why = "the partition's folder is gone, and an empty log takes its place";
+        let why = "the partition's directory is missing and was replaced by an empty log";
         tracing::error!("{}", Damage::new(DamageKind::Missing, folder, lost, why));
     }
 }

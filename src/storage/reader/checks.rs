@@ -86,7 +86,7 @@ impl LogReader {
         let Some(epoch_start) = first_epoch() else { return Ok(None) };
         let due = epoch_start.max(listed.unwrap_or_default());
         if due < first {
-            let why = "the first segment is gone, and retention did not delete it";
+            let why = "the first segment is missing, and retention did not delete it";
             let damage = Damage::new(DamageKind::Missing, &self.folder, due..first, why);
             return Ok(Some(damage.in_file(self.path(due, Suffix::Log))));
         }
@@ -100,7 +100,7 @@ impl LogReader {
         }
         let kind = if is_clean { DamageKind::Missing } else { DamageKind::Possible };
         let why = format!(
-            "the log begins at offset {start} by this file, and at {epoch_start} by its leader epochs"
+            "the log begins at offset {start} according to this file, but at {epoch_start} according to its leader epochs"
         );
         let damage = Damage::new(kind, &self.folder, epoch_start..start, why);
         let is_unchanged = first_epoch() == Some(epoch_start) && start == first.max(self.start);
@@ -129,8 +129,10 @@ impl LogReader {
                 (DamageKind::Possible, "is empty, but its index has entries")
             }
             // A segment is created before its indexes get entries. A follower removes its files one by one.
-            _ if was_written && self.is_alone => (DamageKind::Missing, "is gone, but its index has entries"),
-            _ => (DamageKind::Possible, "is gone, but its indexes are not"),
+            _ if was_written && self.is_alone => {
+                (DamageKind::Missing, "is missing, but its index has entries")
+            }
+            _ => (DamageKind::Possible, "is missing, but its indexes are not"),
         };
         if directory.is_in_use()? || directory.is_clean()? || self.end()?.as_ref() != end {
             return Ok(None);
@@ -172,7 +174,7 @@ impl LogReader {
     }
 
     fn describe_end(&self, end: Option<&End>, kind: DamageKind, lost: Range<Offset>) -> Damage {
-        let cause = if kind == DamageKind::Possible { " after an unclean stop" } else { "" };
+        let cause = if kind == DamageKind::Possible { " after an unclean shutdown" } else { "" };
         let ends = format!("the log ends at offset {}{cause}", lost.start);
         let damage = |why: String| Damage::new(kind, &self.folder, lost, why);
         let Some(End { segment, torn, .. }) = end else { return damage("it has no segment".to_owned()) };
@@ -184,9 +186,8 @@ impl LogReader {
                     .in_file(file)
                     .at(*position)
             }
-            None => {
-                damage(format!("{ends}: this file was cut, or the segment behind it is gone")).in_file(file)
-            }
+            None => damage(format!("{ends}: this file was truncated, or the next segment is missing"))
+                .in_file(file),
         }
     }
 
@@ -264,7 +265,7 @@ impl LogReader {
             let stat = self.disk.stat(&path).map_err(StorageError::io("read", &path))?;
             let segment = SegmentFile { base, bytes: stat.map_or(0, |stat| stat.len) };
             if segment.bytes == 0 && self.last_time_entry(&segment, |_| true)?.is_some() {
-                let why = if stat.is_some() { "the segment is empty" } else { "the segment is gone" };
+                let why = if stat.is_some() { "the segment is empty" } else { "the segment is missing" };
                 // The cleaner removes a segment's files one by one.
                 if !self.is_being_cleaned()? && self.files(Suffix::TimeIndex)?.contains(&base) {
                     return damage(DamageKind::Missing, base, why);
@@ -274,7 +275,10 @@ impl LogReader {
         let kind =
             if is_compacted { self.kind_beyond_cleaning(before, &gap)? } else { Some(self.kind_of_gaps()) };
         let Some(kind) = kind else { return Ok(None) };
-        let why = format!("this file was cut, or {} behind it is gone", file_name(gap.start, Suffix::Log));
+        let why = format!(
+            "this file was truncated, or the next segment {} is missing",
+            file_name(gap.start, Suffix::Log)
+        );
         damage(kind, before, if before == gap.start { "the segment lacks its first records" } else { &why })
     }
 

@@ -179,7 +179,12 @@ impl LogCursor {
         let damage = match position {
             0 => self.log.gap_between_segments(gap, self.is_compacted)?,
             _ if self.is_compacted => None,
-            _ => Some(self.damage(self.log.kind_of_gaps(), (base, position), gap, "the offsets jump".into())),
+            _ => Some(self.damage(
+                self.log.kind_of_gaps(),
+                (base, position),
+                gap,
+                "there is a gap in the offsets".into(),
+            )),
         };
         damage.map_or(Ok(()), |damage| Err(damage.into()))
     }

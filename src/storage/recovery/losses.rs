@@ -33,7 +33,7 @@ pub(super) fn log_missing_segments(opening: &Opening<'_>, loaded: &Loaded, files
         && hints.log_start_offset.is_none_or(|listed| listed < start)
     {
         let due = hints.log_start_offset.unwrap_or_default().max(*first_epoch);
-        log(due, due..start, "the first segment is gone, and retention did not delete it");
+        log(due, due..start, "the first segment is missing, and retention did not delete it");
     }
     let is_compacted = options.compact || hints.cleaner_point.is_some();
     for pair in loaded.segments.windows(2) {
@@ -43,7 +43,7 @@ pub(super) fn log_missing_segments(opening: &Opening<'_>, loaded: &Loaded, files
         } else if let Some(gone) =
             files.orphans.range(base..end).next().filter(|_| hints.clean || !is_compacted)
         {
-            log(*gone, start.max(*gone)..end, "the segment is gone");
+            log(*gone, start.max(*gone)..end, "the segment is missing");
         }
     }
 }
@@ -57,7 +57,7 @@ pub(super) fn log_missing_end(opening: &Opening<'_>, loaded: &Loaded, files: &Fi
     if lost.is_empty() {
         if let Some(base) = files.lost_last.filter(|base| *base >= end) {
             tracing::warn!(
-                "{}: the segment is gone or empty, but its indexes are left: the records from offset {base} on are \
+                "{}: the segment is missing or empty, but its indexes remain: the records from offset {base} on are \
                 missing, and new records get their offsets",
                 place.file(base, Suffix::Log).display()
             );
@@ -67,13 +67,13 @@ pub(super) fn log_missing_end(opening: &Opening<'_>, loaded: &Loaded, files: &Fi
         return;
     }
     let remedy = if opening.options.is_replicated {
-        "They are fetched again if another replica leads"
+        "They are fetched again if another replica is the leader"
     } else if skips_lost_offsets(opening, loaded) && has_torn_tail(loaded) {
-        "The torn batch is cut off, and new records get later offsets; only a backup has these records"
+        "The torn batch is truncated, and new records get later offsets; only a backup has these records"
     } else if skips_lost_offsets(opening, loaded) {
-        "New records get later offsets. Restore the folder from a backup, or accept the loss with 'klamm verify --repair'"
+        "New records get later offsets. Restore the directory from a backup, or accept the loss with 'klamm verify --repair'"
     } else {
-        "New records get these offsets: restore the folder from a backup, or reset the groups that had read further"
+        "New records get these offsets: restore the directory from a backup, or reset the groups that had read further"
     };
     tracing::error!(
         "{folder}: {} missing from the end of the log, and had been synced. {remedy}",

@@ -232,7 +232,7 @@ impl Opening<'_> {
             };
             if let Some(fault) = fault {
                 let (folder, end) = (self.place.folder.display(), loaded.log_end_offset);
-                tracing::warn!(%folder, %end, fault, "the log was truncated after its last valid batch");
+                tracing::warn!(directory = %folder, %end, fault, "the log was truncated after its last valid batch");
                 loaded.recovered.fault = Some(fault);
                 loaded.recovered.segments_dropped = last + 1 - kept;
                 self.keep_segments(&loaded.segments[kept..])?;

@@ -172,7 +172,7 @@ impl Segment {
             }
         }
         let path = || place.file(self.base, Suffix::OffsetIndex);
-        self.offset_index.get().ok_or_else(|| StorageError::corrupt(&path(), "no index could be made"))
+        self.offset_index.get().ok_or_else(|| StorageError::corrupt(&path(), "cannot rebuild the index"))
     }
 
     /// Whether an offset index without entries cannot be right for so many bytes.
@@ -196,7 +196,7 @@ impl Segment {
             }
         }
         let path = || place.file(self.base, Suffix::TimeIndex);
-        self.time_index.get().ok_or_else(|| StorageError::corrupt(&path(), "no index could be made"))
+        self.time_index.get().ok_or_else(|| StorageError::corrupt(&path(), "cannot rebuild the index"))
     }
 
     pub(super) fn transactions(&self, place: &Place) -> Result<&TransactionIndex, StorageError> {
@@ -295,7 +295,7 @@ impl Segment {
         marks: &[BatchMark],
         now_ms: i64,
     ) -> Result<(), StorageError> {
-        assert!(!self.sealed, "a sealed segment takes no batch");
+        assert!(!self.sealed, "cannot append to a sealed segment");
         // Everything that may fail to open does so before a byte is written.
         self.offset_index(place)?;
         self.time_index(place)?;

@@ -60,7 +60,7 @@ impl Segment {
     /// Makes whichever of the two indexes is not loaded again from the headers in the log. Those of a segment that no
     /// recovery will look at again get their names only once they are on disk: half of one may look whole.
     pub(super) fn rebuild_indexes(&self, place: &Place) -> Result<(), StorageError> {
-        tracing::info!(folder = %place.folder.display(), base = %self.base, "the index is rebuilt from the log");
+        tracing::info!(directory = %place.folder.display(), base = %self.base, "rebuilding the index from the log");
         let written_at = if self.sealed { place.unfinished() } else { place.clone() };
         let (mut offsets, mut times) = self.empty_indexes(&written_at)?;
         let path = place.file(self.base, Suffix::Log);

@@ -116,7 +116,7 @@ impl Segment {
     fn has_bare_indexes(&self, place: &Place) -> Result<bool, StorageError> {
         for suffix in [Suffix::OffsetIndex, Suffix::TimeIndex] {
             let path = place.file(self.base, suffix);
-            let stat = place.disk.stat(&path).map_err(StorageError::io("look at", &path))?;
+            let stat = place.disk.stat(&path).map_err(StorageError::io("stat", &path))?;
             if stat.is_some_and(|stat| stat.len > 0) {
                 return Ok(false);
             }
@@ -185,17 +185,17 @@ impl Segment {
     fn keep_from(&self, place: &Place, position: u64) -> Result<(), StorageError> {
         let path = place.file(self.base, Suffix::Log);
         let cut = format!(
-            "{}: the {} bytes from position {position} on are cut off",
+            "{}: the {} bytes from position {position} on are truncated",
             path.display(),
             self.size - position
         );
         if !place.disk.has_room(self.size - position) {
-            tracing::error!("{cut}, and the disk has no room for a copy of them");
+            tracing::error!("{cut}, and the disk has no space for a copy of them");
             return Ok(());
         }
         let kept = keep(&*place.disk, &**self.log_file(place)?, &path, position..self.size);
         let kept = kept.map_err(StorageError::io("copy the end of", &path))?;
-        tracing::error!("{cut}. They are kept in {}, which 'klamm dump-segment' reads", kept.display());
+        tracing::error!("{cut}. They are saved in {}, which 'klamm dump-segment' reads", kept.display());
         Ok(())
     }
 

@@ -56,7 +56,7 @@ fn seek_from_entry(
 ) -> Result<Option<Scanned>, ScanError> {
     match scanner.next()? {
         first if position > 0 && first.is_none_or(|first| first.base_offset > offset) => {
-            Err(ScanError::Broken { position, why: "the index points behind the offset".to_owned() })
+            Err(ScanError::Broken { position, why: "the index points past the offset".to_owned() })
         }
         Some(first) if first.last_offset < offset => scanner.seek(offset),
         first => Ok(first),

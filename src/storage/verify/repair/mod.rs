@@ -69,7 +69,7 @@ pub fn mend_folder(
         return Ok(Vec::new());
     }
     let done = mend_files(&**disk, folder, findings);
-    let mut done = done.map_err(StorageError::io("mend", folder))?;
+    let mut done = done.map_err(StorageError::io("repair", folder))?;
     let hints = OpenHints {
         clean: false,
         recovery_point: Offset::ZERO,
@@ -129,7 +129,7 @@ pub fn mend_own(disk: &dyn Disk, directory: &Path, findings: &[Finding]) -> Resu
             && matches!(finding.remedy, Remedy::PutAside(_) | Remedy::WriteProperties(_))
     };
     let findings: Vec<&Finding> = findings.iter().filter(is_own).collect();
-    put_away(disk, &findings).map_err(StorageError::io("mend", directory))
+    put_away(disk, &findings).map_err(StorageError::io("repair", directory))
 }
 
 /// Puts away the small files that are wrong; recovery makes them anew, but for the topic's id.
