@@ -142,7 +142,7 @@ impl Walker<'_> {
     async fn in_time<T>(&self, work: impl Future<Output = io::Result<T>>) -> Result<T, String> {
         tokio::select! {
             outcome = work => outcome.map_err(|error| error.to_string()),
-            () = self.options.clock.wait(self.limit()) => Err("there is no answer".to_owned()),
+            () = self.options.clock.wait(self.limit()) => Err("timed out".to_owned()),
         }
     }
 
@@ -159,7 +159,7 @@ impl Walker<'_> {
         };
         let found = self.in_time(tokio::net::lookup_host((host, port))).await;
         let found: Vec<SocketAddr> =
-            found.map_err(|why| obstacle(Step::Name, format!("{host} has no address: {why}")))?.collect();
+            found.map_err(|why| obstacle(Step::Name, format!("cannot resolve {host}: {why}")))?.collect();
         if host.parse::<IpAddr>().is_err() {
             let addresses: Vec<String> = found.iter().map(|address| address.ip().to_string()).collect();
             self.take(Step::Name, format!("{host} is {}", addresses.join(", ")));
@@ -205,7 +205,7 @@ impl Walker<'_> {
             }
             Err(why) => {
                 let why = match self.properties_for(None).await {
-                    Some(properties) => format!("this listener speaks plain text: set {properties}"),
+                    Some(properties) => format!("this listener does not use TLS: set {properties}"),
                     None => why,
                 };
                 Err(obstacle(Step::Tls, why))
@@ -248,7 +248,7 @@ impl Walker<'_> {
             Some(_) => "security.protocol=SASL_SSL".to_owned(),
             None => "security.protocol=SSL".to_owned(),
         });
-        format!("this listener speaks TLS: set {properties}")
+        format!("this listener requires TLS: set {properties}")
     }
 
     /// What a client has to set for this listener, which answers with `tls` or without: it says itself whether it asks for
@@ -283,11 +283,11 @@ impl Walker<'_> {
         let refused = match ErrorCode::from_wire(asked.error_code) {
             ErrorCode::None => None,
             ErrorCode::UnsupportedSaslMechanism => Some(format!(
-                "{mechanism} is not among what it accepts: set sasl.mechanism to one of {offered}"
+                "SASL mechanism {mechanism} is not enabled on this listener: set sasl.mechanism to one of {offered}"
             )),
-            ErrorCode::IllegalSaslState => {
-                Some(format!("this listener asks for no login: set security.protocol={protocol}"))
-            }
+            ErrorCode::IllegalSaslState => Some(format!(
+                "this listener does not use SASL authentication: set security.protocol={protocol}"
+            )),
             code => Some(in_words(code)),
         };
         if let Some(why) = refused {
@@ -309,8 +309,8 @@ impl Walker<'_> {
         let offered = mechanisms(&stranger).await.filter(|offered| !offered.is_empty())?;
         let protocol = if self.options.tls.is_some() { "SASL_SSL" } else { "SASL_PLAINTEXT" };
         Some(format!(
-            "this listener asks for a login: set security.protocol={protocol}, sasl.mechanism to one of {offered}, and \
-             sasl.username and sasl.password"
+            "this listener requires SASL authentication: set security.protocol={protocol}, sasl.mechanism to one of \
+             {offered}, and sasl.username and sasl.password"
         ))
     }
 }
@@ -338,7 +338,7 @@ fn reason(error: &ConnectionError) -> String {
         ConnectionError::Security { why, .. } | ConnectionError::Disconnected { why, .. } => why.to_string(),
         ConnectionError::Login { by, why, .. } => format!("{by}: {why}"),
         ConnectionError::UnsupportedVersion { api: ApiKey::Metadata, .. } => {
-            "no broker answers there; it may be the port of a controller".to_owned()
+            "the server does not support Metadata requests; this may be a controller listener".to_owned()
         }
         error => error.to_string(),
     }

@@ -20,7 +20,7 @@ use super::metadata::{ClusterMetadata, PartitionMetadata, TopicMetadata, Topics}
 use super::options::ClientOptions;
 
 /// Why connections to a silent broker are closed.
-const FENCED: &str = "it does not answer, and the controller has fenced it";
+const FENCED: &str = "the broker is unresponsive and the controller has fenced it";
 /// How long the last attempt at a first broker may take beyond the time that was given.
 const LAST_ATTEMPT: Duration = Duration::from_millis(250);
 /// How often in a row a request is sent again to the next holder of a log directory: the request itself may be what
@@ -143,10 +143,11 @@ impl Cluster {
         let mechanisms: Vec<&str> = asked.mechanisms.iter().map(|name| &**name).collect();
         let protocol = if options.tls.is_some() { "SASL_SSL" } else { "SASL_PLAINTEXT" };
         let why = format!(
-            "it accepts {}; set security.protocol={protocol}, sasl.mechanism, sasl.username and sasl.password",
+            "the listener requires SASL and accepts {}; set security.protocol={protocol}, sasl.mechanism, \
+             sasl.username and sasl.password",
             mechanisms.join(", ")
         );
-        let (peer, by) = (connection.peer().into(), "without a name".into());
+        let (peer, by) = (connection.peer().into(), "without credentials".into());
         Some(ConnectionError::Login { peer, by, why: why.into() }.into())
     }
 

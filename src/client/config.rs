@@ -168,7 +168,7 @@ pub struct GroupOptions {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum ConfigError {
     /// No client knows the name.
-    #[error("no client property is called {name:?}{}", .nearest.map_or_else(|| "; the names are those of Kafka's Java clients and of librdkafka".to_owned(), |n| format!("; the nearest is {n:?}")))]
+    #[error("unknown client property {name:?}; {}", suggestion(*.nearest))]
     Unknown {
         /// As it was given, or its beginning.
         name: String,
@@ -242,7 +242,7 @@ impl ProducerOptions {
     fn check(&self) -> Result<(), ConfigError> {
         self.compression()?;
         if self.idempotence == Some(true) && self.acks != Acks::All {
-            return Err(ConfigError::Conflict("enable.idempotence=true needs acks=all".to_owned()));
+            return Err(ConfigError::Conflict("enable.idempotence=true requires acks=all".to_owned()));
         }
         if self.is_idempotent() && self.in_flight_max > 5 {
             let message = "an idempotent producer may have at most 5 requests in flight \
@@ -334,6 +334,13 @@ impl ClientConfig {
     /// The pauses between attempts, for the table.
     pub(super) fn backoff_mut(&mut self) -> &mut Backoff {
         &mut self.client.backoff
+    }
+}
+
+fn suggestion(nearest: Option<&str>) -> String {
+    match nearest {
+        Some(name) => format!("did you mean {name:?}?"),
+        None => "use the property names of Kafka's Java clients or librdkafka".to_owned(),
     }
 }
 

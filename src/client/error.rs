@@ -12,7 +12,7 @@ use thiserror::Error;
 #[derive(Debug, Clone, Error)]
 pub enum ClientError {
     /// No bootstrap server answered.
-    #[error("no broker answers at {bootstrap} ({why}, gave up after {})", print_duration(*.after))]
+    #[error("no broker is available at {bootstrap} ({why}, timed out after {})", print_duration(*.after))]
     NoBroker {
         bootstrap: String,
         /// What the last one said.

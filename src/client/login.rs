@@ -14,8 +14,8 @@ use super::config::{ClientConfig, ConfigError};
 use super::properties::{Property, boolean};
 
 const KERBEROS: &str = "klamm does not support Kerberos (GSSAPI)";
-const TOKENS_COME_FROM_ELSEWHERE: &str = "klamm reads tokens from a file, and renews none itself";
-const MECHANISMS: &str = "SCRAM-SHA-512, SCRAM-SHA-256, PLAIN or OAUTHBEARER is expected";
+const TOKENS_COME_FROM_ELSEWHERE: &str = "klamm reads tokens from a file and does not refresh them";
+const MECHANISMS: &str = "expected SCRAM-SHA-512, SCRAM-SHA-256, PLAIN or OAUTHBEARER";
 
 /// How long a token lives that nobody signs: Kafka's default.
 const UNSECURED_LIFETIME: Duration = Duration::from_secs(3_600);
@@ -97,7 +97,7 @@ fn mechanism(text: &str) -> Result<Mechanism, String> {
 }
 
 /// Nothing is no text.
-#[allow(clippy::unnecessary_wraps, reason = "the table's functions may all fail")]
+#[allow(clippy::unnecessary_wraps, reason = "all parsers in the table have the same signature")]
 fn text(text: &str) -> Result<Option<String>, String> {
     Ok((!text.is_empty()).then(|| text.to_owned()))
 }
@@ -105,7 +105,7 @@ fn text(text: &str) -> Result<Option<String>, String> {
 fn token_file(url: &str) -> Result<Option<PathBuf>, String> {
     match url.strip_prefix("file://") {
         Some(path) if path.starts_with('/') => Ok(Some(path.into())),
-        _ => Err("klamm takes tokens from files only: file:///PATH is expected".to_owned()),
+        _ => Err("klamm reads tokens only from files: expected file:///PATH".to_owned()),
     }
 }
 
@@ -113,7 +113,7 @@ fn token_file(url: &str) -> Result<Option<PathBuf>, String> {
 fn pairs(text: &str, separator: char) -> Result<Vec<(String, String)>, String> {
     let entries = text.split(separator).map(str::trim).filter(|entry| !entry.is_empty());
     let pair = |entry: &str| {
-        let (key, value) = entry.split_once('=').ok_or_else(|| "KEY=VALUE is expected".to_owned())?;
+        let (key, value) = entry.split_once('=').ok_or_else(|| "expected KEY=VALUE".to_owned())?;
         Ok((key.to_owned(), value.to_owned()))
     };
     entries.map(pair).collect()
@@ -166,7 +166,7 @@ impl LoginOptions {
         let password = self.password.clone().or_else(|| of_line("password").cloned());
         let (Some(user), Some(password)) = (user, password) else {
             return Err(
-                "name or password is missing: set sasl.username and sasl.password, or sasl.jaas.config",
+                "the user name or password is missing: set sasl.username and sasl.password, or sasl.jaas.config",
             );
         };
         let by_token = line.is_some_and(Entry::is_by_token);
@@ -195,18 +195,19 @@ impl LoginOptions {
         }
         let lifetime = match seconds {
             None => UNSECURED_LIFETIME,
-            Some(text) => Duration::from_secs(text.parse().map_err(|_| "a token's lifetime is no number")?),
+            Some(text) => {
+                Duration::from_secs(text.parse().map_err(|_| "the token lifetime is not a number")?)
+            }
         };
         Ok(Login::Unsecured { claims, lifetime, extensions })
     }
 
     /// `sasl.oauthbearer.config`: `principal=anna scope=read lifeSeconds=60 extension_a=b`
-    #[allow(clippy::type_complexity, reason = "three things that are taken apart at once")]
+    #[allow(clippy::type_complexity, reason = "the only caller destructures the tuple")]
     fn words_of_librdkafka(
         &self,
     ) -> Result<(Vec<(String, String)>, Option<String>, Vec<(String, String)>), &'static str> {
-        let words =
-            pairs(&self.unsecured, ' ').map_err(|_| "sasl.oauthbearer.config: KEY=VALUE is expected")?;
+        let words = pairs(&self.unsecured, ' ').map_err(|_| "sasl.oauthbearer.config: expected KEY=VALUE")?;
         let of = |wanted: &str| words.iter().find(|(key, _)| key == wanted).map(|(_, value)| value.clone());
         let claim = |name: &str, default: &str, value: &str| {
             of(value).map(|value| (of(name).unwrap_or_else(|| default.to_owned()), value))

@@ -30,7 +30,7 @@ impl FromStr for Partitioner {
             "crc32" | "consistent" | "consistent_random" => Ok(Self::Crc32),
             "random" => Ok(Self::Random),
             "round-robin" | "org.apache.kafka.clients.producer.RoundRobinPartitioner" => Ok(Self::RoundRobin),
-            _ => Err(format!("{text:?} is not a partitioner: {} are", Self::NAMES.join(", "))),
+            _ => Err(format!("unknown partitioner {text:?}: expected one of {}", Self::NAMES.join(", "))),
         }
     }
 }

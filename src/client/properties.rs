@@ -23,12 +23,12 @@ pub(super) enum Property {
 
 use Property::{Nothing, Refused, Sets, SetsInGroups};
 
-const BY_FLAG: &str = "it is given by a flag of the command";
-const IN_ITS_OWN_TIME: &str = "klamm chooses its own times";
+const BY_FLAG: &str = "it is controlled by a command-line flag";
+const IN_ITS_OWN_TIME: &str = "klamm manages this itself";
 const NO_JVM: &str = "it configures Java classes";
-const OWN_TRANSPORT: &str = "the system's own socket settings are used";
-const OWN_RUNTIME: &str = "it tunes the inside of another client";
-const BYTES_BOUND: &str = "klamm bounds its buffers in bytes: buffer.memory";
+const OWN_TRANSPORT: &str = "the system's socket settings are used";
+const OWN_RUNTIME: &str = "it tunes the internals of another client";
+const BYTES_BOUND: &str = "klamm limits its buffers in bytes; use buffer.memory";
 
 /// Those without a file of their own: the names that mean the same, Java's first, and the meaning.
 pub(super) const PROPERTIES: &[(&[&str], Property)] = &[
@@ -114,8 +114,8 @@ pub(super) const PROPERTIES: &[(&[&str], Property)] = &[
     (&["auto.offset.reset"], Sets(|c, v| reset(v).map(|r| c.consumer.offset_reset = r))),
     (&["check.crcs"], Sets(|c, v| boolean(v).map(|b| c.consumer.check_crcs = b))),
     (&["client.rack"], Sets(|c, v| set(&mut c.consumer.rack, v))),
-    (&["bootstrap.servers", "metadata.broker.list"], Refused("-b names the brokers")),
-    (&["transactional.id"], Refused("'klamm produce --transactional-id ID' gives it")),
+    (&["bootstrap.servers", "metadata.broker.list"], Refused("use -b to name the brokers")),
+    (&["transactional.id"], Refused("use 'klamm produce --transactional-id ID'")),
     (&["transaction.timeout.ms"], Sets(|c, v| millis(v).map(|d| c.producer.transaction_timeout = Some(d)))),
     (&["transaction.two.phase.commit.enable"], Nothing("klamm commits its transactions itself")),
     (&["group.protocol"], SetsInGroups(|c, v| protocol(v).map(|p| c.group.protocol = p))),
@@ -140,7 +140,7 @@ pub(super) const PROPERTIES: &[(&[&str], Property)] = &[
         ],
         Nothing(IN_ITS_OWN_TIME),
     ),
-    (&["topic.blacklist"], Nothing("a pattern can exclude topics")),
+    (&["topic.blacklist"], Nothing("use a topic pattern to exclude topics")),
     (&["enable.partition.eof"], Nothing(BY_FLAG)),
     (&["max.poll.records", "consume.callback.max.messages"], Nothing(OWN_RUNTIME)),
     (
@@ -192,7 +192,7 @@ pub(super) const PROPERTIES: &[(&[&str], Property)] = &[
             "statistics.interval.ms",
             "auto.include.jmx.reporter",
         ],
-        Nothing("klamm's commands keep no metrics"),
+        Nothing("klamm's commands do not collect client metrics"),
     ),
     (
         &[
@@ -248,13 +248,13 @@ fn set(text: &mut String, value: &str) -> Result<(), String> {
 
 fn number(text: &str, min: u64, max: u64) -> Result<u64, String> {
     let number = text.parse().ok().filter(|number| (min..=max).contains(number));
-    number.ok_or_else(|| format!("a number from {min} to {max} is expected"))
+    number.ok_or_else(|| format!("expected a number from {min} to {max}"))
 }
 
 fn millis(text: &str) -> Result<Duration, String> {
     // librdkafka takes fractions of a millisecond for linger.
-    let millis: f64 = text.parse().map_err(|_| "a number of milliseconds is expected".to_owned())?;
-    Duration::try_from_secs_f64(millis / 1e3).map_err(|_| "a number of milliseconds is expected".to_owned())
+    let millis: f64 = text.parse().map_err(|_| "expected a number of milliseconds".to_owned())?;
+    Duration::try_from_secs_f64(millis / 1e3).map_err(|_| "expected a number of milliseconds".to_owned())
 }
 
 /// `true` or `false`, in librdkafka's words too.
@@ -262,7 +262,7 @@ pub(super) fn boolean(text: &str) -> Result<bool, String> {
     match text.to_ascii_lowercase().as_str() {
         "true" | "1" | "yes" | "on" => Ok(true),
         "false" | "0" | "no" | "off" => Ok(false),
-        _ => Err("true or false is expected".to_owned()),
+        _ => Err("expected true or false".to_owned()),
     }
 }
 
@@ -272,17 +272,17 @@ pub(super) fn acks(text: &str) -> Result<Acks, String> {
         "0" | "none" => Ok(Acks::None),
         "1" | "leader" => Ok(Acks::Leader),
         "all" | "-1" => Ok(Acks::All),
-        _ => Err("0, 1 or all is expected".to_owned()),
+        _ => Err("expected 0, 1 or all".to_owned()),
     }
 }
 
 /// A codec by Kafka's name.
 pub(super) fn codec(text: &str) -> Result<Codec, String> {
-    Codec::from_name(text).ok_or_else(|| "none, gzip, snappy, lz4 or zstd is expected".to_owned())
+    Codec::from_name(text).ok_or_else(|| "expected none, gzip, snappy, lz4 or zstd".to_owned())
 }
 
 fn level(text: &str) -> Result<i32, String> {
-    text.parse().map_err(|_| "a number is expected".to_owned())
+    text.parse().map_err(|_| "expected a number".to_owned())
 }
 
 fn partitioner(text: &str) -> Result<Partitioner, String> {
@@ -293,7 +293,7 @@ fn isolation(text: &str) -> Result<IsolationLevel, String> {
     match text {
         "read_committed" => Ok(IsolationLevel::ReadCommitted),
         "read_uncommitted" => Ok(IsolationLevel::ReadUncommitted),
-        _ => Err("read_committed or read_uncommitted is expected".to_owned()),
+        _ => Err("expected read_committed or read_uncommitted".to_owned()),
     }
 }
 
@@ -302,7 +302,7 @@ fn reset(text: &str) -> Result<OffsetReset, String> {
         "earliest" | "beginning" | "smallest" => Ok(OffsetReset::Earliest),
         "latest" | "end" | "largest" => Ok(OffsetReset::Latest),
         "none" | "error" => Ok(OffsetReset::None),
-        _ => Err("earliest, latest or none is expected".to_owned()),
+        _ => Err("expected earliest, latest or none".to_owned()),
     }
 }
 
@@ -310,20 +310,20 @@ fn protocol(text: &str) -> Result<GroupProtocol, String> {
     match text.to_ascii_lowercase().as_str() {
         "classic" => Ok(GroupProtocol::Classic),
         "consumer" => Ok(GroupProtocol::Consumer),
-        _ => Err("classic or consumer is expected".to_owned()),
+        _ => Err("expected classic or consumer".to_owned()),
     }
 }
 
 fn assignors(text: &str) -> Result<Vec<Assignor>, String> {
     let known: Option<Vec<Assignor>> = text.split(',').map(|name| Assignor::from_name(name.trim())).collect();
     known.ok_or_else(|| {
-        "a list of range, roundrobin, sticky and cooperative-sticky is expected, in order of preference"
+        "expected a list of range, roundrobin, sticky and cooperative-sticky, in order of preference"
             .to_owned()
     })
 }
 
 /// Nothing is no name.
-#[allow(clippy::unnecessary_wraps, reason = "the table's functions may all fail")]
+#[allow(clippy::unnecessary_wraps, reason = "all parsers in the table have the same signature")]
 fn name(text: &str) -> Result<Option<String>, String> {
     Ok((!text.is_empty()).then(|| text.to_owned()))
 }

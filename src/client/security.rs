@@ -12,7 +12,7 @@ use super::config::{ClientConfig, ConfigError};
 use super::properties::Property::{self, Nothing, Refused, Sets};
 use super::properties::boolean;
 
-const OWN_TLS: &str = "klamm has TLS of its own";
+const OWN_TLS: &str = "klamm uses its built-in TLS implementation";
 
 /// What was set, by Java's names.
 #[derive(Clone, Default)]
@@ -87,12 +87,12 @@ pub(super) const SECURITY: &[(&[&str], Property)] = &[
         Nothing(OWN_TLS),
     ),
     (&["ssl.engine.factory.class", "ssl.engine.location", "ssl.engine.id"], Refused(OWN_TLS)),
-    (&["ssl.crl.location"], Refused("klamm reads no lists of revoked certificates")),
+    (&["ssl.crl.location"], Refused("klamm does not support certificate revocation lists")),
 ];
 
 fn protocol(text: &str) -> Result<SecurityProtocol, String> {
     SecurityProtocol::from_name(text)
-        .ok_or_else(|| "PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL is expected".to_owned())
+        .ok_or_else(|| "expected PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL".to_owned())
 }
 
 impl ClientConfig {
@@ -115,7 +115,7 @@ impl ClientConfig {
         if protocol.has_sasl() {
             self.client.login = Some(Arc::new(self.login.login()?));
         } else if self.login.names_somebody() {
-            notes.push(idle("the login"));
+            notes.push(idle("the SASL configuration"));
         }
         Ok(notes)
     }
@@ -145,7 +145,7 @@ impl SecurityOptions {
                 settings.key_store = Some(KeyStore { certificates, key, password: None, key_password });
             }
             _ => {
-                let why = "ssl.certificate.location and ssl.key.location need each other";
+                let why = "ssl.certificate.location and ssl.key.location must be set together";
                 return Err(ConfigError::Conflict(why.to_owned()));
             }
         }

@@ -65,7 +65,7 @@ pub(super) fn log(
     order.tell(target, dump.output);
     if seen.has_record_without_key && target.is_renamed && !seen.is_damaged && !order.gaps.is_empty() {
         dump.damage(format_args!(
-            "{target}: offsets are missing, in a log that is not compacted: it has records without keys"
+            "{target}: offsets are missing, and the log cannot have been compacted: it has records without keys"
         ));
     }
     dump.scratch = scratch;
@@ -185,7 +185,7 @@ impl Log<'_, '_> {
         let is_repeated = folder.has_had(named, &batch.header);
         if is_repeated && !std::mem::replace(&mut self.has_repeats, true) {
             self.damage(format_args!(
-                "position {position}: another segment of the folder has offset {base} too"
+                "position {position}: offset {base} is also in another segment of the directory"
             ));
         } else if position == 0 && base < named {
             self.damage(format_args!("it begins with offset {base}, but its name says {named}"));

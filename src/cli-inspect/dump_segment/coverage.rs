@@ -200,10 +200,8 @@ impl Directory {
                 State::Running => false,
                 _ => self.known().is_some_and(|known| self.facts.is_home_of(partition, known)),
             };
-            let what = format!(
-                "{}: the folder is missing, and the partition's records with it: {RESTORE}",
-                path.display()
-            );
+            let what =
+                format!("{}: the partition directory and its records are missing: {RESTORE}", path.display());
             (is_gone && is_due()).then_some((Severity::Damage, what))
         };
         self.facts.partitions().filter_map(finding).collect()
@@ -353,7 +351,8 @@ impl Check<'_> {
         let end = self.folder.offsets.end().unwrap_or(base).max(base);
         let log = self.file(base, Suffix::Log);
         let what = format!(
-            "{} ends before offset {end}, but its index has offset {last}: a crash or an incomplete copy has taken its end",
+            "{} ends before offset {end}, but its index has offset {last}: it was truncated by a crash or an \
+             incomplete copy",
             log.display()
         );
         (last >= end && self.wanted.end > end).then_some((Severity::Note, what))
@@ -371,7 +370,7 @@ impl Check<'_> {
             orphans.filter(|base| is_missed(*base) && !told.contains(&(*base..base.next()))).map(|base| {
                 let log = self.file(base, Suffix::Log);
                 let what = format!(
-                    "{} is missing, but its indexes are not: its records are lost here; {RESTORE}",
+                    "{} is missing, but its indexes exist: this replica has lost its records; {RESTORE}",
                     log.display()
                 );
                 (self.severity(), what)
@@ -381,7 +380,8 @@ impl Check<'_> {
             let file = self.disk.open(path, Access::Read).ok()?;
             let base = first_intact(&file, 1).ok()??;
             let what = format!(
-                "{} has batches from offset {base} on that no segment of its folder has: name the file to dump it",
+                "{} has batches, starting at offset {base}, that are in no segment of its directory: name the file \
+                 to dump it",
                 path.display()
             );
             is_missed(base).then_some((Severity::Damage, what))

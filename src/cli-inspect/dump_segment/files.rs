@@ -231,7 +231,7 @@ impl<'o> Dump<'o> {
         let file = target.open(&*self.disk)?;
         let len = file.len()?;
         if len > SMALL_FILE_BYTES_MAX {
-            return Err(io::Error::other(format!("{len} bytes are too many for such a file")).into());
+            return Err(io::Error::other(format!("{len} bytes is too large for a file of this type")).into());
         }
         let mut bytes = vec![0; len as usize];
         let filled = file.read_at(&mut bytes, 0)?;

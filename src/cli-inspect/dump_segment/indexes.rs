@@ -106,7 +106,10 @@ fn open_log(dump: &mut Dump<'_>, target: &Target, base: Offset) -> Option<BatchS
     match BatchScan::open(&*dump.disk, &path, 0, u64::MAX) {
         Ok(scan) => Some(scan),
         Err(error) => {
-            dump.output.warn(format_args!("{target} is not compared: {}: {error}", path.display()));
+            dump.output.warn(format_args!(
+                "{target} cannot be checked against its log: {}: {error}",
+                path.display()
+            ));
             None
         }
     }

@@ -39,23 +39,23 @@ use crate::dump_segment::lines::RecordOptions;
 use crate::dump_segment::range::{Bound, Range};
 use crate::verify::paths;
 
-/// Show the content of the files of a log directory.
+/// Print the contents of segments and other files of a log directory.
 ///
-/// Reads Kafka's files, klamm's or Apache Kafka's: .log, .index, .timeindex, .txnindex, .snapshot, metadata
-/// snapshots, checkpoints, partition.metadata, meta.properties, quorum-state. A folder stands for all files in
-/// it. The default output is that of kafka-dump-log, whose options are accepted. Nothing is locked or written; a
-/// directory may be in use.
+/// Reads files written by klamm or Apache Kafka: .log, .index, .timeindex, .txnindex, .snapshot, metadata snapshots,
+/// checkpoints, partition.metadata, meta.properties and quorum-state. A directory is expanded to all files in it. The
+/// default output matches kafka-dump-log, whose options are accepted. Nothing is locked or written, so the directory
+/// may be in use.
 ///
-/// A file of another name, a pipe, and - for standard input are recognised by their content. A pipe is copied to a
-/// temporary file first.
+/// Files with other names, pipes, and standard input (-) are recognized by their content. A pipe is first copied to a
+/// temporary file.
 ///
-/// Damage goes to stderr, and the exit code is 3: a wrong checksum, a malformed or incomplete batch, an index entry that
-/// points to the wrong place, offsets missing from a folder that compaction cannot explain. The dump goes on at the next
-/// intact batch.
+/// Damage is reported on stderr and sets exit code 3: a checksum mismatch, a malformed or incomplete batch, an index
+/// entry that points to the wrong position, or missing offsets that compaction cannot explain. The dump continues at
+/// the next intact batch.
 ///
-/// With --print-data-log --skip-record-metadata --json the output is input for 'klamm produce --json'. It leaves out
-/// records of corrupt batches, of aborted transactions and of those that are still open, and counts them on stderr. Use
-/// 'set -o pipefail' to see the exit code.
+/// With --print-data-log --skip-record-metadata --json, the output is valid input for 'klamm produce --json'. Records
+/// of corrupt batches and of aborted or open transactions are then skipped and counted on stderr. Use 'set -o pipefail'
+/// to see the exit code.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -70,11 +70,12 @@ Examples:
     klamm produce --json orders
   klamm dump-segment --cluster-metadata-decoder --files /var/lib/klamm/__cluster_metadata-0/00000000000000000000.log")]
 pub struct Args {
-    /// Files, folders of files, or - for standard input; with -d also topics, and paths in that directory [default: all of it]
+    /// Files, directories, or - for standard input; with -d, also topics and paths inside that directory [default: the
+    /// whole directory]
     #[arg(value_name = "PATH")]
     paths: Vec<PathBuf>,
 
-    /// The same, separated by commas
+    /// Like PATH, but separated by commas
     #[arg(long, value_name = "FILE,…", value_delimiter = ',')]
     files: Vec<PathBuf>,
 
@@ -82,28 +83,28 @@ pub struct Args {
     #[arg(short, long, value_name = "DIR")]
     dir: Option<PathBuf>,
 
-    /// One JSON object a line: batches, or their records with --deep-iteration or --print-data-log; then a folder stands
-    /// for its logs alone
+    /// Print one JSON object per batch, or per record with --deep-iteration or --print-data-log; in that case a
+    /// directory is expanded to its logs only
     #[arg(long)]
     json: bool,
 
-    /// Do not escape control characters in records on a terminal; pipes and files never get them escaped
+    /// Do not escape control characters on a terminal; they are never escaped in pipes and files
     #[arg(long)]
     raw: bool,
 
-    /// A table of segments instead of their content
+    /// Print a table of segments instead of their contents
     #[arg(long, conflicts_with_all = ["deep_iteration", "print_data_log"])]
     summary: bool,
 
-    /// Only records from this offset or time on; a time of day such as @09:30 is today, in UTC
+    /// Show only records from this offset or time on; a time of day such as @09:30 means today, in UTC
     #[arg(long, value_name = "OFFSET|@TIME", allow_hyphen_values = true)]
     from: Option<String>,
 
-    /// Only records before this offset or time
+    /// Show only records before this offset or time
     #[arg(long, value_name = "OFFSET|@TIME", allow_hyphen_values = true)]
     to: Option<String>,
 
-    /// With --deep-iteration or --print-data-log, only records for which this holds, in jq's language; see 'klamm consume'
+    /// With --deep-iteration or --print-data-log, show only records that satisfy this jq condition; see 'klamm consume'
     #[arg(long = "where", value_name = "CONDITION", conflicts_with = "summary")]
     conditions: Vec<String>,
 
@@ -118,27 +119,27 @@ pub struct Args {
 #[derive(Debug, Default, clap::Args)]
 #[command(next_help_heading = "Options of kafka-dump-log")]
 struct KafkaOptions {
-    /// Show records too
+    /// Show the records in each batch
     #[arg(long)]
     deep_iteration: bool,
 
-    /// Show records with keys and values
+    /// Show records with their keys and values
     #[arg(long)]
     print_data_log: bool,
 
-    /// Show only keys and values of records, and no control records
+    /// Show only the keys and values of records, and omit control records
     #[arg(long)]
     skip_record_metadata: bool,
 
-    /// Stop after so many bytes of each log
+    /// Read at most this many bytes of each log
     #[arg(long, value_name = "BYTES")]
     max_bytes: Option<u64>,
 
-    /// Compare indexes with their logs, show nothing of them
+    /// Check indexes against their logs without printing their entries
     #[arg(long)]
     verify_index_only: bool,
 
-    /// Only check indexes as a broker does at its start
+    /// Only run the index sanity check that a broker runs at startup
     #[arg(long)]
     index_sanity_check: bool,
 
@@ -146,31 +147,31 @@ struct KafkaOptions {
     #[arg(long, value_name = "BYTES", hide_short_help = true)]
     max_message_size: Option<u64>,
 
-    /// How keys are read: StringDecoder, IntegerDecoder, LongDecoder or hex
+    /// The decoder for keys: StringDecoder, IntegerDecoder, LongDecoder or hex
     #[arg(long, value_name = "CLASS", num_args = 0..=1, default_missing_value = "string")]
     key_decoder_class: Option<DecoderClass>,
 
-    /// How values are read: StringDecoder, IntegerDecoder, LongDecoder or hex
+    /// The decoder for values: StringDecoder, IntegerDecoder, LongDecoder or hex
     #[arg(long, value_name = "CLASS", num_args = 0..=1, default_missing_value = "string")]
     value_decoder_class: Option<DecoderClass>,
 
-    /// The log is one of __consumer_offsets
+    /// Decode the log as __consumer_offsets
     #[arg(long, group = "decoder")]
     offsets_decoder: bool,
 
-    /// The log is one of __transaction_state
+    /// Decode the log as __transaction_state
     #[arg(long, group = "decoder")]
     transaction_log_decoder: bool,
 
-    /// The log or snapshot is one of __cluster_metadata
+    /// Decode the log or snapshot as __cluster_metadata
     #[arg(long, group = "decoder")]
     cluster_metadata_decoder: bool,
 
-    /// The log is one of __share_group_state
+    /// Decode the log as __share_group_state
     #[arg(long, group = "decoder")]
     share_group_state_decoder: bool,
 
-    /// The log is one of __remote_log_metadata
+    /// Decode the log as __remote_log_metadata
     #[arg(long, group = "decoder")]
     remote_log_metadata_decoder: bool,
 }
@@ -221,7 +222,7 @@ pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     let names: Vec<PathBuf> = args.paths.into_iter().chain(args.files).collect();
     let paths = paths::resolve(args.dir.as_slice(), &names);
     if paths.is_empty() {
-        return Err(usage("name files or folders, or a log directory with '-d DIR'"));
+        return Err(usage("nothing to dump: give files or directories, or a log directory with '-d DIR'"));
     }
     if args.summary {
         return summary::run(&paths, args.json, output);

@@ -26,10 +26,10 @@ pub(super) enum Omission {
 impl Omission {
     fn reason(self) -> &'static str {
         match self {
-            Self::Corrupt => "of corrupt batches; without --skip-record-metadata they are shown as they are",
+            Self::Corrupt => "of corrupt batches; omit --skip-record-metadata to show them",
             Self::Unreadable => "in which no records can be read",
-            Self::Repeated => "that an earlier segment of the same folder has too",
-            Self::Undecided => "of transactions whose commit or abort marker may be among what is lost",
+            Self::Repeated => "also present in an earlier segment of the same directory",
+            Self::Undecided => "of transactions whose commit or abort marker may have been lost",
             Self::Aborted => "of aborted transactions",
             Self::Open => "of transactions that are still open; if the log has later segments, name them too",
         }
@@ -79,7 +79,7 @@ impl Restore {
         for (&why, &count) in self.omitted.iter().filter(|(_, count)| **count > 0) {
             let unit = if why == Omission::Unreadable { "byte" } else { "record" };
             let plural = if count == 1 { "" } else { "s" };
-            let message = format!("left out {count} {unit}{plural} {}", why.reason());
+            let message = format!("skipped {count} {unit}{plural} {}", why.reason());
             match why {
                 Omission::Aborted => output.say(message),
                 Omission::Open => output.warn(message),

@@ -156,7 +156,7 @@ pub(super) fn run(paths: &[PathBuf], json: bool, output: &mut Output) -> anyhow:
     let all = rows.len();
     rows.retain(|(folder, _)| filled.is_empty() || filled.contains(folder));
     if rows.len() < all {
-        output.say(format_args!("{} logs of empty partitions are left out", all - rows.len()));
+        output.say(format_args!("{} logs of empty partitions are not shown", all - rows.len()));
     }
     rows.into_iter().for_each(|(_, row)| table.row(row));
     output.table(&table)?;

@@ -60,7 +60,7 @@ impl Found {
             }
             let mut added = found.targets.split_off(before);
             if added.is_empty() {
-                found.fail(format!("{}: it has no files of a log directory", path.display()), output);
+                found.fail(format!("{}: no Kafka log files found", path.display()), output);
             }
             added.retain(|target| !only_batches || target.content.holds_batches());
             found.targets.append(&mut added);
@@ -146,7 +146,7 @@ fn named(disk: &dyn Disk, path: &Path) -> Result<Target, String> {
 fn spool(disk: &dyn Disk, stream: &mut dyn Read) -> io::Result<Arc<dyn DiskFile>> {
     let folder = std::env::temp_dir();
     let in_folder = |error: io::Error| {
-        io::Error::other(format!("it cannot be copied into {} (TMPDIR): {error}", folder.display()))
+        io::Error::other(format!("cannot copy the input to {} (TMPDIR): {error}", folder.display()))
     };
     let path = folder.join(format!("klamm-{}", random::id()));
     let mut copy =
@@ -157,7 +157,7 @@ fn spool(disk: &dyn Disk, stream: &mut dyn Read) -> io::Result<Arc<dyn DiskFile>
     let probed = io::copy(&mut stream.take(PIPE_PROBE_BYTES), &mut copy).map_err(in_folder)?;
     if probed == PIPE_PROBE_BYTES {
         if first_intact(&file, u64::MAX)?.is_none() {
-            return Err(io::Error::other(format!("its first {probed} bytes hold no record batch")));
+            return Err(io::Error::other(format!("its first {probed} bytes contain no record batch")));
         }
         io::copy(stream, &mut copy).map_err(in_folder)?;
     }
@@ -183,8 +183,8 @@ fn identify(file: &Arc<dyn DiskFile>, hint: Option<Content>) -> io::Result<Resul
     };
     Ok(content.ok_or_else(|| match len {
         0 => "it is empty".to_owned(),
-        _ => "it has no record batches, and is no checkpoint or snapshot; an index is read only under its own name, \
-              which has its base offset"
+        _ => "it has no record batches, and is not a checkpoint or snapshot; an index must keep its original name, \
+             which gives its base offset"
             .to_owned(),
     }))
 }

@@ -26,33 +26,35 @@ pub use crate::verify::pass::{Checked, Pass};
 
 /// Check every byte of log directories, or compare the replicas in a cluster.
 ///
-/// Takes any directory of klamm or Apache Kafka: stopped cleanly, killed or in use. Checks all batches (checksum,
-/// offsets, counts, records), leader epochs, producers' sequences, index entries, aborted transactions, snapshots,
-/// checkpoints and names. A partition's folder or a single file may be given too.
+/// Accepts any log directory of klamm or Apache Kafka, whether it was shut down cleanly, was left by a crash, or is in
+/// use. Checks all batches (checksum, offsets, counts, records), leader epochs, producer sequence numbers, index
+/// entries, aborted transactions, snapshots, checkpoints and file names. A partition directory or a single file may
+/// also be given.
 ///
-/// Give all directories of a node at once: they are compared with each other and with the metadata log in one of them.
-/// Without the metadata log, missing partitions cannot be found.
+/// Give all log directories of a node together: they are checked against each other and against the metadata log in one
+/// of them. Missing partitions cannot be detected without the metadata log.
 ///
-/// Prints one finding a line: file, position, offset, the fault, and how recovery or --repair handles it. Damage is
-/// what the next start does not fix, or fixes by deleting records. In a directory that was stopped cleanly, every fault
-/// is damage. Notes are faults that the next start fixes: bytes after the last complete batch, indexes that were not
-/// truncated. In a compacted log, a changed base offset cannot be found where the order is still right.
+/// Prints one finding per line: file, position, offset, the problem, and how recovery or --repair handles it. Damage is
+/// a problem that the next startup does not fix, or fixes by deleting records; after a clean shutdown, every problem is
+/// damage. A note is a problem that the next startup fixes, such as bytes after the last complete batch or an index
+/// that was not truncated. In a compacted log, a changed base offset cannot be detected if the batches are still in
+/// order.
 ///
-/// --repair does what recovery does, but never deletes an intact batch: it replaces only the corrupt batch by an empty
-/// one, and so it does for offsets that the only copy of a partition has lost. It keeps everything that it removes
-/// in .kept files. Where the partition has other replicas, it is better to
-/// delete its folder and let the broker fetch them.
+/// --repair does what log recovery does, but never deletes an intact batch: it replaces only the corrupt batch with an
+/// empty one, and likewise fills offsets that the only replica of a partition has lost. Everything it removes is saved
+/// in .kept files. If the partition has other replicas, it is better to delete its directory and let the broker
+/// replicate it again.
 ///
-/// With -b, klamm reads each replica from its own broker, and compares them from the first common offset to the high
-/// watermark. All replicas must have the same batches, byte for byte, with valid checksums. This works with Kafka's
-/// brokers too, while clients read and write.
+/// With -b, klamm fetches each replica from its own broker and compares them from the first common offset to the high
+/// watermark. All replicas must have the same batches, byte for byte, with valid checksums. This also works with Apache
+/// Kafka brokers, and while clients read and write.
 ///
-/// Replicas of a compacted topic are cleaned independently. Of these, records at the same offset must be the same, and
-/// all replicas must have the last record of each key. Records in remote storage are not compared. A topic that was
-/// compacted earlier may show differences that are no damage.
+/// Replicas of a compacted topic are cleaned independently. For these, records at the same offset must be identical,
+/// and every replica must have the last record of each key. Records in remote storage are not compared. A topic that
+/// used to be compacted may show differences that are not damage.
 ///
-/// Exit code 3: damage was found, or is left after a repair; replicas differ. 1: something could not be checked, such
-/// as a replica whose broker is down.
+/// Exit codes: 3 if damage was found or remains after a repair, or if replicas differ; 1 if something could not be
+/// checked, such as a replica whose broker is down.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -60,16 +62,16 @@ Examples:
   klamm verify /data/1 /data/2 --json | jq 'select(.severity == \"damage\")'
   klamm verify /var/lib/klamm/orders-0
   klamm verify -d /var/lib/klamm orders
-  klamm verify /backup/orders-0/00000000000000000000.log && echo sound
+  klamm verify /backup/orders-0/00000000000000000000.log && echo intact
   klamm verify /var/lib/klamm --repair
   klamm verify -b kafka1:9092
   klamm verify -b kafka1:9092 orders payments --json")]
 pub struct Args {
-    /// Log directories, folders of partitions, or files in one; with -b or -d topics [default: all]
+    /// Log directories, partition directories, or files in them; with -b or -d, topics [default: all]
     #[arg(value_name = "PATH|TOPIC")]
     paths: Vec<PathBuf>,
 
-    /// A log directory to check; repeat it for several disks [env: KLAMM_DIR]
+    /// A log directory to check; repeat for several disks [env: KLAMM_DIR]
     #[arg(short, long, value_name = "DIR", conflicts_with = "bootstrap")]
     dir: Vec<PathBuf>,
 
@@ -77,23 +79,24 @@ pub struct Args {
     #[arg(short, long, value_name = "HOST:PORT[,…]", conflicts_with = "repair")]
     bootstrap: Option<String>,
 
-    /// One JSON object a line: a finding, or the summary of a directory
+    /// Print one JSON object per line: a finding, or the summary of a directory
     #[arg(long)]
     json: bool,
 
-    /// Repair what can be repaired, and keep what is removed in .kept files. No other process may use the directories
+    /// Repair what can be repaired, saving removed data in .kept files. The directories must not be in use
     #[arg(long)]
     repair: bool,
 
-    /// Do not show notes; with -b, nor partitions without a difference
+    /// Do not show notes; with -b, do not show partitions without differences
     #[arg(short, long)]
     quiet: bool,
 
-    /// Number of threads [default: the number of cores]; with -b, partitions at a time [default: 8]
+    /// The number of threads [default: the number of cores]; with -b, the number of partitions compared concurrently
+    /// [default: 8]
     #[arg(short = 'j', long, value_name = "N")]
     threads: Option<usize>,
 
-    /// With -b: give up when no broker answers for this long
+    /// With -b, fail if no broker responds within this time
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse_duration)]
     timeout: Duration,
 
@@ -104,7 +107,7 @@ pub struct Args {
 /// Checks what the arguments name.
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     if args.threads == Some(0) {
-        return Err(usage("'--threads': at least one thread has to read"));
+        return Err(usage("'--threads': at least one thread is required"));
     }
     if let Some(bootstrap) = &args.bootstrap {
         return compare(args, bootstrap, output);
@@ -116,7 +119,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let paths = paths::resolve(&args.dir, &args.paths);
     if paths.is_empty() {
         return Err(usage(
-            "name what to check: paths, a log directory with '-d DIR', or a cluster with '-b HOST:PORT'",
+            "nothing to check: give paths, a log directory with '-d DIR', or a cluster with '-b HOST:PORT'",
         ));
     }
     if args.dir.is_empty() && args.paths.is_empty() && bootstrap_of_environment().is_some() {

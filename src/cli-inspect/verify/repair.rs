@@ -39,7 +39,7 @@ pub(super) fn run(
         let target = Target::of(&**disk, path).with_context(|| path.display().to_string())?;
         let place = match &target {
             Target::File { .. } => {
-                return Err(usage("'--repair' takes log directories and folders of partitions"));
+                return Err(usage("'--repair' takes log directories and partition directories, not files"));
             }
             other => other.directory().map(Path::to_owned).unwrap_or_default(),
         };
@@ -81,7 +81,7 @@ impl Place {
         let is_copy = state_of(&**disk, &directory)? == State::Copy;
         let lock = match (!is_copy && !held).then(|| disk.lock(&directory.join(LOCK_FILE))).transpose() {
             Ok(lock) => lock,
-            Err(error @ LockError::Held { .. }) => bail!("{error}: stop it before the directory is repaired"),
+            Err(error @ LockError::Held { .. }) => bail!("{error}: stop it before repairing the directory"),
             Err(error) => return Err(error.into()),
         };
         // Only under the lock does it stay as it is found.

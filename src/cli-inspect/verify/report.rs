@@ -71,7 +71,7 @@ pub(super) fn conclude(
     let is_strange = |one: &&Checked| one.files == 0 && one.counts.batches == 0 && one.damage == 0;
     let strange: Vec<&Checked> = checked.iter().filter(is_strange).collect();
     for one in &strange {
-        output.error(format_args!("{}: it has no files of Kafka", near(&one.target).display()));
+        output.error(format_args!("{}: no Kafka log files found", near(&one.target).display()));
     }
     let has_damage = checked.iter().any(|one| one.damage > 0);
     let is_failed = !pass.failed.is_empty() || !strange.is_empty();

@@ -24,12 +24,12 @@ const QUIET_MAX: u32 = 6;
 /// Flags of the commands that count.
 #[derive(Debug, Clone, clap::Args)]
 pub struct AuditArgs {
-    /// Count records by topic and minute, and write the counts to this topic, for 'klamm audit'
+    /// Count records by topic and minute, and write the counts to this topic for 'klamm audit'
     #[arg(long, value_name = "TOPIC")]
     audit: Option<String>,
 
-    /// Name to count under. Records may be read under several names, each of which should read all of them [default:
-    /// the group, else the client.id]
+    /// The name to report counts under. Consumers with different names are each expected to read every record [default:
+    /// the group, or else the client.id]
     #[arg(long, value_name = "NAME", requires = "audit")]
     audit_as: Option<String>,
 }
@@ -111,7 +111,7 @@ impl Auditor {
     /// Writes the last counts, and that they are the last.
     pub fn close(self) -> anyhow::Result<()> {
         let _ = self.close.send(());
-        self.thread.join().map_err(|_| anyhow::anyhow!("the audit's thread has panicked"))?
+        self.thread.join().map_err(|_| anyhow::anyhow!("the audit thread panicked"))?
     }
 }
 
@@ -158,7 +158,7 @@ impl Writer {
             self.hear();
             if is_closing {
                 return match self.failed.take() {
-                    Some(why) => Err(anyhow::anyhow!("counts for the audit were not acknowledged: {why}")),
+                    Some(why) => Err(anyhow::anyhow!("audit counts were not acknowledged: {why}")),
                     None => Ok(()),
                 };
             }

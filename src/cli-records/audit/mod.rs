@@ -26,20 +26,31 @@ pub use tally::{Side, Tally};
 
 use crate::consume::read_to_end;
 
-/// Compare what was consumed with what was produced.
+/// Compare the records consumed with the records produced.
 ///
-/// 'klamm produce --audit TOPIC' counts what was acknowledged, 'klamm consume --audit TOPIC' what was read. Both count
-/// by topic and by the minute of the records' timestamps. They write their counts to TOPIC every ten seconds and at
-/// their end. This command reads all counts, and shows for each minute and each consumer's name whether it read the
-/// same records.
+/// 'klamm produce --audit TOPIC' counts acknowledged records and 'klamm consume --audit TOPIC' counts consumed records,
+/// by topic and by the minute of the record timestamp. Both write their counts to TOPIC every ten seconds and on exit.
+/// This command reads all counts and reports, for each minute and consumer name, whether the same records were produced
+/// and consumed.
 ///
-/// missing N: at least N records were not consumed. more N: N more records were consumed than produced, because some
-/// were read twice or their producer does not count. exchanged: the number is the same, but the records are not. not
-/// known: producers do not know whether some of their records were written. as many: only the numbers could be
-/// compared. not produced: the records are older than the first producer that counts. not consumed: no consumer of the
-/// topic counts. open: the minute ended too recently.
+/// missing N: at least N records were not consumed.
 ///
-/// Exit code 3: records are missing, more or exchanged. 1: some minutes could not be compared.
+/// more N: N more records were consumed than produced, because some were read twice or their producer ran without
+/// --audit.
+///
+/// exchanged: the counts match, but the records differ.
+///
+/// not known: a producer could not tell whether some of its records were written.
+///
+/// as many: the counts match, but the offsets could not be compared.
+///
+/// not produced: the records are older than the first audited producer.
+///
+/// not consumed: the topic has no audited consumer.
+///
+/// open: the minute ended too recently (see --grace).
+///
+/// Exit codes: 3 if a minute is reported as missing, more or exchanged; 1 if some minutes could not be compared.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -48,26 +59,26 @@ Examples:
   klamm audit audit
   klamm audit audit --topic orders --from -1h --json")]
 pub struct Args {
-    /// The topic that counts are written to
+    /// The topic that contains the audit counts
     topic: String,
 
-    /// Only counts of this topic; may be repeated
+    /// Show only counts for this topic; may be repeated
     #[arg(long = "topic", value_name = "TOPIC")]
     topics: Vec<String>,
 
-    /// Only counts of consumers with this name; may be repeated
+    /// Show only counts of consumers with this name; may be repeated
     #[arg(long = "consumer", value_name = "NAME")]
     consumers: Vec<String>,
 
-    /// Only minutes from this time on: ISO 8601, 09:30 (today, UTC), epoch milliseconds, -15m
+    /// Show only minutes from this time on: ISO 8601, 09:30 (today, UTC), epoch milliseconds, -15m
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     from: Option<String>,
 
-    /// Only minutes before this time
+    /// Show only minutes before this time
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     until: Option<String>,
 
-    /// How long after its end a minute is still open
+    /// How long a minute stays open after it ends
     #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = parse_duration)]
     grace: Duration,
 
@@ -75,7 +86,7 @@ pub struct Args {
     #[arg(long)]
     all: bool,
 
-    /// One JSON object a line, a line a minute
+    /// Print one JSON object per line, one line for each minute
     #[arg(long)]
     json: bool,
 
@@ -111,9 +122,9 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         let book = read(&args.connection, &topic, output).await?;
         let grace_ms = i64::try_from(args.grace.as_millis()).unwrap_or(i64::MAX);
         for silent in book.silent(now_ms) {
-            let side = if silent.side == Side::Produced { "produces" } else { "consumes" };
+            let side = if silent.side == Side::Produced { "producer" } else { "consumer" };
             output.warn(format_args!(
-                "{} (session {}), which {side}, did not end cleanly: its counts after {} are missing",
+                "{side} {} (session {}) did not shut down cleanly: its counts after {} are missing",
                 silent.name,
                 silent.session,
                 time_of(silent.last_at)
@@ -147,7 +158,7 @@ async fn read(connection: &Connection, topic: &TopicName, output: &mut Output) -
     }
     if strange > 0 {
         output.warn(format_args!(
-            "ignored {strange} records of {topic} that are not counts of version {VERSION}"
+            "ignored {strange} records of {topic} that are not audit counts of version {VERSION}"
         ));
     }
     Ok(book)

@@ -40,7 +40,7 @@ impl Filter {
             Some(("t", pattern)) => (What::Topic, pattern),
             Some(("h", named)) => {
                 let (name, pattern) =
-                    named.split_once('=').ok_or_else(|| format!("{text:?}: h:NAME=PATTERN is expected"))?;
+                    named.split_once('=').ok_or_else(|| format!("{text:?}: expected h:NAME=PATTERN"))?;
                 (What::Header(name.to_owned()), pattern)
             }
             _ => (What::Value, rest),

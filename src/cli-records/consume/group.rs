@@ -308,7 +308,7 @@ impl Member<'_> {
             Ok(()) => self.restart(),
             Err(error) if self.is_patient && error.downcast_ref().is_some_and(ClientError::is_retriable) => {
                 if !has_warned {
-                    self.output.warn(format_args!("{error:#}; klamm keeps trying"));
+                    self.output.warn(format_args!("{error:#}; retrying"));
                 }
                 (self.unbegun, self.begin_at) = (partitions, Some(self.clock.elapsed() + BEGIN_AGAIN));
             }
@@ -535,7 +535,7 @@ impl Member<'_> {
                 runtime.block_on(async {
                     tokio::select! {
                         outcome = group.commit(&identity, &left, &topic_ids) => outcome.map_err(|error| error.to_string()),
-                        () = clock.wait_until(deadline) => Err("the coordinator did not answer in time".to_owned()),
+                        () = clock.wait_until(deadline) => Err("the request to the group coordinator timed out".to_owned()),
                     }
                 })
             };
@@ -566,7 +566,7 @@ impl Member<'_> {
             if left.is_empty() || !may_wait || self.clock.elapsed() >= deadline {
                 let why = |partition: &TopicPartition| match outcomes.get(partition) {
                     Some(code) => format!("{} ({})", code.message(), code.name()),
-                    None => "the coordinator did not answer for it".to_owned(),
+                    None => "the partition is missing from the coordinator's response".to_owned(),
                 };
                 return left.keys().map(|partition| (partition.clone(), why(partition))).collect();
             }
@@ -659,16 +659,13 @@ async fn pulled(consumer: &mut Option<Consumer>) -> Pulled {
 fn not_committed(partition: &TopicPartition, due: &BTreeMap<TopicPartition, Committed>, why: &str) -> String {
     let offset = due.get(partition).map_or(0, |committed| committed.offset);
     format!(
-        "{partition}: offset {offset} is not committed, so the group will read the printed records again: {why}"
+        "{partition}: failed to commit offset {offset}, so the group will read the printed records again: {why}"
     )
 }
 
 fn lost(group: &str, partitions: &[TopicPartition], uncommitted: usize) -> String {
     let names: Vec<String> = partitions.iter().map(ToString::to_string).collect();
-    let again = if uncommitted > 0 {
-        "; the group may read records again that were printed since the last commit"
-    } else {
-        ""
-    };
+    let again =
+        if uncommitted > 0 { "; records printed since the last commit may be read again" } else { "" };
     format!("group {group} has assigned {} to other members{again}", names.join(", "))
 }

@@ -43,23 +43,24 @@ pub(crate) use subscription::{partitions_of, subscription};
 
 use crate::audit::{AuditArgs, Auditor, Side};
 
-/// Print the records of topics.
+/// Consume records from topics and print them.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Formats (-f): %s or %v value, %k key, %h headers (%h{…} each: %k %v), %t topic, %p partition, %o offset,
-%T timestamp, %S %K %H lengths and count, %e %x %y leader epoch, producer id and epoch, %i number;
-fields of JSON and encodings in braces: %s{.price} %k{hex} %s{base64} %v{json} %T{rfc3339} %T{strftime[%F]} %K{big32} %o{hex16}
+Formats (-f): %s or %v value, %k key, %h headers (%h{…} formats each one with %k and %v), %t topic, %p partition,
+%o offset, %T timestamp, %S %K %H value length, key length and header count, %e %x %y leader epoch, producer id and
+producer epoch, %i record number. JSON fields and encodings go in braces: %s{.price} %k{hex} %s{base64} %v{json}
+%T{rfc3339} %T{strftime[%F]} %K{big32} %o{hex16}
 
-TIME: a date (2026-01-01, 20260101), a time today (09:30, 18:00:05) or both (2026-01-01T09:30), in UTC unless an offset
-follows (09:30+01:00); seconds or milliseconds since 1970; now, or relative to it (-15m).
+TIME is a date (2026-01-01, 20260101), a time today (09:30, 18:00:05) or both (2026-01-01T09:30), in UTC unless an offset
+follows (09:30+01:00); seconds or milliseconds since 1970; now, or a time relative to now (-15m).
 
-Without -e, consume follows its topics. It warns and waits while the broker is away or a topic is deleted, reads a topic
-that is created again from its beginning, and ends when its own reader does. With --timeout and without a group it gives
-up instead of waiting.
+Without -e, consume follows its topics. If the broker is unavailable or a topic is deleted, it prints a warning and
+waits; with --timeout and without a group, it fails instead. A recreated topic is read from the beginning. consume exits
+when its standard output is closed.
 
---where and fields of JSON take values that are nested up to 5000 levels deep. A deeper record is reported and left out.
+--where and JSON fields accept values nested up to 5000 levels deep. A deeper record is reported and skipped.
 
-Exit codes: 0 done, 1 failed or a record was left out, 3 damage was found, 130 interrupted.
+Exit codes: 0 success, 1 failure or a record was skipped, 3 damage was found, 130 interrupted.
 
 Examples:
   klamm consume orders -e
@@ -74,13 +75,13 @@ Examples:
   klamm consume orders -g billing --audit audit | ./bill
   klamm consume picture -c 1 -D '' > picture.png
   klamm consume orders -e -d /var/lib/kafka
-  klamm consume orders -g nightly -e -d DIR      # goes on where the last run stopped")]
+  klamm consume orders -g nightly -e -d DIR      # resumes where the last run stopped")]
 pub struct Args {
-    /// The topics; with -g also patterns: ^orders-.*
+    /// The topics to read; with -g, also patterns such as ^orders-.*
     #[arg(required = true)]
     topics: Vec<String>,
 
-    /// Read as a member of this consumer group: begin at its committed offsets, commit what was printed
+    /// Join this consumer group: start at its committed offsets, and commit the offsets of printed records
     #[arg(short, long, value_name = "GROUP", conflicts_with_all = ["partitions", "offset", "tail"])]
     group: Option<String>,
 
@@ -92,7 +93,7 @@ pub struct Args {
     #[arg(short, long, value_name = "LIST")]
     partitions: Option<String>,
 
-    /// Where to begin and end: beginning, end, N, -N, N:M, @TIME, @TIME:@TIME [default: beginning]
+    /// Where to start and stop: beginning, end, N, -N, N:M, @TIME, @TIME:@TIME [default: beginning]
     #[arg(short, long, value_name = "RANGE", allow_hyphen_values = true)]
     offset: Vec<String>,
 
@@ -100,23 +101,23 @@ pub struct Args {
     #[arg(short, long)]
     exit: bool,
 
-    /// Stop after so many records
+    /// Stop after N records
     #[arg(short = 'c', long, value_name = "N")]
     count: Option<u64>,
 
-    /// Begin with the last N records of all partitions together, in order of their timestamps
+    /// Start with the last N records across all partitions, in timestamp order
     #[arg(long, value_name = "N", conflicts_with = "offset", allow_negative_numbers = true, value_parser = last)]
     tail: Option<usize>,
 
-    /// Stop when no record arrived for this long
+    /// Stop if no record arrives for this long
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     idle: Option<Duration>,
 
-    /// Print records by a format string; 'json' is --json
+    /// Print records using a format string; 'json' is the same as --json
     #[arg(short = 'f', long, value_name = "FORMAT", conflicts_with = "json")]
     format: Option<String>,
 
-    /// What to print after each record; empty: nothing. Escapes: \n \t \r \0 \xNN
+    /// The delimiter to print after each record; may be empty. Escapes: \n \t \r \0 \xNN
     #[arg(short = 'D', long, value_name = "DELIMITER", default_value = "\\n", conflicts_with_all = ["format", "json"])]
     delimiter: String,
 
@@ -124,38 +125,38 @@ pub struct Args {
     #[arg(short = 'K', long, value_name = "DELIMITER", conflicts_with_all = ["format", "json"])]
     key_delimiter: Option<String>,
 
-    /// Print NULL for a key or value that is null
+    /// Print NULL for a null key or value
     #[arg(short = 'Z', long)]
     null: bool,
 
-    /// One JSON object a line; bytes that are not UTF-8 in base64
+    /// Print one JSON object per line; bytes that are not UTF-8 are base64-encoded
     #[arg(long, short_alias = 'J')]
     json: bool,
 
-    /// Print only records that match [!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN, by default in the value. Repeated, all must
-    /// match
+    /// Print only records that match [!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN; the value is matched by default. If
+    /// repeated, all patterns must match
     #[arg(long, value_name = "PATTERN")]
     grep: Vec<String>,
 
-    /// Print only records for which this holds, in jq's language: .amount > 100 and .country == "DE". It sees the value,
-    /// which is JSON or made so by --schemas, and $key, $topic, $offset, $timestamp, $headers. Repeated, all must hold
+    /// Print only records that satisfy this jq condition, such as .amount > 100 and .country == "DE". Its input is the
+    /// value, which must be JSON or decoded by --schemas; $key, $topic, $offset, $timestamp and $headers are also
+    /// available. If repeated, all conditions must be true
     #[arg(long = "where", value_name = "CONDITION")]
     conditions: Vec<String>,
 
-    /// Print the exact bytes on a terminal too. Without it, control characters and bytes that are not UTF-8 are escaped
-    /// there; pipes and files always get the exact bytes
+    /// Do not escape control characters and invalid UTF-8 on a terminal. Pipes and files always receive the exact bytes
     #[arg(long)]
     raw: bool,
 
-    /// Write each record immediately
+    /// Flush the output after each record
     #[arg(short, long)]
     unbuffered: bool,
 
-    /// Also print records of open and aborted transactions
+    /// Also print records of open and aborted transactions (isolation.level=read_uncommitted)
     #[arg(long)]
     uncommitted: bool,
 
-    /// Also print the control records that end transactions
+    /// Also print control records (transaction markers)
     #[arg(long)]
     control_records: bool,
 
@@ -240,7 +241,7 @@ fn wish(args: &Args, now_ms: i64) -> anyhow::Result<Wish> {
 /// The last N, as `tail` takes it too: -N.
 fn last(text: &str) -> Result<usize, String> {
     let count = text.strip_prefix('-').unwrap_or(text);
-    count.parse().map_err(|_| "a number of records is expected".to_owned())
+    count.parse().map_err(|_| "expected a number of records".to_owned())
 }
 
 fn printer(args: &Args, escapes: bool) -> anyhow::Result<Printer> {
@@ -249,8 +250,8 @@ fn printer(args: &Args, escapes: bool) -> anyhow::Result<Printer> {
     } else if let Some(format) = &args.format {
         if has_no_verb(format) {
             return Err(usage(format!(
-                "'--format {format}': with no verb in it every record would print as {format}; '{JSON}' is a format, and \
-                 strings like '%k: %s\\n'"
+                "'--format {format}': the format has no % directive, so every record would print as {format}; use \
+                 '{JSON}' or a format string such as '%k: %s\\n'"
             )));
         }
         let format = OutputFormat::compile(format, args.null);

@@ -84,7 +84,7 @@ impl Notices {
     pub(super) fn deleted(&mut self, topic: &TopicName, output: &mut Output) {
         if self.gone.insert(topic.clone()) {
             output.warn(format_args!(
-                "topic {topic} was deleted; if it is created again, it is read from its beginning"
+                "topic {topic} was deleted; if it is recreated, it will be read from the beginning"
             ));
         }
     }
@@ -93,10 +93,10 @@ impl Notices {
     fn made_again(&mut self, partition: &TopicPartition, topic_id: Uuid, output: &mut Output) {
         self.found(&partition.topic);
         output.warn(match topic_id.is_zero() {
-            false => format!("{partition}: the topic was deleted and created again; it is read from its beginning"),
+            false => format!("{partition}: the topic was deleted and recreated; reading it from the beginning"),
             true => format!(
-                "{partition}: the topic disappeared and came back. This cluster has no topic ids, so klamm treats it as \
-                new and reads it from its beginning"
+                "{partition}: the topic disappeared and came back. This cluster has no topic ids, so klamm treats it \
+                 as new and reads it from the beginning"
             ),
         });
     }
@@ -107,13 +107,12 @@ impl Notices {
             return self.deleted(&partition.topic, output);
         }
         if !matches!(error, ClientError::NoBroker { .. }) {
-            return output
-                .warn(format_args!("{}; klamm keeps trying to read it", trouble_with(partition, error)));
+            return output.warn(format_args!("{}; retrying", trouble_with(partition, error)));
         }
         // A partition reports each absence once: a second report means that the brokers were back in between.
         if self.unreachable.is_empty() || self.unreachable.contains(partition) {
             self.unreachable.clear();
-            output.warn(format_args!("{partition}: {error}; klamm keeps trying"));
+            output.warn(format_args!("{partition}: {error}; retrying"));
         }
         self.unreachable.insert(partition.clone());
     }
@@ -162,20 +161,21 @@ impl Notices {
                 )
             }
             PrintError::Query { offset, error } => {
-                anyhow::anyhow!("{topic}-{partition}: at the record at offset {offset}: {error}")
+                anyhow::anyhow!("{topic}-{partition}: record at offset {offset}: {error}")
             }
         }
     }
 
     /// What to do about a damaged batch that ends before `next`.
     fn remedy(&self, topic: &str, partition: i32, next: Option<i64>) -> String {
-        let verify = "'klamm verify' on the log directory names the file and what a repair would lose";
+        let verify =
+            "run 'klamm verify' on the log directory to find the file and see what a repair would lose";
         match (next, &self.group) {
             (None, _) => verify.to_owned(),
-            (Some(next), None) => format!("'-p {partition} -o {next}' continues behind it; {verify}"),
+            (Some(next), None) => format!("'-p {partition} -o {next}' skips the batch; {verify}"),
             (Some(next), Some(group)) => format!(
-                "the group continues behind it after 'klamm groups reset {group} {topic}:{partition} --to {next} \
-                --execute'; {verify}"
+                "'klamm groups reset {group} {topic}:{partition} --to {next} --execute' makes the group skip the \
+                 batch; {verify}"
             ),
         }
     }

@@ -137,8 +137,8 @@ impl Selection {
         self.has_skipped = true;
         let Fetched { topic, partition, .. } = fetched;
         output.error(format_args!(
-            "{topic}-{partition}: the record at offset {offset} is left out: {error}; without '--where' and fields in the \
-            format it is printed"
+            "{topic}-{partition}: skipped the record at offset {offset}: {error}; to print it, omit '--where' and \
+             JSON fields in the format"
         ));
         Ok(())
     }

@@ -46,7 +46,7 @@ impl Default for Range {
     }
 }
 
-const EXPECTED: &str = "beginning, end, N, -N, N:M, @TIME or @TIME:@TIME is expected";
+const EXPECTED: &str = "expected beginning, end, N, -N, N:M, @TIME or @TIME:@TIME";
 
 impl Range {
     /// The last `count` offsets.
@@ -68,7 +68,7 @@ impl Range {
                     } else if let Some(end) = text.strip_prefix("e@") {
                         range.end = Some(End::TimeMs(time(end)?));
                     } else {
-                        return Err(format!("{text:?}: several -o must be s@TIME and e@TIME"));
+                        return Err(format!("{text:?}: -o can be repeated only as s@TIME and e@TIME"));
                     }
                 }
                 range.forward().ok_or_else(|| "e@TIME is before s@TIME".to_owned())
@@ -95,7 +95,7 @@ impl Range {
             }
             if let Some(end) = parse_end(end, start, now_ms) {
                 return Self { start, end: Some(end) }.forward().ok_or_else(|| {
-                    format!("{text:?} ends before it begins: START:END is expected, END exclusive")
+                    format!("{text:?} ends before it begins: expected START:END, with END exclusive")
                 });
             }
         }

@@ -61,7 +61,9 @@ impl Running {
     /// What comes next; nothing follows [`Said::Ended`].
     pub(crate) async fn next(&mut self) -> Said {
         let said = self.said.recv().await;
-        let said = said.unwrap_or_else(|| Said::Ended(Err(io::Error::other("nobody waits for it any more"))));
+        let said = said.unwrap_or_else(|| {
+            Said::Ended(Err(io::Error::other("the thread waiting for the command exited")))
+        });
         self.has_ended |= matches!(said, Said::Ended(_));
         said
     }
@@ -96,7 +98,7 @@ impl Drop for Running {
 /// A program with its arguments.
 pub(crate) fn command(words: &[OsString]) -> io::Result<Command> {
     let Some((program, arguments)) = words.split_first() else {
-        return Err(io::Error::new(io::ErrorKind::InvalidInput, "there is no command"));
+        return Err(io::Error::new(io::ErrorKind::InvalidInput, "no command was given"));
     };
     let mut command = Command::new(program);
     command.args(arguments);
@@ -131,7 +133,7 @@ fn listen(mut child: Child, tell: &mpsc::Sender<Said>) {
 pub(crate) fn complaint(status: ExitStatus) -> Option<String> {
     match (status.code(), status.signal()) {
         (Some(0), _) => None,
-        (Some(code), _) => Some(format!("ended with exit code {code}")),
+        (Some(code), _) => Some(format!("exited with code {code}")),
         (None, signal) => {
             let name = signal.and_then(|number| Signal::try_from(number).ok());
             Some(name.map_or_else(|| "was killed".to_owned(), |name| format!("was killed by {name}")))
@@ -161,7 +163,7 @@ mod tests {
     #[tokio::test]
     async fn a_command_gets_its_input_and_gives_its_output_and_its_verdict() {
         assert_eq!(run("tr a-z A-Z; echo $KLAMM_PARTITION", b"abc\n").await, (b"ABC\n7\n".to_vec(), None));
-        assert_eq!(run("exit 3", &[0; 1 << 20]).await, (Vec::new(), Some("ended with exit code 3".into())));
+        assert_eq!(run("exit 3", &[0; 1 << 20]).await, (Vec::new(), Some("exited with code 3".into())));
         assert_eq!(run("kill -9 $$", b"").await, (Vec::new(), Some("was killed by SIGKILL".into())));
         let large = vec![b'x'; 5 << 20];
         assert_eq!(run("cat", &large).await, (large, None));

@@ -28,47 +28,49 @@ use work::{OnError, Plan, State, Work};
 
 use crate::consume::{Interrupt, Joining, Look, Notices, subscription};
 
-/// Run a program between two topics, exactly once: what it prints for a batch of records counts together with the batch.
+/// Transform records from one topic to another with any program, exactly once.
 ///
-/// The records of one partition go to the command's standard input, a batch at a time, one a line. What it prints goes to the
-/// other topic, one record a line. If it ends with exit code 0, its output and the group's progress are committed in one
-/// transaction; if it ends in any other way, or klamm is killed, none of it counts, and the batch comes again. Whoever reads
-/// committed records, as 'klamm consume' does, sees the result of each record once.
+/// Records are passed to the command's standard input one per line, in batches from a single partition. Each line that
+/// the command prints becomes a record of the destination topic. If the command exits with 0, its output and the
+/// group's offset are committed in one transaction. If it fails, or klamm is killed, nothing is committed and the batch
+/// is processed again. A read_committed consumer, such as 'klamm consume', sees the result of each record exactly once.
 ///
-/// The command is started for each batch and sees the end of its input: sort, uniq, awk and jq work as they do on a file. A
-/// batch is what has come since the last one; --batch makes it smaller. Where much waits, only --every makes it as large as
-/// --batch allows. What a command remembers between batches, or does elsewhere, is its own affair: that may happen twice. If
-/// klamm is killed by SIGKILL, its command runs on to its end.
+/// The command is started once for each batch and reaches end of input, so sort, uniq, awk and jq work as they do on a
+/// file. A batch consists of the records fetched since the previous batch, up to --batch. Even with a large backlog,
+/// batches fill up to --batch only with --every. Side effects of the command, and state that it keeps between batches,
+/// are not part of the transaction and may be repeated. If klamm is killed by SIGKILL, a running command continues
+/// until it exits.
 ///
-/// Of a shell's pipeline only the last program's exit code counts; with 'set -o pipefail' the others' count too.
+/// A shell pipeline has the exit code of its last program; use 'set -o pipefail' to detect failures of the others.
 ///
-/// Order is kept: output without a key goes to the partition of the same number; with a key, to where its key belongs. Start
-/// the same line on several machines, and they share the partitions. After one of them was killed, the others wait for its
-/// share until its session is over: 45 seconds (10 with -d), or what -X session.timeout.ms says.
+/// Order is preserved: output without a key goes to the partition with the same number as its source, and output with a
+/// key is partitioned by key. Run the same command line on several machines to divide the partitions among them. If an
+/// instance is killed, its partitions are reassigned when its session times out: after 45 seconds (10 with -d), or -X
+/// session.timeout.ms.
 ///
-/// Lines are values by default. -K adds keys, --json keys, headers and timestamps, -D '' gives and takes bytes as they are;
-/// --stdin and --stdout set one side alone.
+/// By default each line is a value. -K adds keys; --json adds keys, headers and timestamps; -D '' passes raw bytes in
+/// both directions. --stdin and --stdout set the format of one direction only.
 ///
-/// The command finds in its environment KLAMM_TOPIC, KLAMM_PARTITION, KLAMM_OFFSET (of the first record) and KLAMM_RECORDS
-/// (how many there are). It may take five minutes for a batch, or what -X max.poll.interval.ms says. A group that is new
-/// begins with the first record there is.
+/// The command's environment contains KLAMM_TOPIC, KLAMM_PARTITION, KLAMM_OFFSET (of the first record) and
+/// KLAMM_RECORDS (the number of records). It must finish each batch within five minutes, or -X max.poll.interval.ms. A
+/// new group starts at the earliest offset.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Exit codes: 0 done (-e) or told to end, 1 the command or the cluster failed, 3 damage was found, 130 interrupted. However it ends, the same \
-line goes on where it stood.
+Exit codes: 0 finished (-e) or stopped by SIGTERM, 1 the command or the cluster failed, 3 damage was found, \
+130 interrupted. In every case, running the same command line again resumes from the last committed batch.
 
 Examples:
   klamm pipe a b -g up -- tr a-z A-Z
-  klamm pipe logs errors -g errors -- sh -c 'grep ERROR || [ $? = 1 ]'     # grep: 1 is no match
+  klamm pipe logs errors -g errors -- sh -c 'grep ERROR || [ $? = 1 ]'     # grep exits with 1 on no match
   klamm pipe orders large -g large --json -- jq -c 'select(.value | fromjson | .total > 1000)'
   klamm pipe orders emails -g mail --stdin '%k %s\\n' -- awk '{ print $1 }'
   klamm pipe clicks counts -g count --every 1m --batch 1000000 -- bash -o pipefail -c 'sort | uniq -c'
   klamm pipe photos small -g small --batch 1 -D '' -- convert - -resize 200x200 jpg:-
   klamm pipe orders checked -g check --on-error retry -- ./check
   klamm pipe raw clean -g clean -e -d DIR -- ./clean     # without a broker
-  klamm pipe old new -g copy --json -e -- cat        # a copy of what is there")]
+  klamm pipe old new -g copy --json -e -- cat        # copy the existing records")]
 pub struct Args {
-    /// The topic to read; with ^ in front, all that match a pattern
+    /// The topic to read, or a pattern that begins with ^
     #[arg(value_name = "SRC")]
     source: String,
 
@@ -76,19 +78,19 @@ pub struct Args {
     #[arg(value_name = "DST")]
     destination: String,
 
-    /// The consumer group that remembers how far it is, and by which several share the work
+    /// The consumer group that stores the progress and divides the partitions among instances
     #[arg(short, long, value_name = "GROUP")]
     group: String,
 
-    /// The program and its arguments; it is no shell line: for that, sh -c '…'
+    /// The program and its arguments. No shell is involved; use sh -c '…' for a shell command
     #[arg(last = true, required = true, value_name = "COMMAND")]
     command: Vec<OsString>,
 
-    /// At most so many records for one run of the command
+    /// The maximum number of records for one run of the command
     #[arg(long, value_name = "N", default_value = "10000", value_parser = clap::value_parser!(u64).range(1..))]
     batch: u64,
 
-    /// Collect records for so long before the command runs; unless given, it gets at once what there is
+    /// Collect records for this long before running the command; by default it runs as soon as records are available
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     every: Option<Duration>,
 
@@ -96,39 +98,39 @@ pub struct Args {
     #[arg(long, value_name = "WHAT", default_value = "stop")]
     on_error: OnError,
 
-    /// What stands behind each record, both ways; empty: nothing, and all that one run prints is one record
+    /// The delimiter after each record, in both directions; if empty, the whole output of a run is one record
     #[arg(short = 'D', long, value_name = "DELIMITER", default_value = "\\n", conflicts_with_all = ["format", "json"])]
     delimiter: String,
 
-    /// What stands between key and value, both ways
+    /// The delimiter between key and value, in both directions
     #[arg(short = 'K', long, value_name = "DELIMITER", conflicts_with_all = ["format", "json"])]
     key_delimiter: Option<String>,
 
-    /// An empty key or value that the command prints is null
+    /// Treat an empty key or value in the command's output as null
     #[arg(short = 'Z', long)]
     null: bool,
 
-    /// Records by a format string, both ways: those of 'klamm consume -f' and 'klamm produce -f'
+    /// The format string for both directions, as for 'klamm consume -f' and 'klamm produce -f'
     #[arg(short = 'f', long, value_name = "FORMAT", conflicts_with = "json")]
     format: Option<String>,
 
-    /// One JSON object a line, both ways: with key, headers, timestamp
+    /// Use one JSON object per line in both directions, including key, headers and timestamp
     #[arg(long, short_alias = 'J')]
     json: bool,
 
-    /// How the command reads records, where it prints them in another way: a format string, or json
+    /// The format of the command's input only: a format string, or json
     #[arg(long, value_name = "FORMAT")]
     stdin: Option<String>,
 
-    /// How the command prints records, where it reads them in another way: a format string, or json
+    /// The format of the command's output only: a format string, or json
     #[arg(long, value_name = "FORMAT")]
     stdout: Option<String>,
 
-    /// Compress: none, gzip, snappy, lz4 or zstd
+    /// The compression codec: none, gzip, snappy, lz4 or zstd
     #[arg(short = 'z', long, value_name = "CODEC")]
     compression: Option<String>,
 
-    /// Stop at the end as it is now
+    /// Stop at the current end of the source topic
     #[arg(short, long)]
     exit: bool,
 
@@ -146,7 +148,10 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     TopicName::new(&args.destination).map_err(|error| usage(error.to_string()))?;
     let reads_destination = |pattern: &regex::Regex| pattern.is_match(&args.destination);
     if args.source == args.destination || subscription.pattern.as_ref().is_some_and(reads_destination) {
-        return Err(usage(format!("{} would be read again as it is written, without end", args.destination)));
+        return Err(usage(format!(
+            "{} is both a source and the destination: its records would loop forever",
+            args.destination
+        )));
     }
     let plan = plan(args)?;
     let runtime = Runtime::new(2)?;
@@ -224,11 +229,11 @@ fn config(args: &Args, output: &mut Output) -> anyhow::Result<ClientConfig> {
         return Err(usage("'--group' is empty"));
     }
     if !config.producer.is_idempotent() {
-        return Err(usage("'-X': transactions need acks=all, and enable.idempotence"));
+        return Err(usage("'-X': transactions require acks=all and enable.idempotence=true"));
     }
     if let Some(name) = &args.compression {
         config.producer.codec = Codec::from_name(name).ok_or_else(|| {
-            usage(format!("'--compression {name}': none, gzip, snappy, lz4 or zstd is expected"))
+            usage(format!("'--compression {name}': expected none, gzip, snappy, lz4 or zstd"))
         })?;
     }
     // One that is started again under its name takes over from itself; others have names of their own.
@@ -265,7 +270,7 @@ fn format_of<'a>(
 fn check_verbs(format: &str, flag: &str) -> anyhow::Result<()> {
     match has_no_verb(format) {
         true => Err(usage(format!(
-            "'--{flag} {format}': there is no verb in it; '{JSON}' is a format, and strings like '%k: %s\\n'"
+            "'--{flag} {format}': the format has no % directive; use '{JSON}' or a format string such as '%k: %s\\n'"
         ))),
         false => Ok(()),
     }

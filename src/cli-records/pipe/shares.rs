@@ -299,6 +299,6 @@ impl From<anyhow::Error> for Failure {
 
 impl From<(i64, BatchError)> for Failure {
     fn from((offset, error): (i64, BatchError)) -> Self {
-        Self(anyhow::anyhow!("the batch at offset {offset} is damaged: {error}"))
+        Self(anyhow::anyhow!("the batch at offset {offset} is corrupt: {error}"))
     }
 }

@@ -39,8 +39,7 @@ pub(super) async fn find(
     }
     let point = match (options.offset_reset, fresh.first()) {
         (OffsetReset::None, Some(partition)) => bail!(
-            "{partition}: group {} has committed no offset (auto.offset.reset=none); say where to begin with 'klamm groups \
-             reset'",
+            "{partition}: group {} has no committed offset (auto.offset.reset=none); set one with 'klamm groups reset'",
             group.id()
         ),
         (OffsetReset::Latest, _) => LATEST,

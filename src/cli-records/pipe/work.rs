@@ -38,9 +38,9 @@ const LOOK_AT_OTHERS: Duration = Duration::from_secs(1);
 /// What follows a command that fails.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub(super) enum OnError {
-    /// The pipe ends with exit code 1; started again, it begins with the batch that failed.
+    /// Exit with code 1; the next run starts with the failed batch.
     Stop,
-    /// The batch is tried again after a pause, for as long as it fails.
+    /// Retry the batch with backoff until it succeeds.
     Retry,
 }
 
@@ -251,7 +251,7 @@ impl Work<'_> {
             // That took its time already.
             Err(error) if error.downcast_ref::<ClientError>().is_some_and(ClientError::is_retriable) => {
                 if !std::mem::replace(&mut self.state.has_warned, true) {
-                    self.output.warn(format_args!("{error:#}; it is tried again"));
+                    self.output.warn(format_args!("{error:#}; retrying"));
                 }
                 self.begin();
             }
@@ -278,7 +278,7 @@ impl Work<'_> {
                 let about = format!("{}-{}", fetched.topic, fetched.partition);
                 let kept = shares.keep(fetched, self.clock.elapsed());
                 kept.map_err(|(offset, error)| {
-                    anyhow::anyhow!("{about}: the batch at offset {offset} is damaged: {error}")
+                    anyhow::anyhow!("{about}: the batch at offset {offset} is corrupt: {error}")
                 })?;
             }
             Pulled::Ended(partition) | Pulled::Failed(partition, _) => shares.ended(&partition),
@@ -342,11 +342,12 @@ impl Work<'_> {
                 if self.plan.on_error == OnError::Stop {
                     self.notices.fail();
                     self.state.is_over = true;
-                    self.output.error(format_args!("{what}; nothing of this batch counts"));
+                    self.output
+                        .error(format_args!("{what}; batch aborted: no records or offsets were committed"));
                 } else {
                     let pause = shares.failed(partition, now, |failures| COMMAND_BACKOFF.after(failures));
                     let pause = print_duration(pause);
-                    self.output.warn(format_args!("{what}; it is tried again in {pause}"));
+                    self.output.warn(format_args!("{what}; retrying in {pause}"));
                 }
             }
             // Between two generations the group takes nothing; whose the partition is, is said next.
@@ -356,7 +357,7 @@ impl Work<'_> {
             Trouble::Cluster(error) if error.is_final() => return Err(error.into()),
             Trouble::Cluster(error) => {
                 self.output.warn(format_args!(
-                    "{partition}, offsets {first} to {last}: {error}; it goes on where the group is"
+                    "{partition}, offsets {first} to {last}: {error}; resuming from the group's committed offset"
                 ));
                 self.producer.take_over();
                 // Whether the batch counts, the group's offsets say.
@@ -398,7 +399,7 @@ impl Work<'_> {
                     Err(Trouble::Gone)
                 }
                 () = self.clock.wait_until(deadline) => Err(Trouble::Command(format!(
-                    "has not ended within {} (max.poll.interval.ms)",
+                    "did not exit within {} (max.poll.interval.ms)",
                     print_duration(self.config.group.poll_interval_max)
                 ))),
                 said = running.next() => Ok(said),
@@ -447,7 +448,7 @@ impl Work<'_> {
                     continue;
                 }
                 Take::Wrong(_, why) => {
-                    return Err(Trouble::Command(format!("wrote what is no record: {why}")));
+                    return Err(Trouble::Command(format!("wrote a malformed record: {why}")));
                 }
                 Take::Record(taken, record) => (taken, record),
             };
@@ -467,7 +468,8 @@ impl Work<'_> {
             let headers = record.headers.iter().map(|h| HeaderRef { key: &h.key, value: h.value.as_deref() });
             let headers: Vec<HeaderRef<'_>> = headers.collect();
             let appended = self.producer.append(self.destination, new, &headers, sending.records);
-            appended.map_err(|error| Trouble::Command(format!("wrote what cannot be sent: {error}")))?;
+            appended
+                .map_err(|error| Trouble::Command(format!("wrote a record that cannot be sent: {error}")))?;
             sending.records += 1;
             at += taken;
             if !self.producer.has_room() {
@@ -477,7 +479,9 @@ impl Work<'_> {
         sending.held.drain(..at);
         let record_max = HELD_BYTES_MAX.max(self.config.producer.request_bytes_max);
         if !is_last && sending.held.len() > record_max {
-            return Err(Trouble::Command("writes a record without end".to_owned()));
+            return Err(Trouble::Command(
+                "wrote an unterminated record that exceeds the size limit".to_owned(),
+            ));
         }
         Ok(())
     }

@@ -11,8 +11,8 @@ use klamm_metadata::ConfigResourceType;
 use klamm_protocol::ErrorCode;
 use klamm_types::print_duration;
 
-const NOT_KLAMM: &str = "this cluster would deliver the records at once: only klamm's brokers delay records. Send them \
-    when they are due, without '--delay' and '--at'";
+const NOT_KLAMM: &str = "this cluster would deliver the records immediately: only klamm brokers support \
+     delayed delivery. Send the records when they are due, without '--delay' and '--at'";
 
 /// When records are due.
 #[derive(Debug, Clone, Copy)]
@@ -42,7 +42,8 @@ pub(super) async fn prepare_topic(
     if !has_topic(cluster, topic).await? {
         if Settings::of_brokers(cluster).await.is("auto.create.topics.enable", "false") {
             bail!(
-                "topic {topic} does not exist; 'klamm topics create {topic} --config {DELAY_ENABLE}=true' makes it"
+                "topic {topic} does not exist; create it with 'klamm topics create {topic} --config \
+                 {DELAY_ENABLE}=true'"
             );
         }
         match create_topic_with(cluster, topic, DELAY_ENABLE).await {
@@ -55,19 +56,22 @@ pub(super) async fn prepare_topic(
             let now_ms = cluster.clock().now_ms();
             if let Some(kept) = retention_ms(&settings).filter(|kept| *kept <= due.at_ms(now_ms) - now_ms) {
                 bail!(
-                    "topic {topic} keeps records for {}, and may delete these before they are due; \
-                     'klamm configs set topic:{topic} retention.ms=MILLISECONDS' keeps them longer",
+                    "topic {topic} retains records for {} and may delete these before they are due; extend retention \
+                     with 'klamm configs set topic:{topic} retention.ms=MILLISECONDS'",
                     print_duration(Duration::from_millis(kept.unsigned_abs()))
                 );
             }
         }
         Ok(_) if is_unknown_key(cluster, topic, DELAY_ENABLE).await => bail!(NOT_KLAMM),
         Ok(_) => bail!(
-            "topic {topic} would deliver the records at once; 'klamm configs set topic:{topic} {DELAY_ENABLE}=true' lets it delay them"
+            "topic {topic} would deliver the records immediately; enable delayed delivery with 'klamm configs set \
+             topic:{topic} {DELAY_ENABLE}=true'"
         ),
         // The right to write does not include the right to look.
         Err(error) => {
-            output.warn(format_args!("{error}; the records wait only if it has {DELAY_ENABLE}=true"));
+            output.warn(format_args!(
+                "{error}; the records are delayed only if the topic has {DELAY_ENABLE}=true"
+            ));
         }
     }
     Ok(())

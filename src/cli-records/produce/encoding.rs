@@ -25,8 +25,8 @@ pub(super) fn refuse_utf16(name: &str, head: &[u8]) -> anyhow::Result<()> {
         _ => return Ok(()),
     };
     anyhow::bail!(
-        "{name} {verb} {encoding}, and nothing of it is sent: 'iconv -f {encoding} -t UTF-8' makes UTF-8 of it; with -D '' \
-         a file is sent as it is"
+        "{name} {verb} {encoding} and was not sent: convert it with 'iconv -f {encoding} -t UTF-8', or use -D '' to \
+         send the file unchanged as one record"
     )
 }
 
@@ -45,8 +45,8 @@ pub(super) fn not_text(name: &str, head: &[u8]) -> Option<String> {
     };
     if let Some((_, format, command)) = COMPRESSED.iter().find(is_it) {
         return Some(format!(
-            "{name} is compressed with {format}, but is cut into lines as it is; '{command} FILE | klamm produce …' sends \
-             the lines inside, -D '' the file as one record"
+            "{name} is compressed with {format} but is being split into lines without decompression; use '{command} \
+             FILE | klamm produce …' to send its lines, or -D '' to send the file as one record"
         ));
     }
     let is_control = |byte: &&u8| byte.is_ascii_control() && !b"\t\n\r\x1b".contains(byte);
@@ -54,8 +54,8 @@ pub(super) fn not_text(name: &str, head: &[u8]) -> Option<String> {
         std::str::from_utf8(head).is_err() && head.iter().filter(is_control).count() > head.len() / 20;
     (head.contains(&0) || is_garbled || head.starts_with(b"%PDF-")).then(|| {
         format!(
-            "{name} looks binary, but is cut into lines like text; -D '' sends a file as one record, -D '\\0' cuts it at \
-             NUL bytes"
+            "{name} looks binary but is being split into lines; use -D '' to send the file as one record, or -D \
+             '\\0' to split it at NUL bytes"
         )
     })
 }
@@ -65,7 +65,7 @@ pub(super) fn returns_only(name: &str, head: &[u8]) -> Option<String> {
     let has_lines = head.trim_ascii().contains(&b'\r') && !head.contains(&b'\n');
     has_lines.then(|| {
         format!(
-            "the lines of {name} end in \\r alone, so they are read as one; \"tr '\\r' '\\n'\" mends them"
+            "the lines of {name} end in \\r alone, so they are read as one line; convert them with \"tr '\\r' '\\n'\""
         )
     })
 }

@@ -45,8 +45,8 @@ impl Extent {
         let later = self.written_behind();
         let summary = match places.find(complete) {
             Some((name, number)) => format!("written up to {unit} {number} of {name}"),
-            None if later.is_empty() => "nothing is written".to_owned(),
-            None => format!("the first {unit} is not written"),
+            None if later.is_empty() => "nothing was written".to_owned(),
+            None => format!("the first {unit} was not written"),
         };
         let mut details = Vec::new();
         if later.len() > RANGES_MAX {
@@ -54,13 +54,13 @@ impl Extent {
             let ends = ends
                 .map(|((topic, partition), end)| format!("{topic}-{partition} up to {}", places.name(*end)));
             let ends = ends.collect::<Vec<_>>().join(", ");
-            details.push(format!("these partitions also have their {unit}s behind it: {ends}"));
+            details.push(format!("later {unit}s were also written to these partitions: {ends}"));
         } else if !later.is_empty() {
             let ranges: Vec<_> = later.iter().map(|range| places.range(range.start, range.end - 1)).collect();
             details.push(format!("also written, to other partitions: {}", ranges.join(", ")));
         }
         if let Some(last) = self.last_doubtful {
-            details.push(format!("further {unit}s up to {} may be written too", places.name(last)));
+            details.push(format!("further {unit}s up to {} may also have been written", places.name(last)));
         }
         (summary, details)
     }
@@ -89,7 +89,7 @@ mod tests {
 
     #[test]
     fn the_last_line_before_the_first_missing_one_is_named_with_its_file() {
-        assert_eq!(describe(&[], [(1, 5)]), ("nothing is written".to_owned(), vec![]));
+        assert_eq!(describe(&[], [(1, 5)]), ("nothing was written".to_owned(), vec![]));
         assert_eq!(describe(&[10], [(15, 20), (11, 14)]), ("written up to line 10 of a".to_owned(), vec![]));
         assert_eq!(describe(&[12], [(13, 20)]).0, "written up to line 2 of b");
     }
@@ -100,6 +100,6 @@ mod tests {
         assert_eq!(summary, "written up to line 4 of a");
         assert_eq!(details, ["also written, to other partitions: a:9 to b:2, b:6"]);
         let (_, details) = describe(&[2, 59], (2..40).map(|half| (2 * half, 2 * half)));
-        assert_eq!(details, ["these partitions also have their lines behind it: t-1 up to b:49"]);
+        assert_eq!(details, ["later lines were also written to these partitions: t-1 up to b:49"]);
     }
 }

@@ -371,7 +371,7 @@ impl Run<'_> {
                     self.no_record(&rest[..taken], why);
                     anyhow::ensure!(
                         taken > 0,
-                        "{}: the input is malformed from there on; the rest is not sent",
+                        "{}: the input is malformed from this point; the rest was not sent",
                         source.name
                     );
                     at += taken;
@@ -426,7 +426,7 @@ impl Run<'_> {
         }
         let (of_key, of_value) = &self.feed.encoders;
         let key = record.key.as_deref().or(fixed.key.as_deref());
-        let encoded = encode(of_key.as_ref(), key).map_err(|why| format!("the key: {why}"));
+        let encoded = encode(of_key.as_ref(), key).map_err(|why| format!("key: {why}"));
         let (key, value) =
             match encoded.and_then(|key| Ok((key, encode(of_value.as_ref(), record.value.as_deref())?))) {
                 Ok(encoded) => encoded,
@@ -479,7 +479,7 @@ impl Run<'_> {
             _ if self.feed.topic.is_some() => self.open_named_topic(),
             (None, Some(name)) => self.open_own_topic(name),
             (None, None) => {
-                self.refuse("it names no topic, and none is given");
+                self.refuse("the record has no topic, and none was given on the command line");
                 Ok(None)
             }
         }
@@ -498,7 +498,7 @@ impl Run<'_> {
     fn tell_returns(&mut self) {
         if self.returns > 0 {
             self.output.warn(format_args!(
-                "{} of {} records end in \\r, as lines that were saved on Windows do; {} leaves it out",
+                "{} of {} records end in \\r (Windows line endings); use {} to strip it",
                 self.returns,
                 self.sent,
                 if matches!(self.feed.splitter, Splitter::Format(_)) {
@@ -587,7 +587,7 @@ impl Run<'_> {
         self.tell_deliveries()?;
         let unknown = self.accounted().saturating_sub(self.reporter.delivered + self.reporter.failed);
         if is_given_up && unknown > 0 && !is_transaction {
-            self.output.error(format_args!("interrupted: {unknown} records are not acknowledged"));
+            self.output.error(format_args!("interrupted: {unknown} records were not acknowledged"));
         }
         self.output.flush_all()?;
         Ok(())

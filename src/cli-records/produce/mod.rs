@@ -41,10 +41,11 @@ const INPUT_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 /// Send records from standard input or files to a topic.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Without a flag that says otherwise, each line is the value of one record; empty lines are records too.
-Format strings (-f) are those of 'klamm consume -f', so that what one prints the other sends again.
-Timestamps in records (--json, %T) are milliseconds and are sent as they are. A record may take 1MiB (-X max.request.size); \
-with --json and -f, as much as its topic takes. On a full disk the command stops at once and says up to which line it wrote.
+By default each line, even an empty one, is the value of one record.
+Format strings (-f) are the same as for 'klamm consume -f', so the output of one is valid input for the other.
+Timestamps in the input (--json, %T) are milliseconds and are sent unchanged. The record size limit is 1MiB \
+(-X max.request.size); with --json or -f it is the topic's max.message.bytes. If the disk is full, the command stops \
+immediately and reports the last line written.
 
 Examples:
   klamm produce numbers < numbers.txt
@@ -54,115 +55,114 @@ Examples:
   klamm consume a -e --json | klamm produce b --json
   klamm consume a -e -f '%K{big32}%k%V{big32}%v' | klamm produce b -f '%K{big32}%k%V{big32}%v'
   klamm produce orders orders.txt --audit audit
-  klamm produce orders monday.txt --transactional-id import       # all of the file, or nothing of it
+  klamm produce orders monday.txt --transactional-id import       # commit the whole file or nothing
   tail -F app.log | klamm produce logs --transactional-id app --commit-every 5s
   klamm produce orders orders.jsonl --schema orders-value
   echo 42 | klamm produce reminders --delay 10m                   # for 'klamm work'
   journalctl -f | klamm produce logs -d /var/lib/klamm")]
 pub struct Args {
-    /// The topic; '-' or nothing: each record's own (--json, or %t in -f)
+    /// The topic; if omitted or '-', each record names its own (--json, or %t in -f)
     topic: Option<String>,
 
     /// Files to send, in order; '-' is standard input
     files: Vec<PathBuf>,
 
-    /// What ends a record; empty: each file is one record. Escapes: \n \t \r \0 \xNN
+    /// The record delimiter; if empty, each file is one record. Escapes: \n \t \r \0 \xNN
     #[arg(short = 'D', long, value_name = "DELIMITER", default_value = "\\n", conflicts_with_all = ["format", "json"])]
     delimiter: String,
 
-    /// What stands between key and value
+    /// The delimiter between key and value
     #[arg(short = 'K', long, value_name = "DELIMITER", conflicts_with_all = ["format", "json", "key"])]
     key_delimiter: Option<String>,
 
-    /// Read records by a format string: %k key, %v value, %K %V their lengths, %T timestamp, %H %h{…} headers;
-    /// 'json' is --json
+    /// Parse records using a format string: %k key, %v value, %K %V their lengths, %T timestamp, %H %h{…} headers;
+    /// 'json' is the same as --json
     #[arg(short = 'f', long, value_name = "FORMAT", conflicts_with = "json")]
     format: Option<String>,
 
-    /// Read one JSON object a line: what 'consume --json' and 'kcat -J' print. Reports are JSON too
+    /// Read one JSON object per line, as printed by 'consume --json' and 'kcat -J'. --report then prints JSON too
     #[arg(long)]
     json: bool,
 
-    /// The key of every record that has none of its own
+    /// The key for records that have none
     #[arg(short, long, value_name = "KEY")]
     key: Option<String>,
 
-    /// The partition of every record
+    /// Send every record to this partition
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(0..))]
     partition: Option<i32>,
 
-    /// A header of every record; without '=' its value is null. May be repeated
+    /// Add a header to every record; without '=' its value is null. May be repeated
     #[arg(short = 'H', long = "header", value_name = "NAME=VALUE")]
     headers: Vec<String>,
 
-    /// The timestamp of every record that has none of its own: ISO 8601, epoch seconds or milliseconds, 09:30, -15m
+    /// The timestamp for records that have none: ISO 8601, epoch seconds or milliseconds, 09:30, -15m
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     timestamp: Option<String>,
 
-    /// Let share groups ('klamm work') get each record no sooner than so long from now; other consumers see it at once. The
-    /// topic needs klamm.delivery.delay.enable=true, and gets it if it is new
+    /// Delay delivery to share groups ('klamm work') by this long; other consumers see the records immediately.
+    /// Requires klamm.delivery.delay.enable=true on the topic, which is set if this command creates the topic
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     delay: Option<Duration>,
 
-    /// The same until a time: ISO 8601 (UTC unless it says otherwise), epoch milliseconds, +2h
+    /// Like --delay, but until a given time: ISO 8601 (UTC by default), epoch milliseconds, +2h
     #[arg(long, value_name = "TIME", conflicts_with = "delay")]
     at: Option<String>,
 
-    /// An empty key or value is null
+    /// Treat an empty key or value as null
     #[arg(short = 'Z', long)]
     null: bool,
 
-    /// Send each record to the partition that it names (--json, or %p in -f)
+    /// Send each record to the partition given in the input (--json, or %p in -f)
     #[arg(long, conflicts_with = "partition")]
     keep_partition: bool,
 
-    /// Compress: none, gzip, snappy, lz4 or zstd, with a level if you like: zstd:9
+    /// The compression codec: none, gzip, snappy, lz4 or zstd, with an optional level such as zstd:9
     #[arg(short = 'z', long, value_name = "CODEC")]
     compression: Option<String>,
 
-    /// When a record counts as sent: 0 (at once), 1 (the leader has it) or all (in-sync replicas have it)
+    /// The acknowledgements to wait for: 0 (none), 1 (the leader) or all (all in-sync replicas)
     #[arg(short, long, value_name = "ACKS", allow_negative_numbers = true)]
     acks: Option<AcksArg>,
 
-    /// Where keys go: murmur2 (as Java's clients), crc32 (as librdkafka's), random, round-robin
+    /// How records are partitioned: murmur2 (as in the Java client), crc32 (as in librdkafka), random, round-robin
     #[arg(long, value_name = "NAME", value_parser = Partitioner::NAMES, conflicts_with = "partition")]
     partitioner: Option<String>,
 
-    /// Print topic, partition and offset of every record that was acknowledged
+    /// Print the topic, partition and offset of every acknowledged record
     #[arg(long)]
     report: bool,
 
-    /// Print the input again, record by record, as it is sent
+    /// Copy each record of the input to standard output as it is sent
     #[arg(short = 'T', long, conflicts_with = "report")]
     tee: bool,
 
-    /// With --tee, print control characters as they are on a terminal too
+    /// With --tee, do not escape control characters on a terminal
     #[arg(long, requires = "tee")]
     raw: bool,
 
-    /// Stop after so many records
+    /// Stop after N records
     #[arg(short = 'c', long, value_name = "N")]
     count: Option<u64>,
 
-    /// Write values by the latest schema of this subject: each record is JSON, and becomes what the schema says. SUBJECT:N is
-    /// version N
+    /// Serialize JSON values with the latest schema of this subject; SUBJECT:N selects version N
     #[arg(long, value_name = "SUBJECT")]
     schema: Option<String>,
 
-    /// Write keys by the schema of this subject
+    /// Serialize JSON keys with the schema of this subject
     #[arg(long, value_name = "SUBJECT")]
     key_schema: Option<String>,
 
-    /// With --schema, the message of a Protobuf file [default: its first]
+    /// With --schema, the Protobuf message type to use [default: the first in the file]
     #[arg(long, value_name = "NAME", requires = "schema")]
     message: Option<String>,
 
-    /// Send everything in one transaction of this id: readers of committed records see all of it, or, whatever fails,
-    /// nothing
+    /// Send the whole input in one transaction with this transactional id: read_committed consumers see all of the
+    /// records or none
     #[arg(long, value_name = "ID", conflicts_with = "audit")]
     transactional_id: Option<String>,
 
-    /// Commit every N records, or every so often (10s), and go on in another transaction
+    /// Commit after every N records, or at an interval such as 10s, and continue in a new transaction
     #[arg(long, value_name = "N|DURATION", requires = "transactional_id")]
     commit_every: Option<Every>,
 
@@ -221,7 +221,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let exit = feed.run(&runtime, cluster, config.producer, tally, output);
     // Whatever happened: what was taken is to be on disk before anything is said about it.
     if let Some(embedded) = embedded {
-        runtime.block_on(embedded.stop()).context("what was written may not be synced to disk")?;
+        runtime.block_on(embedded.stop()).context("the written records may not be synced to disk")?;
     }
     // Whatever happened: what was acknowledged counts.
     let counted = auditor.map_or(Ok(()), Auditor::close);
@@ -244,12 +244,12 @@ fn config(args: &Args, output: &mut Output) -> anyhow::Result<ClientConfig> {
         };
     }
     if producer.idempotence == Some(true) && producer.acks != Acks::All {
-        return Err(usage("'--acks': enable.idempotence=true needs --acks all"));
+        return Err(usage("'--acks': enable.idempotence=true requires --acks all"));
     }
     if let Some(given) = &args.compression {
         let (name, level) = given.split_once(':').map_or((given.as_str(), None), |(n, l)| (n, Some(l)));
         producer.codec = Codec::from_name(name).ok_or_else(|| {
-            usage(format!("'--compression {given}': none, gzip, snappy, lz4 or zstd is expected"))
+            usage(format!("'--compression {given}': expected none, gzip, snappy, lz4 or zstd"))
         })?;
         if let Some(level) = level {
             let level = level
@@ -265,7 +265,7 @@ fn config(args: &Args, output: &mut Output) -> anyhow::Result<ClientConfig> {
     match &args.transactional_id {
         Some(id) if id.is_empty() => return Err(usage("'--transactional-id' is empty")),
         Some(_) if !producer.is_idempotent() => {
-            return Err(usage("'--transactional-id' needs --acks all, and enable.idempotence"));
+            return Err(usage("'--transactional-id' requires --acks all and enable.idempotence=true"));
         }
         Some(id) => {
             producer.transactional_id = Some(id.clone());
@@ -290,12 +290,12 @@ fn feed(args: &Args) -> anyhow::Result<Feed> {
     }
     let names_topics = args.reads_json() || args.format.as_ref().is_some_and(|format| format.contains("%t"));
     if topic.is_none() && !names_topics {
-        return Err(usage("which topic? Name it, or let records name theirs with --json or %t in -f"));
+        return Err(usage("no topic given: name one, or take each record's topic from --json or %t in -f"));
     }
     let names_partitions =
         args.reads_json() || args.format.as_ref().is_some_and(|format| format.contains("%p"));
     if args.keep_partition && !names_partitions {
-        return Err(usage("'--keep-partition': records name their partition only with --json, or %p in -f"));
+        return Err(usage("'--keep-partition': records have a partition only with --json, or %p in -f"));
     }
     let now_ms = SystemClock::new().now_ms();
     let time = |text: &Option<String>, flag: &str| {
@@ -305,7 +305,7 @@ fn feed(args: &Args) -> anyhow::Result<Feed> {
     let timestamp_ms = time(&args.timestamp, "timestamp")?;
     let due = args.delay.map(Due::After).or(time(&args.at, "at")?.map(Due::AtMs));
     if due.is_some() && topic.is_none() {
-        return Err(usage("'--delay' and '--at' are for one topic: name it"));
+        return Err(usage("'--delay' and '--at' require a topic on the command line"));
     }
     Ok(Feed {
         splitter: splitter(args)?,
@@ -355,8 +355,8 @@ fn splitter(args: &Args) -> anyhow::Result<Splitter> {
     if let Some(format) = &args.format {
         if has_no_verb(format) {
             return Err(usage(format!(
-                "'--format {format}': there is no verb in it that would read anything; '{JSON}' is a format, and strings \
-                 like '%k: %v\\n'"
+                "'--format {format}': the format has no % directive to read; use '{JSON}' or a format string such as \
+                 '%k: %v\\n'"
             )));
         }
         let format = InputFormat::compile(format, args.null);

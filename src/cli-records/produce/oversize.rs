@@ -63,14 +63,14 @@ impl Run<'_> {
         let (length, is_whole) = self.step_over(source)?;
         let setting = if self.limit.follows_topic { "max.message.bytes" } else { "max.request.size" };
         self.refuse(&format!(
-            "it is {}{length} bytes long, and a record may have at most {} ({setting})",
+            "the record is too large: {}{length} bytes, and the limit is {} ({setting})",
             if is_whole { "" } else { "more than " },
             self.limit.record_bytes
         ));
         self.reporter.note_oversize(topic.as_deref().unwrap_or("TOPIC"), length);
         anyhow::ensure!(
             is_whole || self.is_over(),
-            "{}: where the record behind it begins cannot be known; the rest is not sent",
+            "{}: cannot find the start of the next record; the rest was not sent",
             source.name
         );
         Ok(())
@@ -136,7 +136,7 @@ impl Run<'_> {
             lines.push(format!("klamm serve … --set socket.request.max.bytes={needed}"));
         }
         if !lines.is_empty() {
-            self.output.say("a record of this size needs:");
+            self.output.say("to send a record of this size:");
         }
         for line in lines {
             self.output.say(format_args!("  {line}"));

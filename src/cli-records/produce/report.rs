@@ -292,7 +292,7 @@ impl Reporter {
         if records.len() < tags.len()
             && let Some(first) = messages.first_mut()
         {
-            *first = format!("{first}; the whole batch of {} is refused", self.places.records(&tags));
+            *first = format!("{first}; the whole batch of {} was rejected", self.places.records(&tags));
         }
         messages
     }

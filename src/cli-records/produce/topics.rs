@@ -51,7 +51,7 @@ impl Run<'_> {
         }
         let exists = exists.map_err(|error| match is_denial(error.code()) {
             true => anyhow::anyhow!(
-                "{}; a topic that does not exist yet needs 'create' too",
+                "{}; a topic that does not exist yet also requires the 'create' permission",
                 self.explain_denial(error, "write", name)
             ),
             false => error.into(),

@@ -21,7 +21,7 @@ const ABORT_PATIENCE: Duration = Duration::from_secs(1);
 const DISK_LOOK_PAUSE: Duration = Duration::from_millis(250);
 
 const NO_ROOM: &str =
-    "the disk is full: no transaction can begin until there is room; delete topics or trim records";
+    "the disk is full: cannot begin a transaction until space is freed; delete topics or trim records";
 
 /// When a part of the input is committed: `1000` records, or `10s`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,7 +41,7 @@ impl FromStr for Every {
         let is_nothing = |every: &Every| matches!(every, Self::Records(0) | Self::Time(Duration::ZERO));
         every
             .filter(|every| !is_nothing(every))
-            .ok_or_else(|| "a number of records or a duration is expected, like 1000 or 10s".to_owned())
+            .ok_or_else(|| "expected a number of records or a duration, such as 1000 or 10s".to_owned())
     }
 }
 
@@ -164,17 +164,20 @@ impl Run<'_> {
 
     fn say_taken_back(&mut self, is_certain: bool) {
         let what = match self.open.committed {
-            0 => "nothing of the input counts".to_owned(),
-            last => format!("what follows {} does not count", self.reporter.places.name(last)),
+            0 => "no records were committed".to_owned(),
+            last => format!("the records after {} were not committed", self.reporter.places.name(last)),
         };
         // Whoever reads only what is committed waits for the end of what is open.
         let rest = match (is_certain, self.feed.commits) {
             (false, Some(commits)) => {
-                format!("; the broker may end the transaction only after {}", print_duration(commits.timeout))
+                format!(
+                    "; the abort was not confirmed, so the transaction may stay open until it times out after {}",
+                    print_duration(commits.timeout)
+                )
             }
             _ => String::new(),
         };
-        self.output.error(format_args!("the transaction is taken back: {what}{rest}"));
+        self.output.error(format_args!("transaction aborted: {what}{rest}"));
     }
 
     fn explain(&self, error: TransactionError) -> anyhow::Error {
@@ -214,8 +217,8 @@ async fn full_disk(cluster: &Cluster) {
 
 fn outlasted(timeout: Duration) -> anyhow::Error {
     anyhow!(
-        "the input takes longer than a transaction may, {} (transaction.timeout.ms): '--commit-every N' commits it in \
-         parts",
+        "the transaction timed out after {} (transaction.timeout.ms) before the input ended: use '--commit-every N' \
+         to commit it in parts",
         print_duration(timeout)
     )
 }

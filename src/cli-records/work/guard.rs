@@ -110,8 +110,8 @@ impl Guard {
         let first = first.map(|failure| format!(" ({failure})")).unwrap_or_default();
         let jobs = plural(self.held_jobs, "job");
         format!(
-            "{program} has not succeeded for any job{first}; {jobs} put back instead of given up. Check the command; if the jobs are at fault, \
-             '--allow-all-failures' gives them up"
+            "{program} has not succeeded for any job{first}; {jobs} returned to the queue instead of discarded. \
+             Check the command; if the jobs are at fault, use '--allow-all-failures' to discard them"
         )
     }
 
@@ -148,8 +148,8 @@ impl Guard {
         };
         reset.await.with_context(|| {
             format!(
-                "the brokers have given up jobs on their last delivery ({}); when the group has no members, 'klamm groups \
-                 reset {}' brings them back",
+                "the brokers archived jobs that reached the delivery limit ({}); once the group has no members, \
+                 restore them with 'klamm groups reset {}'",
                 places.join(", "),
                 group.id()
             )

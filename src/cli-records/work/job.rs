@@ -102,10 +102,10 @@ pub(super) fn check_program(words: &[OsString]) -> anyhow::Result<()> {
     let Some(found) = places.iter().find(|place| is_executable(place)) else {
         match places.iter().find(|place| place.is_file()) {
             Some(file) => {
-                bail!("{name} cannot be started: 'chmod +x {}' makes it executable", file.display())
+                bail!("{name} cannot be started: it is not executable; run 'chmod +x {}'", file.display())
             }
             None => {
-                bail!("{name} cannot be started: there is no such program; a shell's line needs sh -c '…'")
+                bail!("{name} cannot be started: no such program; use sh -c '…' to run a shell command")
             }
         }
     };
@@ -117,7 +117,7 @@ pub(super) fn check_program(words: &[OsString]) -> anyhow::Result<()> {
         let word = line.split(|byte| b" \t\n".contains(byte)).find(|word| !word.is_empty());
         let interpreter = Path::new(OsStr::from_bytes(word.unwrap_or_default()));
         if !is_executable(interpreter) {
-            bail!("{name} cannot be started: its first line names {interpreter:?}, which is no program");
+            bail!("{name} cannot be started: its interpreter {interpreter:?} is missing or not executable");
         }
     } else if !head.contains(&0) {
         bail!("{name} cannot be started: a script needs a first line such as #!/bin/sh");

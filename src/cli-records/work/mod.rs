@@ -26,103 +26,110 @@ use worker::Worker;
 use crate::consume::Look;
 use crate::pipe::look_of;
 
-/// Run a program for each record of a topic: a job queue with retries and dead letters.
+/// Run a program for each record of a topic: a job queue with retries and a dead-letter queue.
 ///
-/// The command gets a record's value on its standard input, and its exit code decides: 0 confirms the record, 2 rejects it,
-/// and anything else gives it back for another try. After 5 deliveries (the group's share.delivery.count.limit) the broker
-/// gives a record up. Rejected and given-up records go to the group's dead letters, if it has any. The command's output is
-/// klamm's; when nobody reads that any more, klamm ends.
+/// The command receives a record's value on standard input. Its exit code acknowledges the record: 0 accepts it, 2
+/// rejects it, and any other code releases it for redelivery. After 5 deliveries (the group's
+/// share.delivery.count.limit) the broker archives the record. Rejected and archived records are never redelivered;
+/// they are copied to the group's dead-letter topic, if it has one. The command inherits klamm's standard output; if
+/// that is closed, klamm exits.
 ///
-/// A command that has never succeeded cannot empty the queue. Until one job succeeds, those that would be rejected or given up
-/// stay locked. If none of the jobs within reach succeeds, they go back, and klamm ends with 1. A queue of one or two jobs, a group
-/// with dead letters and --allow-all-failures are exempt.
+/// A command that has never succeeded cannot empty the queue. Until one job succeeds, jobs that would be rejected or
+/// archived stay locked. If none of the available jobs succeeds, they are returned to the queue and klamm exits with 1.
+/// This protection does not apply to a queue of one or two jobs, to a group with a dead-letter topic, or with
+/// --allow-all-failures.
 ///
-/// Start the same line on several machines, and they share the records, in no fixed order. A record stays locked for as long
-/// as its command runs. If a worker or a broker dies, the record is delivered again: each is worked on at least once. The
-/// broker divides a topic's partitions among the workers: with one partition, every worker can take every record.
+/// Run the same command line on several machines to share the records among them, in no fixed order. A record stays
+/// locked while its command runs. If a worker or a broker fails, the record is redelivered, so each record is processed
+/// at least once. The broker assigns the topic's partitions to the workers; with one partition, any worker can receive
+/// any record.
 ///
-/// A partition hands out 2,000 records from its oldest unfinished one on (share.partition.max.record.locks), so that a slow or
-/// failing job can hold later ones up. In a topic with klamm.delivery.delay.enable=true only unfinished records count.
+/// A partition delivers at most 2,000 records counted from its oldest unfinished one
+/// (share.partition.max.record.locks), so a slow or failing job can block later ones. In a topic with
+/// klamm.delivery.delay.enable=true, only unfinished records count toward this limit.
 ///
-/// The command finds in its environment KLAMM_GROUP, KLAMM_TOPIC, KLAMM_PARTITION, KLAMM_OFFSET, KLAMM_TIMESTAMP,
-/// KLAMM_DELIVERY_COUNT (from 1), KLAMM_RECORDS, KLAMM_KEY, and each header: trace-id as KLAMM_HEADER_TRACE_ID. What is null is
-/// not set. What is no text stands in base64, with _BASE64 behind its name. Key and headers beyond 64 KiB are left out, and of
-/// headers that come to the same variable all but the last; KLAMM_OMITTED counts them, and --json gives them all. With --batch the
-/// variables are the first record's, without key and headers.
+/// The command's environment contains KLAMM_GROUP, KLAMM_TOPIC, KLAMM_PARTITION, KLAMM_OFFSET, KLAMM_TIMESTAMP,
+/// KLAMM_DELIVERY_COUNT (starting at 1), KLAMM_RECORDS, KLAMM_KEY, and one variable for each header: trace-id becomes
+/// KLAMM_HEADER_TRACE_ID. Null values are not set. Binary values are base64-encoded, and _BASE64 is appended to the
+/// variable name. Key and headers beyond 64 KiB are omitted, and if several headers map to the same variable the last
+/// one is used; KLAMM_OMITTED counts the omissions, and --json passes everything. With --batch, the variables describe
+/// the first record and exclude key and headers.
 ///
-/// GROUP is a share group (Apache Kafka has them from 4.2 on). One that is new begins with the first record there is and reads
-/// committed records only, unless its share.auto.offset.reset and share.isolation.level are set.
+/// GROUP is a share group, which Apache Kafka supports from 4.2. A new group starts at the earliest offset and reads
+/// only committed records, unless its share.auto.offset.reset and share.isolation.level are set.
 ///
-/// Ctrl-C or SIGTERM lets the commands that run come to their end; a second one ends them, and gives their records back.
+/// On Ctrl-C or SIGTERM, klamm waits for running commands to exit. A second signal terminates them and releases their
+/// records.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Exit codes: 0 done (-e, -c) or told to end, also where some jobs failed; 1 the cluster failed, the command cannot be \
-started (also: its first two runs end with a shell's 126 or 127), or it has not succeeded for any job; 130 interrupted.
+Exit codes: 0 finished (-e, -c) or stopped by SIGTERM, even if some jobs failed; 1 the cluster failed, the \
+command cannot be started (or its first two runs exit with the shell's 126 or 127), or it did not succeed for any job; \
+130 interrupted.
 
 Examples:
   klamm work mails -g send -- ./send-mail
   klamm work urls -g fetch -j 8 --retry-after 1m --dead-letters dlq.urls -- xargs curl -fsSO
   klamm work photos -g small -D '' -- sh -c 'convert - -resize 200x200 \"small/$KLAMM_OFFSET.jpg\"'
   klamm work rows -g load --batch 500 --json -- ./load
-  klamm work jobs -g night -e -d /var/lib/klamm -- sh     # what is due, without a server
-  klamm groups describe send                              # what is locked, and by whom")]
+  klamm work jobs -g night -e -d /var/lib/klamm -- sh     # run due jobs, without a server
+  klamm groups describe send                              # show locked records and their workers")]
 pub struct Args {
-    /// The topic that holds the jobs
+    /// The topic that contains the jobs
     #[arg(value_name = "TOPIC")]
     topic: String,
 
-    /// The share group that remembers what is done, and by which several share the work
+    /// The share group that tracks completed jobs and distributes the rest among workers
     #[arg(short, long, value_name = "GROUP")]
     group: String,
 
-    /// The program and its arguments; it is no shell line: for that, sh -c '…'
+    /// The program and its arguments. No shell is involved; use sh -c '…' for a shell command
     #[arg(last = true, required = true, value_name = "COMMAND")]
     command: Vec<OsString>,
 
-    /// Run so many commands at a time
+    /// Run up to N commands concurrently
     #[arg(short, long, value_name = "N", default_value = "1", value_parser = clap::value_parser!(u64).range(1..))]
     jobs: u64,
 
-    /// At most so many records for one run of the command; its exit code counts for all of them. A record's last
-    /// delivery runs alone
+    /// The maximum number of records for one run of the command; its exit code applies to all of them. A record on its
+    /// last delivery is always run alone
     #[arg(long, value_name = "N", default_value = "1", value_parser = clap::value_parser!(u64).range(1..))]
     batch: u64,
 
-    /// Keep a record whose command has failed for so long before it goes back; other records go on meanwhile
+    /// How long to hold a failed record before releasing it; other records are processed in the meantime
     #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = parse_duration)]
     retry_after: Duration,
 
-    /// Let the group copy rejected and given-up records to this topic from now on, and create it. Brokers want its name to
-    /// begin with dlq.
+    /// Configure the group to copy rejected and archived records to this dead-letter topic, creating it if necessary.
+    /// The setting persists. By default, brokers require the name to begin with dlq.
     #[arg(long, value_name = "TOPIC")]
     dead_letters: Option<String>,
 
-    /// Reject jobs and give them up although the command has not succeeded yet
+    /// Reject and archive failed jobs even if the command has not succeeded yet
     #[arg(long)]
     allow_all_failures: bool,
 
-    /// What stands behind each record; empty: nothing
+    /// The delimiter after each record; may be empty
     #[arg(short = 'D', long, value_name = "DELIMITER", default_value = "\\n", conflicts_with_all = ["format", "json"])]
     delimiter: String,
 
-    /// Give the command the key too, with this between key and value
+    /// Pass the key too, with this delimiter between key and value
     #[arg(short = 'K', long, value_name = "DELIMITER", conflicts_with_all = ["format", "json"])]
     key_delimiter: Option<String>,
 
-    /// Give the command records by a format string of 'klamm consume -f'
+    /// Pass records using a format string, as for 'klamm consume -f'
     #[arg(short = 'f', long, value_name = "FORMAT", conflicts_with = "json")]
     format: Option<String>,
 
-    /// Give the command one JSON object a line: with key, headers, timestamp
+    /// Pass one JSON object per line, including key, headers and timestamp
     #[arg(long, short_alias = 'J')]
     json: bool,
 
-    /// Stop when the records that are there now are finished, but for those that are not due, and count them on stderr.
-    /// What other workers have is waited for, up to 75 seconds
+    /// Stop when the existing records are finished, except for delayed records that are not yet due, and print a
+    /// summary to stderr. Waits up to 75 seconds for records held by other workers
     #[arg(short, long)]
     exit: bool,
 
-    /// Stop after so many deliveries
+    /// Stop after N deliveries
     #[arg(short, long, value_name = "N")]
     count: Option<u64>,
 
@@ -162,7 +169,7 @@ fn check(args: &Args) -> anyhow::Result<()> {
         return Err(usage("'--group' is empty"));
     }
     if args.dead_letters.as_ref() == Some(&args.topic) {
-        return Err(usage("'--dead-letters' is the topic of the jobs: they would come again without end"));
+        return Err(usage("'--dead-letters' names the job topic: failed jobs would loop forever"));
     }
     Ok(())
 }

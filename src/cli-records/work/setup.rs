@@ -38,13 +38,13 @@ pub(super) async fn prepare(args: &Args, group: &Group, output: &mut Output) -> 
     let (cluster, name, topic) = (group.cluster(), group.id(), &args.topic);
     match cluster.home().await?.version_of::<ShareFetchRequest>(i16::MAX) {
         Ok(1) => output
-            .warn("this broker renews no locks: a record that is not finished in time is delivered again"),
+            .warn("this broker cannot renew acquisition locks: a record that is not processed in time is redelivered"),
         Ok(_) => {}
-        Err(_) => bail!("the cluster has no share groups: klamm has them, and Apache Kafka from 4.2 on"),
+        Err(_) => bail!("the cluster does not support share groups: they require klamm, or Apache Kafka 4.2 or later"),
     }
     if !has_topic(cluster, topic).await? {
         bail!(
-            "topic {topic} does not exist; 'klamm produce {topic}' or 'klamm topics create {topic}' makes it"
+            "topic {topic} does not exist; create it with 'klamm produce {topic}' or 'klamm topics create {topic}'"
         );
     }
     let kind = describe(cluster, name).await?.map(|view| view.kind);
@@ -58,8 +58,8 @@ pub(super) async fn prepare(args: &Args, group: &Group, output: &mut Output) -> 
     }
     if may_skip(group, topic, settings.as_ref(), kind.is_none()).await {
         output.warn(format_args!(
-            "group {name} skips what topic {topic} holds by now, unless its {OFFSET_RESET} says otherwise; \
-             'klamm groups reset {name} {topic} --to earliest --execute' goes back"
+            "group {name} will skip the records already in topic {topic}, unless its {OFFSET_RESET} says otherwise; \
+             to process them, run 'klamm groups reset {name} {topic} --to earliest --execute'"
         ));
     }
     let copies = |own: &Settings| {
@@ -92,12 +92,14 @@ async fn set_dead_letters(
 ) -> anyhow::Result<()> {
     let cluster = group.cluster();
     if settings.is_some_and(|own| own.value(COPY_RECORD).is_none()) {
-        bail!("the cluster has no dead letters: klamm has them, and Apache Kafka from 4.4 on");
+        bail!(
+            "the cluster does not support dead-letter queues: they require klamm, or Apache Kafka 4.4 or later"
+        );
     }
     if let Some(prefix) = Settings::of_brokers(cluster).await.value(NAME_PREFIX)
         && !topic.starts_with(prefix)
     {
-        bail!("the brokers take only names that begin with their {NAME_PREFIX}, such as {prefix}{topic}");
+        bail!("the topic name must begin with the brokers' {NAME_PREFIX}, such as {prefix}{topic}");
     }
     if !has_topic(cluster, topic).await? {
         create_topic_with(cluster, topic, DEAD_LETTERS_ENABLE).await?;
@@ -111,7 +113,8 @@ async fn set_dead_letters(
     if !Settings::of(cluster, (ConfigResourceType::Topic, topic), None).await?.is(DEAD_LETTERS_ENABLE, "true")
     {
         bail!(
-            "topic {topic} takes none; 'klamm configs set topic:{topic} {DEAD_LETTERS_ENABLE}=true' lets it"
+            "topic {topic} does not accept dead letters; enable them with 'klamm configs set topic:{topic} \
+             {DEAD_LETTERS_ENABLE}=true'"
         );
     }
     let mut wanted = vec![(DEAD_LETTER_TOPIC, topic), (COPY_RECORD, "true")];

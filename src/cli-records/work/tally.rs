@@ -37,10 +37,10 @@ impl Tally {
 impl fmt::Display for Tally {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { done, rejected, given_up, unfinished } = self;
-        write!(f, "{} done, {rejected} rejected, {given_up} given up", plural(*done, "job"))?;
+        write!(f, "{} done, {rejected} rejected, {given_up} archived", plural(*done, "job"))?;
         match unfinished.len() {
             0 => Ok(()),
-            count => write!(f, ", {count} given back"),
+            count => write!(f, ", {count} released"),
         }
     }
 }

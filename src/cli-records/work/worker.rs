@@ -150,7 +150,8 @@ impl<'a> Worker<'a> {
             match guard.restore(&self.queue.group, &self.args.topic).await {
                 Ok(false) => {}
                 Ok(true) => self.output.warn(format_args!(
-                    "these brokers count every delivery, so group {} was reset to those jobs; finished ones behind them come again",
+                    "these brokers count every delivery, so group {} was reset to those jobs; completed jobs after \
+                     them will be redelivered",
                     self.args.group
                 )),
                 Err(error) => self.output.error(format_args!("{error:#}")),
@@ -199,7 +200,8 @@ impl<'a> Worker<'a> {
             self.stop.send_replace(());
         } else if self.running > 0 {
             let running = plural(self.running, "command");
-            self.output.say(format_args!("waiting for {running} to end; another signal ends them now"));
+            self.output
+                .say(format_args!("waiting for {running} to exit; send another signal to terminate them"));
         }
     }
 
@@ -285,7 +287,7 @@ impl<'a> Worker<'a> {
         if let (Some(code), Some(2..)) = (not_started, self.false_starts) {
             self.abandon(records);
             bail!(
-                "{} ended with exit code {code}: it cannot start a program, and every record would fail",
+                "{} exited with code {code}: it cannot start a program, so every record would fail",
                 self.program()
             );
         }
@@ -317,8 +319,8 @@ impl<'a> Worker<'a> {
     fn retry(&mut self, records: &[Delivery], failure: &str) {
         let pause = self.args.retry_after;
         match pause.is_zero() || self.left == 0 {
-            true => self.output.warn(format_args!("{failure}; given back")),
-            false => self.output.warn(format_args!("{failure}; another try in {}", print_duration(pause))),
+            true => self.output.warn(format_args!("{failure}; released")),
+            false => self.output.warn(format_args!("{failure}; retrying in {}", print_duration(pause))),
         }
         for record in records {
             let (clock, span) = (Arc::clone(&self.clock), record.span);
@@ -348,7 +350,7 @@ impl<'a> Worker<'a> {
         let had_many = guard.has_many();
         guard.hold(verdict);
         if !had_many && guard.has_many() && self.left > 0 {
-            self.output.warn("no job has succeeded yet; those that fail stay locked until one does");
+            self.output.warn("no job has succeeded yet; failed jobs stay locked until one does");
         }
     }
 
@@ -363,8 +365,8 @@ impl<'a> Worker<'a> {
         if let Some((failure, (_, count))) = failure.zip(jobs.first()) {
             let fate = match acknowledge {
                 Acknowledge::Reject => "rejected",
-                _ if is_last(*count) => "given up",
-                _ => "given back",
+                _ if is_last(*count) => "archived (delivery limit reached)",
+                _ => "released",
             };
             self.output.warn(format_args!("{failure}; {fate}"));
         }
@@ -417,7 +419,7 @@ impl<'a> Worker<'a> {
         match unfinished {
             Some(_) if idle < IDLE_WITH_LAG => return self.look_for_end(),
             Some((partition, _)) => self.output.warn(format_args!(
-                "{partition} is not finished: other members have its records, or a transaction is open"
+                "{partition} is not finished: other members hold its records, or a transaction is open"
             )),
             None => {}
         }

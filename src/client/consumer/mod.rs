@@ -111,7 +111,7 @@ pub enum ConsumeError {
         agreed: i64,
     },
     /// What was to be read to an end is gone.
-    #[error("the topic was deleted and created again while it was read")]
+    #[error("the topic was deleted and recreated while it was being read")]
     MadeAgain,
     /// The broker has records there and does not send them.
     #[error("the broker did not deliver the records at offset {offset} within {}", print_duration(*.after))]

@@ -51,7 +51,7 @@ pub(super) struct Setting {
 }
 
 /// What becomes of a partition after an answer.
-#[allow(clippy::large_enum_variant, reason = "it lives from one call to the next, once for each answer")]
+#[allow(clippy::large_enum_variant, reason = "a short-lived return value, one per response")]
 enum Next {
     /// It is fetched on.
     Stay(Place),
@@ -326,7 +326,7 @@ fn take(
             place.partial_answers += 1;
         }
         if place.partial_answers >= PARTIAL_ANSWERS_MAX {
-            sound.damage = Some(corrupt(place, "it is longer than what the broker has of it"));
+            sound.damage = Some(corrupt(place, "its length exceeds the data that the broker has"));
         }
         return (None, sound.damage);
     }

@@ -100,7 +100,7 @@ pub enum MembershipError {
     #[error("the group has chosen the assignor {0:?}, which klamm does not support")]
     UnknownAssignor(String),
     /// The leader sent what is no assignment.
-    #[error("the group's leader sent a malformed assignment")]
+    #[error("the group leader sent a malformed assignment")]
     UnreadableAssignment,
     /// The background work has ended without a word.
     #[error("the membership ended unexpectedly")]

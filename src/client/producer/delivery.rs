@@ -163,7 +163,7 @@ impl fmt::Display for DeliveryError {
                 write!(f, "{} ({})", words.unwrap_or(code.message()), code.name())?;
                 if *code == ErrorCode::UnsupportedForMessageFormat {
                     let remedy = "'-X enable.idempotence=false' writes records without headers";
-                    write!(f, "; the topic's format is from before Kafka 0.11: {remedy}")?;
+                    write!(f, "; the topic's message format predates Kafka 0.11: {remedy}")?;
                 }
             }
             DeliveryCause::GaveUp { after, last } => {
@@ -173,21 +173,21 @@ impl fmt::Display for DeliveryError {
                 }
             }
             DeliveryCause::Client(error) | DeliveryCause::Unavailable(error) => write!(f, "{error}")?,
-            DeliveryCause::TakenBack => f.write_str("its transaction is taken back")?,
+            DeliveryCause::TakenBack => f.write_str("transaction aborted")?,
             DeliveryCause::DiskFull(words) => f.write_str(words)?,
             DeliveryCause::RequestTooLarge { size, limit: Some(limit) } => write!(
                 f,
-                "{size} bytes do not fit into a request: the broker takes at most {limit} (socket.request.max.bytes, \
-                 which is set at its start)"
+                "request too large: {size} bytes, and the broker accepts at most {limit} (socket.request.max.bytes, \
+                 which is set at broker startup)"
             )?,
             DeliveryCause::RequestTooLarge { size, limit: None } => write!(
                 f,
-                "the broker closes the connection whenever it is sent these {size} bytes: they are probably more than \
+                "the broker closes the connection on every attempt to send these {size} bytes: they probably exceed \
                  its socket.request.max.bytes"
             )?,
             DeliveryCause::Halted => f.write_str("not sent after an earlier error")?,
         }
-        if self.maybe_written { f.write_str("; it may have been written all the same") } else { Ok(()) }
+        if self.maybe_written { f.write_str("; the records may still have been written") } else { Ok(()) }
     }
 }
 

@@ -93,7 +93,7 @@ pub struct NewRecord<'a> {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum AppendError {
     /// Larger than any request may be.
-    #[error("the record takes {size} bytes; at most {max} are sent (max.request.size)")]
+    #[error("the record is too large: {size} bytes, and the limit is {max} (max.request.size)")]
     TooLarge {
         /// What it would take.
         size: usize,

@@ -20,7 +20,7 @@ const KEPT_BYTES_MAX: usize = 4 << 20;
 pub(super) struct Pool {
     shelf: Arc<Mutex<Vec<Vec<u8>>>>,
     /// Builders are all of one producer, so all of one codec.
-    #[allow(clippy::vec_box, reason = "builders travel in their boxes")]
+    #[allow(clippy::vec_box, reason = "builders are moved between threads in their boxes")]
     builders: Arc<Mutex<Vec<Box<BatchBuilder>>>>,
 }
 

@@ -170,7 +170,7 @@ impl Queue {
 
     /// Starts a new life: everything that waits is numbered from 0 again.
     pub(super) fn set_identity(&mut self, identity: Identity) {
-        assert!(self.in_flight.is_empty(), "what is in flight keeps its identity");
+        assert!(self.in_flight.is_empty(), "the producer id must not change while batches are in flight");
         self.identity = Some(identity);
         self.wants_identity = false;
         self.next_sequence = 0;
@@ -231,7 +231,7 @@ impl Queue {
         pool: &Pool,
     ) -> Result<(u64, Bytes), Box<(Batch, BatchError)>> {
         let Some(mut batch) = self.waiting.pop_front() else {
-            unreachable!("send_at said that a batch waits");
+            unreachable!("send_at reported a waiting batch");
         };
         let is_numbered = batch.sequence.is_some();
         let producer = match self.identity.filter(|_| rules.is_idempotent) {
@@ -262,7 +262,7 @@ impl Queue {
     /// Takes the answer to one attempt.
     pub(super) fn answered(&mut self, id: u64, outcome: Outcome, rules: &Rules, now: Duration) -> Verdict {
         let Some(place) = self.in_flight.iter().position(|flying| flying.batch.id == id) else {
-            unreachable!("each attempt is answered once");
+            unreachable!("each attempt completes once");
         };
         let verdict = match outcome {
             Outcome::Written => {

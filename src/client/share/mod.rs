@@ -162,7 +162,7 @@ impl ShareConsumer {
     /// Notes a verdict, which the next request to the leader carries.
     pub fn acknowledge(&mut self, span: Span, verdict: Acknowledge) {
         if !self.locks.decide(span, verdict) {
-            self.say_in_vain((span, verdict), "the session with its leader has ended");
+            self.say_in_vain((span, verdict), "the share session with its leader has ended");
         }
     }
 
@@ -335,7 +335,7 @@ impl ShareConsumer {
             Some(ErrorCode::CorruptMessage) => return Err(error),
             Some(ErrorCode::UnknownServerError | ErrorCode::UnknownMemberId) => self.tell(error.to_string()),
             _ if error.is_retriable() || matches!(error, ClientError::NoSuchBroker(_)) => {
-                self.tell(format!("{error}; trying again"));
+                self.tell(format!("{error}; retrying"));
             }
             _ => return Err(error),
         }

@@ -200,9 +200,11 @@ impl ShareConsumer {
         let in_vain = self.locks.lose(leader, &mut self.unconfirmed);
         if in_vain > 0 {
             let why = match in_vain {
-                1 => format!("broker {leader} has not answered for a finished record: it may come again"),
+                1 => format!(
+                    "broker {leader} did not confirm the acknowledgement of a record: it may be redelivered"
+                ),
                 _ => format!(
-                    "broker {leader} has not answered for {in_vain} finished records: they may come again"
+                    "broker {leader} did not confirm the acknowledgement of {in_vain} records: they may be redelivered"
                 ),
             };
             self.events.push_back(ShareEvent::Unconfirmed(why));
@@ -216,8 +218,12 @@ impl ShareConsumer {
         let place = format!("{}, offset {}{to}", self.name_of(span.partition), span.first);
         self.events.push_back(match said {
             Acknowledge::Gap | Acknowledge::Release => return,
-            Acknowledge::Renew => ShareEvent::Trouble(format!("{place}: the lock is not renewed: {why}")),
-            _ => ShareEvent::Unconfirmed(format!("{place}: finished, but it may come again: {why}")),
+            Acknowledge::Renew => {
+                ShareEvent::Trouble(format!("{place}: failed to renew the acquisition lock: {why}"))
+            }
+            _ => ShareEvent::Unconfirmed(format!(
+                "{place}: the acknowledgement failed, so the record may be redelivered: {why}"
+            )),
         });
     }
 

@@ -127,8 +127,8 @@ impl Report {
         let unjudged: u64 = self.rows.values().map(|row| row.unjudged).sum();
         if unjudged > 0 {
             output.warn(format_args!(
-                "{unjudged} records of compacted topics are missing in some copies and were not compared: there were \
-                too many"
+                "{unjudged} records of compacted topics are missing from some replicas and were not compared: too \
+                 many to track"
             ));
         }
         let is_different = self.rows.values().any(|row| row.differences + row.damage > 0);

@@ -69,7 +69,7 @@ pub(super) async fn survey(
             && local > first
         {
             output.warn(format_args!(
-                "{partition}: offsets {first} to {} are in remote storage, which is no broker's copy: not compared",
+                "{partition}: offsets {first} to {} are only in remote storage and were not compared",
                 local - 1
             ));
         }
@@ -195,7 +195,7 @@ async fn compacted(
                 Ok(true) => drop(compacted.insert(result.resource_name.to_string())),
                 Ok(false) => {}
                 Err(code) => output.warn(format_args!(
-                    "topic {}: whether it is compacted is not known: {} ({})",
+                    "topic {}: cannot determine whether it is compacted: {} ({})",
                     result.resource_name,
                     code.message(),
                     code.name()

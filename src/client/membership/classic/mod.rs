@@ -290,7 +290,8 @@ impl Classic {
     }
 
     fn error(&self, code: ErrorCode) -> ClientError {
-        let why = "its members use other assignors, or it is a share group: 'klamm work' joins those";
+        let why =
+            "its members use different assignors, or it is a share group (use 'klamm work' to join one)";
         let message = (code == ErrorCode::InconsistentGroupProtocol).then(|| why.into());
         BrokerError { code, about: format!("group {}", self.group), message }.into()
     }

@@ -42,7 +42,7 @@ impl Sender {
                     match partitions.remove(&(road.topic, road.partition)) {
                         Some(partition) => self.partition_answered(queue, id, partition),
                         None => {
-                            let why = "the broker's answer leaves the partition out".to_owned();
+                            let why = "the partition is missing from the Produce response".to_owned();
                             self.retry(queue, id, Outcome::Retry { maybe_written: true, why });
                         }
                     }

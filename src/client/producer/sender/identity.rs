@@ -54,6 +54,6 @@ async fn identify(cluster: &Cluster) -> Result<Identity, ClientError> {
         ..Default::default()
     };
     let response = cluster.any(&request).await?;
-    BrokerError::check(response.error_code, || "a producer id".to_owned(), None)?;
+    BrokerError::check(response.error_code, || "InitProducerId".to_owned(), None)?;
     Ok(Identity { id: ProducerId(response.producer_id), epoch: ProducerEpoch(response.producer_epoch) })
 }

@@ -57,15 +57,15 @@ pub enum TransactionError {
     /// The transactional id is another producer's by now, or the transaction took longer than it may and the
     /// coordinator has ended it: the two look alike.
     #[error(
-        "another producer has taken over the transactional id {id}, or the transaction took longer than \
-         transaction.timeout.ms"
+        "producer fenced: another producer has taken over the transactional id {id}, or the transaction took longer \
+         than transaction.timeout.ms"
     )]
     Fenced { id: String },
     /// A record could not be written.
     #[error("{0}")]
     NotWritten(DeliveryError),
     /// The group does not take offsets from this member any more: its partitions are others'.
-    #[error("group {group} has moved on: {} ({})", .code.message(), .code.name())]
+    #[error("group {group} rejected the offsets because of a rebalance: {} ({})", .code.message(), .code.name())]
     MovedOn {
         group: String,
         /// Its words.
@@ -75,7 +75,7 @@ pub enum TransactionError {
     #[error(transparent)]
     Refused(ClientError),
     /// Nobody says whether the transaction is committed.
-    #[error("whether the transaction is committed is not known: {0}")]
+    #[error("the outcome of the transaction commit is unknown: {0}")]
     Unknown(ClientError),
 }
 
