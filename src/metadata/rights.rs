@@ -6,17 +6,35 @@
 use core::net::{IpAddr, Ipv4Addr};
 use std::marker::PhantomData;
 use std::ops::Deref;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use klamm_config::AuthorizerConfig;
 use klamm_protocol::{ApiKey, ErrorCode};
 use klamm_security::Principal;
-use klamm_security::rights::acl::{CLUSTER_NAME, Operation, ResourceType};
-use klamm_security::rights::{AclIndex, Asker, Authorizer};
+use klamm_security::rights::acl::{ANY, CLUSTER_NAME, Operation, PatternType, Permission, ResourceType};
+use klamm_security::rights::{Acl, AclIndex, Asker, Authorizer};
 use thiserror::Error;
 
 use super::audit::{self, Weight};
 use super::image::ConfigResourceType;
+
+/// The only ACLs of the supervised schema registry. The cluster's ACLs and super users do not apply to it, so an
+/// operator can neither lock it out nor widen its access.
+static SCHEMA_REGISTRY_ACLS: LazyLock<Arc<AclIndex>> = LazyLock::new(|| {
+    let principal = Principal::schema_registry().to_string();
+    let on_topic = [Operation::Read, Operation::Write, Operation::Create, Operation::DescribeConfigs]
+        .map(|operation| (ResourceType::Topic, "_schemas", operation));
+    let allowed = on_topic.into_iter().chain([(ResourceType::Group, "schema-registry", Operation::Read)]);
+    Arc::new(AclIndex::new(allowed.map(|(resource_type, resource_name, operation)| Acl {
+        resource_type,
+        resource_name,
+        pattern_type: PatternType::Literal,
+        principal: &principal,
+        host: ANY,
+        operation,
+        permission: Permission::Allow,
+    })))
+});
 
 /// Where a request comes from.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -144,13 +162,14 @@ impl Rights {
     #[must_use]
     pub fn new(authorizer: &Arc<Authorizer>, acls: &Arc<AclIndex>, origin: &Origin) -> Self {
         let asker = Asker { principal: origin.principal.to_string(), host: origin.host };
-        let authorizer = match origin.principal.is_directory_writer() {
+        let (authorizer, acls) = if origin.principal.is_directory_writer() {
             // Whoever could edit the files is a super user, and as such appears in the audit log.
-            true => Arc::new(Authorizer {
-                super_users: [asker.principal.clone()].into(),
-                allows_without_acl: false,
-            }),
-            false => Arc::clone(authorizer),
+            let super_users = [asker.principal.clone()].into();
+            (Arc::new(Authorizer { super_users, allows_without_acl: false }), acls)
+        } else if origin.principal.is_schema_registry() {
+            (Arc::default(), &*SCHEMA_REGISTRY_ACLS)
+        } else {
+            (Arc::clone(authorizer), acls)
         };
         Self(Some(Arc::new(Case { authorizer, acls: Arc::clone(acls), asker, api: origin.api })))
     }
@@ -278,9 +297,6 @@ impl Rights {
 
 #[cfg(test)]
 mod tests {
-    use klamm_security::rights::Acl;
-    use klamm_security::rights::acl::{ANY, PatternType, Permission};
-
     use super::*;
 
     fn rights(entries: &[(ResourceType, &str, Operation)]) -> Rights {
@@ -318,6 +334,24 @@ mod tests {
             ErrorCode::ClusterAuthorizationFailed
         );
         assert!(rights.has_some_topic(Operation::Read) && !rights.has_some_topic(Operation::Write));
+    }
+
+    #[test]
+    fn the_schema_registry_is_authorized_only_for_its_topic_and_group() {
+        let of = |principal, authorizer| {
+            let origin = Origin { principal: Arc::new(principal), host: Origin::HERE, api: ApiKey::Metadata };
+            Rights::new(&Arc::new(authorizer), &Arc::default(), &origin)
+        };
+        let allow_all = Authorizer { allows_without_acl: true, ..Authorizer::default() };
+        let registry = of(Principal::schema_registry(), allow_all);
+        assert!(registry.topic(Operation::Write, "_schemas").is_ok());
+        assert!(registry.group(Operation::Read, "schema-registry").is_ok());
+        assert!(registry.topic(Operation::Delete, "_schemas").is_err());
+        assert!(registry.topic(Operation::Describe, "orders").is_err());
+        assert!(registry.cluster(Operation::Describe).is_err());
+
+        let token = of(Principal { by_token: true, ..Principal::schema_registry() }, Authorizer::default());
+        assert!(token.topic(Operation::Read, "_schemas").is_err());
     }
 
     #[test]

@@ -9,6 +9,9 @@ use thiserror::Error;
 pub const USER: &str = "User";
 /// The type of a command that has come through the socket of a log directory. No login gives it.
 const UID: &str = "Uid";
+/// The type of a service that the node runs as a child process. No authentication mechanism yields it.
+const SERVICE: &str = "Service";
+const SCHEMA_REGISTRY: &str = "schema-registry";
 
 /// Who a request comes from.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -49,6 +52,18 @@ impl Principal {
     #[must_use]
     pub fn is_directory_writer(&self) -> bool {
         self.kind == UID && !self.by_token
+    }
+
+    /// The schema registry that `klamm serve --registry` supervises.
+    #[must_use]
+    pub fn schema_registry() -> Self {
+        Self { kind: SERVICE.to_owned(), name: SCHEMA_REGISTRY.to_owned(), by_token: false }
+    }
+
+    /// False for a delegation token, whose owner can be given any principal type.
+    #[must_use]
+    pub fn is_schema_registry(&self) -> bool {
+        self.kind == SERVICE && self.name == SCHEMA_REGISTRY && !self.by_token
     }
 
     /// Whether they are one and the same, however each has proved it.
