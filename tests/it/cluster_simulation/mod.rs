@@ -19,7 +19,6 @@ mod run;
 mod truth;
 mod world;
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -29,6 +28,7 @@ use klamm_config::{BrokerConfig, Layers};
 use world::World;
 
 use crate::quorum::log::Flaw as QuorumFlaw;
+use crate::simulation::{assert_detected, outcome};
 
 /// How many seeds run where nothing else is said.
 const SEEDS: u64 = 1_000;
@@ -90,8 +90,7 @@ fn runs(seeds: std::ops::Range<u64>, how: Run) -> Sums {
             if seed >= seeds.end {
                 return;
             }
-            let outcome = catch_unwind(AssertUnwindSafe(|| one(seed, &config, how, false)));
-            let Ok(world) = outcome else {
+            let Ok(world) = outcome(|| one(seed, &config, how, false)) else {
                 next.store(seeds.end, Ordering::Relaxed);
                 one(seed, &config, how, true);
                 panic!("seed {seed} broke something, and does not when it is repeated");
@@ -192,59 +191,55 @@ fn run_all(seeds: u64, steps: u64, is_pursued: bool, kinds: &'static [usize]) {
     );
 }
 
-/// Runs seeds until one breaks something; how many it took.
-fn seeds_to_find(flaw: Flaw) {
+fn detect(flaw: Flaw, invariant: &str) {
     let is_pursued = matches!(
         flaw,
         Flaw::AsksOnce | Flaw::IgnoresBrokerEpochs | Flaw::MarksFailedStarts | Flaw::MixesReplicaStates
     );
     let how = Run { steps: number("KLAMM_STEPS", STEPS_TO_FIND), flaw: Some(flaw), is_pursued, kinds: &[] };
-    let (config, seeds) = (config(), SEEDS_TO_FIND);
-    let is_found = |seed: &u64| catch_unwind(AssertUnwindSafe(|| one(*seed, &config, how, false))).is_err();
-    let found = (0..seeds).find(is_found);
-    let seeds = found.unwrap_or_else(|| panic!("{flaw:?} was not found in {seeds} seeds")) + 1;
-    eprintln!("{flaw:?} was found with {seeds} seeds");
+    let config = config();
+    assert_detected(flaw, invariant, SEEDS_TO_FIND, |seed| one(seed, &config, how, false));
 }
 
 macro_rules! found {
-    ($($(#[$attribute:meta])* $name:ident: $flaw:expr;)*) => {
-        $(#[test] $(#[$attribute])* fn $name() { seeds_to_find($flaw); })*
+    ($($(#[$attribute:meta])* $name:ident: $flaw:expr, $invariant:literal;)*) => {
+        $(#[test] $(#[$attribute])* fn $name() { detect($flaw, $invariant); })*
     };
 }
 
 found! {
-    kafka_1211_kip_101_truncation_to_the_high_watermark_is_found: Flaw::TruncatesToHighWatermark;
-    kip_320_a_leader_that_serves_other_epochs_is_found: Flaw::IgnoresLeaderEpochs;
-    kafka_19522_a_fenced_last_known_leader_is_found: Flaw::ElectsFenced;
-    kafka_9835_a_read_above_the_high_watermark_is_found: Flaw::ReadsToTheEnd;
-    kafka_2143_a_replica_ahead_that_begins_anew_is_found: Flaw::BeginsAnewWhenAhead;
-    kafka_18723_bytes_that_are_stored_unchecked_are_found: Flaw::StoresWhatComes;
-    kip_497_a_shrink_that_counts_before_it_is_decided_is_found: Flaw::ShrinksAlone;
-    an_answer_before_the_quorum_has_agreed_is_found: Flaw::AnswersBeforeAgreed;
-    metadata_acknowledged_before_it_is_synced_is_found: Flaw::Quorum(QuorumFlaw::AcknowledgesBeforeSync);
-    kip_101_a_quorum_that_sees_no_divergence_is_found: Flaw::Quorum(QuorumFlaw::SeesNoDivergence);
+    kafka_1211_kip_101_truncation_to_the_high_watermark_is_found: Flaw::TruncatesToHighWatermark, "were committed";
+    kip_320_a_leader_that_serves_other_epochs_is_found: Flaw::IgnoresLeaderEpochs, "were committed";
+    kafka_19522_a_fenced_last_known_leader_is_found: Flaw::ElectsFenced, "the leader is fenced";
+    kafka_9835_a_read_above_the_high_watermark_is_found: Flaw::ReadsToTheEnd, "were committed";
+    kafka_2143_a_replica_ahead_that_begins_anew_is_found: Flaw::BeginsAnewWhenAhead, "below its high watermark";
+    kafka_18723_bytes_that_are_stored_unchecked_are_found: Flaw::StoresWhatComes, "were committed";
+    kip_497_a_shrink_that_counts_before_it_is_decided_is_found: Flaw::ShrinksAlone, "were committed";
+    an_answer_before_the_quorum_has_agreed_is_found: Flaw::AnswersBeforeAgreed, "where the controller decided";
+    metadata_acknowledged_before_it_is_synced_is_found: Flaw::Quorum(QuorumFlaw::AcknowledgesBeforeSync), "MajorityReachedHighWatermark";
+    kip_101_a_quorum_that_sees_no_divergence_is_found: Flaw::Quorum(QuorumFlaw::SeesNoDivergence), "ConsistentCommittedData";
 }
 
 // `cargo test --release --test it cluster_simulation -- --ignored --nocapture` says how many seeds each takes.
 found! {
-    #[ignore = "takes many seeds"]
-    kafka_6361_kip_279_a_single_look_for_the_divergence_is_found: Flaw::AsksOnce;
-    #[ignore = "takes many seeds"]
-    kafka_7415_a_leader_without_an_epochs_start_is_found: Flaw::NotesNoEpochStart;
-    #[ignore = "takes many seeds"]
-    kafka_14139_kip_903_lives_of_a_broker_that_nobody_tells_apart_are_found: Flaw::IgnoresBrokerEpochs;
-    #[ignore = "takes many seeds"]
-    kafka_15221_eligibility_judged_on_two_states_is_found: Flaw::MixesReplicaStates;
-    #[ignore = "takes many seeds"]
-    kafka_18106_kafka_18635_kip_966_an_unclean_stop_that_stays_eligible_is_found: Flaw::TrustsUncleanStops;
-    #[ignore = "takes many seeds"]
-    kip_966_a_commit_below_min_isr_is_found: Flaw::CommitsBelowMinIsr;
-    #[ignore = "takes many seeds"]
-    kafka_15375_a_failed_start_that_leaves_the_clean_mark_is_found: Flaw::MarksFailedStarts;
-    #[ignore = "takes many seeds"]
-    kafka_16541_leader_epochs_lost_in_a_power_cut_are_found: Flaw::LosesEpochs;
-    #[ignore = "takes many seeds"]
-    kafka_14616_a_stray_replica_of_a_deleted_topic_is_found: Flaw::KeepsStrays;
-    #[ignore = "takes many seeds"]
-    kafka_15489_a_controller_that_never_resigns_is_found: Flaw::NeverResigns;
+    #[ignore = "takes many seeds: .ci/run --whole runs it"]
+    kafka_6361_kip_279_a_single_look_for_the_divergence_is_found: Flaw::AsksOnce, "were committed";
+    #[ignore = "takes many seeds: .ci/run --whole runs it"]
+    kafka_7415_a_leader_without_an_epochs_start_is_found: Flaw::NotesNoEpochStart, "were committed";
+    #[ignore = "takes many seeds: .ci/run --whole runs it"]
+    kafka_14139_kip_903_lives_of_a_broker_that_nobody_tells_apart_are_found: Flaw::IgnoresBrokerEpochs, "were committed";
+    #[ignore = "takes many seeds: .ci/run --whole runs it"]
+    kafka_15221_eligibility_judged_on_two_states_is_found: Flaw::MixesReplicaStates, "were committed";
+    #[ignore = "takes many seeds: .ci/run --whole runs it"]
+    kafka_18106_kafka_18635_kip_966_an_unclean_stop_that_stays_eligible_is_found: Flaw::TrustsUncleanStops, "were committed";
+    #[ignore = "takes many seeds: .ci/run --whole runs it"]
+    kip_966_a_commit_below_min_isr_is_found: Flaw::CommitsBelowMinIsr, "were committed";
+    #[ignore = "takes many seeds: .ci/run --whole runs it"]
+    kafka_15375_a_failed_start_that_leaves_the_clean_mark_is_found: Flaw::MarksFailedStarts, "were committed";
+    #[ignore = "takes many seeds: .ci/run --whole runs it"]
+    kafka_16541_leader_epochs_lost_in_a_power_cut_are_found: Flaw::LosesEpochs, "were committed";
+    #[ignore = "takes many seeds: .ci/run --whole runs it"]
+    kafka_14616_a_stray_replica_of_a_deleted_topic_is_found: Flaw::KeepsStrays, "were committed";
+    #[ignore = "takes many seeds: .ci/run --whole runs it"]
+    kafka_15489_a_controller_that_never_resigns_is_found: Flaw::NeverResigns, "goes on leading";
 }

@@ -7,6 +7,7 @@ use klamm_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use klamm_protocol::{ErrorCode, Str};
 
 use super::{Asked, Client, GROUPS, Shard, Token, World, run};
+use crate::simulation::assert_detected;
 
 /// How many seeds a mistake may take to be found.
 const SEEDS_TO_FIND: u64 = 100;
@@ -131,22 +132,19 @@ impl World {
 #[test]
 fn mistakes_of_a_coordinator_are_found() {
     let mistakes = [
-        Mistake::TakesOldCommits,
-        Mistake::StoresOldAssignments,
-        Mistake::GivesAnAssignmentTwice,
-        Mistake::AnswersBeforeTheLeader,
-        Mistake::HidesRebalances,
-        Mistake::NeverEndsSessions,
-        Mistake::ForgetsInstances,
-        Mistake::IgnoresWhatMembersSpeak,
-        Mistake::KeepsOffsetsOfDeletedTopics,
-        Mistake::LosesRecords,
-        Mistake::ReplaysOutOfOrder,
+        (Mistake::TakesOldCommits, "an old commit was taken"),
+        (Mistake::StoresOldAssignments, "an assignment of another generation"),
+        (Mistake::GivesAnAssignmentTwice, "was given to"),
+        (Mistake::AnswersBeforeTheLeader, "every partition has an owner"),
+        (Mistake::HidesRebalances, "does not become stable"),
+        (Mistake::NeverEndsSessions, "does not become stable"),
+        (Mistake::ForgetsInstances, "two members of"),
+        (Mistake::IgnoresWhatMembersSpeak, "is not spoken by all"),
+        (Mistake::KeepsOffsetsOfDeletedTopics, "keeps an offset of"),
+        (Mistake::LosesRecords, "differs after a reload"),
+        (Mistake::ReplaysOutOfOrder, "differs after a reload"),
     ];
-    for mistake in mistakes {
-        let is_found = |seed: &u64| std::panic::catch_unwind(|| run(*seed, Some(mistake))).is_err();
-        let found = (0..SEEDS_TO_FIND).find(is_found);
-        let seed = found.unwrap_or_else(|| panic!("{mistake:?} was not found in {SEEDS_TO_FIND} seeds"));
-        println!("{mistake:?} was found by seed {seed}");
+    for (mistake, invariant) in mistakes {
+        assert_detected(mistake, invariant, SEEDS_TO_FIND, |seed| run(seed, Some(mistake)));
     }
 }

@@ -296,9 +296,19 @@ impl World {
     fn compare(&self, loaded: &Shard) {
         for (key, offset) in &self.committed {
             let found = loaded.committed(&key.0, &key.1, key.2).map(|committed| committed.offset);
-            assert_eq!(found, Some(*offset), "seed {}: {key:?} in the log", self.seed);
+            assert_eq!(
+                found,
+                Some(*offset),
+                "seed {}: the committed offset of {key:?} is not in the log",
+                self.seed
+            );
             let known = self.shard.committed(&key.0, &key.1, key.2).map(|committed| committed.offset);
-            assert_eq!(known, Some(*offset), "seed {}: {key:?} in memory", self.seed);
+            assert_eq!(
+                known,
+                Some(*offset),
+                "seed {}: the committed offset of {key:?} is not in memory",
+                self.seed
+            );
         }
         for group_id in GROUPS {
             let (Some(Group::Classic(known)), found) = (self.shard.group(group_id), loaded.group(group_id))
@@ -309,7 +319,12 @@ impl World {
                 panic!("seed {}: {group_id} is not in the log", self.seed);
             };
             if known.state == ClassicState::Stable {
-                assert_eq!(rest_of(known), rest_of(found), "seed {}: {group_id}", self.seed);
+                assert_eq!(
+                    rest_of(known),
+                    rest_of(found),
+                    "seed {}: {group_id} differs after a reload",
+                    self.seed
+                );
             }
         }
     }
@@ -456,7 +471,11 @@ impl World {
             let Some((generation, Some(reads))) = before else { continue };
             let after = self.classic(group_id).map_or(-1, |group| group.generation);
             let seed = self.seed;
-            assert_eq!(after > generation, reads, "seed {seed}: {group_id} after {topic} changed");
+            assert_eq!(
+                after > generation,
+                reads,
+                "seed {seed}: {group_id} must rebalance exactly if it reads {topic}"
+            );
             self.tally.rebalanced += u64::from(reads);
         }
         self.check_rest();
@@ -473,15 +492,28 @@ impl World {
             };
             let ids: BTreeSet<&Str> = living.iter().map(|member| &member.id).collect();
             let expected = if living.is_empty() { ClassicState::Empty } else { ClassicState::Stable };
-            assert_eq!(group.state, expected, "seed {seed}: {group_id} with {} members", living.len());
-            assert_eq!(group.members.keys().collect::<BTreeSet<_>>(), ids, "seed {seed}: {group_id}");
+            assert_eq!(
+                group.state,
+                expected,
+                "seed {seed}: {group_id} does not become stable with {} members",
+                living.len()
+            );
+            assert_eq!(
+                group.members.keys().collect::<BTreeSet<_>>(),
+                ids,
+                "seed {seed}: the members of {group_id} are not the live ones"
+            );
             let mut owned = BTreeSet::new();
             let mut wanted = BTreeSet::new();
             let mut instances = BTreeSet::new();
             for member in &living {
                 let is_alone = member.instance.as_ref().is_none_or(|id| instances.insert(id));
                 assert!(is_alone, "seed {seed}: two members of {group_id} are {:?}", member.instance);
-                assert_eq!((member.phase, member.generation), (Phase::In, group.generation), "seed {seed}");
+                assert_eq!(
+                    (member.phase, member.generation),
+                    (Phase::In, group.generation),
+                    "seed {seed}: a member is not in the current generation"
+                );
                 for place in &member.owned {
                     assert!(owned.insert(place.clone()), "seed {seed}: {place:?} has two owners");
                 }

@@ -68,22 +68,17 @@ fn kip_853_a_quorum_survives_wiped_voters_and_changes_of_its_voters() {
     runs(Weather { loss: 20, faults: 30, changes: true });
 }
 
-/// Runs seeds until one breaks something; how many it took.
-fn seeds_to_find(flaw: Flaw) -> u64 {
-    let weather = Weather { loss: 20, faults: 40, changes: flaw == Flaw::WipedVoterVotes };
-    let is_found = |seed: &u64| {
-        let run = || World::new(*seed, 3, 1, weather, false, Some(flaw)).run(4_000);
-        std::panic::catch_unwind(std::panic::AssertUnwindSafe(run)).is_err()
-    };
-    (0..400).find(is_found).unwrap_or_else(|| panic!("{flaw:?} was not found in 400 seeds")) + 1
-}
-
 #[test]
-fn mistakes_put_back_are_found() {
-    let flaws = [Flaw::AcknowledgesBeforeSync, Flaw::WipedVoterVotes, Flaw::SeesNoDivergence];
-    for flaw in flaws {
-        let seeds = seeds_to_find(flaw);
-        eprintln!("{flaw:?} was found by seed {seeds} of its kind");
+fn planted_bugs_violate_their_invariants() {
+    let bugs = [
+        (Flaw::AcknowledgesBeforeSync, "MajorityReachedHighWatermark"),
+        (Flaw::WipedVoterVotes, "ConsistentCommittedData"),
+        (Flaw::SeesNoDivergence, "ConsistentCommittedData"),
+    ];
+    for (flaw, invariant) in bugs {
+        let weather = Weather { loss: 20, faults: 40, changes: flaw == Flaw::WipedVoterVotes };
+        let run = |seed| World::new(seed, 3, 1, weather, false, Some(flaw)).run(4_000);
+        crate::simulation::assert_detected(flaw, invariant, 400, run);
     }
 }
 

@@ -39,68 +39,26 @@ fn kip_101_acknowledged_records_survive_every_change_of_leaders() {
     eprintln!("{acknowledged} records acknowledged");
 }
 
-/// Runs seeds until one breaks something; how many it took.
-fn seeds_to_find(flaw: Flaw) {
-    let is_found = |seed: &u64| {
-        let run = || World::new(*seed, Some(flaw), false).run_and_recover(STEPS);
-        std::panic::catch_unwind(std::panic::AssertUnwindSafe(run)).is_err()
+macro_rules! found {
+    ($($name:ident: $flaw:expr, $invariant:literal;)*) => {
+        $(#[test]
+        fn $name() {
+            let run = |seed| World::new(seed, Some($flaw), false).run_and_recover(STEPS);
+            crate::simulation::assert_detected($flaw, $invariant, SEEDS_TO_FIND, run);
+        })*
     };
-    let found = (0..SEEDS_TO_FIND).find(is_found);
-    let seeds = found.unwrap_or_else(|| panic!("{flaw:?} was not found in {SEEDS_TO_FIND} seeds")) + 1;
-    eprintln!("{flaw:?} was found with {seeds} seeds");
 }
 
-#[test]
-fn kafka_1211_truncation_to_the_high_watermark_is_found() {
-    seeds_to_find(Flaw::TruncatesToHighWatermark);
-}
-
-#[test]
-fn kafka_6361_kip_279_a_single_look_for_the_divergence_is_found() {
-    seeds_to_find(Flaw::AsksOnce);
-}
-
-#[test]
-fn kafka_7415_a_leader_without_an_epochs_start_is_found() {
-    seeds_to_find(Flaw::NotesNoEpochStart);
-}
-
-#[test]
-fn kafka_14139_kip_903_a_wiped_replica_that_comes_back_by_an_old_fetch_is_found() {
-    seeds_to_find(Flaw::IgnoresBrokerEpochs);
-}
-
-#[test]
-fn kafka_15221_eligibility_judged_on_two_states_is_found() {
-    seeds_to_find(Flaw::MixesReplicaStates);
-}
-
-#[test]
-fn kafka_18106_kafka_18635_an_unclean_restart_that_stays_eligible_is_found() {
-    seeds_to_find(Flaw::TrustsUncleanRestarts);
-}
-
-#[test]
-fn kip_966_a_commit_below_min_isr_is_found() {
-    seeds_to_find(Flaw::CommitsBelowMinIsr);
-}
-
-#[test]
-fn kafka_9835_a_read_above_the_high_watermark_is_found() {
-    seeds_to_find(Flaw::ReadsToTheEnd);
-}
-
-#[test]
-fn kafka_2143_a_replica_ahead_that_begins_anew_is_found() {
-    seeds_to_find(Flaw::BeginsAnewWhenAhead);
-}
-
-#[test]
-fn kafka_18723_a_corrupt_batch_that_is_stored_is_found() {
-    seeds_to_find(Flaw::StoresWhatComes);
-}
-
-#[test]
-fn a_shrink_that_counts_before_it_is_decided_is_found() {
-    seeds_to_find(Flaw::ShrinksAlone);
+found! {
+    kafka_1211_truncation_to_the_high_watermark_is_found: Flaw::TruncatesToHighWatermark, "was committed";
+    kafka_6361_kip_279_a_single_look_for_the_divergence_is_found: Flaw::AsksOnce, "committed at";
+    kafka_7415_a_leader_without_an_epochs_start_is_found: Flaw::NotesNoEpochStart, "offset in range";
+    kafka_14139_kip_903_a_wiped_replica_that_comes_back_by_an_old_fetch_is_found: Flaw::IgnoresBrokerEpochs, "was committed";
+    kafka_15221_eligibility_judged_on_two_states_is_found: Flaw::MixesReplicaStates, "was committed";
+    kafka_18106_kafka_18635_an_unclean_restart_that_stays_eligible_is_found: Flaw::TrustsUncleanRestarts, "was committed";
+    kip_966_a_commit_below_min_isr_is_found: Flaw::CommitsBelowMinIsr, "was committed";
+    kafka_9835_a_read_above_the_high_watermark_is_found: Flaw::ReadsToTheEnd, "was committed";
+    kafka_2143_a_replica_ahead_that_begins_anew_is_found: Flaw::BeginsAnewWhenAhead, "below its high watermark";
+    kafka_18723_a_corrupt_batch_that_is_stored_is_found: Flaw::StoresWhatComes, "committed at";
+    a_shrink_that_counts_before_it_is_decided_is_found: Flaw::ShrinksAlone, "was committed";
 }

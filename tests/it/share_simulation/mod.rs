@@ -16,10 +16,10 @@ mod leaders;
 mod log;
 mod world;
 
-use std::panic::catch_unwind;
-
 use flaw::Flaw;
 use world::{Tally, World};
+
+use crate::simulation::{assert_detected, outcome};
 
 /// How many seeds run where nothing else is said.
 const SEEDS: u64 = 60;
@@ -42,12 +42,6 @@ const EXPECTED: [&str; 12] = [
     "resets",
 ];
 
-/// What a seed has broken, or what happened in it.
-fn run(seed: u64, flaw: Option<Flaw>) -> Result<Tally, String> {
-    catch_unwind(|| World::new(seed, flaw).run())
-        .map_err(|panic| panic.downcast().map(|text| *text).unwrap_or_default())
-}
-
 #[test]
 fn kip_932_every_record_ends_acknowledged_or_archived_and_none_comes_early_twice_or_after_its_end() {
     let number = |name| std::env::var(name).ok().and_then(|text| text.parse().ok());
@@ -55,7 +49,8 @@ fn kip_932_every_record_ends_acknowledged_or_archived_and_none_comes_early_twice
     let seeds = number("KLAMM_SEED").map_or(0..count, |seed| seed..seed + 1);
     let mut all = Tally::new();
     for seed in seeds.clone() {
-        for (what, count) in run(seed, None).unwrap_or_else(|broken| panic!("KLAMM_SEED={seed}: {broken}")) {
+        let tally = outcome(|| World::new(seed, None).run());
+        for (what, count) in tally.unwrap_or_else(|broken| panic!("KLAMM_SEED={seed}: {broken}")) {
             *all.entry(what).or_default() += count;
         }
     }
@@ -63,17 +58,9 @@ fn kip_932_every_record_ends_acknowledged_or_archived_and_none_comes_early_twice
     assert!(seeds.end - seeds.start < SEEDS || all.into_keys().eq(EXPECTED), "too little happened");
 }
 
-/// Runs seeds until one breaks the promise that has these words.
-fn find(flaw: Flaw, words: &str) {
-    let found =
-        (0..SEEDS_TO_FIND).find(|seed| run(*seed, Some(flaw)).is_err_and(|broken| broken.contains(words)));
-    let seed = found.unwrap_or_else(|| panic!("{flaw:?} was not found in {SEEDS_TO_FIND} seeds"));
-    eprintln!("{flaw:?} was found with {} seeds", seed + 1);
-}
-
 macro_rules! found {
-    ($($name:ident: $flaw:ident, $words:literal;)*) => {
-        $(#[test] fn $name() { find(Flaw::$flaw, $words); })*
+    ($($name:ident: $flaw:ident, $invariant:literal;)*) => {
+        $(#[test] fn $name() { assert_detected(Flaw::$flaw, $invariant, SEEDS_TO_FIND, |seed| World::new(seed, Some(Flaw::$flaw)).run()); })*
     };
 }
 

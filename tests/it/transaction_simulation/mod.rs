@@ -2,7 +2,7 @@
 //! programs that copy in transactions, through late, lost and repeated messages, crashes, processes that take themselves
 //! for the only one, failed appends and elections; a seed is a run.
 //!
-//! `KLAMM_SIMULATION_SEEDS=100000 cargo test --release --test it transaction_simulation::s1_2` is the long run, on all
+//! `KLAMM_SIMULATION_SEEDS=100000 cargo test --release --test it transaction_simulation::jepsen_` is the long run, on all
 //! cores; `KLAMM_SEED=n` repeats one seed.
 //!
 //! What decides is klamm's: both coordinators, and the log with what it knows of producers. What carries it is the
@@ -16,13 +16,14 @@ mod leaders;
 mod partition;
 mod world;
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use flaw::Flaw;
 pub use world::image;
 use world::{Tally, World};
+
+use crate::simulation::assert_detected;
 
 /// How many seeds run where nothing else is said, and how much happens in each before it comes to rest.
 const SEEDS: u64 = 60;
@@ -71,27 +72,19 @@ fn jepsen_torn_transactions_and_lost_or_double_copies_are_not_there() {
     assert!(seeds < 50 || some.iter().all(|count| *count > 0), "{all:?}");
 }
 
-/// Runs seeds until one breaks something; says how many it took.
-fn seeds_to_find(flaw: Flaw) {
-    let is_found = |seed: &u64| catch_unwind(AssertUnwindSafe(|| run(*seed, Some(flaw)))).is_err();
-    let found = (0..SEEDS_TO_FIND).find(is_found);
-    let seeds = found.unwrap_or_else(|| panic!("{flaw:?} was not found in {SEEDS_TO_FIND} seeds")) + 1;
-    eprintln!("{flaw:?} was found with {seeds} seeds");
-}
-
 macro_rules! found {
-    ($($name:ident: $flaw:expr;)*) => {
-        $(#[test] fn $name() { seeds_to_find($flaw); })*
+    ($($name:ident: $flaw:expr, $invariant:literal;)*) => {
+        $(#[test] fn $name() { assert_detected($flaw, $invariant, SEEDS_TO_FIND, |seed| run(seed, Some($flaw))); })*
     };
 }
 
 found! {
-    kafka_14402_a_partition_that_asks_no_coordinator_is_found: Flaw::AsksNobody;
-    kip_890_a_guard_that_outlives_a_marker_is_found: Flaw::KeepsGuards;
-    kafka_9777_a_marker_that_counts_for_the_next_transaction_is_found: Flaw::MixesMarkers;
-    kafka_17507_a_marker_answered_before_the_offsets_are_there_is_found: Flaw::AnswersBeforeOffsets;
-    kafka_18575_a_partition_added_while_a_transaction_completes_is_found: Flaw::AddsWhileCompleting;
-    kafka_18464_a_producer_told_its_old_epoch_is_found: Flaw::TellsOldEpoch;
-    jepsen_precommitted_read_of_what_is_open_is_found: Flaw::ReadsWhatIsOpen;
-    kafka_19999_a_repeated_marker_that_is_refused_is_found: Flaw::RefusesRepeats;
+    kafka_14402_a_partition_that_asks_no_coordinator_is_found: Flaw::AsksNobody, "should be";
+    kip_890_a_guard_that_outlives_a_marker_is_found: Flaw::KeepsGuards, "should be";
+    kafka_9777_a_marker_that_counts_for_the_next_transaction_is_found: Flaw::MixesMarkers, "something hangs";
+    kafka_17507_a_marker_answered_before_the_offsets_are_there_is_found: Flaw::AnswersBeforeOffsets, "should be";
+    kafka_18575_a_partition_added_while_a_transaction_completes_is_found: Flaw::AddsWhileCompleting, "something hangs";
+    kafka_18464_a_producer_told_its_old_epoch_is_found: Flaw::TellsOldEpoch, "the only producer is fenced";
+    jepsen_precommitted_read_of_what_is_open_is_found: Flaw::ReadsWhatIsOpen, "anomalies";
+    kafka_19999_a_repeated_marker_that_is_refused_is_found: Flaw::RefusesRepeats, "something hangs";
 }
