@@ -1,11 +1,9 @@
-//! The house rules that a machine can check: that the map in `ARCHITECTURE.md` is what the manifests say, what pure
-//! modules may not touch, that every file says what it is, and that no file grows without bound.
+//! The rules of `CONTRIBUTING.md` that a machine can check: the crate map, the layout of modules, what pure modules may not
+//! use, and the size of files and functions.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
-
-/// The only files of `cli` that may name `server`: every other command goes through `client` or reads.
-const SERVER_DOORS: &[&str] = &["cli/serve/mod.rs", "cli/embedded/broker.rs", "cli/embedded/holder.rs"];
 
 /// Modules that decide and do not act, and the files among them that may act.
 const PURE: &[(&str, &[&str])] = &[
@@ -53,6 +51,7 @@ const CLOCK_WORDS: &[&str] = &["tokio::time", "SystemTime::now", "thread::sleep"
 const TABLES: &[&str] = &["config/table.rs", "protocol/errors.rs", "protocol/apis.rs"];
 
 const LINES_MAX: usize = 700;
+const FUNCTION_LINES_MAX: usize = 70;
 
 struct Source {
     /// Path below `src/`, with `/`.
@@ -65,15 +64,34 @@ impl Source {
         self.path.split('/').next().unwrap_or_default().trim_end_matches(".rs")
     }
 
-    /// The lines before the test module, comments left out, with their numbers.
-    fn code(&self) -> impl Iterator<Item = (usize, &str)> {
-        self.text
-            .lines()
-            .enumerate()
-            .take_while(|(_, line)| line.trim() != "#[cfg(test)]")
-            .filter(|(_, line)| !line.trim_start().starts_with("//"))
-            .map(|(index, line)| (index + 1, line))
+    /// The numbered lines, without comments and without the items that are under `#[cfg(test)]`.
+    fn code(&self) -> Vec<(usize, &str)> {
+        let mut code = Vec::new();
+        let mut lines = (1..).zip(self.text.lines());
+        while let Some((number, line)) = lines.next() {
+            if line.trim() == "#[cfg(test)]" {
+                lines.find(|(_, next)| indent(next) == indent(line) && ends_item(next));
+            } else if !line.trim_start().starts_with("//") {
+                code.push((number, line));
+            }
+        }
+        code
     }
+
+    /// A finding for each line of code that contains one of `words`.
+    fn uses_of(&self, words: &[&str]) -> Vec<String> {
+        let lines = self.code().into_iter().filter(|(_, line)| words.iter().any(|word| line.contains(word)));
+        lines.map(|(number, line)| format!("src/{}:{number}: {}", self.path, line.trim())).collect()
+    }
+}
+
+fn indent(line: &str) -> usize {
+    line.len() - line.trim_start().len()
+}
+
+/// In formatted code, an item ends on a line that is indented as its first one.
+fn ends_item(line: &str) -> bool {
+    !line.trim_start().starts_with("//") && line.ends_with(['}', ';', ','])
 }
 
 fn sources() -> Vec<Source> {
@@ -143,87 +161,126 @@ fn the_map_says_what_the_manifests_say() {
 }
 
 #[test]
-fn only_the_doors_of_the_command_line_name_the_server() {
-    let mut findings = Vec::new();
-    let inside = |source: &&Source| source.module() == "cli" && !SERVER_DOORS.contains(&&*source.path);
-    for source in sources().iter().filter(inside) {
-        let named = |line: &str| line.contains("crate::server") || line.contains("klamm_server::");
-        for (number, _) in source.code().filter(|(_, line)| named(line)) {
-            findings.push(format!("src/{}:{number}: only {SERVER_DOORS:?} may name server", source.path));
-        }
-    }
-    report(&findings);
+fn code_after_a_test_item_is_checked_too() {
+    let text = "#[cfg(test)]\nmod tests;\nfn a() {}\n#[cfg(test)]\nmod b {\n    fn c() {}\n}\nfn d() {}";
+    let source = Source { path: String::new(), text: text.to_owned() };
+    assert_eq!(source.code(), [(3, "fn a() {}"), (8, "fn d() {}")]);
 }
 
-/// What a broker does by itself does not depend on what it is asked.
+/// Fails if a file for which `applies` holds uses one of `words`.
+fn forbid(words: &[&str], applies: impl Fn(&Source) -> bool) {
+    let sources = sources().into_iter().filter(applies);
+    report(&sources.flat_map(|source| source.uses_of(words)).collect::<Vec<_>>());
+}
+
+/// So that the command crates compile beside the broker, and a change in the broker does not rebuild them.
 #[test]
-fn tasks_and_coordinators_name_no_handler() {
-    let below = |path: &str| path.starts_with("server/tasks/") || path.starts_with("server/coordinators/");
-    let mut findings = Vec::new();
-    for source in sources().iter().filter(|source| below(&source.path)) {
-        for (number, line) in source.code().filter(|(_, line)| line.contains("handlers::")) {
-            findings.push(format!("src/{}:{number}: names a handler: {}", source.path, line.trim()));
+fn command_crates_do_not_depend_on_the_broker() {
+    for (name, dependencies) in manifests().iter().filter(|(name, _)| name.starts_with("cli-")) {
+        assert!(!dependencies.iter().any(|other| other == "server" || other == "node"), "{name}");
+    }
+}
+
+/// For each top-level module of a crate, the others that it names through `crate::` or `super::`.
+fn imports(name: &str) -> BTreeMap<String, BTreeSet<String>> {
+    let mut imports = BTreeMap::<String, BTreeSet<String>>::new();
+    for source in sources_below(&format!("src/{name}")).iter().filter(|source| source.path != "lib.rs") {
+        let depth = source.path.split('/').count() - usize::from(source.path.ends_with("/mod.rs"));
+        let code: String = source.code().into_iter().map(|(_, line)| line).collect();
+        let named = imports.entry(source.module().to_owned()).or_default();
+        for root in ["crate::".to_owned(), "super::".repeat(depth)] {
+            for rest in code.split(&root).skip(1) {
+                let paths = rest.strip_prefix('{').map_or(vec![rest], |list| {
+                    list.split(';').take(1).flat_map(|list| list.split(',')).collect()
+                });
+                let heads = paths
+                    .iter()
+                    .filter_map(|path| path.trim().split(|c: char| !c.is_alphanumeric() && c != '_').next());
+                named.extend(heads.filter(|head| *head != source.module()).map(str::to_owned));
+            }
         }
     }
-    report(&findings);
+    imports
+}
+
+#[test]
+fn the_modules_of_the_server_have_no_import_cycle() {
+    let mut left = imports("server");
+    while let Some(leaf) =
+        left.keys().find(|name| left[*name].iter().all(|other| !left.contains_key(other))).cloned()
+    {
+        left.remove(&leaf);
+    }
+    assert!(left.is_empty(), "these modules are in a cycle, or import one: {:?}", left.keys());
 }
 
 #[test]
 fn pure_modules_touch_no_clock_file_socket_or_thread() {
-    let mut findings = Vec::new();
-    for source in sources() {
-        let Some((_, acting)) = PURE.iter().find(|(name, _)| *name == source.module()) else { continue };
-        if acting.contains(&&*source.path) {
-            continue;
-        }
-        for (number, line) in source.code() {
-            for word in IMPURE_WORDS.iter().filter(|word| line.contains(**word)) {
-                findings.push(format!("src/{}:{number}: a pure module may not say `{word}`", source.path));
-            }
-        }
+    let paths: Vec<String> = sources().into_iter().map(|source| source.path).collect();
+    for exception in PURE.iter().flat_map(|(_, exceptions)| *exceptions) {
+        assert!(paths.iter().any(|path| path.starts_with(exception)), "src/{exception} does not exist");
     }
-    report(&findings);
+    forbid(IMPURE_WORDS, |source| {
+        let is_exception = |exceptions: &[&str]| exceptions.iter().any(|path| source.path.starts_with(path));
+        PURE.iter().any(|(name, exceptions)| *name == source.module() && !is_exception(exceptions))
+    });
 }
 
 #[test]
 fn time_is_read_through_the_clock() {
-    let mut findings = Vec::new();
-    for source in sources().iter().filter(|s| s.path != "types/clock.rs") {
-        for (number, line) in source.code() {
-            for word in CLOCK_WORDS.iter().filter(|word| line.contains(**word)) {
-                findings.push(format!("src/{}:{number}: `{word}` outside types/clock.rs", source.path));
-            }
-        }
-    }
-    report(&findings);
+    forbid(CLOCK_WORDS, |source| source.path != "types/clock.rs");
 }
 
 #[test]
 fn system_calls_and_unsafe_stay_in_storage_disk() {
-    let mut findings = Vec::new();
-    for source in sources().iter().filter(|s| s.path != "storage/disk/mod.rs") {
-        for (number, line) in source.code() {
-            let touches_files = source.module() == "storage"
-                && !source.path.starts_with("storage/disk/")
-                && line.contains("std::fs");
-            if line.contains("unsafe ") || touches_files {
-                findings.push(format!(
-                    "src/{}:{number}: belongs in storage/disk/mod.rs: {}",
-                    source.path,
-                    line.trim()
-                ));
-            }
-        }
-    }
-    report(&findings);
+    forbid(&["unsafe "], |source| source.path != "storage/disk/mod.rs");
+    forbid(&["std::fs"], |source| source.module() == "storage" && !source.path.starts_with("storage/disk/"));
 }
 
 #[test]
 fn anyhow_stays_in_the_command_line() {
+    forbid(&["anyhow"], |source| !source.module().starts_with("cli"));
+}
+
+#[test]
+fn crates_go_by_their_real_names_and_share_no_files() {
+    let aliases: Vec<String> =
+        manifests().iter().map(|(name, _)| format!("use klamm_{} as ", name.replace('-', "_"))).collect();
+    forbid(&aliases.iter().map(String::as_str).chain(["#[path"]).collect::<Vec<_>>(), |_| true);
+}
+
+#[test]
+fn crate_roots_are_lib_rs_and_a_module_with_a_directory_is_its_mod_rs() {
+    for folder in ["src", "tests/it"] {
+        let paths: Vec<String> = sources_below(folder).into_iter().map(|source| source.path).collect();
+        for path in &paths {
+            let directory = path.replace(".rs", "/");
+            assert!(
+                !paths.iter().any(|other| other.starts_with(&directory)),
+                "move {folder}/{path} to {directory}mod.rs"
+            );
+        }
+    }
+    for (name, _) in manifests() {
+        assert!(Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("src/{name}/lib.rs")).exists(), "{name}");
+    }
+}
+
+#[test]
+fn functions_fit_on_a_screen() {
     let mut findings = Vec::new();
-    for source in sources().iter().filter(|s| s.module() != "cli" && s.path != "main.rs") {
-        for (number, _) in source.code().filter(|(_, line)| line.contains("anyhow")) {
-            findings.push(format!("src/{}:{number}: anyhow outside cli", source.path));
+    for source in sources().iter().filter(|source| !source.path.contains("tests")) {
+        let code = source.code();
+        for (at, (first, line)) in code.iter().enumerate() {
+            if !line.split_whitespace().take(4).any(|word| word == "fn") {
+                continue;
+            }
+            let end = code[at..]
+                .iter()
+                .find(|(_, next)| indent(next) <= indent(line) && next.ends_with(['}', ';']));
+            if let Some((last, _)) = end.filter(|(last, _)| last - first >= FUNCTION_LINES_MAX) {
+                findings.push(format!("src/{}:{first}: {} lines", source.path, last - first + 1));
+            }
         }
     }
     report(&findings);
