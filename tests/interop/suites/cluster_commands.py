@@ -8,7 +8,7 @@ import subprocess
 import threading
 from pathlib import Path
 
-from harness import KAFKA, expect, expect_in, free_ports, klamm, klamm_out, read_line, run_klamm, wait_until
+from harness import KAFKA, Mismatch, expect, expect_in, free_ports, klamm, klamm_out, read_line, run_klamm, wait_until
 
 # A record that can be found in a segment again.
 MARK = "a record that a disk will change"
@@ -57,6 +57,12 @@ class Cluster:
         def is_so():
             return klamm_out("topics", "describe", "--internal", "--under-replicated", *self.to()) == b""
         wait_until("all replicas are in sync", is_so, 90)
+
+    def create(self, topic, *options):
+        """Creates a topic and waits until every broker has it: they learn of it a moment after the controller has responded."""
+        klamm_out("topics", "create", topic, *options, *self.to())
+        for node in (1, 2, 3):
+            wait_until(f"node {node} knows {topic}", lambda node=node: run_klamm("topics", "describe", topic, *self.to(node))[0] == 0)
 
     def replicas(self, topic):
         (described,) = lines("topics", "describe", topic, *self.to())
@@ -162,21 +168,28 @@ def refuses_voters(cluster):
 
 
 def plans_and_runs(cluster):
-    klamm_out("topics", "create", "moved", "-p", 3, "-r", 2, *cluster.to())
+    cluster.create("moved", "-p", 3, "-r", 2)
     klamm_out("produce", "moved", *cluster.to(), given="".join(f"{n}\n" for n in range(30_000)))
     plan = klamm_out("reassign", "plan", "moved", "--decommission", 3, *cluster.to())
     for one in json.loads(plan)["partitions"]:
         expect("a plan without broker 3", sorted(one["replicas"]), [1, 2])
     done = lines("reassign", "run", "-", "--throttle", "50MiB", *cluster.to(), given=plan)
     expect("all that had to move did", all(one["moved"] for one in done), True)
-    for replicas in cluster.replicas("moved").values():
-        expect("replicas", sorted(replicas), [1, 2])
-    expect("the throttle is removed", throttles(cluster, "moved"), [])
+    eventually("replicas", lambda: [sorted(replicas) for replicas in cluster.replicas("moved").values()], [[1, 2]] * 3)
+    eventually("the throttle is removed", lambda: throttles(cluster, "moved"), [])
     klamm_out("reassign", "status", "-", *cluster.to(), given=plan)
     grown = klamm_out("reassign", "plan", "moved", "--replication-factor", 3, *cluster.to())
     klamm_out("reassign", "run", "-", *cluster.to(), given=grown)
-    expect("three replicas", {len(replicas) for replicas in cluster.replicas("moved").values()}, {3})
+    eventually("three replicas", lambda: {len(replicas) for replicas in cluster.replicas("moved").values()}, {3})
     expect("records", len(klamm_out("consume", "moved", "-e", *cluster.to()).splitlines()), 30_000)
+
+
+def eventually(what, read, expected):
+    """As `expect`, for metadata: the broker that responds may be a moment behind the controller."""
+    with contextlib.suppress(Mismatch):
+        wait_until(what, lambda: read() == expected, 10)
+        return
+    expect(what, read(), expected)
 
 
 def throttles(cluster, topic):
@@ -192,7 +205,7 @@ def throttles(cluster, topic):
 
 def interrupts_a_run(cluster):
     """A slow reassignment: its command is interrupted, the state is shown, another command waits for its end."""
-    klamm_out("topics", "create", "slow", "-p", 1, "-r", 1, *cluster.to())
+    cluster.create("slow", "-p", 1, "-r", 1)
     ((before,),) = cluster.replicas("slow").values()
     other = before % 3 + 1
     blob = os.urandom(200_000).hex() + "\n"
@@ -204,12 +217,12 @@ def interrupts_a_run(cluster):
     _, said = run.communicate(timeout=30)
     expect("interrupted", run.returncode, 130)
     expect_in("what goes on is said", "continues", said.decode())
-    expect("a throttle is set", bool(throttles(cluster, "slow")), True)
+    eventually("a throttle is set", lambda: bool(throttles(cluster, "slow")), True)
     refused("reassign", "status", wish, *cluster.to(), code=4)
     refused("reassign", "run", wish, "--give-up-after", "200ms", *cluster.to(), code=4)
     klamm_out("reassign", "run", wish, "--throttle", "200MiB", *cluster.to(), seconds=120)
-    expect("where it was to go", cluster.replicas("slow"), {0: [other]})
-    expect("the throttle is removed", throttles(cluster, "slow"), [])
+    eventually("where it was to go", lambda: cluster.replicas("slow"), {0: [other]})
+    eventually("the throttle is removed", lambda: throttles(cluster, "slow"), [])
     # Once more, and given up.
     klamm_out("reassign", "run", f"slow:0={before}", "--throttle", "1MiB", "--no-wait", *cluster.to())
     shown = run_klamm("reassign", "cancel", "slow:0", *cluster.to())
@@ -217,13 +230,13 @@ def interrupts_a_run(cluster):
     expect("and does nothing", len(lines("reassign", "status", *cluster.to())), 1)
     klamm_out("reassign", "cancel", "slow:0", "--execute", *cluster.to())
     wait_until("nothing is under way", lambda: not lines("reassign", "status", *cluster.to()), 30)
-    expect("where it was", cluster.replicas("slow"), {0: [other]})
-    expect("the throttle is removed", throttles(cluster, "slow"), [])
+    eventually("where it was", lambda: cluster.replicas("slow"), {0: [other]})
+    eventually("the throttle is removed", lambda: throttles(cluster, "slow"), [])
 
 
 def audits(cluster):
     to = cluster.to()
-    klamm_out("topics", "create", "audited", "-p", 3, "-r", 3, *to)
+    cluster.create("audited", "-p", 3, "-r", 3)
     # Minutes that are over: nothing waits for the end of this one.
     klamm_out("produce", "audited", "--audit", "counts", "--timestamp", "-10m", "-K", ":", *to,
               given="".join(f"{n}:{n}\n" for n in range(10_000)))
@@ -248,8 +261,8 @@ def audits(cluster):
 
 def verifies_sound_replicas(cluster):
     to = cluster.to()
-    klamm_out("topics", "create", "kept", "-p", 3, "-r", 3, *to)
-    klamm_out("topics", "create", "keyed", "-p", 1, "-r", 3, "--config", "cleanup.policy=compact", *to)
+    cluster.create("kept", "-p", 3, "-r", 3)
+    cluster.create("keyed", "-p", 1, "-r", 3, "--config", "cleanup.policy=compact")
     klamm_out("produce", "kept", *to, given="".join(f"line {n}\n" for n in range(50_000)))
     klamm_out("produce", "kept", "-z", "zstd", "-p", 0, *to, given=f"{MARK}\n")
     klamm_out("produce", "kept", "-p", 1, *to, given=f"{MARK}\n")
@@ -322,7 +335,7 @@ def moves_to_a_broker_that_dies(cluster):
     expect_in("it is named", str(dead), (out + err).decode())
     run_klamm("reassign", "cancel", "--all", "--execute", *to)
     wait_until("nothing is under way", lambda: not lines("reassign", "status", *to), 30)
-    expect("where it was", cluster.replicas("slow"), {0: [leader]})
+    eventually("where it was", lambda: cluster.replicas("slow"), {0: [leader]})
     klamm_out("cluster", "unregister", dead, *to)
     cluster.wait_for(dead, "fenced")
     lines("cluster", "unregister", dead, "--execute", *to)
