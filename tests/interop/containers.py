@@ -15,7 +15,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import IO, Any
 
-from harness import HERE, ROOT, Driver, Mismatch, klamm, shorten
+from harness import HERE, ROOT, Driver, Mismatch, shorten, stripped_klamm
 
 HOST = "10.0.0.2"
 HOSTNAME = "box"
@@ -40,7 +40,7 @@ class Image:
     """What `packages/image` packs, unpacked."""
 
     def __init__(self, folder: Path) -> None:
-        packed = subprocess.run([ROOT / "packages/image", "--binary", klamm(), folder], capture_output=True, text=True)
+        packed = subprocess.run([ROOT / "packages/image", "--binary", stripped_klamm(folder), folder], capture_output=True, text=True)
         if packed.returncode != 0:
             raise Mismatch(f"packages/image: exit {packed.returncode}\n    {shorten(packed.stderr)}")
         self.archive = Path(packed.stdout.strip())

@@ -262,6 +262,13 @@ def klamm() -> str:
     return os.environ.get("KLAMM", str(ROOT / "target/release/klamm"))
 
 
+def stripped_klamm(folder: Path) -> Path:
+    """A copy of the binary without symbols, as packages have it."""
+    folder.mkdir(parents=True, exist_ok=True)
+    subprocess.run(["strip", "-o", folder / "stripped-klamm", klamm()], check=True)
+    return folder / "stripped-klamm"
+
+
 def run_klamm(*args: Any, given: str | bytes = b"", seconds: float = 60, cwd: Path = ROOT) -> tuple[int, bytes, bytes]:
     """Exit code, stdout, stderr: as bytes."""
     given = given.encode() if isinstance(given, str) else given

@@ -119,7 +119,7 @@ def random_bytes(bootstrap):
     still_answers(bootstrap)
 
 
-def s1_8_10000_idle_connections(bootstrap):
+def limits_10000_idle_connections(bootstrap):
     """As many as max.connections leaves room for beside the clients of other suites."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
@@ -212,7 +212,7 @@ def cases(world, book):
     book.case("500 requests at once are answered in order", pipelined, bootstrap)
     book.case("an ApiVersions version that is none", unknown_api_versions, bootstrap)
     book.case("random bodies", random_bytes, bootstrap)
-    book.case("10,000 idle connections", s1_8_10000_idle_connections, bootstrap)
+    book.case("10,000 idle connections", limits_10000_idle_connections, bootstrap)
     world.client("confluent", bootstrap).produce(
         topic="bad-input", records=[{"partition": 0, "timestamp": None, "key": None, "value": "dg==", "headers": []}])
     for name, make, made, options, expected in PRODUCED:

@@ -485,7 +485,7 @@ def listed(counts: Iterable[tuple[Any, int]]) -> str:
     return ", ".join(f"{count} {what}" for what, count in counts) or "none"
 
 
-def s1_3_transactions_test_copies_outlast_kills(world: World, kills: int) -> None:
+def system_transactions_test_copies_outlast_kills(world: World, kills: int) -> None:
     seed = int(os.environ.get("SEED", time.time_ns() % 1_000_000))
     print(f"        {kills} kills, seed {seed}", flush=True)
     rng = random.Random(seed)
@@ -531,4 +531,4 @@ def cases(world: World, book: Book) -> None:
     book.case("the judge finds what is planted", finds_what_is_planted)
     if world.target == "klamm":
         kills = int(os.environ.get("KLAMM_KILLS", "10" if world.sample else "100"))
-        book.case("nothing is lost, doubled or reordered, whoever is killed", s1_3_transactions_test_copies_outlast_kills, world, kills)
+        book.case("nothing is lost, doubled or reordered, whoever is killed", system_transactions_test_copies_outlast_kills, world, kills)

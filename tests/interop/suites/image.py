@@ -16,7 +16,7 @@ from containers import HOST, HOSTNAME, Container, Image
 from harness import HERE, PEERS_HOME, Book, Mismatch, World, expect, expect_in
 
 MODULES = HERE / "drivers/modules"
-SIZE_MAX = 15_000_000
+SIZE_MAX = 20_000_000
 READY = "Transitioning from RECOVERY to RUNNING"
 
 

@@ -61,7 +61,7 @@ def metric(out: str, name: str) -> float:
     return max((float(value) for value in found if value != "NaN"), default=0)
 
 
-def s1_3_quota_test_java(world: World, broker: Any) -> None:
+def system_quota_test_java(world: World, broker: Any) -> None:
     limit(world, broker, "java", producer_byte_rate=RATE, consumer_byte_rate=RATE)
     tools, to = world.tools(), ("--bootstrap-server", broker.bootstrap)
     tools.out("topics", *to, "--create", "--topic", "java", "--partitions", 1)
@@ -75,7 +75,7 @@ def s1_3_quota_test_java(world: World, broker: Any) -> None:
     held(time.monotonic() - began, metric(read, "fetch-throttle-time-max"))
 
 
-def s1_3_quota_test_librdkafka(world: World, broker: Any) -> None:
+def system_quota_test_librdkafka(world: World, broker: Any) -> None:
     limit(world, broker, "librdkafka", producer_byte_rate=RATE, consumer_byte_rate=RATE)
     for action in ("produce", "consume"):
         done = subprocess.run([PEERS_HOME / "python/bin/python", HERE / "drivers/throttled_client.py", action, broker.bootstrap,
@@ -186,8 +186,8 @@ def cases(world: World, book: Book) -> None:
     broker = world.broker(args=WINDOWS)
     book.case("kafka-configs sets and shows the quotas of everybody", kafkas_tool_sets_and_shows, world, broker)
     book.case("kafka-configs is refused what is no quota", kafkas_tool_is_refused, world, broker)
-    book.case("Java's clients keep to their rates", s1_3_quota_test_java, world, broker)
-    book.case("librdkafka's clients keep to their rates", s1_3_quota_test_librdkafka, world, broker)
+    book.case("Java's clients keep to their rates", system_quota_test_java, world, broker)
+    book.case("librdkafka's clients keep to their rates", system_quota_test_librdkafka, world, broker)
     book.case("a producer is held back for its processor time", processor_time, world, broker)
     book.case("topics beyond controller_mutation_rate wait", topics_beyond_the_rate, world, broker)
     book.case("connections beyond their rate wait or are closed", connections_beyond_the_rate, world, broker)
