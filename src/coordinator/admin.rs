@@ -19,7 +19,8 @@ impl State {
     pub(super) fn describe_group(&self, version: i16, group_id: &Str) -> DescribedGroup {
         let why = match self.groups.get(group_id) {
             Some(Group::Classic(group)) => return group.describe(),
-            Some(_) => format!("{group_id} is a group of another type"),
+            // Clients, `klamm groups` among them, recognize a group of another type by the words "is not a".
+            Some(_) => format!("group {group_id} is not a classic group"),
             None => format!("group {group_id} does not exist"),
         };
         let is_error = version >= NOT_FOUND_FROM;

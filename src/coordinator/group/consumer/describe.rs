@@ -26,7 +26,7 @@ impl State {
         let (code, message) = match self.groups.get(group_id) {
             _ if !is_group_id(group_id) => (ErrorCode::InvalidGroupId, "GroupId is empty".to_owned()),
             Some(Group::Consumer(group)) => return group.describe(step),
-            Some(_) => (ErrorCode::GroupIdNotFound, format!("{group_id} is a group of another type")),
+            Some(_) => (ErrorCode::GroupIdNotFound, format!("group {group_id} is not a consumer group")),
             None => (ErrorCode::GroupIdNotFound, format!("group {group_id} does not exist")),
         };
         DescribedGroup {

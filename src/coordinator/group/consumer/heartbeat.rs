@@ -350,7 +350,7 @@ pub(super) fn check_instance<'a>(
 pub(super) fn not_a_consumer_group(group_id: &str) -> Refusal {
     Refusal::new(
         ErrorCode::GroupIdNotFound,
-        format!("{group_id} is a group of another type, and cannot become a consumer group"),
+        format!("group {group_id} is not a consumer group, and cannot be converted to one"),
     )
 }
 
