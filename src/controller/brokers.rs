@@ -31,7 +31,7 @@ pub(super) const FEATURES: &[(&str, i16, i16, i16)] = &[
 /// The quorum's own feature; its level stands in the control records, not among the others.
 pub(super) const KRAFT_FEATURE: (&str, i16, i16) = ("kraft.version", 0, 1);
 
-/// What a node says of itself.
+/// What a standalone node registers as.
 #[derive(Clone, Debug)]
 pub(super) struct NodeIdentity {
     pub node_id: i32,
@@ -41,6 +41,8 @@ pub(super) struct NodeIdentity {
     pub rack: Option<String>,
     /// The ids of its online directories.
     pub log_dirs: Vec<Uuid>,
+    /// The broker epoch in `.kafka_cleanshutdown`, if every directory was left clean.
+    pub clean_broker_epoch: Option<i64>,
 }
 
 /// The levels that a new cluster begins with.

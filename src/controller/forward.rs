@@ -14,9 +14,10 @@ use tokio::sync::oneshot;
 
 use super::any_request::{AnyAnswer, AnyRequest};
 use super::decision::{Answer, Context, Decision, Needs, on_behalf_of};
-use super::driver::{Command, Pending};
 use super::envelope::{Client, seal, unseal};
+use super::job::Pending;
 use super::quorum::Endpoint;
+use super::thread::Command;
 use super::tokens::Asker;
 use super::{Controller, Leader};
 
@@ -144,8 +145,10 @@ impl Controller {
                 return self.ask_leaders(&request).await;
             }
             let answer = self.decide_here(&request).await;
-            answer.unwrap_or_else(|| {
-                self.refuse(&request, ErrorCode::NotController, "The controller is shutting down.")
+            // A standalone node has no other controller to wait for.
+            answer.unwrap_or_else(|| match self.shared.failure.get() {
+                Some(failure) => self.refuse(&request, failure.code, &failure.message),
+                None => self.refuse(&request, ErrorCode::NotController, "The controller is shutting down."),
             })
         })
     }

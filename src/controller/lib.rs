@@ -1,9 +1,9 @@
-//! The controller of a node that is its own quorum: it alone decides on topics, configurations, registrations
-//! and producer ids, and keeps every decision in the log `__cluster_metadata` before anybody hears of it.
+//! The KRaft controller: it decides on topics, configurations, registrations and producer ids, and commits every
+//! decision to the log `__cluster_metadata` before it responds.
 //!
 //! Decisions are pure functions of a request and an [`Image`] (`topics`, `topic_changes`, `configs`,
-//! `producer_ids`, `brokers`, `placement`). What acts is `driver`: one thread with the log, on which requests
-//! that wait together are written together. Every start is a new leader epoch and a new broker epoch.
+//! `producer_ids`, `brokers`, `placement`). `quorum` is the Raft state machine, and `member` is the thread that runs
+//! both on the log. A standalone node is a quorum of one: each of its starts is a new leader epoch and broker epoch.
 //!
 //! Promised: what an answer says was done is on disk and in [`Controller::image`]; a request's records count
 //! together or not at all; a directory of another quorum, cluster or newer format is refused before a byte of
@@ -16,8 +16,6 @@ mod brokers;
 mod client_quotas;
 mod configs;
 mod decision;
-mod deferred_sync;
-mod driver;
 mod elect_leaders;
 mod elections;
 pub mod envelope;
@@ -28,6 +26,7 @@ mod found;
 mod heartbeats;
 mod history;
 mod incarnation;
+mod job;
 mod log_dirs;
 mod member;
 mod metadata_log;
@@ -48,6 +47,7 @@ mod tally;
 mod term;
 #[cfg(test)]
 mod tests;
+mod thread;
 mod tokens;
 mod topic_changes;
 mod topics;
@@ -59,23 +59,20 @@ use std::sync::atomic::Ordering;
 use std::sync::mpsc::Sender;
 
 use any_request::{AnyAnswer, AnyRequest};
-use brokers::NodeIdentity;
 pub use brokers::supported as supported_features;
 pub use decision::Refusal;
 use decision::{Answer, Context, Needs};
-use deferred_sync::DeferredSync;
-use driver::{Command, Driver, DriverThread, Pending, Shared};
 use envelope::Client;
 pub use error::ControllerError;
 use forward::Channel;
 pub use found::{Claimant, FoundMetadata};
 pub use history::RemovedTopics;
 pub use incarnation::mark as mark_incarnation;
+use job::Pending;
 use klamm_config::BrokerConfig;
 use klamm_metadata::record::LEVEL_DIRECTORIES;
 use klamm_metadata::snapshot::SnapshotId;
 use klamm_metadata::{BrokerEndpoint, Image, METADATA_VERSION, ReplicaDirectory, Rights};
-use klamm_net::outgoing::ConnectionOptions;
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::allocate_producer_ids_request::AllocateProducerIdsRequest;
 use klamm_protocol::messages::allocate_producer_ids_response::AllocateProducerIdsResponse;
@@ -127,16 +124,16 @@ use klamm_protocol::messages::update_features_request::UpdateFeaturesRequest;
 use klamm_protocol::messages::update_features_response::UpdateFeaturesResponse;
 use klamm_security::TokenKey;
 use klamm_security::rights::Operation;
-use klamm_storage::{Disk, LogHome};
+use klamm_storage::LogHome;
 use klamm_types::{Clock, Uuid, duration_of_ms, random};
 pub use member::{Leader, MemberOptions, QuorumDescription, describe_cluster};
-use metadata_log::Home;
 use mutations::Mutations;
 use parking_lot::Mutex;
 pub use question::{Decided, Question, Reply};
 use sessions::BrokerSessions;
 pub use tally::Tally;
 pub use term::{Around, Term};
+use thread::{Command, ControllerThread, Shared};
 use tokio::sync::{oneshot, watch};
 
 /// How many replicas' directories are noted at once, as in Kafka.
@@ -195,7 +192,7 @@ pub struct Controller {
     shared: Arc<Shared>,
     commands: Commands,
     /// Behind the way to it: that is given up first.
-    _thread: Arc<DriverThread>,
+    _thread: Arc<ControllerThread>,
     node_id: i32,
     cluster_id: Arc<str>,
     config: Arc<BrokerConfig>,
@@ -216,84 +213,9 @@ impl Controller {
         claimant.examine()
     }
 
-    /// [`Controller::examine`] and [`Controller::start_on`] in one.
+    /// [`Controller::examine`] and [`Controller::start_on`] in one, for a standalone node.
     pub fn start(options: ControllerOptions) -> Result<Self, ControllerError> {
-        let found = Self::examine(&options.claimant())?;
-        Self::start_on(found, options)
-    }
-
-    /// Formats the directory where nothing was found, takes office in a new epoch, registers and unfences this
-    /// broker, and starts the thread. What it writes is on disk before the first change is acknowledged.
-    pub fn start_on(found: FoundMetadata, options: ControllerOptions) -> Result<Self, ControllerError> {
-        let now_ms = options.clock.now_ms();
-        let claimant = options.claimant();
-        let start_disk = DeferredSync::new(Arc::clone(&options.home.disk));
-        let home = LogHome { disk: Arc::clone(&start_disk) as Arc<dyn Disk>, ..options.home };
-        let node = NodeIdentity {
-            node_id: options.node_id,
-            incarnation_id: incarnation::mark(random::id(), found.is_adopted(options.node_id)),
-            endpoints: options.endpoints,
-            controller_endpoint: options.controller_endpoint.unwrap_or_else(default_controller_endpoint),
-            rack: options.config.rack.clone(),
-            log_dirs: options.log_dir_ids,
-        };
-        let is_clean = options.clean_broker_epoch.is_some();
-        let config = &*options.config;
-        let opening = Home { home: &home, claimant: &claimant, node: &node, config, is_clean, now_ms };
-        let mut opened = opening.open(found)?;
-        let image = driver::begin(&mut opened, &node, &options.config, options.clean_broker_epoch, now_ms)?;
-        let shared = Shared::new(image, opened.log.snapshots().latest(), opened.log.kraft_version());
-        let image = shared.image.load_full();
-        let commands = Arc::new(Mutex::new(None));
-        let cluster_id: Arc<str> = options.cluster_id.as_str().into();
-        let timeout_ms = options.config.cluster.session_timeout_ms;
-        let clock = Arc::clone(&options.clock);
-        let thread = Driver {
-            log: opened.log,
-            start_disk,
-            shared: Arc::clone(&shared),
-            config: image.broker_config(&options.config, options.node_id).into(),
-            sessions: BrokerSessions::new(&image, timeout_ms, Some(options.node_id), 0),
-            image,
-            static_config: Arc::clone(&options.config),
-            node_id: options.node_id,
-            cluster_id: Arc::clone(&cluster_id),
-            clock: options.clock,
-            next_start: 0,
-            mutations: Mutations::default(),
-            commands: Arc::downgrade(&commands),
-            last_snapshot_ms: now_ms,
-            writing: None,
-            failure: None,
-        };
-        let (sender, thread) = driver::spawn(move |receiver| thread.run(receiver))?;
-        *commands.lock() = Some(sender);
-        // Alone, it calls nobody.
-        let channel = Channel::new(options.node_id, clock, ConnectionOptions::default());
-        Ok(Self::of((shared, commands, thread), options.node_id, cluster_id, options.config, channel, false))
-    }
-
-    fn of(
-        (shared, commands, thread): (Arc<Shared>, Commands, DriverThread),
-        node_id: i32,
-        cluster_id: Arc<str>,
-        config: Arc<BrokerConfig>,
-        channel: Arc<Channel>,
-        is_member: bool,
-    ) -> Self {
-        let _thread = Arc::new(thread);
-        Self {
-            shared,
-            commands,
-            _thread,
-            node_id,
-            cluster_id,
-            config,
-            is_member,
-            forwards: true,
-            client: None,
-            channel,
-        }
+        Self::start_on(&Self::examine(&options.claimant())?, options, None)
     }
 
     /// Whether this node is one of several; a lone one decides everything itself, its own registration too.
@@ -596,14 +518,5 @@ impl Controller {
         let mut answer = (request.decide)(&mut context).answer;
         answer.refuse(&Refusal::new(code, why));
         answer
-    }
-}
-
-fn default_controller_endpoint() -> BrokerEndpoint {
-    BrokerEndpoint {
-        name: "CONTROLLER".to_owned(),
-        host: "localhost".to_owned(),
-        port: 9093,
-        security_protocol: 0,
     }
 }

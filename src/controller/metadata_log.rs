@@ -1,9 +1,8 @@
-//! `__cluster_metadata-0` of a node that is its own quorum: formatted as `kafka-storage format --standalone`
-//! formats it, appended to in whole decisions, cut at its start where snapshots stand for it.
+//! `__cluster_metadata-0` on disk: formatted as `kafka-storage format` formats it, appended to in whole decisions, and
+//! trimmed at its start once snapshots cover it.
 //!
-//! What a new directory gets: the snapshot `00000000000000000000-0000000000.checkpoint` (the voters, and the features
-//! to begin with), `quorum-state`, and the log itself, which begins with LeaderChange, KRaftVersion and KRaftVoters in
-//! one control batch. Every start is a new leader epoch.
+//! A new directory gets the snapshot `00000000000000000000-0000000000.checkpoint`, with the features to begin with and,
+//! on a standalone node, the voters.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -12,36 +11,27 @@ use klamm_config::BrokerConfig;
 use klamm_metadata::record::LEVELS;
 use klamm_metadata::snapshot::{SnapshotHead, SnapshotId, SnapshotWriter};
 use klamm_metadata::{Image, MetadataRecord};
-use klamm_protocol::messages::kraft_version_record::KRaftVersionRecord;
-use klamm_protocol::messages::leader_change_message::{LeaderChangeMessage, Voter as LeaderVoter};
-use klamm_protocol::messages::voters_record::{Endpoint, KRaftVersionFeature, Voter, VotersRecord};
-use klamm_protocol::{Message, encode_to_bytes};
-use klamm_record::{BatchBuilder, Compression, ControlType};
+use klamm_protocol::messages::voters_record::VotersRecord;
+use klamm_record::{BatchBuilder, Compression};
 use klamm_storage::disk::replace_file;
 use klamm_storage::{AppendOrigin, Disk, Log, LogHome, LogOptions, METADATA_TOPIC, OpenHints, ReadError};
 use klamm_types::{LeaderEpoch, Offset, TopicName, TopicPartition, Uuid};
 
-use super::brokers::{NodeIdentity, feature_records};
+use super::brokers::feature_records;
 use super::error::ControllerError;
-use super::found::{Claimant, FoundMetadata, QUORUM_STATE_FILE};
-use super::member::QuorumDescription;
-use super::quorum::{ReplicaKey, ReplicaProgress, RoleName, VoterSet};
-use super::quorum_state::QuorumState;
+use super::found::Claimant;
 use super::replay::{Replayed, io};
 use super::snapshots::{SnapshotJob, SnapshotLimits, Snapshots};
 
 /// The level that a new directory is formatted with.
 const NEWEST_LEVEL: i16 = *LEVELS.end();
 
-/// The log, open for the leader of a quorum of one.
+/// The metadata log and its snapshots.
 #[derive(Debug)]
 pub(super) struct MetadataLog {
     pub(super) log: Log,
-    epoch: LeaderEpoch,
     batch: BatchBuilder,
     pub(super) snapshots: Snapshots,
-    /// The voters, where they are dynamic.
-    voters: Option<VotersRecord>,
     /// Bytes that no snapshot holds.
     bytes_since_snapshot: u64,
     last_timestamp_ms: i64,
@@ -52,66 +42,15 @@ pub(super) struct Home<'a> {
     pub home: &'a LogHome,
     /// Whose it is, found fit to have it.
     pub claimant: &'a Claimant,
-    pub node: &'a NodeIdentity,
     pub config: &'a BrokerConfig,
     /// Every directory was left clean.
     pub is_clean: bool,
     pub now_ms: i64,
 }
 
-/// What a start began.
-#[derive(Debug)]
-pub(super) struct Opened {
-    pub log: MetadataLog,
-    /// What was agreed on before this start.
-    pub image: Image,
-    /// What a log without features begins with.
-    pub bootstrap: Vec<MetadataRecord>,
-}
-
 impl Home<'_> {
     fn disk(&self) -> &dyn Disk {
         &*self.home.disk
-    }
-
-    /// Formats where nothing is there, and takes office in a new epoch.
-    pub(super) fn open(&self, found: FoundMetadata) -> Result<Opened, ControllerError> {
-        let folder = self.claimant.folder();
-        let is_new = found.is_new();
-        let FoundMetadata { mut replayed, state, bootstrap } = found;
-        self.disk().create_folder(&folder).map_err(io(&folder))?;
-        if is_new {
-            self.format(Some(self.voters_record()))?;
-            replayed.kraft_version = 1;
-        }
-        let log = self.open_log(&folder, &replayed)?;
-        let start = log.first_segment_base_offset();
-        let mut snapshots = Snapshots::list(self.disk(), &folder, start, SnapshotLimits::of(self.config))?;
-        snapshots.remove_leftovers(self.disk())?;
-        let last_epoch = state.map_or(0, |state| state.leader_epoch).max(replayed.last_epoch.0);
-        let epoch = LeaderEpoch(last_epoch.saturating_add(1));
-        let state = QuorumState {
-            cluster_id: String::new(),
-            leader_id: self.node.node_id,
-            leader_epoch: epoch.0,
-            voted: ReplicaKey::new(-1, Uuid::ZERO),
-            current_voters: (replayed.kraft_version == 0).then(|| vec![self.node.node_id]),
-        };
-        let state_file = folder.join(QUORUM_STATE_FILE);
-        replace_file(self.disk(), &state_file, &state.render()).map_err(io(&state_file))?;
-        let known = replayed.voters.as_ref().map(|(_, voters)| voters.clone());
-        let mut log = MetadataLog {
-            log,
-            epoch,
-            batch: BatchBuilder::new(Compression::NONE),
-            snapshots,
-            voters: known.or_else(|| is_new.then(|| self.voters_record())),
-            bytes_since_snapshot: replayed.bytes_since_snapshot,
-            last_timestamp_ms: replayed.last_timestamp_ms,
-        };
-        self.take_office(&mut log, &replayed, is_new)?;
-        let bootstrap = bootstrap.unwrap_or_else(|| feature_records().collect());
-        Ok(Opened { log, image: replayed.image, bootstrap })
     }
 
     /// Writes what `kafka-storage format` writes: the features that the log begins with and, where the node is its
@@ -134,49 +73,20 @@ impl Home<'_> {
         self.disk().sync_dir(directory).map_err(io(directory))
     }
 
-    /// The log of a node of a quorum of several, as it was left, and its newest snapshot. Nobody leads yet.
-    pub(super) fn open_member(
-        &self,
-        found: &FoundMetadata,
-    ) -> Result<(MetadataLog, Option<SnapshotId>), ControllerError> {
+    /// Opens the log as it was left, and truncates a torn tail.
+    pub(super) fn open(&self, replayed: &Replayed) -> Result<MetadataLog, ControllerError> {
         let folder = self.claimant.folder();
-        let replayed = &found.replayed;
         let log = self.open_log(&folder, replayed)?;
         let start = log.first_segment_base_offset();
         let mut snapshots = Snapshots::list(self.disk(), &folder, start, SnapshotLimits::of(self.config))?;
         snapshots.remove_leftovers(self.disk())?;
-        let log = MetadataLog {
+        Ok(MetadataLog {
             log,
-            epoch: replayed.last_epoch,
             batch: BatchBuilder::new(Compression::NONE),
             snapshots,
-            voters: None,
             bytes_since_snapshot: replayed.bytes_since_snapshot,
             last_timestamp_ms: replayed.last_timestamp_ms,
-        };
-        Ok((log, replayed.snapshot))
-    }
-
-    fn voters_record(&self) -> VotersRecord {
-        let endpoint = &self.node.controller_endpoint;
-        let endpoint = Endpoint {
-            name: endpoint.name.as_str().into(),
-            host: endpoint.host.as_str().into(),
-            port: endpoint.port,
-            ..Endpoint::default()
-        };
-        let voter = Voter {
-            voter_id: self.node.node_id,
-            voter_directory_id: self.claimant.metadata_dir_id,
-            endpoints: vec![endpoint],
-            kraft_version_feature: KRaftVersionFeature {
-                min_supported_version: 0,
-                max_supported_version: 1,
-                ..KRaftVersionFeature::default()
-            },
-            ..Voter::default()
-        };
-        VotersRecord { voters: vec![voter], ..VotersRecord::default() }
+        })
     }
 
     fn open_log(&self, folder: &Path, replayed: &Replayed) -> Result<Log, ControllerError> {
@@ -219,35 +129,6 @@ impl Home<'_> {
         }
         Ok(log)
     }
-
-    /// The first batch of an epoch: who leads, and on a new directory which voters there are.
-    fn take_office(
-        &self,
-        log: &mut MetadataLog,
-        replayed: &Replayed,
-        is_new: bool,
-    ) -> Result<(), ControllerError> {
-        let voter = || LeaderVoter { voter_id: self.node.node_id, ..LeaderVoter::default() };
-        let change = LeaderChangeMessage {
-            leader_id: self.node.node_id,
-            voters: vec![voter()],
-            granting_voters: vec![voter()],
-            ..LeaderChangeMessage::default()
-        };
-        let mut batch = BatchBuilder::new(Compression::NONE).control();
-        batch.append_control(self.now_ms, ControlType::LeaderChange, &encoded(&change)?);
-        // The voters of a formatted directory stand in its snapshot until a leader has written them down.
-        if is_new || (replayed.end_offset == Offset::ZERO && replayed.voters.is_some()) {
-            let voters = match &replayed.voters {
-                Some((_, voters)) => voters.clone(),
-                None => self.voters_record(),
-            };
-            batch.append_control(self.now_ms, ControlType::KRaftVersion, &encoded(&kraft_version_record())?);
-            batch.append_control(self.now_ms, ControlType::KRaftVoters, &encoded(&voters)?);
-        }
-        let bytes = batch.build().map_err(unwritable)?;
-        log.append(&bytes, self.now_ms)
-    }
 }
 
 impl MetadataLog {
@@ -261,15 +142,8 @@ impl MetadataLog {
         self.snapshots.limits.asks_for_one(self.bytes_since_snapshot, age_ms)
     }
 
-    /// A snapshot of `image`, which is all of the log.
-    pub(super) fn begin_snapshot(&mut self, image: Arc<Image>, level: i16, now_ms: i64) -> SnapshotJob {
-        assert!(image.end_offset() == self.log.log_end_offset(), "the image is what the log adds up to");
-        let voters = self.voters.clone();
-        self.begin_snapshot_with(image, voters, level, now_ms)
-    }
-
     /// A snapshot of `image`, which is all that was agreed on, by these voters.
-    pub(super) fn begin_snapshot_with(
+    pub(super) fn begin_snapshot(
         &mut self,
         image: Arc<Image>,
         voters: Option<VotersRecord>,
@@ -321,16 +195,6 @@ impl MetadataLog {
         Ok(())
     }
 
-    /// The offset that the next record gets.
-    pub(super) fn end_offset(&self) -> Offset {
-        self.log.log_end_offset()
-    }
-
-    /// The epoch that this node leads in.
-    pub(super) fn epoch(&self) -> LeaderEpoch {
-        self.epoch
-    }
-
     /// Adds `records` to `out` as one batch: they are in the log together or not at all.
     pub(super) fn encode(
         &mut self,
@@ -346,12 +210,7 @@ impl MetadataLog {
 
     /// Appends whole batches; they are in the page cache, not yet on disk. What was appended before is on disk
     /// first: a power cut leaves no hole between two segments.
-    pub(super) fn append(&mut self, batches: &[u8], now_ms: i64) -> Result<(), ControllerError> {
-        self.append_in(self.epoch, batches, now_ms)
-    }
-
-    /// [`MetadataLog::append`] as the leader of `epoch`.
-    pub(super) fn append_in(
+    pub(super) fn append(
         &mut self,
         epoch: LeaderEpoch,
         batches: &[u8],
@@ -377,39 +236,6 @@ impl MetadataLog {
         self.forget_snapshots_before(id, now_ms)
     }
 
-    /// Waits until all of it survives a power cut. A quorum of one commits what is on its disk.
-    pub(super) fn commit(&mut self) -> Result<(), ControllerError> {
-        self.log.flush()?;
-        self.log.advance_high_watermark(self.log.log_end_offset());
-        Ok(())
-    }
-
-    /// How a quorum of one is.
-    pub(super) fn describe(&self, node_id: i32, now_ms: i64) -> QuorumDescription {
-        let voters = self.voters.as_ref().map(VoterSet::from_record).unwrap_or_default();
-        let known = voters.get(node_id).map(|voter| voter.key);
-        let key = known.unwrap_or(ReplicaKey::new(node_id, Uuid::ZERO));
-        let offset = self.log.log_end_offset();
-        let own = ReplicaProgress { key, offset, last_fetch_ms: now_ms, last_caught_up_ms: now_ms };
-        QuorumDescription {
-            leads: true,
-            leader_id: Some(node_id),
-            epoch: self.epoch.0,
-            role: Some(RoleName::Leader),
-            voted_for: Some(node_id),
-            end_offset: offset,
-            high_watermark: offset,
-            voters: vec![own],
-            observers: Vec::new(),
-            nodes: voters.iter().cloned().collect(),
-        }
-    }
-
-    /// The quorum's protocol: its voters are those in the log from 1 on.
-    pub(super) fn kraft_version(&self) -> i16 {
-        i16::from(self.voters.is_some())
-    }
-
     /// Leaves the log so that the next start finds it whole.
     pub(super) fn close(&mut self) -> Result<(), ControllerError> {
         Ok(self.log.close_clean()?)
@@ -418,10 +244,6 @@ impl MetadataLog {
 
 fn metadata_topic() -> Result<TopicName, ControllerError> {
     TopicName::new(METADATA_TOPIC).map_err(|error| ControllerError::System(error.to_string()))
-}
-
-fn kraft_version_record() -> KRaftVersionRecord {
-    KRaftVersionRecord { kraft_version: 1, ..KRaftVersionRecord::default() }
 }
 
 fn append_records(
@@ -435,10 +257,6 @@ fn append_records(
         batch.append(now_ms, None, Some(&value), []);
     }
     Ok(())
-}
-
-fn encoded<M: Message>(message: &M) -> Result<bytes::Bytes, ControllerError> {
-    encode_to_bytes(message, 0).map_err(unwritable)
 }
 
 fn unwritable(error: impl std::fmt::Display) -> ControllerError {
@@ -462,6 +280,3 @@ fn log_options(config: &BrokerConfig) -> LogOptions {
         ..LogOptions::default()
     }
 }
-
-/// The disk that a start writes to; see [`super::deferred_sync`].
-pub(super) type StartDisk = Arc<super::deferred_sync::DeferredSync>;

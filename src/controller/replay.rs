@@ -9,7 +9,7 @@ use klamm_record::{Batch, BatchError};
 use klamm_storage::Disk;
 use klamm_storage::disk::{Access, read_small};
 use klamm_storage::place::{Suffix, file_name, parse_file_name};
-use klamm_types::{LeaderEpoch, Offset};
+use klamm_types::Offset;
 
 use super::error::ControllerError;
 
@@ -24,10 +24,6 @@ pub(super) struct Replayed {
     pub formatted_with: Vec<MetadataRecord>,
     /// The voters of a dynamic quorum, and the file that names them.
     pub voters: Option<(PathBuf, VotersRecord)>,
-    /// 0: the voters are static; 1: they are in the log.
-    pub kraft_version: i16,
-    /// The youngest epoch of any batch.
-    pub last_epoch: LeaderEpoch,
     /// The time of the last batch.
     pub last_timestamp_ms: i64,
     /// Behind the last batch that is whole.
@@ -77,8 +73,6 @@ pub(super) fn replay(disk: &dyn Disk, folder: &Path) -> Result<Replayed, Control
     Ok(Replayed {
         formatted_with: replay.take_formatted_with(),
         voters,
-        kraft_version: replay.kraft_version(),
-        last_epoch: replay.epoch(),
         last_timestamp_ms: replay.last_timestamp_ms(),
         end_offset: replay.end_offset(),
         image: replay.finish(),

@@ -9,12 +9,16 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use klamm_config::BrokerConfig;
-use klamm_metadata::{Image, ImageBuilder, MetadataRecord};
+use klamm_metadata::record::LEVEL_TRANSACTIONS;
+use klamm_metadata::{Image, ImageBuilder, METADATA_VERSION, MetadataRecord};
 use klamm_protocol::messages::abort_transaction_record::AbortTransactionRecord;
+use klamm_protocol::messages::begin_transaction_record::BeginTransactionRecord;
+use klamm_protocol::messages::end_transaction_record::EndTransactionRecord;
 use klamm_types::{LeaderEpoch, Offset};
 
+use super::brokers::min_isr_record;
 use super::decision::Context;
-use super::driver::{Desk, bootstrap};
+use super::job::Desk;
 use super::mutations::Mutations;
 use super::sessions::BrokerSessions;
 
@@ -57,6 +61,10 @@ impl<W> Term<W> {
     #[must_use]
     pub fn begin(epoch: LeaderEpoch, image: Arc<Image>, session_timeout_ms: i64, elapsed_ms: i64) -> Self {
         let sessions = BrokerSessions::new(&image, session_timeout_ms, None, elapsed_ms);
+        Self::with_sessions(epoch, image, sessions)
+    }
+
+    pub(super) fn with_sessions(epoch: LeaderEpoch, image: Arc<Image>, sessions: BrokerSessions) -> Self {
         Self {
             epoch,
             image,
@@ -158,4 +166,31 @@ pub(super) fn opening(context: &mut Context<'_>, features: &[MetadataRecord]) ->
             Vec::new()
         }
     }
+}
+
+/// The records that a log without features begins with.
+fn bootstrap(features: &[MetadataRecord], config: &BrokerConfig) -> Vec<MetadataRecord> {
+    let level_named = |wanted: &str| {
+        features.iter().find_map(|record| match record {
+            MetadataRecord::FeatureLevel(feature) if &*feature.name == wanted => Some(feature.feature_level),
+            _ => None,
+        })
+    };
+    let in_transaction = level_named(METADATA_VERSION).is_some_and(|level| level >= LEVEL_TRANSACTIONS);
+    let mut records = Vec::with_capacity(features.len() + 3);
+    if in_transaction {
+        let begin = BeginTransactionRecord {
+            name: Some("Bootstrap records".into()),
+            ..BeginTransactionRecord::default()
+        };
+        records.push(begin.into());
+    }
+    records.extend_from_slice(features);
+    if level_named("eligible.leader.replicas.version").is_some_and(|level| level > 0) {
+        records.push(min_isr_record(config.topic_defaults.min_insync_replicas));
+    }
+    if in_transaction {
+        records.push(EndTransactionRecord::default().into());
+    }
+    records
 }

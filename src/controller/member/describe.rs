@@ -41,6 +41,6 @@ pub(super) fn describe(quorum: &Quorum<ReplicaLog>, now_ms: i64) -> QuorumDescri
         high_watermark: quorum.high_watermark().unwrap_or(Offset::UNKNOWN),
         voters: of_voters,
         observers: of_observers,
-        nodes: voters.iter().cloned().collect(),
+        nodes: voters.iter().filter(|voter| !voter.endpoints.is_empty()).cloned().collect(),
     }
 }

@@ -11,20 +11,19 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use klamm_metadata::snapshot::SnapshotId as Snapshot;
-use klamm_metadata::{Image, MetadataRecord, Replay};
+use klamm_metadata::{Image, Replay};
 use klamm_protocol::messages::voters_record::VotersRecord;
 use klamm_record::batches;
 use klamm_storage::disk::{Access, read_small, replace_file};
 use klamm_storage::{AppendError, Disk, DiskFile};
-use klamm_types::{Clock, LeaderEpoch, Offset};
+use klamm_types::{Clock, LeaderEpoch, Offset, Uuid};
 
-use super::super::brokers::feature_records;
 use super::super::error::ControllerError;
 use super::super::found::{FoundMetadata, QUORUM_STATE_FILE};
 use super::super::metadata_log::{Home, MetadataLog};
 use super::super::quorum::{
-    AppendRefused, ElectionState, EpochEnd, LogFailure, Membership, QuorumLog, ReplicaKey, SnapshotId,
-    SnapshotPart, VoterSet,
+    AppendRefused, ElectionState, Endpoint, EpochEnd, LogFailure, Membership, QuorumLog, ReplicaKey,
+    SnapshotId, SnapshotPart, Voter, VoterSet,
 };
 use super::super::quorum_state::QuorumState;
 use super::super::replay::io;
@@ -54,16 +53,14 @@ struct Part {
 pub(super) struct Opened {
     pub log: ReplicaLog,
     pub membership: Membership,
-    pub state: ElectionState,
+    pub local: ReplicaKey,
     pub may_vote: bool,
-    /// What the newest snapshot says; nothing behind it is known to be agreed on.
+    /// The metadata that is known to be committed.
     pub image: Image,
-    /// What a log without features begins with.
-    pub bootstrap: Vec<MetadataRecord>,
 }
 
 impl ReplicaLog {
-    /// Formats where nothing is there: without a vote, if there are other voters to meet.
+    /// Opens the log of a node of a cluster. A new directory is formatted, and has no vote at first.
     pub(super) fn open(
         home: &Home<'_>,
         found: &FoundMetadata,
@@ -89,13 +86,10 @@ impl ReplicaLog {
             home.format(None)?;
         }
         let may_vote = disk.stat(&marker).map_err(io(&marker))?.is_none();
-        let state = found.state.as_ref().map(QuorumState::election).unwrap_or_default();
-        let bootstrap = found.bootstrap.clone().unwrap_or_else(|| feature_records().collect());
-        let (inner, snapshot) = home.open_member(found)?;
-        let mut log = Self { inner, folder, clock, part: None };
+        let mut log = Self { inner: home.open(replayed)?, folder, clock, part: None };
         let mut membership = Membership::new(configured);
         let mut image = Image::default();
-        if let Some(id) = snapshot {
+        if let Some(id) = replayed.snapshot {
             let replay = log.load_snapshot(id)?;
             log.cut_what_parts_from(id)?;
             note_voters(&mut membership, id, &replay);
@@ -105,7 +99,45 @@ impl ReplicaLog {
             membership.read_control_records(from, bytes);
             Ok(())
         })?;
-        Ok(Opened { log, membership, state, may_vote, image, bootstrap })
+        let local = ReplicaKey::new(home.claimant.node_id, home.claimant.metadata_dir_id);
+        Ok(Opened { log, local, membership, may_vote, image })
+    }
+
+    /// Opens the log of a standalone node; a new directory is formatted with the node as its only voter, at `endpoint`.
+    ///
+    /// Nobody else can truncate this log, so everything that [`FoundMetadata`] has replayed is committed and is not read
+    /// a second time.
+    pub(super) fn open_standalone(
+        home: &Home<'_>,
+        found: &FoundMetadata,
+        endpoint: Endpoint,
+        clock: Arc<dyn Clock>,
+    ) -> Result<Opened, ControllerError> {
+        let (node_id, folder, replayed) = (home.claimant.node_id, home.claimant.folder(), &found.replayed);
+        let only_voter = |directory_id, endpoints| {
+            let key = ReplicaKey::new(node_id, directory_id);
+            VoterSet::from_iter([Voter { key, endpoints, kraft_versions: (0, 1) }])
+        };
+        home.home.disk.create_folder(&folder).map_err(io(&folder))?;
+        let mut voters = replayed.voters.as_ref().map(|(_, record)| VoterSet::from_record(record));
+        // Voters at a negative offset are only in the bootstrap snapshot: the first leader writes them to the log.
+        let mut voters_offset = Offset(replayed.end_offset.0 - 1);
+        if found.is_new() {
+            let formatted = only_voter(home.claimant.metadata_dir_id, vec![endpoint]);
+            home.format(Some(formatted.to_record()))?;
+            voters.get_or_insert(formatted);
+            voters_offset = Offset(-1);
+        }
+        // A static voter has no directory id, which also keeps the quorum at kraft.version 0.
+        let mut local = ReplicaKey::new(node_id, Uuid::ZERO);
+        let mut membership = Membership::new(only_voter(Uuid::ZERO, Vec::new()));
+        if let Some(voters) = voters {
+            local = voters.get(node_id).map_or(local, |voter| voter.key);
+            membership.add_voters(voters_offset, voters);
+            membership.add_kraft_version(voters_offset, 1);
+        }
+        let log = Self { inner: home.open(replayed)?, folder, clock, part: None };
+        Ok(Opened { log, local, membership, may_vote: true, image: replayed.image.clone() })
     }
 
     /// A crash while a snapshot was taken over may have left a log that it does not follow from.
@@ -249,7 +281,7 @@ impl QuorumLog for ReplicaLog {
 
     fn append_as_leader(&mut self, batches: &[u8], epoch: LeaderEpoch) -> Result<(), LogFailure> {
         let now_ms = self.clock.now_ms();
-        self.inner.append_in(epoch, batches, now_ms).map_err(|error| failure(&error))
+        self.inner.append(epoch, batches, now_ms).map_err(|error| failure(&error))
     }
 
     fn append_as_follower(&mut self, sent: &[u8]) -> Result<(), AppendRefused> {
@@ -369,7 +401,7 @@ impl QuorumLog for ReplicaLog {
             current_voters: is_static.then(voters),
         };
         let file = self.folder.join(QUORUM_STATE_FILE);
-        replace_file(self.disk(), &file, &state.render()).map_err(|error| failure(&error))
+        replace_file(self.disk(), &file, &state.render()).map_err(|error| failure(&io(&file)(error)))
     }
 
     fn allow_vote(&mut self) -> Result<(), LogFailure> {

@@ -1,14 +1,17 @@
-//! A node of a quorum of several: one thread that owns the metadata log and its [`Quorum`]. What arrives, from the
+//! A node of the quorum: one thread that owns the metadata log and its [`Quorum`]. What arrives, from the
 //! listener or from the way out ([`peers`]), and what time it is goes in; what is agreed on becomes images.
 //!
 //! In office ([`office`]) requests are decided on the image as it will be, appended, and answered once a majority has
 //! them on disk. Whoever loses office throws that image away: only what was agreed on was ever published. A follower
 //! and an observer publish what the high watermark has passed. When the disk has failed the node falls silent.
+//!
+//! A standalone node is a quorum of one. It elects itself while it starts, and has no peers to call ([`standalone`]).
 
 mod describe;
 mod log;
 mod office;
 mod peers;
+mod standalone;
 mod start;
 
 use std::collections::HashMap;
@@ -24,7 +27,7 @@ use klamm_metadata::snapshot::SnapshotId;
 use klamm_metadata::{Image, MetadataRecord, Replay};
 use klamm_protocol::ErrorCode;
 use klamm_record::{Batch, BatchError};
-use klamm_types::{Clock, Offset};
+use klamm_types::{Clock, Offset, duration_of_ms};
 use log::ReplicaLog;
 use office::Office;
 use parking_lot::Mutex;
@@ -34,18 +37,18 @@ pub use start::MemberOptions;
 use tokio::sync::oneshot;
 
 use super::decision::Refusal;
-use super::driver::{Command, Job, Shared, due, level_of, write_snapshot};
 use super::error::ControllerError;
+use super::job::{Job, level_of};
 use super::quorum::{
-    CallFailure, Endpoint, LogFailure, Output, Quorum, QuorumLog, Request, Response, RoleName,
-    VoterChangeRequest,
+    CallFailure, Endpoint, LogFailure, Output, Quorum, QuorumLog, Request, Response, VoterChangeRequest,
 };
 use super::snapshots::SnapshotFacts;
 use super::tally::Uncommitted;
+use super::thread::{Command, Shared, write_snapshot};
 
 /// How many requests are taken before the log is written.
 const GROUP_MAX: usize = 1_000;
-/// The longest the thread sleeps.
+/// The longest the thread sleeps while a deadline is pending.
 const WAIT_MS_MAX: i64 = 1_000;
 
 /// Who leads the quorum, as far as this node knows.
@@ -89,23 +92,27 @@ pub(super) struct Member {
     clock: Arc<dyn Clock>,
     /// The wall clock's time when the other clock stood at zero: elections must not follow its jumps.
     epoch_ms: i64,
-    peers: Peers,
-    peers_thread: Option<JoinHandle<()>>,
+    /// `None` on a standalone node.
+    peers: Option<(Peers, JoinHandle<()>)>,
     replies: HashMap<u64, oneshot::Sender<Response>>,
     next_token: u64,
     /// The way to this thread, for the one that writes a snapshot.
     commands: Weak<Mutex<Option<Sender<Command>>>>,
     last_snapshot_ms: i64,
     writing: Option<JoinHandle<()>>,
-    failure: Option<Refusal>,
 }
 
 impl Member {
     /// Runs until every handle is gone or one asked for the end.
     pub(super) fn run(mut self, commands: &Receiver<Command>) {
         self.settle();
+        self.maintain();
         loop {
-            let first = match commands.recv_timeout(self.until_due()) {
+            let received = match self.until_due() {
+                Some(timeout) => commands.recv_timeout(timeout),
+                None => commands.recv().map_err(RecvTimeoutError::from),
+            };
+            let first = match received {
                 Ok(command) => Some(command),
                 Err(RecvTimeoutError::Timeout) => None,
                 Err(RecvTimeoutError::Disconnected) => return,
@@ -132,7 +139,6 @@ impl Member {
         while let Some(command) = next {
             match command {
                 Command::Decide(job) => group.push(job),
-                Command::Tick => group.push(due()),
                 Command::Maintain => self.maintain(),
                 Command::SnapshotWritten(id, written) => self.take_snapshot(id, written),
                 Command::Member(command) => self.take_member(command),
@@ -164,6 +170,8 @@ impl Member {
                 self.guard(|member| member.quorum.change_voters(now_ms, token, request));
             }
             MemberCommand::Describe(reply) => {
+                // There are no fetch times to compare with, so the wall clock may be followed across its jumps.
+                let now_ms = if self.is_standalone() { self.clock.now_ms() } else { now_ms };
                 let _ = reply.send(describe::describe(&self.quorum, now_ms));
             }
         }
@@ -181,17 +189,28 @@ impl Member {
         self.epoch_ms.saturating_add(self.clock.elapsed_ms())
     }
 
-    fn until_due(&self) -> Duration {
+    /// `None` if nothing is scheduled, as on an idle standalone node.
+    fn until_due(&self) -> Option<Duration> {
         let now_ms = self.now_ms();
-        let quorum_ms = self.quorum.deadline_ms(now_ms).saturating_sub(now_ms);
-        let office_ms = self.office_deadline_ms().saturating_sub(self.clock.elapsed_ms());
-        let wait_ms = if self.failure.is_some() { WAIT_MS_MAX } else { quorum_ms.min(office_ms) };
-        Duration::from_millis(u64::try_from(wait_ms.clamp(1, WAIT_MS_MAX)).unwrap_or(1))
+        let (quorum_ms, office_ms) = (self.quorum.deadline_ms(now_ms), self.office_deadline_ms());
+        if self.has_failed() || quorum_ms.min(office_ms) == i64::MAX {
+            return None;
+        }
+        let wait_ms = quorum_ms.saturating_sub(now_ms).min(office_ms.saturating_sub(self.clock.elapsed_ms()));
+        Some(duration_of_ms(wait_ms.clamp(1, WAIT_MS_MAX)))
+    }
+
+    fn is_standalone(&self) -> bool {
+        self.peers.is_none()
+    }
+
+    fn has_failed(&self) -> bool {
+        self.shared.failure.get().is_some()
     }
 
     /// Does something with the quorum; a log that failed ends this node's part in it.
     fn guard(&mut self, act: impl FnOnce(&mut Self) -> Result<(), LogFailure>) {
-        if self.failure.is_none()
+        if !self.has_failed()
             && let Err(failure) = act(self)
         {
             self.fail(&failure.0);
@@ -199,22 +218,25 @@ impl Member {
     }
 
     fn fail(&mut self, why: &str) {
-        tracing::error!(why, "the metadata log failed; this node has left the quorum until it is restarted");
+        tracing::error!(
+            why,
+            "the metadata log failed; this node has left the quorum and rejects all metadata changes until it is restarted"
+        );
         let refusal = Refusal::new(
             ErrorCode::KafkaStorageError,
             format!("The metadata log failed: {why}. Restart the node once its disk works."),
         );
+        let refusal = self.shared.failure.get_or_init(|| refusal);
         if let Some(office) = self.office.take() {
-            office::refuse(office, &refusal);
+            office::refuse(office, refusal);
         }
         self.replies.clear();
-        self.failure = Some(refusal);
         self.tell_leader();
     }
 
     /// Draws the conclusions of what has happened: sends, publishes, answers, takes or leaves office.
     fn settle(&mut self) {
-        if self.failure.is_some() {
+        if self.has_failed() {
             return;
         }
         self.send_outputs();
@@ -224,6 +246,10 @@ impl Member {
         }
         self.take_office();
         self.tick_office();
+        // The only voter has committed what it has just appended.
+        if let Err(error) = self.advance() {
+            return self.fail(&error.to_string());
+        }
         self.send_outputs();
         self.tell_leader();
     }
@@ -232,8 +258,10 @@ impl Member {
         for output in self.quorum.take_outputs() {
             match output {
                 Output::Send { call, endpoint, request, .. } => {
-                    // The way out ends after this thread.
-                    let _ = self.peers.send(Outgoing { call, endpoint, request });
+                    if let Some((peers, _)) = &self.peers {
+                        // The receiver outlives this thread.
+                        let _ = peers.send(Outgoing { call, endpoint, request });
+                    }
                 }
                 Output::Answer { token, response } => {
                     if let Some(reply) = self.replies.remove(&token) {
@@ -255,7 +283,7 @@ impl Member {
         self.shared.leader.send_if_modified(|known| {
             let is_news = *known != leader;
             if is_news {
-                if known.id != leader.id || known.epoch != leader.epoch {
+                if !self.is_standalone() && (known.id != leader.id || known.epoch != leader.epoch) {
                     let epoch = leader.epoch;
                     match leader.id {
                         Some(leader) => tracing::info!(leader, epoch, "the quorum has a leader"),
@@ -272,23 +300,24 @@ impl Member {
     fn advance(&mut self) -> Result<(), ControllerError> {
         let Some(high_watermark) = self.quorum.high_watermark() else { return Ok(()) };
         self.uncommitted.agreed(high_watermark, self.clock.elapsed(), &self.shared.tally);
+        let published = self.image.end_offset();
         while let Some((image, jobs)) =
             self.office.as_mut().and_then(|office| office.take_agreed(high_watermark))
         {
-            self.publish(Arc::unwrap_or_clone(image));
+            self.publish(image);
             jobs.into_iter().for_each(|job| job.answer(None));
         }
         let is_waiting = self.office.as_ref().is_some_and(Office::is_waiting);
-        if is_waiting || self.image.end_offset() >= high_watermark {
-            return Ok(());
+        if !is_waiting && self.image.end_offset() < high_watermark {
+            let image = self.read_up_to(high_watermark)?;
+            self.publish(Arc::new(image));
+            if let Some(office) = &mut self.office {
+                office.go_on_from(Arc::clone(&self.image));
+            }
         }
-        let image = self.read_up_to(high_watermark)?;
-        self.publish(image);
-        if let Some(office) = &mut self.office {
-            office.go_on_from(Arc::clone(&self.image));
+        if self.image.end_offset() > published {
+            self.maintain();
         }
-        // Who follows keeps snapshots of its own.
-        self.maintain();
         Ok(())
     }
 
@@ -314,10 +343,11 @@ impl Member {
         Ok(replay.finish())
     }
 
-    fn publish(&mut self, image: Image) {
+    fn publish(&mut self, image: Arc<Image>) {
         let kraft_version = self.quorum.membership().kraft_version_before(image.end_offset());
         self.shared.kraft_version.store(kraft_version, Ordering::Relaxed);
-        let before = std::mem::replace(&mut self.image, self.shared.publish(image));
+        self.shared.publish(&image);
+        let before = std::mem::replace(&mut self.image, image);
         if self.image.changes_broker_config(&before, self.node_id) {
             self.config = self.image.broker_config(&self.static_config, self.node_id).into();
         }
@@ -325,7 +355,7 @@ impl Member {
 
     /// Does what time and size ask for: retention of the log, and the next snapshot.
     fn maintain(&mut self) {
-        if self.failure.is_some() {
+        if self.has_failed() {
             return;
         }
         let now_ms = self.clock.now_ms();
@@ -333,8 +363,8 @@ impl Member {
             return self.fail(&error.to_string());
         }
         let age_ms = now_ms.saturating_sub(self.last_snapshot_ms);
-        let newest = self.quorum.log().newest().map(|id| id.end_offset);
-        let is_new = newest.is_none_or(|end_offset| end_offset < self.image.end_offset());
+        let newest = self.quorum.log().newest().map_or(Offset::ZERO, |id| id.end_offset);
+        let is_new = newest < self.image.end_offset();
         if self.writing.is_none()
             && is_new
             && !self.image.in_transaction()
@@ -350,7 +380,7 @@ impl Member {
         };
         let voters = log::voters_record(self.quorum.membership(), self.image.end_offset());
         let (image, level) = (Arc::clone(&self.image), level_of(&self.image));
-        let job = self.quorum.log_mut().inner.begin_snapshot_with(image, voters, level, now_ms);
+        let job = self.quorum.log_mut().inner.begin_snapshot(image, voters, level, now_ms);
         self.last_snapshot_ms = now_ms;
         self.writing = write_snapshot(job, commands);
     }
@@ -370,23 +400,27 @@ impl Member {
         }
     }
 
-    /// Hands the office over, and leaves the log whole.
+    /// Resigns if another voter can take over, and closes the log.
     fn close(&mut self) -> Result<(), ControllerError> {
+        self.settle();
         if let Some(writing) = self.writing.take() {
             // One that panicked has left a file that nobody reads.
             let _ = writing.join();
         }
+        if self.is_standalone() {
+            self.fence_own_broker()?;
+        }
         let now_ms = self.now_ms();
-        if self.quorum.role() == RoleName::Leader {
+        // The only voter would elect itself again at once.
+        if !self.quorum.is_only_voter() {
             self.guard(|member| member.quorum.resign(now_ms));
             self.send_outputs();
         }
         self.leave_office();
         self.replies.clear();
-        // The last requests are on their way, or time out.
-        let (closed, _) = tokio::sync::mpsc::unbounded_channel();
-        self.peers = closed;
-        if let Some(thread) = self.peers_thread.take() {
+        if let Some((peers, thread)) = self.peers.take() {
+            // The last requests complete or time out.
+            drop(peers);
             let _ = thread.join();
         }
         self.quorum.log_mut().inner.close()

@@ -6,8 +6,9 @@ use klamm_protocol::ErrorCode;
 use klamm_types::LeaderEpoch;
 
 use super::super::decision::{Answer, Context, Decision, Refusal};
-use super::super::driver::{self, Job, Pending, level_of};
+use super::super::job::{Job, Pending, decide_all, due};
 use super::super::quorum::{QuorumLog, RoleName};
+use super::super::sessions::BrokerSessions;
 use super::super::term::{Around, Term, opening};
 use super::Member;
 
@@ -34,13 +35,17 @@ impl Member {
         else {
             return;
         };
-        if self.office.is_some() || high_watermark <= epoch_start {
+        if self.office.is_some() || self.has_failed() || high_watermark <= epoch_start {
             return;
         }
         let timeout_ms = self.config.cluster.session_timeout_ms;
         let image = Arc::clone(&self.image);
-        self.office = Some(Office::begin(self.quorum.epoch(), image, timeout_ms, self.clock.elapsed_ms()));
-        tracing::info!(epoch = self.quorum.epoch().0, "this node is the active controller");
+        let resident = self.is_standalone().then_some(self.node_id);
+        let sessions = BrokerSessions::new(&image, timeout_ms, resident, self.clock.elapsed_ms());
+        self.office = Some(Office::with_sessions(self.quorum.epoch(), image, sessions));
+        if !self.is_standalone() {
+            tracing::info!(epoch = self.quorum.epoch().0, "this node is the active controller");
+        }
         let features = self.bootstrap.clone();
         let begin =
             move |context: &mut Context<'_>| Decision { records: opening(context, &features), answer: () };
@@ -67,20 +72,16 @@ impl Member {
     /// What the time asks the active controller for: silent brokers are fenced, leaders balanced.
     pub(super) fn tick_office(&mut self) {
         if self.office_deadline_ms() <= self.clock.elapsed_ms() {
-            self.decide(vec![driver::due()]);
+            self.decide(vec![due()]);
         }
     }
 
-    /// Decides on a group of requests. Where this node is not in office they are dropped: who asked asks the one
-    /// who is.
+    /// Decides on a group of requests. They are dropped if this node is not the active controller or its log has
+    /// failed: the handle then retries elsewhere, or rejects them.
     pub(super) fn decide(&mut self, mut group: Vec<Box<dyn Job>>) {
         let elapsed_ms = self.clock.elapsed_ms();
-        if let Some(refusal) = &self.failure {
-            return group.into_iter().for_each(|job| job.answer(Some(refusal)));
-        }
         let Some(office) = &mut self.office else { return };
         let now_ms = self.clock.now_ms();
-        let level = level_of(office.image());
         let epoch = office.epoch();
         let (mut builder, mut desk) = office.desk(Around {
             config: &self.config,
@@ -91,7 +92,7 @@ impl Member {
             next_offset: self.quorum.log().end_offset().0,
         });
         let (log, tally) = (&mut self.quorum.log_mut().inner, &self.shared.tally);
-        let decided = driver::decide_all(&mut group, &mut builder, &mut desk, |records, out| {
+        let decided = decide_all(&mut group, &mut builder, &mut desk, |records, level, out| {
             tally.decided(records);
             log.encode(records, level, now_ms, out)
         });
@@ -103,20 +104,18 @@ impl Member {
                 return group.into_iter().for_each(|job| job.answer(Some(&refusal)));
             }
         };
+        let appended_at = self.clock.elapsed();
         if !self.append(epoch, &appends) {
             return;
         }
         let end_offset = self.quorum.log().end_offset();
         if !appends.is_empty() {
-            self.uncommitted.appended(end_offset, self.clock.elapsed());
+            self.uncommitted.appended(end_offset, appended_at);
         }
         let Some(office) = &mut self.office else { return };
         let builder = Some(builder).filter(|_| !appends.is_empty());
         if let Some(group) = office.decided(builder, end_offset, group) {
-            return group.into_iter().for_each(|job| job.answer(None));
-        }
-        if !appends.is_empty() {
-            self.maintain();
+            group.into_iter().for_each(|job| job.answer(None));
         }
     }
 

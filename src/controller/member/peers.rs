@@ -20,10 +20,10 @@ use klamm_types::Clock;
 use tokio::sync::{Mutex, mpsc};
 use tokio::task::JoinSet;
 
-use super::super::driver::Command;
 use super::super::error::ControllerError;
 use super::super::quorum::wire::{add, begin, end, fetch, snapshot, update, vote};
 use super::super::quorum::{CallFailure, Endpoint, Request, Response};
+use super::super::thread::Command;
 use super::MemberCommand;
 
 /// From this version of Fetch on a replica names itself in another place.

@@ -1,16 +1,15 @@
-//! How a node of a quorum of several begins.
+//! How a node takes its place in the quorum: as one of a cluster, or standalone, as a quorum of one.
 
 use std::collections::HashMap;
-use std::sync::Arc;
-use std::time::Duration;
+use std::sync::{Arc, mpsc};
 
+use klamm_metadata::BrokerEndpoint;
 use klamm_net::outgoing::ConnectionOptions;
-use klamm_types::{Uuid, random};
+use klamm_types::{Uuid, duration_of_ms, random};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-use super::super::brokers::NodeIdentity;
-use super::super::driver::{self, Command, Shared};
+use super::super::brokers::{NodeIdentity, feature_records};
 use super::super::error::ControllerError;
 use super::super::forward::Channel;
 use super::super::found::FoundMetadata;
@@ -18,8 +17,10 @@ use super::super::metadata_log::Home;
 use super::super::quorum::{
     Endpoint, Quorum, QuorumOptions, QuorumSettings, ReplicaKey, Request, Response, Voter, VoterChangeRequest,
 };
+use super::super::quorum_state::QuorumState;
 use super::super::tally::Uncommitted;
-use super::super::{Controller, ControllerOptions, default_controller_endpoint};
+use super::super::thread::{Command, ControllerThread, Shared};
+use super::super::{Commands, Controller, ControllerOptions, incarnation};
 use super::log::{Opened, ReplicaLog};
 use super::{Leader, Member, MemberCommand, QuorumDescription, peers};
 
@@ -40,100 +41,146 @@ pub struct MemberOptions {
     pub has_records: bool,
 }
 
-impl Controller {
-    /// Takes this node's place in a quorum of several. Returns at once: the image is what the newest snapshot holds
-    /// until the quorum says what was agreed on.
-    pub fn start_member(
+/// The options' controller endpoint, or the one of the `server.properties` that Kafka ships.
+fn controller_endpoint(options: &ControllerOptions) -> BrokerEndpoint {
+    options.controller_endpoint.clone().unwrap_or_else(|| BrokerEndpoint {
+        name: "CONTROLLER".to_owned(),
+        host: "localhost".to_owned(),
+        port: 9093,
+        security_protocol: 0,
+    })
+}
+
+fn open_log(
+    found: &FoundMetadata,
+    options: &ControllerOptions,
+    cluster: Option<&MemberOptions>,
+) -> Result<Opened, ControllerError> {
+    let home = Home {
+        is_clean: options.clean_broker_epoch.is_some(),
+        home: &options.home,
+        claimant: &options.claimant(),
+        config: &options.config,
+        now_ms: options.clock.now_ms(),
+    };
+    let clock = Arc::clone(&options.clock);
+    let Some(cluster) = cluster else {
+        let BrokerEndpoint { name, host, port, .. } = controller_endpoint(options);
+        return ReplicaLog::open_standalone(&home, found, Endpoint { name, host, port }, clock);
+    };
+    let configured = cluster.voters.iter().map(|(id, endpoint)| Voter {
+        key: ReplicaKey::new(*id, Uuid::ZERO),
+        endpoints: vec![endpoint.clone()],
+        kraft_versions: (0, 1),
+    });
+    ReplicaLog::open(&home, found, configured.collect(), clock)
+}
+
+impl Member {
+    fn open(
         found: &FoundMetadata,
-        options: ControllerOptions,
-        member: MemberOptions,
+        options: &ControllerOptions,
+        cluster: Option<&MemberOptions>,
+        commands: &Commands,
     ) -> Result<Self, ControllerError> {
-        let now_ms = options.clock.now_ms();
-        let claimant = options.claimant();
-        let node = NodeIdentity {
-            node_id: options.node_id,
-            incarnation_id: Uuid::ZERO,
-            endpoints: options.endpoints.clone(),
-            controller_endpoint: options
-                .controller_endpoint
-                .clone()
-                .unwrap_or_else(default_controller_endpoint),
-            rack: options.config.rack.clone(),
-            log_dirs: options.log_dir_ids.clone(),
-        };
-        let is_clean = options.clean_broker_epoch.is_some();
-        let home = Home {
-            is_clean,
-            home: &options.home,
-            claimant: &claimant,
-            node: &node,
-            config: &options.config,
-            now_ms,
-        };
-        let configured = member.voters.into_iter().map(|(id, endpoint)| Voter {
-            key: ReplicaKey::new(id, Uuid::ZERO),
-            endpoints: vec![endpoint],
-            kraft_versions: (0, 1),
-        });
-        let opened = ReplicaLog::open(&home, found, configured.collect(), Arc::clone(&options.clock))?;
-        let Opened { log, membership, state, may_vote, image, bootstrap } = opened;
+        let Opened { log, local, membership, may_vote, image } = open_log(found, options, cluster)?;
         let shared = Shared::new(image, log.newest(), membership.kraft_version());
-        let elapsed_ms = options.clock.elapsed_ms();
-        let epoch_ms = now_ms.saturating_sub(elapsed_ms);
         let quorum = QuorumOptions {
-            local: ReplicaKey::new(options.node_id, options.metadata_dir_id),
-            endpoints: member.endpoints,
-            bootstrap: member.bootstrap,
+            local,
+            endpoints: cluster.map(|cluster| cluster.endpoints.clone()).unwrap_or_default(),
+            bootstrap: cluster.map(|cluster| cluster.bootstrap.clone()).unwrap_or_default(),
             membership,
-            state,
+            state: found.state.as_ref().map(QuorumState::election).unwrap_or_default(),
             may_vote,
-            settings: member.settings,
+            settings: cluster.map(|cluster| cluster.settings).unwrap_or_default(),
             seed: random::seed(),
         };
-        let mut quorum = Quorum::open(log, quorum, epoch_ms.saturating_add(elapsed_ms))
-            .map_err(|failure| ControllerError::System(failure.0))?;
-        if member.has_records {
+        let now_ms = options.clock.now_ms();
+        let epoch_ms = now_ms.saturating_sub(options.clock.elapsed_ms());
+        let mut quorum =
+            Quorum::open(log, quorum, now_ms).map_err(|failure| ControllerError::System(failure.0))?;
+        if cluster.is_some_and(|cluster| cluster.has_records) {
             quorum.forbid_new_cluster();
         }
-        let commands = Arc::new(Mutex::new(None));
         let cluster_id: Arc<str> = options.cluster_id.as_str().into();
-        let timeout_ms = u64::try_from(member.settings.request_timeout_ms).unwrap_or(1);
-        let (peers, peers_thread) = peers::spawn(
-            Arc::clone(&cluster_id),
-            options.node_id,
-            Duration::from_millis(timeout_ms),
-            Arc::clone(&options.clock),
-            ConnectionOptions { traffic: Some(Arc::clone(&shared.tally.channel)), ..member.calls.clone() },
-            Arc::downgrade(&commands),
-        )?;
+        let peers = cluster.map(|cluster| {
+            peers::spawn(
+                Arc::clone(&cluster_id),
+                options.node_id,
+                duration_of_ms(cluster.settings.request_timeout_ms),
+                Arc::clone(&options.clock),
+                ConnectionOptions {
+                    traffic: Some(Arc::clone(&shared.tally.channel)),
+                    ..cluster.calls.clone()
+                },
+                Arc::downgrade(commands),
+            )
+        });
         let image = shared.image.load_full();
-        let clock = Arc::clone(&options.clock);
-        let thread = Member {
+        Ok(Self {
             quorum,
-            shared: Arc::clone(&shared),
+            shared,
             config: image.broker_config(&options.config, options.node_id).into(),
             image,
             office: None,
             uncommitted: Uncommitted::default(),
-            bootstrap,
+            bootstrap: found.bootstrap.clone().unwrap_or_else(|| feature_records().collect()),
             static_config: Arc::clone(&options.config),
             node_id: options.node_id,
-            cluster_id: Arc::clone(&cluster_id),
-            clock: options.clock,
+            cluster_id,
+            clock: Arc::clone(&options.clock),
             epoch_ms,
-            peers,
-            peers_thread: Some(peers_thread),
+            peers: peers.transpose()?,
             replies: HashMap::new(),
             next_token: 0,
-            commands: Arc::downgrade(&commands),
+            commands: Arc::downgrade(commands),
             last_snapshot_ms: now_ms,
             writing: None,
-            failure: None,
-        };
-        let (sender, thread) = driver::spawn(move |receiver| thread.run(receiver))?;
+        })
+    }
+}
+
+impl Controller {
+    /// Formats the directory if nothing was found, joins the quorum and starts the controller thread.
+    ///
+    /// A node of a `cluster` returns immediately, with the image of its newest snapshot until the quorum reports what
+    /// is committed. Without one the node is standalone: when this returns it leads a new epoch, and its broker is
+    /// registered and unfenced.
+    pub fn start_on(
+        found: &FoundMetadata,
+        options: ControllerOptions,
+        cluster: Option<MemberOptions>,
+    ) -> Result<Self, ControllerError> {
+        let commands = Arc::new(Mutex::new(None));
+        let mut member = Member::open(found, &options, cluster.as_ref(), &commands)?;
+        if member.is_standalone() {
+            member.register_own_broker(NodeIdentity {
+                node_id: options.node_id,
+                incarnation_id: incarnation::mark(random::id(), found.is_adopted(options.node_id)),
+                controller_endpoint: controller_endpoint(&options),
+                endpoints: options.endpoints,
+                rack: options.config.rack.clone(),
+                log_dirs: options.log_dir_ids,
+                clean_broker_epoch: options.clean_broker_epoch,
+            })?;
+        }
+        let (sender, receiver) = mpsc::channel();
         *commands.lock() = Some(sender);
-        let channel = Channel::new(options.node_id, clock, member.calls);
-        Ok(Self::of((shared, commands, thread), options.node_id, cluster_id, options.config, channel, true))
+        let (shared, cluster_id) = (Arc::clone(&member.shared), Arc::clone(&member.cluster_id));
+        let is_member = cluster.is_some();
+        let calls = cluster.map(|cluster| cluster.calls).unwrap_or_default();
+        Ok(Self {
+            shared,
+            commands,
+            _thread: Arc::new(ControllerThread::spawn(move || member.run(&receiver))?),
+            node_id: options.node_id,
+            cluster_id,
+            config: options.config,
+            is_member,
+            forwards: true,
+            client: None,
+            channel: Channel::new(options.node_id, options.clock, calls),
+        })
     }
 
     /// Who leads the quorum, and every change of it.
@@ -142,21 +189,29 @@ impl Controller {
         self.shared.leader.subscribe()
     }
 
-    /// Answers another node of the quorum. `None` where this node takes no part (any more).
+    /// Handles another node's request. `None` if this node is standalone, or has left the quorum.
     pub async fn quorum_request(&self, request: Request) -> Option<Response> {
-        let (reply, answer) = oneshot::channel();
-        self.send(Command::Member(MemberCommand::Asked { request, reply }));
-        answer.await.ok()
+        self.cluster_request(|reply| MemberCommand::Asked { request, reply }).await
     }
 
-    /// Changes the set of voters, where this node leads. `None` as above.
+    /// Changes the set of voters, if this node leads. `None` as for [`Controller::quorum_request`].
     pub async fn change_voters(&self, request: VoterChangeRequest) -> Option<Response> {
-        let (reply, answer) = oneshot::channel();
-        self.send(Command::Member(MemberCommand::ChangeVoters { request, reply }));
-        answer.await.ok()
+        self.cluster_request(|reply| MemberCommand::ChangeVoters { request, reply }).await
     }
 
-    /// How the quorum is, as far as this node knows. `None` as above, and where it is alone.
+    async fn cluster_request(
+        &self,
+        command: impl FnOnce(oneshot::Sender<Response>) -> MemberCommand,
+    ) -> Option<Response> {
+        if !self.is_member {
+            return None;
+        }
+        let (reply, response) = oneshot::channel();
+        self.send(Command::Member(command(reply)));
+        response.await.ok()
+    }
+
+    /// The state of the quorum as far as this node knows it. `None` after shutdown.
     pub async fn describe_quorum(&self) -> Option<QuorumDescription> {
         let (reply, answer) = oneshot::channel();
         self.send(Command::Member(MemberCommand::Describe(reply)));

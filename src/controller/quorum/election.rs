@@ -251,7 +251,7 @@ impl<L: QuorumLog> Quorum<L> {
     pub(super) fn tick_unattached(&mut self, now_ms: i64) -> Result<(), LogFailure> {
         let Role::Unattached { election_deadline_ms } = self.role else { return Ok(()) };
         if self.may_stand() {
-            if election_deadline_ms <= now_ms || self.membership.voters().is_only(&self.local) {
+            if election_deadline_ms <= now_ms || self.is_only_voter() {
                 return self.become_prospective(now_ms, None);
             }
             return Ok(());
@@ -264,7 +264,7 @@ impl<L: QuorumLog> Quorum<L> {
             && self.membership.voters().contains(&self.local)
             && self.last().end_offset == Offset::ZERO
         {
-            if election_deadline_ms <= now_ms && self.membership.voters().is_only(&self.local) {
+            if election_deadline_ms <= now_ms && self.is_only_voter() {
                 // There is nobody to meet, and whoever leads already would have said so by now.
                 self.log.allow_vote()?;
                 self.may_vote = true;
@@ -307,7 +307,7 @@ impl<L: QuorumLog> Quorum<L> {
 
     pub(super) fn tick_resigned(&mut self, now_ms: i64) -> Result<(), LogFailure> {
         let Role::Resigned { election_deadline_ms, preferred, untold } = &self.role else { return Ok(()) };
-        if self.membership.voters().is_only(&self.local) {
+        if self.is_only_voter() {
             return self.become_prospective(now_ms, None);
         }
         if *election_deadline_ms <= now_ms {
@@ -394,6 +394,11 @@ impl<L: QuorumLog> Quorum<L> {
 
     fn become_candidate(&mut self, now_ms: i64) -> Result<(), LogFailure> {
         let epoch = LeaderEpoch(self.state.epoch.0.saturating_add(1));
+        if self.is_only_voter() {
+            // Its own vote decides, so the election state is stored only once, with this node as the leader.
+            self.state = ElectionState { epoch, leader_id: None, voted: None };
+            return self.become_leader(now_ms, &[self.local.id]);
+        }
         self.state = ElectionState { epoch, leader_id: None, voted: Some(self.local) };
         self.store()?;
         let election_deadline_ms = now_ms + self.draw_election_timeout();

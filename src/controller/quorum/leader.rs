@@ -162,7 +162,7 @@ impl<L: QuorumLog> Quorum<L> {
     }
 
     pub(super) fn tick_leader(&mut self, now_ms: i64) -> Result<(), LogFailure> {
-        let alone = self.membership.voters().is_only(&self.local);
+        let alone = self.is_only_voter();
         let Role::Leader(office) = &mut self.role else { return Ok(()) };
         if alone {
             office.quorum_deadline_ms = i64::MAX;

@@ -400,7 +400,8 @@ impl<L: QuorumLog> Quorum<L> {
     /// Whom this node has voted for in it.
     #[must_use]
     pub fn voted_for(&self) -> Option<i32> {
-        self.state.voted.map(|voted| voted.id)
+        let elected = self.state.leader_id.filter(|id| *id == self.local.id);
+        self.state.voted.map(|voted| voted.id).or(elected)
     }
 
     /// Everything before it is agreed on; `None` until that is known.
@@ -423,6 +424,11 @@ impl<L: QuorumLog> Quorum<L> {
     #[must_use]
     pub fn membership(&self) -> &Membership {
         &self.membership
+    }
+
+    #[must_use]
+    pub fn is_only_voter(&self) -> bool {
+        self.membership.voters().is_only(&self.local)
     }
 
     /// Whether this node may stand: it votes, or it was removed by a record that may not be agreed on yet. The one with

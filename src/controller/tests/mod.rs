@@ -420,7 +420,13 @@ fn a_registration_on_the_wire_says_what_a_lone_node_writes_of_itself() {
             port: 9092,
             security_protocol: 0,
         }],
-        controller_endpoint: super::default_controller_endpoint(),
+        controller_endpoint: klamm_metadata::BrokerEndpoint {
+            name: "CONTROLLER".to_owned(),
+            host: "localhost".to_owned(),
+            port: 9093,
+            security_protocol: 0,
+        },
+        clean_broker_epoch: None,
         rack: None,
         log_dirs: vec![directory_of(1)],
     };

@@ -293,7 +293,7 @@ fn leaderships_go_back_to_the_preferred_replicas_by_themselves() {
     cluster.kill(1);
     cluster.start(1);
     cluster.set_isr("t", &[2, 1]);
-    // The driver wakes for it though every broker is heard of in time.
+    // The controller thread wakes for it though every broker is heard of in time.
     assert_eq!(cluster.sessions.next_deadline_ms(&cluster.image), Some(i64::MIN));
     let mut passed_ms = 0;
     while cluster.standing("t").0 == 2 {

@@ -59,13 +59,8 @@ pub(super) fn open(prepared: Prepared, cluster_id: String) -> Result<Opened, Sta
         controller_endpoint: controller_endpoint(&config),
         clean_broker_epoch: directories.clean_broker_epoch(),
     };
-    let controller = match &config.quorum {
-        None => Controller::start_on(found, options)?,
-        Some(quorum) => {
-            let member = cluster::member(quorum, &config, calls.controllers.clone(), has_lost_metadata);
-            Controller::start_member(&found, options, member)?
-        }
-    };
+    let member = |quorum| cluster::member(quorum, &config, calls.controllers.clone(), has_lost_metadata);
+    let controller = Controller::start_on(&found, options, config.quorum.as_ref().map(member))?;
     let logins = Logins::new(rules, controller.clone(), Arc::clone(&clock));
     Ok(Opened {
         node_id,

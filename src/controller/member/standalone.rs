@@ -1,0 +1,81 @@
+//! The broker of a standalone node. It shares the life of its controller, so it sends no registration and no
+//! heartbeats: the controller registers and unfences it while it starts, and fences it when it stops.
+
+use klamm_metadata::MetadataRecord;
+use klamm_metadata::record::LEVEL_CONTROLLER_REGISTRATION;
+use tokio::sync::oneshot;
+
+use super::super::brokers::{
+    NodeIdentity, elect_after_return, fence, register_broker, register_controller, unfence,
+};
+use super::super::decision::{Answer, Context, Decision, Refusal};
+use super::super::error::ControllerError;
+use super::super::job::{Job, Pending, level_of};
+use super::Member;
+
+/// Yields the records of one batch.
+type Step = Box<dyn Fn(&Context<'_>) -> Vec<MetadataRecord> + Send>;
+
+impl Answer for Result<(), Refusal> {
+    fn refuse(&mut self, refusal: &Refusal) {
+        *self = Err(refusal.clone());
+    }
+}
+
+impl Member {
+    /// Becomes the active controller, registers and unfences the broker, and elects it for its partitions.
+    pub(super) fn register_own_broker(&mut self, node: NodeIdentity) -> Result<(), ControllerError> {
+        self.settle();
+        let node_id = node.node_id;
+        let registered = self.image.broker(node_id).map(|broker| broker.epoch);
+        let was_clean = node.clean_broker_epoch.is_some() && node.clean_broker_epoch == registered;
+        let is_supported = level_of(&self.image) >= LEVEL_CONTROLLER_REGISTRATION;
+        let controller = Vec::from_iter(is_supported.then(|| register_controller(&node)));
+        let broker = node.clone();
+        self.commit(vec![
+            Box::new(move |_| controller.clone()),
+            Box::new(move |context| vec![register_broker(&broker, context.next_offset)]),
+            Box::new(move |context| {
+                Vec::from_iter(context.image().broker(node_id).map(|broker| unfence(node_id, broker.epoch)))
+            }),
+            Box::new(move |context| {
+                elect_after_return(context.image(), context.static_config, &node, was_clean)
+            }),
+        ])
+    }
+
+    /// Fences the broker, so that the next one on this directory need not wait for its session to expire.
+    pub(super) fn fence_own_broker(&mut self) -> Result<(), ControllerError> {
+        let Some(broker) = self.image.broker(self.node_id).filter(|_| !self.has_failed()) else {
+            return Ok(());
+        };
+        let record = fence(broker.id, broker.epoch);
+        self.commit(vec![Box::new(move |_| vec![record.clone()])])
+    }
+
+    /// Appends the steps' records with one flush. A quorum of one has committed them when this returns.
+    fn commit(&mut self, steps: Vec<Step>) -> Result<(), ControllerError> {
+        let (jobs, results): (Vec<_>, Vec<_>) = steps.into_iter().map(job_of).unzip();
+        self.decide(jobs);
+        self.settle();
+        if let Some(failure) = self.shared.failure.get() {
+            return Err(ControllerError::System(failure.message.clone()));
+        }
+        results.into_iter().try_for_each(|mut result| match result.try_recv() {
+            Ok(result) => result.map_err(|refusal| ControllerError::Record(refusal.message)),
+            Err(_) => {
+                Err(ControllerError::System("the only voter is not the leader of its quorum".to_owned()))
+            }
+        })
+    }
+}
+
+fn job_of(step: Step) -> (Box<dyn Job>, oneshot::Receiver<Result<(), Refusal>>) {
+    let (reply, result) = oneshot::channel();
+    let decide = move |context: &mut Context<'_>| {
+        let records = step(context);
+        let answer = context.apply(&records);
+        Decision { records: if answer.is_ok() { records } else { Vec::new() }, answer }
+    };
+    (Box::new(Pending::new(decide, reply)), result)
+}
