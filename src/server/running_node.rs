@@ -6,8 +6,10 @@ use std::time::Duration;
 
 use klamm_config::ListenAddress;
 use klamm_net::Peer;
-use klamm_net::listener::Gate;
+use klamm_net::listener::{Attacher, Gate};
+use klamm_net::outgoing::{Address, ConnectionOptions};
 use klamm_net::socket::Socket;
+use klamm_net::tls::TlsServer;
 use klamm_security::Principal;
 use klamm_storage::{LogDirectories, LogPoint};
 use klamm_types::{Boxed, task};
@@ -17,6 +19,7 @@ use tokio::task::{JoinHandle, spawn_blocking};
 use tracing::{info, warn};
 
 use super::audit_log::{AuditFile, AuditLog};
+use super::certificates::Certificates;
 use super::lifecycle::{self, Registration};
 use super::lone_controller::LoneController;
 use super::metrics::Watched;
@@ -143,6 +146,42 @@ impl RunningNode {
         }
     }
 
+    /// Lets a task of this process attach connections to the broker. `None` on a node that is only a controller.
+    #[must_use]
+    pub fn attacher(&self) -> Option<Attacher> {
+        let Part::Broker(serving) = &self.part else { return None };
+        Some(serving.gate.attacher())
+    }
+
+    /// The TLS context of a listener, which follows renewed certificates. `None` for a plaintext listener.
+    #[must_use]
+    pub fn listener_tls(&self, name: &str) -> Option<Arc<TlsServer>> {
+        self.certificates().of_listener(name)
+    }
+
+    /// The inter-broker addresses of all registered brokers, and how to connect to them. `None` outside a cluster.
+    #[must_use]
+    pub fn inter_broker(&self) -> Option<(Vec<Address>, ConnectionOptions)> {
+        let Part::Broker(serving) = &self.part else { return None };
+        let (config, image) = (serving.node.config(), serving.node.image());
+        config.quorum.as_ref()?;
+        let listener = config.replication.inter_broker_listener.as_deref();
+        let addresses = image.brokers().values().filter_map(|broker| {
+            let mut endpoints = broker.endpoints.iter();
+            let endpoint =
+                endpoints.find(|it| listener.map_or(it.security_protocol == 0, |name| it.name == name))?;
+            Address::from_metadata(&endpoint.host, i32::from(endpoint.port))
+        });
+        Some((addresses.collect(), serving.node.calls.brokers.clone()))
+    }
+
+    fn certificates(&self) -> &Certificates {
+        match &self.part {
+            Part::Broker(serving) => &serving.node.certificates,
+            Part::Controller(controller) => &controller.certificates,
+        }
+    }
+
     /// Has `known` judge the records of topics that ask for schemas, from now on.
     pub fn know_schemas_by(&self, known: Arc<dyn KnowSchemas>) {
         if let Part::Broker(serving) = &self.part {
@@ -160,10 +199,7 @@ impl RunningNode {
 
     /// Reads the certificates of its listeners anew, where their files have changed. `false` where it has none.
     pub fn renew_certificates(&self) -> bool {
-        let certificates = match &self.part {
-            Part::Broker(serving) => &serving.node.certificates,
-            Part::Controller(controller) => &controller.certificates,
-        };
+        let certificates = self.certificates();
         certificates.look(true);
         !certificates.is_empty()
     }
