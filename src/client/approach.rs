@@ -16,8 +16,8 @@ use klamm_protocol::{ApiKey, ErrorCode};
 use tokio::net::{TcpStream, UnixStream};
 use tokio::task::JoinSet;
 
-use super::metadata::{ClusterMetadata, Topics};
-use super::options::ClientOptions;
+use crate::metadata::{ClusterMetadata, Topics};
+use crate::options::ClientOptions;
 
 /// What a client does one after the other before it can work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -14,10 +14,10 @@ use klamm_protocol::{ApiKey, ErrorCode, Request};
 use klamm_types::{Boxed, BrokerId, Clock, LeaderEpoch, TopicPartition};
 use parking_lot::Mutex;
 
-use super::address::Bootstrap;
-use super::error::{BrokerError, ClientError};
-use super::metadata::{ClusterMetadata, PartitionMetadata, TopicMetadata, Topics};
-use super::options::ClientOptions;
+use crate::address::Bootstrap;
+use crate::error::{BrokerError, ClientError};
+use crate::metadata::{ClusterMetadata, PartitionMetadata, TopicMetadata, Topics};
+use crate::options::ClientOptions;
 
 /// Why connections to a silent broker are closed.
 const FENCED: &str = "the broker is unresponsive and the controller has fenced it";
@@ -224,7 +224,7 @@ impl Cluster {
     }
 
     /// The error for a partition of `topic` that has no leader.
-    pub(super) fn why_leaderless(&self, topic: &str, partition: &PartitionMetadata) -> ClientError {
+    pub(crate) fn why_leaderless(&self, topic: &str, partition: &PartitionMetadata) -> ClientError {
         let (name, latest) = (format!("{topic}-{}", partition.partition), self.latest());
         let are_all_offline = partition.replicas.iter().all(|replica| partition.offline.contains(replica));
         // The replicas of a broker that is down count as offline too.
@@ -270,7 +270,7 @@ impl Cluster {
     }
 
     /// How long a broker may take that any other one could stand in for.
-    pub(super) fn patience_with_any(&self, key: ApiKey) -> Duration {
+    pub(crate) fn patience_with_any(&self, key: ApiKey) -> Duration {
         let options = &self.inner.options;
         let is_one_of_many = is_answered_at_once(key) && self.has_others();
         if is_one_of_many { options.patience.min(options.request_timeout) } else { options.request_timeout }
@@ -279,7 +279,7 @@ impl Cluster {
     /// What `pending` comes to, an answer that `broker` owes. Where it lets wait for longer than
     /// [`ClientOptions::patience`], the others are asked; one that they have fenced is waited for no longer: it is
     /// stopped or cut off, and may stay silent for a long time yet.
-    pub(super) async fn answer<T>(
+    pub(crate) async fn answer<T>(
         &self,
         (broker, connection): (BrokerId, &Connection),
         pending: impl Future<Output = Result<T, ConnectionError>>,
@@ -398,7 +398,7 @@ impl Cluster {
     }
 
     /// The pause after `failures` failures in a row.
-    pub(super) async fn pause(&self, failures: u32) {
+    pub(crate) async fn pause(&self, failures: u32) {
         self.clock().wait(self.inner.options.backoff.after(failures)).await;
     }
 
@@ -522,8 +522,8 @@ mod tests {
     use klamm_protocol::messages::produce_request::ProduceRequest;
     use klamm_test_support::mock_broker::listen;
 
-    use super::super::fake::{Fake, Reply};
     use super::*;
+    use crate::fake::{Fake, Reply};
 
     #[tokio::test]
     async fn a_broker_that_hangs_up_fails_what_waits_and_is_called_anew() {

@@ -9,12 +9,12 @@ use klamm_config::properties::shortened;
 use klamm_record::{Codec, Compression};
 use thiserror::Error;
 
-use super::login::{LOGIN, LoginOptions};
-use super::membership::Assignor;
-use super::options::{Backoff, ClientOptions};
-use super::partitioner::Partitioner;
-use super::properties::{PROPERTIES, Property};
-use super::security::{SECURITY, SecurityOptions};
+use crate::login::{LOGIN, LoginOptions};
+use crate::membership::Assignor;
+use crate::options::{Backoff, ClientOptions};
+use crate::partitioner::Partitioner;
+use crate::properties::{PROPERTIES, Property};
+use crate::security::{SECURITY, SecurityOptions};
 
 /// Everything that `-X` can set.
 #[derive(Debug, Clone, Default)]
@@ -28,9 +28,9 @@ pub struct ClientConfig {
     /// What consuming in a group needs.
     pub group: GroupOptions,
     /// What the properties for security say; [`ClientConfig::secure`] makes something of them.
-    pub(super) security: SecurityOptions,
+    pub(crate) security: SecurityOptions,
     /// The same of those for logins.
-    pub(super) login: LoginOptions,
+    pub(crate) login: LoginOptions,
     /// The names of properties that were set and mean something to members of groups alone.
     pub only_in_groups: Vec<String>,
 }
@@ -47,7 +47,7 @@ pub enum Acks {
     All,
 }
 
-/// What a [`super::Producer`] needs to know.
+/// What a [`crate::Producer`] needs to know.
 #[derive(Debug, Clone)]
 pub struct ProducerOptions {
     pub acks: Acks,
@@ -79,7 +79,7 @@ pub struct ProducerOptions {
     pub partitioner: Partitioner,
     /// `allow.auto.create.topics`.
     pub create_topics: bool,
-    /// `transactional.id`: records are sent in transactions ([`super::Producer::begin`]).
+    /// `transactional.id`: records are sent in transactions ([`crate::Producer::begin`]).
     pub transactional_id: Option<String>,
     /// `transaction.timeout.ms`, where it is given: after so long the coordinator takes a transaction back.
     pub transaction_timeout: Option<Duration>,
@@ -107,7 +107,7 @@ pub enum OffsetReset {
     None,
 }
 
-/// What a [`super::Consumer`] needs to know.
+/// What a [`crate::Consumer`] needs to know.
 #[derive(Debug, Clone)]
 pub struct ConsumerOptions {
     pub isolation: IsolationLevel,
@@ -138,7 +138,7 @@ pub enum GroupProtocol {
     Consumer,
 }
 
-/// What a [`super::Membership`] needs to know.
+/// What a [`crate::Membership`] needs to know.
 #[derive(Debug, Clone)]
 pub struct GroupOptions {
     /// `group.id`, where no flag names the group.
@@ -332,7 +332,7 @@ impl ClientConfig {
     }
 
     /// The pauses between attempts, for the table.
-    pub(super) fn backoff_mut(&mut self) -> &mut Backoff {
+    pub(crate) fn backoff_mut(&mut self) -> &mut Backoff {
         &mut self.client.backoff
     }
 }

@@ -16,9 +16,9 @@ use klamm_protocol::messages::{
 };
 use klamm_protocol::{ErrorCode, Request};
 
-use super::cluster::{Cluster, Lane};
-use super::error::{BrokerError, ClientError};
-use super::metadata::Topics;
+use crate::cluster::{Cluster, Lane};
+use crate::error::{BrokerError, ClientError};
+use crate::metadata::Topics;
 
 /// An answer of the controller's.
 pub trait Decision {
@@ -58,7 +58,7 @@ decisions! {
 
 impl Cluster {
     /// Sends `request` to the controller, or to the broker that forwards to it, wherever that is by now, until
-    /// [`super::ClientOptions::api_timeout`] is up. A request whose answer was lost is sent again, as Kafka's clients do.
+    /// [`crate::ClientOptions::api_timeout`] is up. A request whose answer was lost is sent again, as Kafka's clients do.
     pub async fn controller<R>(&self, request: &R) -> Result<R::Response, ClientError>
     where
         R: Request + Clone,
@@ -68,7 +68,10 @@ impl Cluster {
     }
 
     /// As [`Cluster::controller`], with a request that is put in other words in other versions.
-    pub async fn controller_in<R>(&self, request: impl Fn(i16) -> R) -> Result<R::Response, ClientError>
+    pub(crate) async fn controller_in<R>(
+        &self,
+        request: impl Fn(i16) -> R,
+    ) -> Result<R::Response, ClientError>
     where
         R: Request,
         R::Response: Decision,
@@ -112,9 +115,9 @@ mod tests {
     use klamm_protocol::messages::create_topics_response::CreatableTopicResult;
     use klamm_protocol::messages::metadata_response::{MetadataResponse, MetadataResponseBroker};
 
-    use super::super::fake::{Asked, Fake, Reply};
-    use super::super::{ClientOptions, Cluster};
     use super::*;
+    use crate::fake::{Asked, Fake, Reply};
+    use crate::{ClientOptions, Cluster};
 
     /// The first question is not answered, the second one by a broker that is no longer the controller, and the metadata
     /// names a controller that is gone; then all is well.

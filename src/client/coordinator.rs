@@ -9,11 +9,11 @@ use klamm_protocol::{ErrorCode, Request, Str};
 use klamm_types::BrokerId;
 use parking_lot::Mutex;
 
-use super::address::Bootstrap;
-use super::cluster::{Cluster, Lane};
-use super::error::{BrokerError, ClientError};
-use super::metadata::Topics;
-use super::options::Backoff;
+use crate::address::Bootstrap;
+use crate::cluster::{Cluster, Lane};
+use crate::error::{BrokerError, ClientError};
+use crate::metadata::Topics;
+use crate::options::Backoff;
 
 /// The first FindCoordinator that asks for several at once.
 const FIND_SEVERAL_FROM: i16 = 4;
@@ -22,7 +22,7 @@ const COMPLETING: Backoff = Backoff { first: Duration::from_millis(10), max: Dur
 
 /// What is coordinated; FindCoordinator's numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(crate) enum Kind {
     Group = 0,
     Transaction = 1,
 }
@@ -49,16 +49,16 @@ impl Coordinator {
         Self::new(cluster, Kind::Group, group)
     }
 
-    pub(super) fn new(cluster: &Cluster, kind: Kind, key: &str) -> Self {
+    pub(crate) fn new(cluster: &Cluster, kind: Kind, key: &str) -> Self {
         Self { cluster: cluster.clone(), kind, key: key.into(), known: Arc::default() }
     }
 
     /// The group's name, or the transactional id.
-    pub(super) fn key(&self) -> &str {
+    pub(crate) fn key(&self) -> &str {
         &self.key
     }
 
-    pub(super) fn cluster(&self) -> &Cluster {
+    pub(crate) fn cluster(&self) -> &Cluster {
         &self.cluster
     }
 
@@ -76,7 +76,7 @@ impl Coordinator {
     }
 
     /// Forgets the broker: it turned out to be another, or cannot be reached.
-    pub(super) fn forget(&self) {
+    pub(crate) fn forget(&self) {
         *self.known.lock() = None;
     }
 
@@ -107,7 +107,7 @@ impl Coordinator {
         Ok(node)
     }
 
-    pub(super) async fn connection(&self, lane: Lane) -> Result<Connection, ClientError> {
+    pub(crate) async fn connection(&self, lane: Lane) -> Result<Connection, ClientError> {
         let broker = self.broker().await?;
         let connection = self.cluster.connection(broker, lane).await;
         if connection.is_err() {
@@ -124,7 +124,7 @@ impl Coordinator {
     }
 
     /// What the coordinator answers at the other end of `connection`; see [`Cluster::answer`].
-    pub(super) async fn answer<R: Request>(
+    pub(crate) async fn answer<R: Request>(
         &self,
         connection: &Connection,
         pending: Pending<R>,
@@ -139,7 +139,7 @@ impl Coordinator {
     /// Asks the coordinator, wherever it is by now, until it answers with another code than "not I" or "not yet".
     ///
     /// # Errors
-    /// The last attempt's, after [`super::ClientOptions::api_timeout`]. Codes that are final are answers.
+    /// The last attempt's, after [`crate::ClientOptions::api_timeout`]. Codes that are final are answers.
     pub async fn ask<R: Request>(
         &self,
         request: impl Fn(i16) -> R,
@@ -194,7 +194,7 @@ impl Coordinator {
         }
     }
 
-    pub(super) fn about(&self) -> String {
+    pub(crate) fn about(&self) -> String {
         match self.kind {
             Kind::Group => format!("group {}", self.key),
             Kind::Transaction => format!("transactional id {}", self.key),
@@ -214,9 +214,9 @@ mod tests {
     };
     use klamm_protocol::messages::metadata_response::{MetadataResponse, MetadataResponseBroker};
 
-    use super::super::fake::Fake;
-    use super::super::options::ClientOptions;
     use super::*;
+    use crate::fake::Fake;
+    use crate::options::ClientOptions;
 
     #[tokio::test]
     async fn a_coordinator_that_the_cluster_has_lost_is_looked_for_again() {

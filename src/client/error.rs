@@ -96,7 +96,7 @@ impl ClientError {
 
     /// Whether the broker certainly has not acted on the request.
     #[must_use]
-    pub fn is_before_sending(&self) -> bool {
+    pub(crate) fn is_before_sending(&self) -> bool {
         match self {
             Self::NoBroker { .. } | Self::NoSuchBroker(_) | Self::Offline { .. } => true,
             Self::Connection(error) => error.is_before_sending(),

@@ -48,8 +48,7 @@ pub use coordinator::Coordinator;
 pub use error::{BrokerError, ClientError};
 pub use klamm_net::http::{Answered, HttpError, Question, Url};
 pub use klamm_net::outgoing::{
-    Address, ApiVersions, Connection, ConnectionError, Dial, Dialed, Entered, Entry, InvalidAddress, Login,
-    Pending, Written,
+    Address, ApiVersions, Connection, ConnectionError, Dial, Dialed, Entered, Entry, Login, Pending,
 };
 pub use klamm_net::tls::{BlockingTlsStream, TlsClient};
 pub use lag::{Position, Unread};

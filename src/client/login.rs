@@ -10,8 +10,8 @@ use klamm_security::client::Proof;
 use klamm_security::jaas::{self, Entry, Module};
 use klamm_security::{Mechanism, Secret, plain};
 
-use super::config::{ClientConfig, ConfigError};
-use super::properties::{Property, boolean};
+use crate::config::{ClientConfig, ConfigError};
+use crate::properties::{Property, boolean};
 
 const KERBEROS: &str = "klamm does not support Kerberos (GSSAPI)";
 const TOKENS_COME_FROM_ELSEWHERE: &str = "klamm reads tokens from a file and does not refresh them";
@@ -22,7 +22,7 @@ const UNSECURED_LIFETIME: Duration = Duration::from_secs(3_600);
 
 /// What was set.
 #[derive(Debug, Clone, Default)]
-pub(super) struct LoginOptions {
+pub(crate) struct LoginOptions {
     mechanism: Option<Mechanism>,
     jaas: Vec<Entry>,
     username: Option<String>,
@@ -34,8 +34,8 @@ pub(super) struct LoginOptions {
     extensions: Vec<(String, String)>,
 }
 
-/// See [`super::properties`].
-pub(super) const LOGIN: &[(&[&str], Property)] = &[
+/// See [`crate::properties`].
+pub(crate) const LOGIN: &[(&[&str], Property)] = &[
     (&["sasl.mechanism", "sasl.mechanisms"], Sets(|c, v| mechanism(v).map(|m| c.login.mechanism = Some(m)))),
     (
         &["sasl.jaas.config"],
@@ -135,7 +135,7 @@ impl ClientConfig {
 
 impl LoginOptions {
     /// Whether anything says who logs in.
-    pub(super) fn names_somebody(&self) -> bool {
+    pub(crate) fn names_somebody(&self) -> bool {
         self.username.is_some() || !self.jaas.is_empty()
     }
 
@@ -143,7 +143,7 @@ impl LoginOptions {
     ///
     /// # Errors
     /// [`ConfigError::Conflict`] where something is missing.
-    pub(super) fn login(&self) -> Result<Login, ConfigError> {
+    pub(crate) fn login(&self) -> Result<Login, ConfigError> {
         self.resolve().map_err(|why| ConfigError::Conflict(why.to_owned()))
     }
 

@@ -24,7 +24,7 @@ pub enum Topics<'a> {
 }
 
 impl Topics<'_> {
-    pub(super) fn to_request(self) -> MetadataRequest {
+    pub(crate) fn to_request(self) -> MetadataRequest {
         let topics = match self {
             Self::All => None,
             Self::None => Some(Vec::new()),

@@ -9,7 +9,7 @@ use klamm_net::tls::TlsClient;
 use klamm_protocol::ErrorCode;
 use klamm_types::{Clock, SystemClock};
 
-use super::error::ClientError;
+use crate::error::ClientError;
 
 /// What every connection and cluster needs to know. `ClientOptions::default()` is what Kafka's clients do.
 #[derive(Clone)]
@@ -35,7 +35,7 @@ pub struct ClientOptions {
     pub login: Option<Arc<Login>>,
     /// Metadata older than this is asked for again.
     pub metadata_age_max: Duration,
-    /// How connections are encrypted, if they are: [`super::ClientConfig::secure`] sets it.
+    /// How connections are encrypted, if they are: [`crate::ClientConfig::secure`] sets it.
     pub tls: Option<Arc<TlsClient>>,
     pub clock: Arc<dyn Clock>,
 }
@@ -88,7 +88,7 @@ impl ClientOptions {
     }
 
     /// What one of its connections needs to know.
-    pub(super) fn of_connection(&self) -> ConnectionOptions {
+    pub(crate) fn of_connection(&self) -> ConnectionOptions {
         ConnectionOptions {
             client_id: self.client_id.as_str().into(),
             connect_timeout: self.connect_timeout,

@@ -1,16 +1,16 @@
 //! The table of client properties: every name of Kafka's Java clients and of librdkafka that a user may
-//! bring along, and what it means here. Those for security stand in a table of their own, [`super::security`].
+//! bring along, and what it means here. Those for security stand in a table of their own, [`crate::security`].
 
 use std::time::Duration;
 
 use klamm_record::Codec;
 
-use super::config::{Acks, ClientConfig, GroupProtocol, IsolationLevel, OffsetReset};
-use super::membership::Assignor;
-use super::partitioner::Partitioner;
+use crate::config::{Acks, ClientConfig, GroupProtocol, IsolationLevel, OffsetReset};
+use crate::membership::Assignor;
+use crate::partitioner::Partitioner;
 
 /// What a property does.
-pub(super) enum Property {
+pub(crate) enum Property {
     /// It sets something.
     Sets(fn(&mut ClientConfig, &str) -> Result<(), String>),
     /// It sets something that only a member of a consumer group has.
@@ -31,7 +31,7 @@ const OWN_RUNTIME: &str = "it tunes the internals of another client";
 const BYTES_BOUND: &str = "klamm limits its buffers in bytes; use buffer.memory";
 
 /// Those without a file of their own: the names that mean the same, Java's first, and the meaning.
-pub(super) const PROPERTIES: &[(&[&str], Property)] = &[
+pub(crate) const PROPERTIES: &[(&[&str], Property)] = &[
     (&["client.id"], Sets(|c, v| set(&mut c.client.client_id, v))),
     (
         &["request.timeout.ms", "socket.timeout.ms"],
@@ -258,7 +258,7 @@ fn millis(text: &str) -> Result<Duration, String> {
 }
 
 /// `true` or `false`, in librdkafka's words too.
-pub(super) fn boolean(text: &str) -> Result<bool, String> {
+pub(crate) fn boolean(text: &str) -> Result<bool, String> {
     match text.to_ascii_lowercase().as_str() {
         "true" | "1" | "yes" | "on" => Ok(true),
         "false" | "0" | "no" | "off" => Ok(false),
@@ -267,7 +267,7 @@ pub(super) fn boolean(text: &str) -> Result<bool, String> {
 }
 
 /// `acks` as the property and the flag take it.
-pub(super) fn acks(text: &str) -> Result<Acks, String> {
+pub(crate) fn acks(text: &str) -> Result<Acks, String> {
     match text {
         "0" | "none" => Ok(Acks::None),
         "1" | "leader" => Ok(Acks::Leader),
@@ -277,7 +277,7 @@ pub(super) fn acks(text: &str) -> Result<Acks, String> {
 }
 
 /// A codec by Kafka's name.
-pub(super) fn codec(text: &str) -> Result<Codec, String> {
+pub(crate) fn codec(text: &str) -> Result<Codec, String> {
     Codec::from_name(text).ok_or_else(|| "expected none, gzip, snappy, lz4 or zstd".to_owned())
 }
 

@@ -8,15 +8,15 @@ use std::sync::Arc;
 use klamm_config::{KeyStore, Password, SecurityProtocol, ServerCheck, Source, TlsSettings};
 use klamm_net::tls::TlsClient;
 
-use super::config::{ClientConfig, ConfigError};
-use super::properties::Property::{self, Nothing, Refused, Sets};
-use super::properties::boolean;
+use crate::config::{ClientConfig, ConfigError};
+use crate::properties::Property::{self, Nothing, Refused, Sets};
+use crate::properties::boolean;
 
 const OWN_TLS: &str = "klamm uses its built-in TLS implementation";
 
 /// What was set, by Java's names.
 #[derive(Clone, Default)]
-pub(super) struct SecurityOptions {
+pub(crate) struct SecurityOptions {
     protocol: Option<SecurityProtocol>,
     texts: BTreeMap<&'static str, String>,
     checks_nothing: bool,
@@ -43,7 +43,7 @@ macro_rules! ssl {
 }
 
 /// The names that mean the same, Java's first, and the meaning.
-pub(super) const SECURITY: &[(&[&str], Property)] = &[
+pub(crate) const SECURITY: &[(&[&str], Property)] = &[
     (&["security.protocol"], Sets(|c, v| protocol(v).map(|p| c.security.protocol = Some(p)))),
     (&["ssl.truststore.location", "ssl.ca.location"], ssl!("ssl.truststore.location")),
     (&["ssl.truststore.certificates", "ssl.ca.pem"], ssl!("ssl.truststore.certificates")),

@@ -9,9 +9,9 @@ use klamm_protocol::messages::delete_topics_request::DeleteTopicsRequest;
 use klamm_protocol::{ErrorCode, Request, Str};
 use klamm_types::duration_of_ms;
 
-use super::cluster::Cluster;
-use super::controller::Decision;
-use super::error::ClientError;
+use crate::cluster::Cluster;
+use crate::controller::Decision;
+use crate::error::ClientError;
 
 /// A request that changes topics, each of which is answered by itself.
 pub trait TopicChange: Request<Response: Decision> {
@@ -71,7 +71,7 @@ topic_changes! {
 
 impl Cluster {
     /// As [`Cluster::controller_in`], and again for topics that are put off. What is still put off when
-    /// [`super::ClientOptions::api_timeout`] is up, or would be, is so in the answer.
+    /// [`crate::ClientOptions::api_timeout`] is up, or would be, is so in the answer.
     pub async fn change_topics<R: TopicChange>(
         &self,
         request: impl Fn(i16) -> R,
@@ -105,9 +105,9 @@ mod tests {
     use klamm_protocol::messages::metadata_response::{MetadataResponse, MetadataResponseBroker};
     use parking_lot::Mutex;
 
-    use super::super::ClientOptions;
-    use super::super::fake::{Asked, Fake};
     use super::*;
+    use crate::ClientOptions;
+    use crate::fake::{Asked, Fake};
 
     /// Takes the first topic of each request and puts off the others for `throttle_time_ms`.
     async fn create(throttle_time_ms: i32) -> (Vec<(String, i16)>, Vec<usize>) {

@@ -42,7 +42,7 @@ impl Shown<'_> {
 
 /// A decoder class of Kafka's tools, by its Java name or a short one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum DecoderClass {
+pub(super) enum DecoderClass {
     /// UTF-8, with replacement characters for what is none.
     #[default]
     Text,

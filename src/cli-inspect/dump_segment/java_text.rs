@@ -8,7 +8,7 @@ use std::borrow::Cow;
 const REPLACEMENT: char = '\u{fffd}';
 
 /// The text of `bytes`, with a replacement character for each piece that Java cannot read.
-pub fn java_text(bytes: &[u8]) -> Cow<'_, str> {
+pub(super) fn java_text(bytes: &[u8]) -> Cow<'_, str> {
     match String::from_utf8_lossy(bytes) {
         Cow::Owned(_) if has_surrogate(bytes) => Cow::Owned(with_surrogates(bytes)),
         text => text,

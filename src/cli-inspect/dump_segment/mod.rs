@@ -32,8 +32,7 @@ use klamm_client::ClientConfig;
 use klamm_storage::{Disk, RealDisk};
 use klamm_types::{Clock, SystemClock};
 
-pub use crate::dump_segment::decode::DecoderClass;
-use crate::dump_segment::decode::RecordDecoder;
+use crate::dump_segment::decode::{DecoderClass, RecordDecoder};
 use crate::dump_segment::files::{Dump, Form};
 use crate::dump_segment::lines::RecordOptions;
 use crate::dump_segment::range::{Bound, Range};

@@ -23,7 +23,7 @@ const QUIET_MAX: u32 = 6;
 
 /// Flags of the commands that count.
 #[derive(Debug, Clone, clap::Args)]
-pub struct AuditArgs {
+pub(crate) struct AuditArgs {
     /// Count records by topic and minute, and write the counts to this topic for 'klamm audit'
     #[arg(long, value_name = "TOPIC")]
     audit: Option<String>,
@@ -34,7 +34,7 @@ pub struct AuditArgs {
     audit_as: Option<String>,
 }
 
-pub struct Auditor {
+pub(crate) struct Auditor {
     tally: Arc<Mutex<Tally>>,
     close: oneshot::Sender<()>,
     thread: JoinHandle<anyhow::Result<()>>,
@@ -53,7 +53,7 @@ impl Auditor {
     ///
     /// # Errors
     /// Wrong usage, or a cluster that does not take counts.
-    pub fn start(
+    pub(crate) fn start(
         args: &AuditArgs,
         side: Side,
         name: Option<&str>,
@@ -104,12 +104,12 @@ impl Auditor {
 
     /// What is counted.
     #[must_use]
-    pub fn tally(&self) -> Arc<Mutex<Tally>> {
+    pub(crate) fn tally(&self) -> Arc<Mutex<Tally>> {
         Arc::clone(&self.tally)
     }
 
     /// Writes the last counts, and that they are the last.
-    pub fn close(self) -> anyhow::Result<()> {
+    pub(crate) fn close(self) -> anyhow::Result<()> {
         let _ = self.close.send(());
         self.thread.join().map_err(|_| anyhow::anyhow!("the audit thread panicked"))?
     }

@@ -11,7 +11,7 @@ mod tally;
 use std::ops::ControlFlow;
 use std::time::Duration;
 
-pub use auditor::{AuditArgs, Auditor};
+pub(crate) use auditor::{AuditArgs, Auditor};
 use jiff::Timestamp;
 use judge::{Book, Row, Verdict};
 use klamm_cli_base::args::Connection;
@@ -22,7 +22,7 @@ use klamm_record::BatchError;
 use klamm_types::{Clock as _, SystemClock, TopicName, parse_duration, parse_time};
 use serde_json::json;
 use tally::{Count, VERSION};
-pub use tally::{Side, Tally};
+pub(crate) use tally::{Side, Tally};
 
 use crate::consume::read_to_end;
 

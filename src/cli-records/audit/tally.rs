@@ -6,14 +6,14 @@ use std::collections::{BTreeMap, HashMap};
 use serde::{Deserialize, Serialize};
 
 /// How long a bucket is.
-pub const BUCKET_MS: i64 = 60_000;
+pub(crate) const BUCKET_MS: i64 = 60_000;
 /// The version of what is written.
-pub const VERSION: u32 = 1;
+pub(crate) const VERSION: u32 = 1;
 
 /// Which end counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Side {
+pub(crate) enum Side {
     /// Records that were acknowledged.
     Produced,
     /// Records that were read.
@@ -21,53 +21,53 @@ pub enum Side {
 }
 
 /// The first and the last offset of a partition that a bucket has, and how many.
-pub type Span = (i64, i64, u64);
+pub(crate) type Span = (i64, i64, u64);
 
 /// One record of the monitoring topic: what a session has counted in a bucket so far, or where `topic` is not there,
 /// that it is still at work, or has ended.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Count {
+pub(crate) struct Count {
     /// [`VERSION`].
-    pub audit: u32,
-    pub side: Side,
+    pub(crate) audit: u32,
+    pub(crate) side: Side,
     /// What the end calls itself.
-    pub name: String,
+    pub(crate) name: String,
     /// One run of a command.
-    pub session: String,
+    pub(crate) session: String,
     /// When the session began to count.
-    pub since: i64,
+    pub(crate) since: i64,
     /// When this was said.
-    pub at: i64,
+    pub(crate) at: i64,
     /// The session has ended, and everything it counted was said.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub closed: bool,
+    pub(crate) closed: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub counted: Option<Counted>,
+    pub(crate) counted: Option<Counted>,
 }
 
 /// A bucket of a topic.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Counted {
-    pub topic: String,
+pub(crate) struct Counted {
+    pub(crate) topic: String,
     /// When the bucket begins.
-    pub bucket: i64,
+    pub(crate) bucket: i64,
     #[serde(rename = "counts")]
-    pub bucket_counts: Bucket,
+    pub(crate) bucket_counts: Bucket,
 }
 
 /// What a session has counted in a bucket.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Bucket {
-    pub count: u64,
+pub(crate) struct Bucket {
+    pub(crate) count: u64,
     /// Records that may be in the log or not: the answer did not come.
     #[serde(default, skip_serializing_if = "is_zero")]
-    pub unknown: u64,
+    pub(crate) unknown: u64,
     /// Records that were counted more than a minute after the bucket's end.
     #[serde(default, skip_serializing_if = "is_zero")]
-    pub late: u64,
+    pub(crate) late: u64,
     /// A sum over the places of all records: equal where they are the same records. None where places are not known.
-    pub digest: Option<String>,
-    pub offsets: BTreeMap<i32, Span>,
+    pub(crate) digest: Option<String>,
+    pub(crate) offsets: BTreeMap<i32, Span>,
     #[serde(skip)]
     sum: u64,
     #[serde(skip)]
@@ -79,7 +79,7 @@ pub struct Bucket {
 impl Bucket {
     /// How many records there are at most.
     #[must_use]
-    pub fn size(&self) -> u64 {
+    pub(crate) fn size(&self) -> u64 {
         self.count.saturating_add(self.unknown)
     }
 }
@@ -90,13 +90,13 @@ fn is_zero(count: &u64) -> bool {
 }
 
 #[derive(Debug, Default)]
-pub struct Tally {
+pub(crate) struct Tally {
     topics: HashMap<String, BTreeMap<i64, Bucket>>,
 }
 
 impl Tally {
     /// Counts a record; its offset may not be known.
-    pub fn count(&mut self, topic: &str, place: (i32, Option<i64>), timestamp_ms: i64, now_ms: i64) {
+    pub(crate) fn count(&mut self, topic: &str, place: (i32, Option<i64>), timestamp_ms: i64, now_ms: i64) {
         let (bucket, is_late) = self.bucket(topic, timestamp_ms, now_ms);
         bucket.count += 1;
         bucket.late += u64::from(is_late);
@@ -111,7 +111,7 @@ impl Tally {
     }
 
     /// Counts a record of which nobody knows whether it was written.
-    pub fn unknown(&mut self, topic: &str, timestamp_ms: i64, now_ms: i64) {
+    pub(crate) fn unknown(&mut self, topic: &str, timestamp_ms: i64, now_ms: i64) {
         self.bucket(topic, timestamp_ms, now_ms).0.unknown += 1;
     }
 
@@ -126,7 +126,7 @@ impl Tally {
     }
 
     /// What has changed since this was asked last.
-    pub fn changed(&mut self) -> Vec<Counted> {
+    pub(crate) fn changed(&mut self) -> Vec<Counted> {
         let mut changed = Vec::new();
         for (topic, buckets) in &mut self.topics {
             for (begins, bucket) in buckets.iter_mut().filter(|(_, bucket)| bucket.is_changed) {

@@ -24,7 +24,7 @@ use klamm_types::{Clock, TopicName, TopicPartition, random};
 use super::positions::Positions;
 use super::print::{Pause, PrintError, Printer};
 use super::subscription::{partitions_of, subscription};
-use super::{Args, CommitWhen, Interrupt, Joining, Notices, membership_failure};
+use super::{Args, CommitWhen, Interrupt, Joining, Notices, membership_failure, next_event};
 
 /// How long the last commit may take, at least.
 const LAST_COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -225,7 +225,7 @@ impl Member<'_> {
             tokio::select! {
                 biased;
                 event = membership.next() => Next::Event(event),
-                pulled = pulled(consumer) => Next::Pulled(pulled),
+                pulled = next_event(consumer) => Next::Pulled(pulled),
                 () = interrupt.came() => Next::Enough,
                 _ = output.closed() => Next::Time,
                 () = clock.wait_until(patience), if patience != Duration::MAX => Next::Enough,
@@ -644,16 +644,6 @@ impl Member<'_> {
         flushed?;
         Ok(self.notices.exit())
     }
-}
-
-/// What a consumer pulls; never where there is none.
-async fn pulled(consumer: &mut Option<Consumer>) -> Pulled {
-    if let Some(consumer) = consumer
-        && let Some(pulled) = consumer.next().await
-    {
-        return pulled;
-    }
-    std::future::pending().await
 }
 
 fn not_committed(partition: &TopicPartition, due: &BTreeMap<TopicPartition, Committed>, why: &str) -> String {

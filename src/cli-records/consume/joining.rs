@@ -7,7 +7,9 @@ use klamm_cli_base::denial;
 use klamm_cli_base::directory::require_log_directory;
 use klamm_cli_base::embedded::Embedded;
 use klamm_cli_base::groups::report_unread_damage;
-use klamm_client::{ClientConfig, Cluster, Group, GroupOptions, MembershipError, Subscription};
+use klamm_client::{
+    ClientConfig, Cluster, Consumer, Group, GroupOptions, MembershipError, Pulled, Subscription,
+};
 use klamm_protocol::ErrorCode;
 
 /// No network delays the heartbeats of a member on a directory, and after one was killed the next run waits this long.
@@ -78,4 +80,14 @@ pub(crate) fn membership_failure(group: &Group, error: MembershipError) -> anyho
         }
         error => anyhow::anyhow!("{error}"),
     }
+}
+
+/// The next event of `consumer`. Never resolves if there is no consumer, or if it has finished.
+pub(crate) async fn next_event(consumer: &mut Option<Consumer>) -> Pulled {
+    if let Some(consumer) = consumer
+        && let Some(pulled) = consumer.next().await
+    {
+        return pulled;
+    }
+    std::future::pending().await
 }

@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use filter::Filter;
 pub(crate) use interrupt::Interrupt;
-pub(crate) use joining::{Joining, membership_failure};
+pub(crate) use joining::{Joining, membership_failure, next_event};
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::conditions::Conditions;
 use klamm_cli_base::exit::{Exit, usage};

@@ -24,7 +24,7 @@ use klamm_types::{Clock, TopicPartition, print_duration};
 use super::command::{Running, Said, complaint};
 use super::shares::{Batch, Pace, Shares, Start};
 use super::starts;
-use crate::consume::{Interrupt, Look, Notices, membership_failure};
+use crate::consume::{Interrupt, Look, Notices, membership_failure, next_event};
 
 /// So much of a command's output is held back before a transaction is opened for it.
 const HELD_BYTES_MAX: usize = 16 << 20;
@@ -200,7 +200,7 @@ impl Work<'_> {
             event = self.membership.next() => Next::Event(event),
             () = self.interrupt.came() => Next::Time,
             starts = begun(beginning) => Next::Begun(starts),
-            pulled = pulled(consumer), if !is_full => Next::Pulled(pulled),
+            pulled = next_event(consumer), if !is_full => Next::Pulled(pulled),
             () = self.clock.wait_until(until) => Next::Time,
         }
     }
@@ -519,14 +519,4 @@ async fn begun(beginning: &mut Option<Beginning>) -> anyhow::Result<Vec<Start>> 
         Some(beginning) => beginning.await,
         None => std::future::pending().await,
     }
-}
-
-/// What a consumer pulls; never where there is none.
-async fn pulled(consumer: &mut Option<Consumer>) -> Pulled {
-    if let Some(consumer) = consumer
-        && let Some(pulled) = consumer.next().await
-    {
-        return pulled;
-    }
-    std::future::pending().await
 }

@@ -29,13 +29,13 @@ use klamm_protocol::ErrorCode;
 use klamm_record::BatchError;
 use klamm_types::{TopicPartition, Uuid, print_duration, task};
 pub use legacy::in_batches;
-pub(super) use silence::is_remote;
+pub(crate) use silence::is_remote;
 use thiserror::Error;
 use tokio::sync::mpsc;
 
-use super::cluster::Cluster;
-use super::config::ConsumerOptions;
-use super::error::ClientError;
+use crate::cluster::Cluster;
+use crate::config::ConsumerOptions;
+use crate::error::ClientError;
 
 /// So many answers may wait for the caller; each is at most `fetch.max.bytes`, typically
 /// `max.partition.fetch.bytes`.

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use klamm_types::{BrokerId, Uuid};
 
-use super::super::error::ClientError;
 use super::Assignment;
 use super::history::History;
+use crate::error::ClientError;
 
 /// So many failures in a row, and it is no lagging broker that names an older epoch than before.
 const LAGS_MAX: u32 = 5;

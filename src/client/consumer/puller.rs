@@ -16,15 +16,15 @@ use klamm_record::BatchError;
 use klamm_types::{BrokerId, TopicPartition};
 use tokio::sync::mpsc;
 
-use super::super::cluster::Cluster;
-use super::super::config::{ConsumerOptions, IsolationLevel, OffsetReset};
-use super::super::error::{BrokerError, ClientError};
 use super::fetched::Fetched;
 use super::legacy;
 use super::place::{Namesake, Place};
 use super::silence::{self, Silence};
 use super::sound;
 use super::{ConsumeError, Pulled};
+use crate::cluster::Cluster;
+use crate::config::{ConsumerOptions, IsolationLevel, OffsetReset};
+use crate::error::{BrokerError, ClientError};
 
 /// The first Fetch version that names topics by their ids alone.
 const TOPIC_IDS_FROM: i16 = 13;
@@ -228,26 +228,7 @@ async fn one(
     let Some(answer) = answer else { return Ok(Next::Stay(place)) };
     match ErrorCode::from_wire(answer.error_code) {
         ErrorCode::None => {}
-        ErrorCode::OffsetOutOfRange if place.nearest.is_some() => {
-            // A follower may be behind; the leader knows.
-            go_to_leader(setting, place);
-            return Ok(Next::Gone);
-        }
-        ErrorCode::OffsetOutOfRange if is_another(setting, &place).await => {
-            go_to_leader(setting, place);
-            return Ok(Next::Gone);
-        }
-        ErrorCode::OffsetOutOfRange => return jump(setting, place).await,
-        ErrorCode::CorruptMessage if place.nearest.is_none() => {
-            let error = corrupt(&place, "the broker cannot read it (CORRUPT_MESSAGE)");
-            return fail(setting, place, error).await;
-        }
-        code if code.is_retriable() => {
-            let about = place.assignment.partition.to_string();
-            send_back(setting, place, &BrokerError { code, about, message: None }.into());
-            return Ok(Next::Gone);
-        }
-        code => return fail(setting, place, ConsumeError::Refused(code)).await,
+        code => return handle_error(setting, place, code).await,
     }
     (place.failures, place.is_delayed) = (0, false);
     let now = setting.cluster.options().clock.elapsed();
@@ -300,6 +281,28 @@ async fn one(
         return Ok(Next::Gone);
     }
     Ok(Next::Stay(place))
+}
+
+/// Handles the error code that a Fetch response has for one partition.
+async fn handle_error(setting: &Setting, place: Place, code: ErrorCode) -> Result<Next, Unheard> {
+    match code {
+        // A follower may be lagging, and a recreated topic has other offsets: the router resolves both.
+        ErrorCode::OffsetOutOfRange if place.nearest.is_some() || is_another(setting, &place).await => {
+            go_to_leader(setting, place);
+            Ok(Next::Gone)
+        }
+        ErrorCode::OffsetOutOfRange => jump(setting, place).await,
+        ErrorCode::CorruptMessage if place.nearest.is_none() => {
+            let error = corrupt(&place, "the broker cannot read it (CORRUPT_MESSAGE)");
+            fail(setting, place, error).await
+        }
+        code if code.is_retriable() => {
+            let about = place.assignment.partition.to_string();
+            send_back(setting, place, &BrokerError { code, about, message: None }.into());
+            Ok(Next::Gone)
+        }
+        code => fail(setting, place, ConsumeError::Refused(code)).await,
+    }
 }
 
 fn corrupt(place: &Place, why: impl std::fmt::Display) -> ConsumeError {

@@ -8,12 +8,12 @@ use klamm_protocol::ErrorCode;
 use klamm_types::{BrokerId, task};
 use tokio::sync::mpsc;
 
-use super::super::cluster::{Cluster, Lane};
-use super::super::config::ConsumerOptions;
-use super::super::error::{BrokerError, ClientError};
 use super::place::{Namesake, Place};
 use super::puller::{self, Setting};
 use super::{Assignment, ConsumeError, Pulled};
+use crate::cluster::{Cluster, Lane};
+use crate::config::ConsumerOptions;
+use crate::error::{BrokerError, ClientError};
 
 /// After so many failures in a row, of a kind that may pass, a partition is given up: a minute or so.
 const FAILURES_MAX: u32 = 60;

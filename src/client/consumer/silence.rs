@@ -10,11 +10,11 @@ use std::time::Duration;
 use klamm_protocol::messages::list_offsets_request::ListOffsetsRequest;
 use klamm_types::TopicPartition;
 
-use super::super::cluster::{Cluster, Lane};
-use super::super::error::ClientError;
 use super::ConsumeError;
 use super::place::Place;
 use super::puller::{Setting, look_up};
+use crate::cluster::{Cluster, Lane};
+use crate::error::ClientError;
 
 /// So many answers in a row prove something; all but the first had [`super::ConsumerOptions::fetch_wait_max`].
 const SILENCES_MIN: u32 = 3;
@@ -55,7 +55,7 @@ pub(super) async fn judge(setting: &Setting, place: &mut Place) -> Result<Silenc
 
 /// Whether an offset lies before what the leader has on its own disk. Leaders that cannot say so have no remote storage
 /// that Kafka knows of.
-pub(in super::super) async fn is_remote(
+pub(crate) async fn is_remote(
     cluster: &Cluster,
     partition: &TopicPartition,
     offset: i64,

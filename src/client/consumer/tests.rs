@@ -20,9 +20,9 @@ use klamm_record::{BatchBuilder, Compression};
 use klamm_types::{LeaderEpoch, Offset, TopicName, Uuid};
 use parking_lot::Mutex;
 
-use super::super::fake::{Asked, Fake, Reply};
-use super::super::{Bootstrap, ClientOptions, Cluster, OffsetReset};
 use super::*;
+use crate::fake::{Asked, Fake, Reply};
+use crate::{Bootstrap, ClientOptions, Cluster, OffsetReset};
 
 const TOPIC_ID: Uuid = Uuid([7; 16]);
 

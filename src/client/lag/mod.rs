@@ -19,9 +19,9 @@ use klamm_record::{BatchError, batches};
 use klamm_types::{BrokerId, TopicPartition, duration_of_ms};
 use tokio::task::JoinSet;
 
-use super::cluster::{Cluster, Lane};
-use super::consumer::{Fetched, in_batches, is_remote};
-use super::error::{BrokerError, ClientError};
+use crate::cluster::{Cluster, Lane};
+use crate::consumer::{Fetched, in_batches, is_remote};
+use crate::error::{BrokerError, ClientError};
 
 /// The last version that names topics by their names.
 const NAMES_UP_TO: i16 = 12;

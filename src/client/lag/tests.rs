@@ -12,9 +12,9 @@ use klamm_protocol::{ApiKey, Records};
 use klamm_record::{BatchBuilder, Compression, ProducerState};
 use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicName};
 
-use super::super::ClientOptions;
-use super::super::fake::{Asked, Fake, Reply};
 use super::*;
+use crate::ClientOptions;
+use crate::fake::{Asked, Fake, Reply};
 
 /// One partition.
 #[derive(Clone, Default)]

@@ -12,10 +12,10 @@ use klamm_protocol::messages::share_group_describe_request::ShareGroupDescribeRe
 use klamm_protocol::{ErrorCode, Str};
 use klamm_types::{BrokerId, TopicPartition};
 
-use super::super::cluster::{Cluster, Lane};
-use super::super::error::{BrokerError, ClientError};
-use super::super::share::ShareOffsets;
 use super::group::{CommittedOffsets, FETCH_ALL_FROM, FETCH_SEVERAL_FROM, NAMES_UP_TO, committed_of};
+use crate::cluster::{Cluster, Lane};
+use crate::error::{BrokerError, ClientError};
+use crate::share::ShareOffsets;
 
 /// So many groups are in one request.
 const GROUPS_MAX: usize = 200;

@@ -13,12 +13,12 @@ use klamm_types::{Clock, TopicName, TopicPartition, Uuid};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
-use super::super::cluster::Lane;
-use super::super::error::ClientError;
-use super::super::metadata::{ClusterMetadata, Topics};
 use super::assignor::{Layout, Part};
 use super::protocol::{Answer, Goodbye, Protocol, Question, Step, Told};
 use super::{Group, Identity, MembershipEvent, Subscription};
+use crate::cluster::Lane;
+use crate::error::ClientError;
+use crate::metadata::{ClusterMetadata, Topics};
 
 /// How long leaving may take.
 const GOODBYE_TIMEOUT: Duration = Duration::from_secs(3);

@@ -16,11 +16,11 @@ use klamm_protocol::messages::offset_fetch_response::OffsetFetchResponse;
 use klamm_protocol::{ErrorCode, Request, Str};
 use klamm_types::{BrokerId, TopicName, TopicPartition, Uuid};
 
-use super::super::cluster::{Cluster, Lane};
-use super::super::coordinator::{Coordinator, Kind};
-use super::super::error::{BrokerError, ClientError};
-use super::super::metadata::Topics;
 use super::Identity;
+use crate::cluster::{Cluster, Lane};
+use crate::coordinator::{Coordinator, Kind};
+use crate::error::{BrokerError, ClientError};
+use crate::metadata::Topics;
 
 /// The last versions that name topics by their names; behind them topics have their ids alone, so that nothing is
 /// committed to another topic of the same name.
@@ -80,13 +80,13 @@ impl Group {
     /// The broker that coordinates it, as far as is known; found where it is not.
     ///
     /// # Errors
-    /// Where no broker says, in [`super::super::ClientOptions::api_timeout`].
+    /// Where no broker says, in [`crate::ClientOptions::api_timeout`].
     pub async fn coordinator(&self) -> Result<BrokerId, ClientError> {
         self.cluster().retrying(|| self.coordinator.broker()).await
     }
 
     /// Forgets who coordinates: it turned out to be another, or cannot be reached.
-    pub fn forget_coordinator(&self) {
+    pub(super) fn forget_coordinator(&self) {
         self.coordinator.forget();
     }
 
@@ -107,7 +107,7 @@ impl Group {
     /// Asks the coordinator, wherever it is by now, until it answers with another code than "not I" or "not yet".
     ///
     /// # Errors
-    /// The last attempt's, after [`super::super::ClientOptions::api_timeout`]. Codes that are final are answers.
+    /// The last attempt's, after [`crate::ClientOptions::api_timeout`]. Codes that are final are answers.
     pub async fn ask<R: Request>(
         &self,
         request: impl Fn(i16) -> R,
@@ -239,30 +239,13 @@ impl Group {
         if outcomes.len() == offsets.len() {
             return Ok(outcomes);
         }
-        let mut topics: BTreeMap<&str, Vec<OffsetCommitRequestPartition>> = BTreeMap::new();
-        for (partition, committed) in
-            offsets.iter().filter(|(partition, _)| !outcomes.contains_key(*partition))
-        {
-            topics.entry(partition.topic.as_str()).or_default().push(OffsetCommitRequestPartition {
-                partition_index: partition.partition,
-                committed_offset: committed.offset,
-                committed_leader_epoch: committed.leader_epoch,
-                committed_metadata: Some(committed.metadata.as_str().into()),
-                ..Default::default()
-            });
-        }
-        let topics = topics.into_iter().map(|(name, partitions)| OffsetCommitRequestTopic {
-            name: name.into(),
-            topic_id: ids.get(name).copied().unwrap_or_default(),
-            partitions,
-            ..Default::default()
-        });
+        let remaining = offsets.iter().filter(|(partition, _)| !outcomes.contains_key(*partition));
         let request = OffsetCommitRequest {
             group_id: self.id().into(),
             generation_id_or_member_epoch: identity.generation_or_epoch,
             member_id: identity.member_id.clone(),
             group_instance_id: identity.instance_id.clone(),
-            topics: topics.collect(),
+            topics: commit_topics(remaining, &ids),
             ..Default::default()
         };
         let code = |response: &klamm_protocol::messages::offset_commit_response::OffsetCommitResponse| {
@@ -296,6 +279,29 @@ impl Group {
 
 /// The ids of topics by their names.
 type TopicIds = BTreeMap<Box<str>, Uuid>;
+
+fn commit_topics<'a>(
+    offsets: impl Iterator<Item = (&'a TopicPartition, &'a Committed)>,
+    ids: &TopicIds,
+) -> Vec<OffsetCommitRequestTopic> {
+    let mut topics: BTreeMap<&str, Vec<OffsetCommitRequestPartition>> = BTreeMap::new();
+    for (partition, committed) in offsets {
+        topics.entry(partition.topic.as_str()).or_default().push(OffsetCommitRequestPartition {
+            partition_index: partition.partition,
+            committed_offset: committed.offset,
+            committed_leader_epoch: committed.leader_epoch,
+            committed_metadata: Some(committed.metadata.as_str().into()),
+            ..Default::default()
+        });
+    }
+    let topics = topics.into_iter().map(|(name, partitions)| OffsetCommitRequestTopic {
+        name: name.into(),
+        topic_id: ids.get(name).copied().unwrap_or_default(),
+        partitions,
+        ..Default::default()
+    });
+    topics.collect()
+}
 
 fn version_max(ids: &TopicIds) -> i16 {
     if ids.is_empty() { NAMES_UP_TO } else { i16::MAX }

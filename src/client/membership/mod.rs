@@ -37,8 +37,8 @@ use thiserror::Error;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-use super::config::{GroupOptions, GroupProtocol};
-use super::error::ClientError;
+use crate::config::{GroupOptions, GroupProtocol};
+use crate::error::ClientError;
 
 /// How long leaving may take, whatever the driver waits for.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);

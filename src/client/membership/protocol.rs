@@ -16,10 +16,10 @@ use klamm_protocol::messages::sync_group_request::SyncGroupRequest;
 use klamm_protocol::messages::sync_group_response::SyncGroupResponse;
 use klamm_types::Uuid;
 
-use super::super::error::ClientError;
-use super::super::options::Backoff;
 use super::assignor::{Layout, Part};
 use super::{Identity, MembershipError};
+use crate::error::ClientError;
+use crate::options::Backoff;
 
 /// After so many failures in a row of a kind that may pass, the group is given up: a minute or so.
 const FAILURES_MAX: u32 = 60;

@@ -23,9 +23,9 @@ use klamm_protocol::messages::sync_group_response::SyncGroupResponse;
 use klamm_protocol::{ApiKey, ErrorCode};
 use klamm_types::TopicName;
 
-use super::super::fake::{Asked, Fake, Reply};
-use super::super::{ClientOptions, Cluster};
 use super::*;
+use crate::fake::{Asked, Fake, Reply};
+use crate::{ClientOptions, Cluster};
 
 /// A group of one: whoever joins leads, in a new generation each time.
 #[derive(Default)]

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use klamm_protocol::ErrorCode;
 use klamm_types::print_duration;
 
-use super::super::error::ClientError;
+use crate::error::ClientError;
 
 /// So many records whose tags follow each other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

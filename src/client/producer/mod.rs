@@ -32,11 +32,11 @@ use tokio::sync::{mpsc, oneshot, watch};
 pub use transactions::TransactionError;
 use transactions::Transactions;
 
-use super::cluster::Cluster;
-use super::config::{Acks, ConfigError, ProducerOptions};
-use super::error::ClientError;
-use super::metadata::TopicMetadata;
-use super::partitioner::Draw;
+use crate::cluster::Cluster;
+use crate::config::{Acks, ConfigError, ProducerOptions};
+use crate::error::ClientError;
+use crate::metadata::TopicMetadata;
+use crate::partitioner::Draw;
 
 /// A producer. Dropping it forgets what was not flushed.
 pub struct Producer {

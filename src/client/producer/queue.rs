@@ -26,9 +26,9 @@ use klamm_record::{
 };
 use klamm_types::{ProducerEpoch, ProducerId};
 
-use super::super::options::Backoff;
 use super::delivery::Tags;
 use super::pool::Pool;
+use crate::options::Backoff;
 
 /// Who the broker takes us for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -22,9 +22,9 @@ use klamm_record::{BatchRef, InflateLimits, Scratch, advance_sequence};
 use klamm_types::Uuid;
 use parking_lot::Mutex;
 
-use super::super::fake::{Asked, Fake, Reply};
-use super::super::{Backoff, ClientOptions};
 use super::*;
+use crate::fake::{Asked, Fake, Reply};
+use crate::{Backoff, ClientOptions};
 
 const TOPIC_ID: Uuid = Uuid([7; 16]);
 

@@ -33,7 +33,7 @@ pub enum Assignor {
 impl Assignor {
     /// Kafka's name.
     #[must_use]
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Range => "range",
             Self::RoundRobin => "roundrobin",
@@ -44,7 +44,7 @@ impl Assignor {
 
     /// By Kafka's name, or by that of Java's class.
     #[must_use]
-    pub fn from_name(name: &str) -> Option<Self> {
+    pub(crate) fn from_name(name: &str) -> Option<Self> {
         let class = name.strip_prefix("org.apache.kafka.clients.consumer.").unwrap_or(name);
         match class {
             "range" | "RangeAssignor" => Some(Self::Range),
@@ -57,7 +57,7 @@ impl Assignor {
 
     /// Whether members may keep partitions while the group rebalances.
     #[must_use]
-    pub fn is_cooperative(self) -> bool {
+    pub(crate) fn is_cooperative(self) -> bool {
         self == Self::CooperativeSticky
     }
 

@@ -22,13 +22,13 @@ use klamm_protocol::messages::sync_group_request::{SyncGroupRequest, SyncGroupRe
 use klamm_protocol::messages::sync_group_response::SyncGroupResponse;
 use klamm_protocol::{ErrorCode, Str};
 
-use super::super::config::GroupOptions;
-use super::super::error::{BrokerError, ClientError};
-use super::super::options::Backoff;
 use super::assignor::{Assignor, Layout, Part, Subscriber};
 use super::protocol::{Answer, Common, Goodbye, Protocol, Question, Step, Told};
 use super::subscription::{Wish, encode_assignment, read_assignment, read_subscription};
 use super::{Identity, MembershipError};
+use crate::config::GroupOptions;
+use crate::error::{BrokerError, ClientError};
+use crate::options::Backoff;
 
 /// Kafka's name for groups of consumers.
 const PROTOCOL_TYPE: &str = "consumer";

@@ -17,12 +17,12 @@ use klamm_protocol::messages::consumer_group_heartbeat_response::{
 use klamm_protocol::{ErrorCode, Str};
 use klamm_types::Uuid;
 
-use super::super::config::GroupOptions;
-use super::super::error::{BrokerError, ClientError};
-use super::super::options::Backoff;
 use super::Identity;
 use super::assignor::{Layout, Part};
 use super::protocol::{Answer, Common, Goodbye, Protocol, Question, Step, Told};
+use crate::config::GroupOptions;
+use crate::error::{BrokerError, ClientError};
+use crate::options::Backoff;
 
 /// The epochs that say hello and goodbye.
 const JOINING: i32 = 0;

@@ -9,14 +9,14 @@ use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::produce_response::{PartitionProduceResponse, ProduceResponse};
 use klamm_types::BrokerId;
 
-use super::super::super::address::Bootstrap;
-use super::super::super::config::Acks;
-use super::super::super::error::{BrokerError, ClientError};
 use super::super::delivery::{Delivered, Delivery, DeliveryCause, DeliveryError};
 use super::super::judgement::{NO_ROOM, is_disk_full, judge, leader_is_elsewhere};
 use super::super::queue::{Batch, Outcome, Verdict};
 use super::halt::Halt;
 use super::{Sender, Topic};
+use crate::address::Bootstrap;
+use crate::config::Acks;
+use crate::error::{BrokerError, ClientError};
 
 impl Sender {
     pub(super) fn answered(

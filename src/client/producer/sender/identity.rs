@@ -5,11 +5,11 @@ use std::time::Duration;
 use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;
 use klamm_types::{ProducerEpoch, ProducerId};
 
-use super::super::super::cluster::Cluster;
-use super::super::super::error::{BrokerError, ClientError};
 use super::super::delivery::DeliveryCause;
 use super::super::queue::Identity;
 use super::{Event, IdentityState, Sender};
+use crate::cluster::Cluster;
+use crate::error::{BrokerError, ClientError};
 
 impl Sender {
     pub(super) fn ask_for_identity(&mut self, now: Duration) {

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use super::super::super::error::ClientError;
-use super::super::super::metadata::TopicMetadata;
 use super::super::delivery::DeliveryCause;
 use super::Sender;
+use crate::error::ClientError;
+use crate::metadata::TopicMetadata;
 
 /// An ordinary election is over by then.
 const REPORT_AFTER: Duration = Duration::from_secs(5);

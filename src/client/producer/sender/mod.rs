@@ -27,15 +27,15 @@ use tokio::sync::{mpsc, oneshot, watch};
 pub(super) use transaction::Settled;
 use transaction::Transaction;
 
-use super::super::cluster::{Cluster, Lane};
-use super::super::config::{Acks, ProducerOptions};
-use super::super::error::ClientError;
-use super::super::metadata::TopicMetadata;
 use super::budget::Budget;
 use super::delivery::{Delivery, DeliveryCause};
 use super::pool::Pool;
 use super::queue::{Batch, Identity, Outcome, Queue, Rules};
 use super::transactions::Adder;
+use crate::cluster::{Cluster, Lane};
+use crate::config::{Acks, ProducerOptions};
+use crate::error::ClientError;
+use crate::metadata::TopicMetadata;
 
 /// The first Produce version that names topics by their ids alone.
 const TOPIC_IDS_FROM: i16 = 13;

@@ -6,11 +6,11 @@ use std::time::Duration;
 use klamm_net::outgoing::Connection;
 use klamm_types::BrokerId;
 
-use super::super::super::address::Bootstrap;
-use super::super::super::error::ClientError;
-use super::super::super::metadata::TopicMetadata;
 use super::super::delivery::DeliveryCause;
 use super::{Event, Sender};
+use crate::address::Bootstrap;
+use crate::error::ClientError;
+use crate::metadata::TopicMetadata;
 
 impl Sender {
     /// What memory holds of these queues' topics is stale.

@@ -3,11 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use super::super::super::error::ClientError;
 use super::super::delivery::{DeliveryCause, DeliveryError};
 use super::super::queue::Identity;
 use super::super::transactions::Adder;
 use super::{Event, Sender};
+use crate::error::ClientError;
 
 /// The transaction that records are sent in.
 pub(super) struct Transaction {

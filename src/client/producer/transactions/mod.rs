@@ -33,16 +33,16 @@ use klamm_protocol::{ErrorCode, Str};
 use klamm_types::{ProducerEpoch, ProducerId, TopicName, TopicPartition, Uuid};
 use thiserror::Error;
 
-use super::super::cluster::{Cluster, Lane};
-use super::super::config::ProducerOptions;
-use super::super::coordinator::Coordinator;
-use super::super::error::{BrokerError, ClientError};
-use super::super::membership::{Committed, Group, Identity as Member};
-use super::super::transaction_versions::{ADD_PARTITIONS_MAX, END_EXPLICIT_MAX, FEATURE, IMPLICIT_FROM};
 use super::Producer;
 use super::delivery::DeliveryError;
 use super::queue::Identity;
 use super::sender::Event;
+use crate::cluster::{Cluster, Lane};
+use crate::config::ProducerOptions;
+use crate::coordinator::Coordinator;
+use crate::error::{BrokerError, ClientError};
+use crate::membership::{Committed, Group, Identity as Member};
+use crate::transaction_versions::{ADD_PARTITIONS_MAX, END_EXPLICIT_MAX, FEATURE, IMPLICIT_FROM};
 
 /// The last TxnOffsetCommit below the level from which on brokers add partitions themselves.
 const COMMIT_EXPLICIT_MAX: i16 = 4;

@@ -24,10 +24,10 @@ use klamm_test_support::mock_broker::api_versions;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
-use super::super::super::fake::{Asked, Fake, Reply};
-use super::super::super::options::{Backoff, ClientOptions};
 use super::super::{Delivery, NewRecord, TopicHandle};
 use super::*;
+use crate::fake::{Asked, Fake, Reply};
+use crate::options::{Backoff, ClientOptions};
 
 const TOPIC_ID: Uuid = Uuid([7; 16]);
 
