@@ -422,9 +422,7 @@ impl Reading<'_> {
         let path = self.path.join(" ");
         let mut placed = Vec::new();
         let mut said = Vec::new();
-        let mut rest: VecDeque<OsString> = std::mem::take(&mut self.early).into();
-        rest.append(&mut self.rest);
-        self.rest = rest;
+        self.rest = self.early.drain(..).chain(self.rest.drain(..)).collect();
         while let Some(word) = self.rest.pop_front() {
             if word == "--" {
                 said.push(word);
@@ -458,25 +456,19 @@ impl Reading<'_> {
                     let word = value.map_or(ours.to_owned(), |value| format!("{ours}{equals}{value}"));
                     self.rest.push_front(word.into());
                 }
-                Some(Place(place)) => {
-                    let value = value.map(OsString::from).or_else(|| self.rest.pop_front());
-                    placed.extend(value.map(|value| (place, "", value)));
-                }
+                Some(Place(place)) => placed.extend(self.value(value).map(|value| (place, "", value))),
                 Some(Named(place, before)) => {
-                    let value = value.map(OsString::from).or_else(|| self.rest.pop_front());
-                    placed.extend(value.map(|value| {
+                    placed.extend(self.value(value).map(|value| {
                         let mut word = OsString::from(before);
                         word.push(value);
                         (place, "", word)
                     }));
                 }
                 Some(Behind(place, sign)) => {
-                    let value = value.map(OsString::from).or_else(|| self.rest.pop_front());
-                    placed.extend(value.map(|value| (place, sign, value)));
+                    placed.extend(self.value(value).map(|value| (place, sign, value)));
                 }
                 Some(Says(meanings, advice)) => {
-                    let value = value.map(OsString::from).or_else(|| self.rest.pop_front());
-                    let value = value.unwrap_or_default().to_string_lossy().into_owned();
+                    let value = self.value(value).unwrap_or_default().to_string_lossy().into_owned();
                     let is_it = |said: &str| said == "*" || said.eq_ignore_ascii_case(&value);
                     let Some((_, flags)) = meanings.iter().find(|(said, _)| is_it(said)) else {
                         return Err(self.advise(&format!("{flag} {value}"), advice));
@@ -494,6 +486,11 @@ impl Reading<'_> {
         }
         said.extend(self.rest);
         Ok(in_place(placed).into_iter().chain(said).collect())
+    }
+
+    /// The value of a flag: the one attached to it, or else the next argument.
+    fn value(&mut self, attached: Option<&str>) -> Option<OsString> {
+        attached.map(OsString::from).or_else(|| self.rest.pop_front())
     }
 
     fn advise(&self, word: &str, advice: &str) -> clap::Error {

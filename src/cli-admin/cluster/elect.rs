@@ -6,9 +6,10 @@ use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::{Partitions, expand};
-use klamm_client::{BrokerError, Topics};
+use klamm_client::{BrokerError, ClusterMetadata, Topics};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::elect_leaders_request::{ElectLeadersRequest, TopicPartitions};
+use klamm_protocol::messages::elect_leaders_response::ElectLeadersResponse;
 use klamm_types::{TopicName, TopicPartition, plural};
 use serde_json::json;
 
@@ -58,30 +59,7 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
         let metadata = cluster.metadata(Topics::All).await?;
-        let of_topic = |topic: &str| {
-            let topic = metadata.topics.get(topic)?;
-            Some(topic.partitions.iter().map(|one| one.partition).collect::<Vec<_>>())
-        };
-        let (mut meant, complete) = expand(&args.partitions, of_topic, output);
-        if args.partitions.is_empty() {
-            meant = metadata
-                .topics
-                .values()
-                .filter_map(|topic| Some((TopicName::new(&topic.name).ok()?, &topic.partitions)))
-                .flat_map(|(name, all)| {
-                    all.iter().map(move |one| TopicPartition::new(name.clone(), one.partition))
-                })
-                .collect();
-        }
-        // Who is led as wished need not be asked about.
-        meant.retain(|partition| {
-            let topic = metadata.topics.get(partition.topic.as_str());
-            let known = topic.and_then(|topic| topic.partition(partition.partition));
-            known.is_some_and(|one| match args.unclean {
-                true => one.leader.is_none(),
-                false => one.leader.is_none() || one.leader != one.replicas.first().copied(),
-            })
-        });
+        let (meant, complete) = needing_election(args, &metadata, output);
         if meant.is_empty() {
             if complete {
                 output.say("no partition needs a new leader");
@@ -100,34 +78,72 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         let request = request(args, &meant);
         let answer = cluster.controller(&request).await?;
         BrokerError::check(answer.error_code, || "the election".to_owned(), None)?;
-        let mut failed = !complete;
-        let mut elected = 0;
-        for topic in &answer.replica_election_results {
-            for result in &topic.partition_result {
-                let about = || format!("{}-{}", topic.topic, result.partition_id);
-                match BrokerError::check(result.error_code, about, result.error_message.as_deref()) {
-                    Ok(()) => elected += 1,
-                    Err(error) if error.code == ErrorCode::ElectionNotNeeded => continue,
-                    Err(error) => {
-                        failed = true;
-                        output.error(error);
-                        continue;
-                    }
-                }
-                if args.json {
-                    output.json(&json!({
-                        "topic": &*topic.topic,
-                        "partition": result.partition_id,
-                        "elected": true,
-                    }))?;
+        let failed = report(args, &answer, output)?;
+        Ok(Exit::failed_if(failed || !complete))
+    })
+}
+
+/// The selected partitions that need an election, and whether all named partitions exist.
+fn needing_election(
+    args: &Args,
+    metadata: &ClusterMetadata,
+    output: &mut Output,
+) -> (Vec<TopicPartition>, bool) {
+    let of_topic = |topic: &str| {
+        let topic = metadata.topics.get(topic)?;
+        Some(topic.partitions.iter().map(|one| one.partition).collect::<Vec<_>>())
+    };
+    let (mut meant, complete) = expand(&args.partitions, of_topic, output);
+    if args.partitions.is_empty() {
+        meant = metadata
+            .topics
+            .values()
+            .filter_map(|topic| Some((TopicName::new(&topic.name).ok()?, &topic.partitions)))
+            .flat_map(|(name, all)| {
+                all.iter().map(move |one| TopicPartition::new(name.clone(), one.partition))
+            })
+            .collect();
+    }
+    meant.retain(|partition| {
+        let topic = metadata.topics.get(partition.topic.as_str());
+        let known = topic.and_then(|topic| topic.partition(partition.partition));
+        known.is_some_and(|one| match args.unclean {
+            true => one.leader.is_none(),
+            false => one.leader.is_none() || one.leader != one.replicas.first().copied(),
+        })
+    });
+    (meant, complete)
+}
+
+/// Prints the result for each partition. Returns whether any election failed.
+fn report(args: &Args, answer: &ElectLeadersResponse, output: &mut Output) -> anyhow::Result<bool> {
+    let mut failed = false;
+    let mut elected = 0;
+    for topic in &answer.replica_election_results {
+        for result in &topic.partition_result {
+            let about = || format!("{}-{}", topic.topic, result.partition_id);
+            match BrokerError::check(result.error_code, about, result.error_message.as_deref()) {
+                Ok(()) => elected += 1,
+                Err(error) if error.code == ErrorCode::ElectionNotNeeded => continue,
+                Err(error) => {
+                    failed = true;
+                    output.error(error);
+                    continue;
                 }
             }
+            if args.json {
+                output.json(&json!({
+                    "topic": &*topic.topic,
+                    "partition": result.partition_id,
+                    "elected": true,
+                }))?;
+            }
         }
-        if !args.json {
-            output.say(format_args!("elected a new leader for {}", plural(elected, "partition")));
-        }
-        Ok(Exit::failed_if(failed))
-    })
+    }
+    if !args.json {
+        output.say(format_args!("elected a new leader for {}", plural(elected, "partition")));
+    }
+    Ok(failed)
 }
 
 fn request(args: &Args, partitions: &[TopicPartition]) -> ElectLeadersRequest {

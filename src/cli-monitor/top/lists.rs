@@ -72,6 +72,73 @@ const fn figure(heading: &'static str, width: u16, rank: u8) -> Column {
     Column { heading, width: Some(width), rank }
 }
 
+const BROKERS: &[Column] = &[
+    figure("BROKER", 6, 0),
+    name("ADDRESS"),
+    figure("LEADS", 5, 3),
+    figure("UNSYNCED", 8, 0),
+    figure("RECORDS/S", 9, 0),
+    figure("BYTES/S", 7, 1),
+    figure("SIZE", 7, 4),
+    figure("FREE", 4, 2),
+];
+const TOPICS: &[Column] = &[
+    name("TOPIC"),
+    figure("PARTITIONS", 10, 4),
+    figure("UNSYNCED", 8, 1),
+    figure("RECORDS/S", 9, 0),
+    figure("BYTES/S", 7, 2),
+    figure("SIZE", 7, 3),
+];
+const GROUPS: &[Column] = &[
+    name("GROUP"),
+    figure("STATE", 11, 3),
+    figure("PARTITIONS", 10, 4),
+    figure("RECORDS/S", 9, 1),
+    figure("LAG", 7, 0),
+    figure("BEHIND", 6, 2),
+];
+const UNSYNCED: &[Column] = &[
+    name("NOT IN SYNC"),
+    figure("PARTITION", 9, 0),
+    figure("LEADER", 6, 1),
+    name("REPLICAS"),
+    name("MISSING"),
+];
+const DISKS: &[Column] = &[
+    figure("BROKER", 6, 0),
+    name("DISK"),
+    figure("REPLICAS", 8, 3),
+    figure("SIZE", 7, 2),
+    figure("FREE", 7, 0),
+    figure("TOTAL", 7, 1),
+];
+const PARTITIONS: &[Column] = &[
+    figure("PARTITION", 9, 0),
+    figure("LEADER", 6, 0),
+    name("REPLICAS"),
+    name("MISSING"),
+    figure("FIRST", 11, 4),
+    figure("END", 11, 1),
+    figure("RECORDS/S", 9, 0),
+    figure("BYTES/S", 7, 2),
+    figure("SIZE", 7, 3),
+];
+const MEMBERS: &[Column] =
+    &[name("CLIENT"), name("HOST"), figure("PARTITIONS", 10, 0), figure("LAG", 7, 0), name("MEMBER")];
+const PLACES: &[Column] = &[
+    name("TOPIC"),
+    figure("PARTITION", 9, 0),
+    figure("COMMITTED", 11, 2),
+    figure("END", 11, 3),
+    figure("RECORDS/S", 9, 1),
+    figure("LAG", 7, 0),
+    figure("BEHIND", 6, 0),
+];
+const REQUESTS: &[Column] =
+    &[name("REQUEST"), figure("REQUESTS/S", 10, 0), figure("MEAN", 7, 1), figure("99% IN", 7, 0)];
+const CLIENTS: &[Column] = &[name("CLIENT"), name("VERSION"), figure("CONNECTIONS", 11, 0)];
+
 impl Kind {
     /// The column that sorts it, where nobody has said another.
     #[must_use]
@@ -86,72 +153,6 @@ impl Kind {
     }
 
     fn columns(self) -> &'static [Column] {
-        const BROKERS: &[Column] = &[
-            figure("BROKER", 6, 0),
-            name("ADDRESS"),
-            figure("LEADS", 5, 3),
-            figure("UNSYNCED", 8, 0),
-            figure("RECORDS/S", 9, 0),
-            figure("BYTES/S", 7, 1),
-            figure("SIZE", 7, 4),
-            figure("FREE", 4, 2),
-        ];
-        const TOPICS: &[Column] = &[
-            name("TOPIC"),
-            figure("PARTITIONS", 10, 4),
-            figure("UNSYNCED", 8, 1),
-            figure("RECORDS/S", 9, 0),
-            figure("BYTES/S", 7, 2),
-            figure("SIZE", 7, 3),
-        ];
-        const GROUPS: &[Column] = &[
-            name("GROUP"),
-            figure("STATE", 11, 3),
-            figure("PARTITIONS", 10, 4),
-            figure("RECORDS/S", 9, 1),
-            figure("LAG", 7, 0),
-            figure("BEHIND", 6, 2),
-        ];
-        const UNSYNCED: &[Column] = &[
-            name("NOT IN SYNC"),
-            figure("PARTITION", 9, 0),
-            figure("LEADER", 6, 1),
-            name("REPLICAS"),
-            name("MISSING"),
-        ];
-        const DISKS: &[Column] = &[
-            figure("BROKER", 6, 0),
-            name("DISK"),
-            figure("REPLICAS", 8, 3),
-            figure("SIZE", 7, 2),
-            figure("FREE", 7, 0),
-            figure("TOTAL", 7, 1),
-        ];
-        const PARTITIONS: &[Column] = &[
-            figure("PARTITION", 9, 0),
-            figure("LEADER", 6, 0),
-            name("REPLICAS"),
-            name("MISSING"),
-            figure("FIRST", 11, 4),
-            figure("END", 11, 1),
-            figure("RECORDS/S", 9, 0),
-            figure("BYTES/S", 7, 2),
-            figure("SIZE", 7, 3),
-        ];
-        const MEMBERS: &[Column] =
-            &[name("CLIENT"), name("HOST"), figure("PARTITIONS", 10, 0), figure("LAG", 7, 0), name("MEMBER")];
-        const PLACES: &[Column] = &[
-            name("TOPIC"),
-            figure("PARTITION", 9, 0),
-            figure("COMMITTED", 11, 2),
-            figure("END", 11, 3),
-            figure("RECORDS/S", 9, 1),
-            figure("LAG", 7, 0),
-            figure("BEHIND", 6, 0),
-        ];
-        const REQUESTS: &[Column] =
-            &[name("REQUEST"), figure("REQUESTS/S", 10, 0), figure("MEAN", 7, 1), figure("99% IN", 7, 0)];
-        const CLIENTS: &[Column] = &[name("CLIENT"), name("VERSION"), figure("CONNECTIONS", 11, 0)];
         match self {
             Self::Brokers => BROKERS,
             Self::Topics => TOPICS,

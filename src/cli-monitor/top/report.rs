@@ -6,49 +6,19 @@ use serde_json::{Value, json};
 
 use super::figures::Cell;
 use super::lists::{Column, List, Page};
-use super::model::{Model, Sums, is_unsynced, missing};
+use super::model::{Broker, Group, Model, Sums, is_unsynced, missing};
 use super::view::View;
 
 /// The whole cluster as one object.
 #[must_use]
 pub fn as_json(model: &Model, now_ms: i64) -> Value {
-    let brokers = model.brokers.iter().map(|(id, broker)| {
-        let disks = broker.dirs.iter().map(|dir| {
-            json!({
-                "directory": dir.path,
-                "error": dir.error,
-                "replicas": dir.replicas,
-                "size_bytes": dir.size,
-                "usable_bytes": dir.free,
-                "total_bytes": dir.total,
-            })
-        });
-        json!({
-            "broker": id.0,
-            "address": broker.address,
-            "state": broker.state(),
-            "error": broker.silence,
-            "leads": of_sums(&broker.leads),
-            "replicas_not_in_sync": broker.unsynced,
-            "directories": disks.collect::<Vec<_>>(),
-        })
-    });
+    let brokers = model.brokers.iter().map(|(id, broker)| broker_json(*id, broker));
     let topics = model.topics.iter().map(|(name, topic)| {
         let mut object = json!({ "topic": name });
         extend(&mut object, of_sums(&topic.sums));
         object
     });
-    let groups = model.groups.iter().map(|(name, group)| {
-        json!({
-            "group": name,
-            "state": group.state,
-            "coordinator": group.coordinator.map(|id| id.0),
-            "partitions": group.heard.map(|_| group.partitions.len()),
-            "records_per_second": rounded(group.reads()),
-            "lag": group.lag(),
-            "lag_seconds": rounded(group.behind()),
-        })
-    });
+    let groups = model.groups.iter().map(|(name, group)| group_json(name, group));
     let partitions = model.topics.iter().flat_map(|(name, topic)| {
         topic.known.partitions.iter().filter(|one| is_unsynced(one)).map(move |one| (name, one))
     });
@@ -93,6 +63,40 @@ pub fn as_json(model: &Model, now_ms: i64) -> Value {
         }),
     );
     object
+}
+
+fn broker_json(id: BrokerId, broker: &Broker) -> Value {
+    let disks = broker.dirs.iter().map(|dir| {
+        json!({
+            "directory": dir.path,
+            "error": dir.error,
+            "replicas": dir.replicas,
+            "size_bytes": dir.size,
+            "usable_bytes": dir.free,
+            "total_bytes": dir.total,
+        })
+    });
+    json!({
+        "broker": id.0,
+        "address": broker.address,
+        "state": broker.state(),
+        "error": broker.silence,
+        "leads": of_sums(&broker.leads),
+        "replicas_not_in_sync": broker.unsynced,
+        "directories": disks.collect::<Vec<_>>(),
+    })
+}
+
+fn group_json(name: &str, group: &Group) -> Value {
+    json!({
+        "group": name,
+        "state": group.state,
+        "coordinator": group.coordinator.map(|id| id.0),
+        "partitions": group.heard.map(|_| group.partitions.len()),
+        "records_per_second": rounded(group.reads()),
+        "lag": group.lag(),
+        "lag_seconds": rounded(group.behind()),
+    })
 }
 
 fn of_sums(sums: &Sums) -> Value {
