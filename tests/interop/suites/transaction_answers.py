@@ -108,6 +108,10 @@ Step = Callable[[Side], tuple[Any, ...]]
 
 def init(id: str | None, timeout: int, chosen: tuple[int, int], version: int) -> Step:
     def ask(side: Side) -> tuple[Any, ...]:
+        if id and chosen != (0, 0):
+            _, state, _, *current, _ = side.described(id)
+            if state == "Ongoing" and tuple(current) != side.heard(*side.producer(chosen)):
+                return ("a fenced producer during a transaction: left out",)
         answer = side.ask(22, version, text(id) + struct.pack(">iqh", timeout, *side.producer(chosen)) + b"\0")
         answer.take("i")
         return answer.take("h"), *side.note(answer.take("q"), answer.take("h"))
