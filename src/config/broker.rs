@@ -14,6 +14,8 @@ use super::layers::{BrokerLayers, ConfigSource, key};
 use super::listeners::{
     AdvertisedListener, ListenAddress, Listener, ListenerSettings, Resolved, SecurityProtocol,
 };
+use super::log_tasks::LogTaskIntervals;
+use super::metadata_log::MetadataLogConfig;
 use super::metrics;
 use super::quorum::QuorumConfig;
 use super::quotas::QuotaWindows;
@@ -112,6 +114,8 @@ pub struct BrokerConfig {
     pub metadata_log_segment_bytes: u32,
     /// `metadata.log.segment.ms`
     pub metadata_log_segment_ms: i64,
+    pub log_tasks: LogTaskIntervals,
+    pub metadata_log: MetadataLogConfig,
     /// What group coordinators keep to.
     pub groups: GroupSettings,
     /// What transaction coordinators keep to.
@@ -225,70 +229,29 @@ impl BrokerConfig {
     }
 
     pub(super) fn build(layers: BrokerLayers) -> Result<Self, ConfigError> {
-        for name in [&layers.fixed, &layers.cluster, &layers.broker].into_iter().flat_map(BTreeMap::keys) {
-            if key(name).is_ok() {
-                layers.value(name)?;
-            }
-        }
-        let Resolved { listeners, advertised: advertised_listeners, controller } =
-            resolve_listeners(&layers)?;
-        let inter_broker_listener = inter_broker_listener(&layers, &advertised_listeners)?;
-        let mut tls = BTreeMap::new();
-        for listener in listeners.iter().filter(|listener| listener.protocol.has_tls()) {
-            tls.insert(listener.name.clone(), ListenerTls::of(&layers, listener)?);
-        }
-        if let Some((name, protocol)) = controller.as_ref().filter(|(_, protocol)| protocol.has_tls())
-            && !tls.contains_key(name)
-        {
-            tls.insert(name.clone(), ListenerTls::resolve(&layers, name, *protocol)?);
-        }
-        let asking = listeners.iter().filter(|listener| listener.protocol.has_sasl());
-        let asking = asking
-            .map(|listener| Ok((listener.name.clone(), ListenerSasl::resolve(&layers, &listener.name)?)));
-        let asking = asking.collect::<Result<_, ConfigError>>()?;
+        layers.check_values()?;
+        let resolved = resolve_listeners(&layers)?;
+        let inter_broker_listener = inter_broker_listener(&layers, &resolved.advertised)?;
+        let (tls, sasl) = (listener_tls(&layers, &resolved)?, listener_sasl(&layers, &resolved)?);
         let log_dirs = log_dirs(&layers)?;
-        let metadata_log_dir = match layers.text("metadata.log.dir")? {
-            Some(dir) => directory("metadata.log.dir", dir)?,
-            None => log_dirs.first().cloned().unwrap_or_default(),
-        };
-        let factor = |name: &str| -> Result<Option<i16>, ConfigError> {
-            Ok(layers.optional_integer(name)?.and_then(|number| i16::try_from(number).ok()))
-        };
-        let buffer = |name: &str| -> Result<Option<u32>, ConfigError> {
-            Ok(u32::try_from(layers.integer(name)?).ok().filter(|bytes| *bytes > 0))
-        };
-        let count = |name: &str| layers.size::<usize>(name);
-        let connection_overrides = connection_overrides(&layers)?;
-        let per_ip: usize = count("max.connections.per.ip")?;
-        if per_ip == 0 && connection_overrides.is_empty() {
-            return Err(ConfigError::InvalidValue {
-                name: "max.connections.per.ip".to_owned(),
-                value: "0".to_owned(),
-                why: "no client could connect; 0 is allowed only with max.connections.per.ip.overrides"
-                    .to_owned(),
-            });
-        }
-        let connections = ConnectionLimits::resolve(&layers, &listeners)?;
+        let metadata_log_dir = metadata_log_dir(&layers, &log_dirs)?;
+        let (max_connections_per_ip, max_connections_per_ip_overrides) = per_ip_limits(&layers)?;
+        let connections = ConnectionLimits::resolve(&layers, &resolved.listeners)?;
         let node_id = node_id(&layers)?;
-        let quorum = QuorumConfig::resolve(&layers, node_id, &listeners)?;
+        let quorum = QuorumConfig::resolve(&layers, node_id, &resolved.listeners)?;
         let sasl_calls = match &quorum {
-            // One that is alone calls nobody.
+            // A standalone node connects to no other node.
             None => BTreeMap::new(),
-            Some(_) => {
-                let is_inter_broker =
-                    |it: &&AdvertisedListener| Some(&it.name) == inter_broker_listener.as_ref();
-                let brokers = advertised_listeners.iter().find(is_inter_broker);
-                sasl::calls(&layers, brokers.map(|it| (&*it.name, it.protocol)), controller.as_ref())?
-            }
+            Some(_) => sasl::calls(&layers, &resolved, inter_broker_listener.as_deref())?,
         };
         Ok(Self {
             node_id,
             rack: layers.text("broker.rack")?,
-            listeners,
-            advertised_listeners,
+            listeners: resolved.listeners,
+            advertised_listeners: resolved.advertised,
             tls,
-            controller_listener: controller.map(|(name, _)| name),
-            sasl: asking,
+            controller_listener: resolved.controller.map(|(name, _)| name),
+            sasl,
             sasl_calls,
             sasl_receive_bytes_max: layers.size("sasl.server.max.receive.size")?,
             failed_authentication_delay_ms: layers.size("connection.failed.authentication.delay.ms")?,
@@ -297,21 +260,19 @@ impl BrokerConfig {
             auto_create_topics_enable: layers.boolean("auto.create.topics.enable")?,
             delete_topic_enable: layers.boolean("delete.topic.enable")?,
             num_partitions: i32::try_from(layers.integer("num.partitions")?).unwrap_or(1),
-            default_replication_factor: factor("default.replication.factor")?.unwrap_or(i16::MAX),
-            offsets_topic_replication_factor: factor("offsets.topic.replication.factor")?,
+            default_replication_factor: layers.optional("default.replication.factor")?.unwrap_or(i16::MAX),
+            offsets_topic_replication_factor: layers.optional("offsets.topic.replication.factor")?,
             fetch_max_bytes: layers.size("fetch.max.bytes")?,
-            fetch_session_slots_max: count("max.incremental.fetch.session.cache.slots")?,
-            max_request_partition_size_limit: count("max.request.partition.size.limit")?,
+            fetch_session_slots_max: layers.size("max.incremental.fetch.session.cache.slots")?,
+            max_request_partition_size_limit: layers.size("max.request.partition.size.limit")?,
             socket_request_max_bytes: layers.size("socket.request.max.bytes")?,
-            socket_send_buffer_bytes: buffer("socket.send.buffer.bytes")?,
-            socket_receive_buffer_bytes: buffer("socket.receive.buffer.bytes")?,
+            socket_send_buffer_bytes: layers.positive("socket.send.buffer.bytes")?,
+            socket_receive_buffer_bytes: layers.positive("socket.receive.buffer.bytes")?,
             socket_listen_backlog_size: layers.size("socket.listen.backlog.size")?,
-            queued_max_request_bytes: u64::try_from(layers.integer("queued.max.request.bytes")?)
-                .ok()
-                .filter(|bytes| *bytes > 0),
+            queued_max_request_bytes: layers.positive("queued.max.request.bytes")?,
             connections,
-            max_connections_per_ip: per_ip,
-            max_connections_per_ip_overrides: connection_overrides,
+            max_connections_per_ip,
+            max_connections_per_ip_overrides,
             connections_max_idle_ms: layers.integer("connections.max.idle.ms")?,
             request_timeout_ms: layers.integer("request.timeout.ms")?,
             log_retention_check_interval_ms: layers.integer("log.retention.check.interval.ms")?,
@@ -330,6 +291,8 @@ impl BrokerConfig {
                 .integer("replica.alter.log.dirs.io.max.bytes.per.second")?,
             metadata_log_segment_bytes: layers.size("metadata.log.segment.bytes")?,
             metadata_log_segment_ms: layers.integer("metadata.log.segment.ms")?,
+            log_tasks: LogTaskIntervals::resolve(&layers)?,
+            metadata_log: MetadataLogConfig::resolve(&layers)?,
             groups: GroupSettings::build(&layers)?,
             transactions: TransactionSettings::build(&layers)?,
             metadata_log_max_record_bytes_between_snapshots: layers
@@ -347,7 +310,7 @@ impl BrokerConfig {
             authorizer: AuthorizerConfig::resolve(&layers)?,
             tokens: TokenConfig::resolve(&layers)?,
             metrics_listener: metrics::metrics_listener(&layers)?,
-            telemetry_max_bytes: i32::try_from(layers.integer("telemetry.max.bytes")?).unwrap_or(i32::MAX),
+            telemetry_max_bytes: layers.int("telemetry.max.bytes")?,
             topic_defaults: topic_defaults(&layers)?,
             layers,
         })
@@ -388,6 +351,33 @@ fn resolve_listeners(layers: &BrokerLayers) -> Result<Resolved, ConfigError> {
         is_broker: has_role("broker"),
     }
     .resolve()
+}
+
+/// Includes the controller listener, which a broker-only node connects to without listening on it.
+fn listener_tls(
+    layers: &BrokerLayers,
+    resolved: &Resolved,
+) -> Result<BTreeMap<String, ListenerTls>, ConfigError> {
+    let mut tls = BTreeMap::new();
+    for listener in resolved.listeners.iter().filter(|listener| listener.protocol.has_tls()) {
+        tls.insert(listener.name.clone(), ListenerTls::of(layers, listener)?);
+    }
+    if let Some((name, protocol)) = resolved.controller.as_ref().filter(|(_, protocol)| protocol.has_tls())
+        && !tls.contains_key(name)
+    {
+        tls.insert(name.clone(), ListenerTls::resolve(layers, name, *protocol)?);
+    }
+    Ok(tls)
+}
+
+fn listener_sasl(
+    layers: &BrokerLayers,
+    resolved: &Resolved,
+) -> Result<BTreeMap<String, ListenerSasl>, ConfigError> {
+    let with_sasl = resolved.listeners.iter().filter(|listener| listener.protocol.has_sasl());
+    with_sasl
+        .map(|listener| Ok((listener.name.clone(), ListenerSasl::resolve(layers, &listener.name)?)))
+        .collect()
 }
 
 /// The listener that brokers come to each other by, which has to be there; `None` is any that speaks plain text.
@@ -444,6 +434,13 @@ fn log_dirs(layers: &BrokerLayers) -> Result<Vec<PathBuf>, ConfigError> {
     dirs.into_iter().map(|dir| directory("log.dirs", dir)).collect()
 }
 
+fn metadata_log_dir(layers: &BrokerLayers, log_dirs: &[PathBuf]) -> Result<PathBuf, ConfigError> {
+    match layers.text("metadata.log.dir")? {
+        Some(dir) => directory("metadata.log.dir", dir),
+        None => Ok(log_dirs.first().cloned().unwrap_or_default()),
+    }
+}
+
 /// A directory of this machine, not of the one that the file was written for.
 fn directory(key: &str, dir: String) -> Result<PathBuf, ConfigError> {
     let why = if matches!(dir.as_bytes(), [drive, b':', ..] if drive.is_ascii_alphabetic()) {
@@ -482,6 +479,21 @@ fn node_id(layers: &BrokerLayers) -> Result<Option<i32>, ConfigError> {
         }
         (node, broker) => Ok(node.or(broker)),
     }
+}
+
+/// `max.connections.per.ip` and its overrides by host.
+fn per_ip_limits(layers: &BrokerLayers) -> Result<(usize, BTreeMap<String, usize>), ConfigError> {
+    let overrides = connection_overrides(layers)?;
+    let per_ip: usize = layers.size("max.connections.per.ip")?;
+    if per_ip == 0 && overrides.is_empty() {
+        return Err(ConfigError::InvalidValue {
+            name: "max.connections.per.ip".to_owned(),
+            value: "0".to_owned(),
+            why: "no client could connect; 0 is allowed only with max.connections.per.ip.overrides"
+                .to_owned(),
+        });
+    }
+    Ok((per_ip, overrides))
 }
 
 fn connection_overrides(layers: &BrokerLayers) -> Result<BTreeMap<String, usize>, ConfigError> {

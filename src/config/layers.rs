@@ -111,6 +111,12 @@ impl BrokerLayers {
         }
     }
 
+    /// Parses the effective value of every known key that is set, including keys that nothing reads.
+    pub(super) fn check_values(&self) -> Result<(), ConfigError> {
+        let names = [&self.fixed, &self.cluster, &self.broker].into_iter().flat_map(BTreeMap::keys);
+        names.filter(|name| key(name).is_ok()).try_for_each(|name| self.value(name).map(drop))
+    }
+
     pub(super) fn text(&self, name: &str) -> Result<Option<String>, ConfigError> {
         Ok(self.value(name)?.map(|value| value.to_string()))
     }
@@ -164,6 +170,16 @@ impl BrokerLayers {
             Some(Value::Integer(number)) => Ok(Some(number)),
             _ => Ok(None),
         }
+    }
+
+    /// `None` if the key is unset or its value does not fit `T`.
+    pub(super) fn optional<T: TryFrom<i64>>(&self, name: &str) -> Result<Option<T>, ConfigError> {
+        Ok(self.optional_integer(name)?.and_then(|number| T::try_from(number).ok()))
+    }
+
+    /// `None` for zero and negative values, which turn a limit off.
+    pub(super) fn positive<T: TryFrom<i64>>(&self, name: &str) -> Result<Option<T>, ConfigError> {
+        Ok(Some(self.integer(name)?).filter(|number| *number > 0).and_then(|number| T::try_from(number).ok()))
     }
 
     /// An integer as an unsigned size; below zero counts as zero.

@@ -19,6 +19,8 @@ mod key;
 mod layers;
 mod listeners;
 mod load;
+mod log_tasks;
+mod metadata_log;
 mod metrics;
 mod nearest;
 mod own;
@@ -51,6 +53,8 @@ pub use key::{ConfigKey, Effect, Fallback, Importance, Kind, Scope, Update, Vali
 pub use layers::{ConfigSource, broker_key};
 pub use listeners::{AdvertisedListener, ListenAddress, Listener, SecurityProtocol};
 pub use load::Layers;
+pub use log_tasks::LogTaskIntervals;
+pub use metadata_log::MetadataLogConfig;
 pub use metrics::METRICS_LISTENER;
 pub use nearest::{edit_distance, nearest, suggest};
 pub use own::{NODES, OwnCertificates};

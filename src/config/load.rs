@@ -48,43 +48,9 @@ impl BrokerConfig {
     /// # Errors
     /// What is wrong, as far as it can be told at once; the broker must not start.
     pub fn load(layers: Layers) -> Result<(Self, Vec<Warning>), ConfigError> {
-        let mut refused = Vec::new();
-        let mut unknown = Vec::new();
-        let mut fixed = BTreeMap::new();
         let has_file = !layers.file.is_empty();
-        for (name, value) in layers.file {
-            if is_known(&name) {
-                fixed.insert(name, value);
-            } else if is_nearly_known(&name) {
-                refused.push(unknown_key(&name));
-            } else {
-                unknown.push(name);
-            }
-        }
-        if !layers.listen.is_empty() {
-            // They take the place of the listener that the file names.
-            fixed.remove("inter.broker.listener.name");
-            fixed.remove("security.inter.broker.protocol");
-        }
-        if !layers.dirs.is_empty() {
-            // The file's belongs to the file's log.dirs.
-            fixed.remove("metadata.log.dir");
-        }
-        for (name, value) in layers.flags {
-            match is_known(&name) {
-                true => drop(fixed.insert(name.clone(), without_unit(&name, &value))),
-                false => refused.push(unknown_key(&name)),
-            }
-        }
-        if !layers.dirs.is_empty() {
-            let dirs: Vec<String> = layers.dirs.iter().map(|dir| dir.display().to_string()).collect();
-            fixed.insert("log.dirs".to_owned(), dirs.join(","));
-        }
+        let Merged { mut fixed, unknown, mut refused } = merge(&layers);
         let has_metadata_dir = fixed.get("metadata.log.dir").is_some_and(|dir| !dir.is_empty());
-        if let Some(node) = layers.node {
-            fixed.insert("node.id".to_owned(), node.to_string());
-            fixed.remove("broker.id");
-        }
         let mut listen = layers.listen;
         let (has_tls, has_login) = (layers.tls.is_some(), !layers.users.is_empty());
         if (has_tls || has_login) && listen.is_empty() && !fixed.contains_key("listeners") {
@@ -135,6 +101,53 @@ impl BrokerConfig {
         });
         Ok((config, warnings))
     }
+}
+
+/// The properties file with `--set`, `-d` and `--node` applied.
+struct Merged {
+    fixed: BTreeMap<String, String>,
+    /// Keys of the file that only get a warning.
+    unknown: Vec<String>,
+    refused: Vec<ConfigError>,
+}
+
+fn merge(layers: &Layers) -> Merged {
+    let mut refused = Vec::new();
+    let mut unknown = Vec::new();
+    let mut fixed = BTreeMap::new();
+    for (name, value) in &layers.file {
+        if is_known(name) {
+            fixed.insert(name.clone(), value.clone());
+        } else if is_nearly_known(name) {
+            refused.push(unknown_key(name));
+        } else {
+            unknown.push(name.clone());
+        }
+    }
+    if !layers.listen.is_empty() {
+        // They take the place of the listener that the file names.
+        fixed.remove("inter.broker.listener.name");
+        fixed.remove("security.inter.broker.protocol");
+    }
+    if !layers.dirs.is_empty() {
+        // The file's belongs to the file's log.dirs.
+        fixed.remove("metadata.log.dir");
+    }
+    for (name, value) in &layers.flags {
+        match is_known(name) {
+            true => drop(fixed.insert(name.clone(), without_unit(name, value))),
+            false => refused.push(unknown_key(name)),
+        }
+    }
+    if !layers.dirs.is_empty() {
+        let dirs: Vec<String> = layers.dirs.iter().map(|dir| dir.display().to_string()).collect();
+        fixed.insert("log.dirs".to_owned(), dirs.join(","));
+    }
+    if let Some(node) = layers.node {
+        fixed.insert("node.id".to_owned(), node.to_string());
+        fixed.remove("broker.id");
+    }
+    Merged { fixed, unknown, refused }
 }
 
 fn all_of(mut refused: Vec<ConfigError>) -> ConfigError {

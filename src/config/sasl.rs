@@ -9,7 +9,7 @@ use klamm_types::duration_of_ms;
 use super::error::ConfigError;
 use super::key::Value;
 use super::layers::{BrokerLayers, key};
-use super::listeners::SecurityProtocol;
+use super::listeners::Resolved;
 use super::password::Password;
 
 /// The key that says how brokers log in to each other.
@@ -75,10 +75,12 @@ pub struct OAuthBearerConfig {
 /// How a node logs in to `brokers` and to `controller`, which are listeners with their protocols.
 pub(super) fn calls(
     layers: &BrokerLayers,
-    brokers: Option<(&str, SecurityProtocol)>,
-    controller: Option<&(String, SecurityProtocol)>,
+    resolved: &Resolved,
+    inter_broker_listener: Option<&str>,
 ) -> Result<BTreeMap<String, SaslMechanism>, ConfigError> {
-    let controller = controller.map(|(name, protocol)| (name.as_str(), *protocol));
+    let brokers = resolved.advertised.iter().find(|it| Some(it.name.as_str()) == inter_broker_listener);
+    let brokers = brokers.map(|it| (it.name.as_str(), it.protocol));
+    let controller = resolved.controller.as_ref().map(|(name, protocol)| (name.as_str(), *protocol));
     let mut calls = BTreeMap::new();
     for (listener, key) in [(brokers, INTER_BROKER_MECHANISM), (controller, CONTROLLER_MECHANISM)] {
         let Some((name, _)) = listener.filter(|(_, protocol)| protocol.has_sasl()) else { continue };

@@ -7,6 +7,7 @@ use klamm_protocol::messages::broker_registration_change_record::BrokerRegistrat
 use klamm_protocol::messages::client_quota_record::ClientQuotaRecord;
 use klamm_protocol::messages::config_record::ConfigRecord;
 use klamm_protocol::messages::partition_change_record::PartitionChangeRecord;
+use klamm_protocol::messages::partition_record::PartitionRecord;
 use klamm_protocol::messages::remove_topic_record::RemoveTopicRecord;
 use klamm_protocol::messages::topic_record::TopicRecord;
 use klamm_types::{LeaderEpoch, Offset, TopicName};
@@ -106,20 +107,9 @@ impl ImageBuilder {
             }
             MetadataRecord::Topic(record) => return self.add_topic(&record),
             MetadataRecord::RemoveTopic(record) => return self.remove_topic(&record),
-            MetadataRecord::Partition(record) => {
-                let partition = PartitionRegistration::from_record(&record);
-                let topics = Arc::make_mut(&mut image.topics);
-                if !topics.insert_partition(record.topic_id, record.partition_id, partition) {
-                    return Err(format!("there is no topic with id {}", record.topic_id));
-                }
-            }
+            MetadataRecord::Partition(record) => return self.add_partition(&record),
             MetadataRecord::PartitionChange(change) => return self.change_partition(&change),
-            MetadataRecord::ClearElr(record) => {
-                let name = Some(record.topic_name.as_str()).filter(|name| !name.is_empty());
-                if !Arc::make_mut(&mut image.topics).clear_elr(name) {
-                    return Err(format!("there is no topic {:?}", record.topic_name.as_str()));
-                }
-            }
+            MetadataRecord::ClearElr(record) => return self.clear_elr(&record.topic_name),
             MetadataRecord::Config(record) => self.set_config(&record),
             MetadataRecord::FeatureLevel(record) => {
                 let features = Arc::make_mut(&mut image.features);
@@ -198,6 +188,26 @@ impl ImageBuilder {
             Arc::make_mut(&mut self.image.configs).remove(&resource);
         }
         Ok(())
+    }
+
+    fn add_partition(&mut self, record: &PartitionRecord) -> Result<(), String> {
+        let partition = PartitionRegistration::from_record(record);
+        if Arc::make_mut(&mut self.image.topics).insert_partition(
+            record.topic_id,
+            record.partition_id,
+            partition,
+        ) {
+            return Ok(());
+        }
+        Err(format!("there is no topic with id {}", record.topic_id))
+    }
+
+    /// An empty name selects all topics.
+    fn clear_elr(&mut self, topic: &str) -> Result<(), String> {
+        if Arc::make_mut(&mut self.image.topics).clear_elr(Some(topic).filter(|name| !name.is_empty())) {
+            return Ok(());
+        }
+        Err(format!("there is no topic {topic:?}"))
     }
 
     fn change_partition(&mut self, change: &PartitionChangeRecord) -> Result<(), String> {
