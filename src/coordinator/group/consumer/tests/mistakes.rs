@@ -88,20 +88,25 @@ impl World {
 
 #[test]
 fn mistakes_of_a_coordinator_of_consumer_groups_are_found() {
-    let mistakes = [
-        Mistake::HandsOutTooSoon,
-        Mistake::BelievesInReturns,
-        Mistake::LeavesOneOut,
-        Mistake::OverlooksTopics,
-        Mistake::TakesCommitsOfStrangers,
-        Mistake::LosesRecords,
-        Mistake::ReplaysOutOfOrder,
+    // With each bug, the assertion messages of the invariants that it breaks. Any other panic does not count.
+    let mistakes: [(Mistake, &[&str]); 7] = [
+        (Mistake::HandsOutTooSoon, &["is owned by"]),
+        (Mistake::BelievesInReturns, &["is owned by"]),
+        (Mistake::LeavesOneOut, &["partitions without an owner", "replayed state differs"]),
+        (Mistake::OverlooksTopics, &["partitions without an owner", "was changed at epoch"]),
+        (Mistake::TakesCommitsOfStrangers, &["a commit of"]),
+        (Mistake::LosesRecords, &["replayed state differs"]),
+        (Mistake::ReplaysOutOfOrder, &["replayed state differs"]),
     ];
-    for mistake in mistakes {
-        let is_found =
-            |seed: &u64| std::panic::catch_unwind(|| Run::new(*seed, Some(mistake)).run()).is_err();
+    for (mistake, invariants) in mistakes {
+        let is_found = |seed: &u64| {
+            let panic = std::panic::catch_unwind(|| Run::new(*seed, Some(mistake)).run()).err();
+            let message = panic.and_then(|panic| panic.downcast::<String>().ok());
+            message.is_some_and(|message| invariants.iter().any(|invariant| message.contains(invariant)))
+        };
         let found = (0..SEEDS_TO_FIND).find(is_found);
-        let seed = found.unwrap_or_else(|| panic!("{mistake:?} was not found in {SEEDS_TO_FIND} seeds"));
+        let seed = found
+            .unwrap_or_else(|| panic!("{mistake:?} broke none of {invariants:?} in {SEEDS_TO_FIND} seeds"));
         println!("{mistake:?} was found by seed {seed}");
     }
 }
