@@ -89,15 +89,11 @@ impl State {
     }
 
     /// The group, made as an empty classic one where there is none: who only commits needs no more.
-    pub(super) fn simple_group(&mut self, group_id: &Str) -> &mut Group {
+    pub(super) fn simple_group(&mut self, group_id: &Str) {
         if !self.groups.contains_key(group_id) {
             let group_id = group_id.detached();
             let group = Group::Classic(Box::new(ClassicGroup::new(group_id.clone())));
             self.groups.insert(group_id, group);
         }
-        // It is there: it was, or has just been put there.
-        self.groups
-            .entry(group_id.clone())
-            .or_insert_with_key(|id| Group::Classic(Box::new(ClassicGroup::new(id.clone()))))
     }
 }

@@ -1,13 +1,14 @@
 //! The records of `__transaction_state`: a transactional id, and what is known of it, or nothing (a tombstone) where it
 //! is forgotten. Keys and values start with their version, two bytes, and are Kafka's to the letter.
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 use klamm_protocol::messages::transaction_log_key::TransactionLogKey;
 use klamm_protocol::messages::transaction_log_value::TransactionLogValue;
-use klamm_protocol::{DecodeError, Decoder, EncodeError, Encoder, Message, Str};
+use klamm_protocol::{DecodeError, EncodeError, Str};
 use thiserror::Error;
 
 use super::transaction::{NO_ID, Transaction};
+use crate::records::{lead, read, write};
 
 /// The one version of the key.
 const KEY_VERSION: i16 = 0;
@@ -92,27 +93,8 @@ impl TransactionRecord {
             return Ok((Bytes::new(), None));
         };
         let key = TransactionLogKey { transactional_id: transactional_id.clone() };
-        let value = transaction.as_ref().map(|transaction| write(&transaction.to_value(), *version));
-        Ok((write(&key, KEY_VERSION)?, value.transpose()?))
+        let value =
+            transaction.as_ref().map(|transaction| write(*version, &transaction.to_value(), *version));
+        Ok((write(KEY_VERSION, &key, KEY_VERSION)?, value.transpose()?))
     }
-}
-
-/// The two bytes that keys and values start with.
-fn lead(bytes: &[u8]) -> Option<i16> {
-    bytes.first_chunk::<2>().map(|lead| i16::from_be_bytes(*lead))
-}
-
-fn read<M: Message>(bytes: &Bytes, version: i16) -> Result<M, DecodeError> {
-    M::decode(&mut Decoder::new(bytes.slice(2..)), version)
-}
-
-fn write<M: Message>(message: &M, version: i16) -> Result<Bytes, EncodeError> {
-    let mut encoder = Encoder::new();
-    message.encode(&mut encoder, version)?;
-    let body = encoder.into_bytes();
-    let body = body.map_err(|fault| EncodeError { message: M::NAME, version, fault })?;
-    let mut bytes = BytesMut::with_capacity(2 + body.len());
-    bytes.put_i16(version);
-    bytes.extend_from_slice(&body);
-    Ok(bytes.freeze())
 }
