@@ -55,16 +55,8 @@ impl State {
         if known.status.is_prepared() {
             return Ok(Err(ErrorCode::ConcurrentTransactions));
         }
-        // As in Kafka, only the producer id is checked while a transaction is ongoing: a request with a stale epoch
-        // aborts it too, and is rejected with PRODUCER_FENCED on the retry.
-        if known.status == Status::Ongoing && [NO_ID, known.producer_id].contains(&request.producer_id) {
-            // The retry finds the transaction aborted. The bumped epoch is used only by the abort markers.
-            let (producer_id, epoch) = (known.producer_id, known.producer_epoch);
-            self.fence(step, id)?;
-            info!(%id, producer_id, epoch, client = %client.id, host = %client.host,
-                "transaction aborted: InitProducerId fenced its producer");
-            return Ok(Err(ErrorCode::ConcurrentTransactions));
-        }
+        // Unlike Kafka, which checks only the producer id while a transaction is ongoing, the epoch is checked first: a
+        // fenced producer must not abort the transaction of its successor.
         let next = match next_of(known, (request.producer_id, request.producer_epoch)) {
             Ok(next) => next,
             Err(code) => {
@@ -74,6 +66,14 @@ impl State {
                 return Ok(Err(code));
             }
         };
+        if known.status == Status::Ongoing {
+            // The retry finds the transaction aborted. The bumped epoch is used only by the abort markers.
+            let (producer_id, epoch) = (known.producer_id, known.producer_epoch);
+            self.fence(step, id)?;
+            info!(%id, producer_id, epoch, client = %client.id, host = %client.host,
+                "transaction aborted: a new InitProducerId fenced its producer");
+            return Ok(Err(ErrorCode::ConcurrentTransactions));
+        }
         let transaction = Transaction { timeout_ms, ..initialized(step, known, next)? };
         if next == Next::Begin {
             info!(%id, producer_id = transaction.producer_id, epoch = transaction.producer_epoch,

@@ -83,23 +83,22 @@ fn a_second_producer_fences_the_first_and_its_open_transaction() {
 }
 
 #[test]
-fn init_producer_id_with_a_stale_epoch_aborts_the_ongoing_transaction() {
+fn a_fenced_producer_cannot_abort_the_transaction_of_its_successor() {
     for version in [0, 1, 2] {
         let mut world = World::new(version);
         let fenced = world.init(None).unwrap();
         let current = world.init(None).unwrap();
         assert_eq!(world.add(BY_CLIENT, current, &[("a", 0)]), [ErrorCode::None]);
-
-        assert_eq!(world.init(Some((77, 0))), Err(ErrorCode::ProducerFenced));
-        assert_eq!(world.known().status, Status::Ongoing, "another producer id aborts nothing");
-
-        assert_eq!(world.init(Some(fenced)), Err(ErrorCode::ConcurrentTransactions));
-        assert_eq!(world.known().status, Status::PrepareAbort);
-        assert_eq!(world.markers[0].producer_epoch.0, current.1 + 1);
-        world.mark(MarkerResult::Written);
-        assert_eq!(world.known().status, Status::CompleteAbort);
-        assert_eq!(world.init(Some(fenced)), Err(ErrorCode::ProducerFenced), "transaction.version={version}");
-        assert_eq!(world.end(FIRST, current, true), Err(ErrorCode::ProducerFenced));
+        for stale in [fenced, (77, 0)] {
+            assert_eq!(
+                world.init(Some(stale)),
+                Err(ErrorCode::ProducerFenced),
+                "transaction.version={version}"
+            );
+            assert_eq!((world.known().status, world.written), (Status::Ongoing, 0));
+        }
+        assert!(world.end(FIRST, current, true).is_ok());
+        assert_eq!(world.known().status, Status::PrepareCommit);
     }
 }
 
