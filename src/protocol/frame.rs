@@ -172,7 +172,7 @@ pub fn encode_response(
     encode_throttled(correlation_id, key, version, response, |_| 0).map(|(pieces, _)| pieces)
 }
 
-/// As [`encode_response`], to a client that may be over its quota: `least_ms` is told how many bytes the response has, and
+/// As [`encode_response`], to a client that may be over its quota: `min_throttle_ms` is told how many bytes the response has, and
 /// says for how many milliseconds the client is to be held back. The response names the longer one of that and its own
 /// `throttle_time_ms`, which is returned as well.
 pub fn encode_throttled(
@@ -180,15 +180,15 @@ pub fn encode_throttled(
     key: ApiKey,
     version: i16,
     response: &dyn AnyMessage,
-    least_ms: impl FnOnce(usize) -> i32,
+    min_throttle_ms: impl FnOnce(usize) -> i32,
 ) -> Result<(Vec<EncodedPiece>, i32), EncodeError> {
     let mut encoder = framed();
     let header = WireResponseHeader { correlation_id, ..WireResponseHeader::default() };
     header.write(&mut encoder, apis::response_header_version(key, version));
     response.encode_into(&mut encoder, version)?;
-    let hold_ms = least_ms(encoder.len());
-    let hold_ms = encoder.hold_back(hold_ms);
-    Ok((finish(encoder, response, version)?, hold_ms))
+    let throttle_ms = min_throttle_ms(encoder.len());
+    let throttle_ms = encoder.raise_throttle_time(throttle_ms);
+    Ok((finish(encoder, response, version)?, throttle_ms))
 }
 
 /// An encoder that begins with room for the size.
@@ -236,19 +236,19 @@ mod tests {
     use crate::messages::metadata_request::MetadataRequest;
     use crate::messages::produce_response::ProduceResponse;
 
-    /// What the client reads, where it is to be held back for `least_ms`.
-    fn throttled<M: Message>(key: ApiKey, version: i16, response: &M, least_ms: i32) -> (M, i32) {
+    /// What the client reads, where it is to be held back for `min_throttle_ms`.
+    fn throttled<M: Message>(key: ApiKey, version: i16, response: &M, min_throttle_ms: i32) -> (M, i32) {
         let mut told_bytes = 0;
-        let least_ms = |bytes| {
+        let min_throttle_ms = |bytes| {
             told_bytes = bytes;
-            least_ms
+            min_throttle_ms
         };
-        let (pieces, hold_ms) = encode_throttled(1, key, version, response, least_ms).unwrap();
+        let (pieces, throttle_ms) = encode_throttled(1, key, version, response, min_throttle_ms).unwrap();
         let whole = join(&pieces).unwrap();
         assert_eq!(told_bytes, whole.len());
         let mut decoder = Decoder::new(whole.slice(SIZE_PREFIX..));
         ResponseHeader::decode(&mut decoder, key, version).unwrap();
-        (decode_whole(&mut decoder, version).unwrap(), hold_ms)
+        (decode_whole(&mut decoder, version).unwrap(), throttle_ms)
     }
 
     #[test]
@@ -256,17 +256,17 @@ mod tests {
         for (own, least, longer) in [(0, 0, 0), (0, 7, 7), (9, 7, 9), (5, 0, 5)] {
             for version in ApiKey::Produce.api().versions() {
                 let response = ProduceResponse { throttle_time_ms: own, ..Default::default() };
-                let (read, hold_ms) = throttled(ApiKey::Produce, version, &response, least);
-                assert_eq!((read.throttle_time_ms, hold_ms), (longer, longer));
+                let (read, throttle_ms) = throttled(ApiKey::Produce, version, &response, least);
+                assert_eq!((read.throttle_time_ms, throttle_ms), (longer, longer));
             }
             for version in ApiKey::Fetch.api().versions() {
                 let response = FetchResponse { throttle_time_ms: own, ..Default::default() };
-                let (read, hold_ms) = throttled(ApiKey::Fetch, version, &response, least);
-                assert_eq!((read.throttle_time_ms, hold_ms), (longer, longer));
+                let (read, throttle_ms) = throttled(ApiKey::Fetch, version, &response, least);
+                assert_eq!((read.throttle_time_ms, throttle_ms), (longer, longer));
             }
         }
-        let (_, hold_ms) = throttled(ApiKey::ApiVersions, 0, &ApiVersionsResponse::default(), 7);
-        assert_eq!(hold_ms, 7, "this version cannot say it");
+        let (_, throttle_ms) = throttled(ApiKey::ApiVersions, 0, &ApiVersionsResponse::default(), 7);
+        assert_eq!(throttle_ms, 7, "this version cannot say it");
     }
 
     #[test]

@@ -240,7 +240,7 @@ impl BatchBuilder {
     /// Finishes the batch and leaves the builder empty, for the next one with the same settings.
     ///
     /// # Errors
-    /// `Inflate` where a codec fails; none is known to.
+    /// `Decompression` where a codec fails; none is known to.
     pub fn build(&mut self) -> Result<Bytes, BatchError> {
         let mut out = Vec::new();
         self.build_into(&mut out)?;

@@ -46,7 +46,7 @@ pub enum BatchError {
     UnknownCodec { id: u8 },
     /// The compressed piece is not what its codec writes.
     #[error("the {} data is corrupt: {why}", codec.name())]
-    Inflate {
+    Decompression {
         /// The batch's codec.
         codec: Codec,
         why: String,
@@ -82,7 +82,7 @@ pub enum RecordFault {
     OutOfBytes,
     /// A varint that does not end within 5 (varlong: 10) bytes.
     #[error("a varint is too long")]
-    EndlessVarint,
+    VarintTooLong,
     /// A negative record length.
     #[error("its length is {0}")]
     InvalidLength(i32),

@@ -11,7 +11,7 @@
 use flate2::Crc;
 use klamm_types::Offset;
 
-use super::compression::{Codec, InflateLimits, Scratch, inflate_to_vec, mended_lz4};
+use super::compression::{Codec, InflateLimits, Scratch, fix_lz4_header_checksum, inflate_to_vec};
 use super::error::BatchError;
 use super::header::{BatchFrame, CODEC_MASK, LOG_APPEND_TIME_BIT, NO_TIMESTAMP, TimestampType};
 
@@ -121,7 +121,7 @@ impl<'a> LegacyMessage<'a> {
         }
         let packed = self.value.unwrap_or_default();
         let plain = match (codec, self.magic) {
-            (Codec::Lz4, 0) => inflate_to_vec(codec, &mended_lz4(packed), limits, scratch)?,
+            (Codec::Lz4, 0) => inflate_to_vec(codec, &fix_lz4_header_checksum(packed), limits, scratch)?,
             _ => inflate_to_vec(codec, packed, limits, scratch)?,
         };
         let mut inner = Vec::new();

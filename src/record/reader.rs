@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use klamm_types::Offset;
 
-use super::compression::{Codec, InflateLimits, Scratch, Window, inflate_to_bytes};
+use super::compression::{Codec, InflateLimits, Scratch, Window, decompress_to_bytes};
 use super::error::{BatchError, RecordFault};
 use super::header::{BatchHeader, NO_SEQUENCE, TimestampType, advance_sequence};
 use super::varint::{take_varint, take_varlong};
@@ -306,7 +306,7 @@ impl OwnedRecords {
         let bytes = match header.codec()? {
             Codec::None => payload.clone(),
             _ if count == 0 && payload.is_empty() => payload.clone(),
-            codec => inflate_to_bytes(codec, payload, limits)?,
+            codec => decompress_to_bytes(codec, payload, limits)?,
         };
         Ok(Self { base: Base::of(header), count, next_index: 0, bytes, at: 0, failed: false })
     }

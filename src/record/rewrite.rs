@@ -10,7 +10,7 @@ use super::header::{
     ATTRIBUTES_AT, BATCH_HEADER_SIZE, BatchHeader, CODEC_MASK, DELETE_HORIZON_BIT, LENGTH_AT,
     LOG_APPEND_TIME_BIT, LOG_OVERHEAD, MAX_TIMESTAMP_AT, NO_TIMESTAMP, PRODUCER_ID_AT, TimestampType, seal,
 };
-use super::walk::{WalkError, WalkRules, Walked, check_size};
+use super::walk::{ValidatedBatch, WalkError, WalkRules, check_size};
 
 /// What the walk found must change before the batch is appended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,18 +29,18 @@ pub enum Rewrite {
 /// `RecordTooLarge` where the batch outgrows `max.message.bytes` in the topic's codec.
 pub fn rewrite(
     batch: &[u8],
-    walked: &Walked,
+    validated: &ValidatedBatch,
     rules: &WalkRules,
     scratch: &mut Scratch,
 ) -> Result<Vec<u8>, WalkError> {
-    let batch = &batch[..walked.header.size()];
-    let mut out = match walked.rewrite {
+    let batch = &batch[..validated.header.size()];
+    let mut out = match validated.rewrite {
         Rewrite::None => return Ok(batch.to_vec()),
         Rewrite::Stamp => batch.to_vec(),
         Rewrite::Recompress(compression) => recompress(batch, compression, &rules.inflate, scratch)?,
     };
     check_size(out.len(), rules)?;
-    stamp(&mut out, walked.timestamp_type, walked.max_timestamp_ms);
+    stamp(&mut out, validated.timestamp_type, validated.max_timestamp_ms);
     Ok(out)
 }
 

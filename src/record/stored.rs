@@ -9,8 +9,8 @@ use thiserror::Error;
 use super::batch::BatchRef;
 use super::compression::{Codec, InflateLimits, Scratch};
 use super::error::{BatchError, RecordFault};
+use super::fast_path::step_fast_path;
 use super::header::BatchHeader;
-use super::usual::step_usual;
 use super::walk::{step, step_window};
 
 /// What is wrong with a batch in a log.
@@ -111,10 +111,10 @@ fn check_counts(header: &BatchHeader) -> Result<(), StoredFault> {
 
 #[inline(never)]
 fn check_plain(header: &BatchHeader, records: &[u8]) -> Result<(), StoredFault> {
-    let usual = step_usual(records, header.record_count);
-    let mut rest = &records[usual.size..];
-    let mut deltas = Deltas { least: usual.count, ..Deltas::new(header) };
-    for index in usual.count..header.record_count {
+    let fast_path = step_fast_path(records, header.record_count);
+    let mut rest = &records[fast_path.size..];
+    let mut deltas = Deltas { least: fast_path.count, ..Deltas::new(header) };
+    for index in fast_path.count..header.record_count {
         deltas.add(index, step(&mut rest).map(|record| record.offset_delta))?;
     }
     if rest.is_empty() {

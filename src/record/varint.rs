@@ -74,7 +74,7 @@ fn take_long_form(input: &mut &[u8], size_max: usize) -> Result<u64, RecordFault
             return Ok(raw);
         }
     }
-    Err(if input.len() < size_max { RecordFault::OutOfBytes } else { RecordFault::EndlessVarint })
+    Err(if input.len() < size_max { RecordFault::OutOfBytes } else { RecordFault::VarintTooLong })
 }
 
 /// Appends `value` as a varlong; a varint is the same for the same number.
@@ -117,8 +117,8 @@ mod tests {
 
     #[test]
     fn a_varint_that_does_not_end_is_refused() {
-        assert_eq!(take_varint(&mut &[0xff; 5][..]), Err(RecordFault::EndlessVarint));
-        assert_eq!(take_varlong(&mut &[0xff; 10][..]), Err(RecordFault::EndlessVarint));
+        assert_eq!(take_varint(&mut &[0xff; 5][..]), Err(RecordFault::VarintTooLong));
+        assert_eq!(take_varlong(&mut &[0xff; 10][..]), Err(RecordFault::VarintTooLong));
         assert_eq!(take_varint(&mut &[0xff; 4][..]), Err(RecordFault::OutOfBytes));
         assert_eq!(take_varint(&mut &[][..]), Err(RecordFault::OutOfBytes));
     }

@@ -58,7 +58,7 @@ pub enum Reader {
 }
 
 /// Whom a session serves and how many partitions it has: the smaller goes first.
-type Worth = (Reader, usize);
+type Priority = (Reader, usize);
 
 /// What an answer says of a partition, as far as sessions care.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -86,14 +86,14 @@ pub struct SessionCache {
 struct Inner {
     sessions: HashMap<i32, Entry>,
     by_use: BTreeSet<(i64, i32)>,
-    by_worth: BTreeSet<(Worth, i32)>,
+    by_priority: BTreeSet<(Priority, i32)>,
     random: u64,
 }
 
 #[derive(Debug)]
 struct Entry {
     session: Arc<Mutex<Session>>,
-    worth: Worth,
+    priority: Priority,
     created_ms: i64,
     used_ms: i64,
 }
@@ -141,7 +141,7 @@ impl SessionCache {
         let inner = Inner {
             sessions: HashMap::new(),
             by_use: BTreeSet::new(),
-            by_worth: BTreeSet::new(),
+            by_priority: BTreeSet::new(),
             random: seed,
         };
         Self { slots, inner: Mutex::new(inner) }
@@ -247,48 +247,48 @@ impl Inner {
     fn remove(&mut self, id: i32) {
         if let Some(entry) = self.sessions.remove(&id) {
             self.by_use.remove(&(entry.used_ms, id));
-            self.by_worth.remove(&(entry.worth, id));
+            self.by_priority.remove(&(entry.priority, id));
         }
     }
 
     fn resize(&mut self, id: i32, partitions: usize) {
         if let Some(entry) = self.sessions.get_mut(&id) {
-            self.by_worth.remove(&(entry.worth, id));
-            entry.worth.1 = partitions;
-            self.by_worth.insert((entry.worth, id));
+            self.by_priority.remove(&(entry.priority, id));
+            entry.priority.1 = partitions;
+            self.by_priority.insert((entry.priority, id));
         }
     }
 
     /// The new session's id, or [`NO_SESSION`] where there is no room.
     fn insert(&mut self, slots: usize, session: Session, reader: Reader, now_ms: i64) -> i32 {
-        let worth = (reader, session.order.len());
+        let priority = (reader, session.order.len());
         if self.sessions.len() >= slots {
-            match self.dispensable(worth, now_ms) {
+            match self.evictable(priority, now_ms) {
                 Some(other) => self.remove(other),
                 None => return NO_SESSION,
             }
         }
         let id = self.unused_id();
         let session = Arc::new(Mutex::new(session));
-        self.sessions.insert(id, Entry { session, worth, created_ms: now_ms, used_ms: now_ms });
+        self.sessions.insert(id, Entry { session, priority, created_ms: now_ms, used_ms: now_ms });
         self.by_use.insert((now_ms, id));
-        self.by_worth.insert((worth, id));
+        self.by_priority.insert((priority, id));
         id
     }
 
     /// The session that has to make room for a new one of this worth, if one has to.
-    fn dispensable(&self, worth: Worth, now_ms: i64) -> Option<i32> {
+    fn evictable(&self, priority: Priority, now_ms: i64) -> Option<i32> {
         if let Some(&(used_ms, oldest)) = self.by_use.first()
             && now_ms - used_ms > EVICTION_MS
         {
             return Some(oldest);
         }
-        let lesser = self.by_worth.iter().take_while(|(other, _)| *other < worth);
-        let mut exposed = lesser.filter(|((reader, _), id)| {
+        let lesser = self.by_priority.iter().take_while(|(other, _)| *other < priority);
+        let mut candidates = lesser.filter(|((reader, _), id)| {
             let created_ms = self.sessions.get(id).map_or(now_ms, |entry| entry.created_ms);
-            *reader < worth.0 || now_ms - created_ms > EVICTION_MS
+            *reader < priority.0 || now_ms - created_ms > EVICTION_MS
         });
-        exposed.next().map(|(_, id)| *id)
+        candidates.next().map(|(_, id)| *id)
     }
 
     fn unused_id(&mut self) -> i32 {
@@ -315,7 +315,7 @@ impl Session {
         };
         for (item, outcome) in items.into_iter().zip(outcomes) {
             let mut cached = Cached::new(item);
-            cached.tell(outcome);
+            cached.maybe_update(outcome);
             session.push(cached);
         }
         session
@@ -325,7 +325,7 @@ impl Session {
         for item in items {
             let order = self.index.get(&(item.topic.clone(), item.partition));
             match order.and_then(|order| self.order.get_mut(order)) {
-                Some(cached) => cached.item = item.remembered(),
+                Some(cached) => cached.item = item.detached(),
                 None => self.push(Cached::new(item)),
             }
         }
@@ -341,13 +341,13 @@ impl Session {
         let key = (item.topic.clone(), item.partition);
         let Some(&order) = self.index.get(&key) else { return true };
         let Some(cached) = self.order.get_mut(&order) else { return true };
-        let told = cached.tell(outcome);
+        let changed = cached.maybe_update(outcome);
         if outcome.records_len > 0
             && let Some(cached) = self.order.remove(&order)
         {
             self.push(cached);
         }
-        told
+        changed
     }
 
     fn push(&mut self, cached: Cached) {
@@ -363,7 +363,7 @@ impl Session {
 
 impl FetchItem {
     /// A copy that does not keep the request's frame in memory.
-    fn remembered(mut self) -> Self {
+    fn detached(mut self) -> Self {
         self.topic.name = self.topic.name.detached();
         self
     }
@@ -371,25 +371,25 @@ impl FetchItem {
 
 impl Cached {
     fn new(item: FetchItem) -> Self {
-        Self { item: item.remembered(), high_watermark: -1, log_start_offset: -1 }
+        Self { item: item.detached(), high_watermark: -1, log_start_offset: -1 }
     }
 
     /// Whether `outcome` is news, which it is no longer after this.
-    fn tell(&mut self, outcome: &Outcome) -> bool {
-        let mut news = outcome.records_len > 0;
+    fn maybe_update(&mut self, outcome: &Outcome) -> bool {
+        let mut has_changes = outcome.records_len > 0;
         if outcome.high_watermark >= 0 && outcome.high_watermark != self.high_watermark {
             self.high_watermark = outcome.high_watermark;
-            news = true;
+            has_changes = true;
         }
         if outcome.log_start_offset >= 0 && outcome.log_start_offset != self.log_start_offset {
             self.log_start_offset = outcome.log_start_offset;
-            news = true;
+            has_changes = true;
         }
         if outcome.error_code != 0 || outcome.diverges {
             self.high_watermark = -1;
-            news = true;
+            has_changes = true;
         }
-        news
+        has_changes
     }
 }
 
@@ -428,9 +428,10 @@ mod tests {
     /// A session over a-0 and b-0, both told.
     fn opened(cache: &SessionCache) -> i32 {
         let context = begin(cache, (0, 0), vec![item("a", 0, 0), item("b", 0, 0)]).unwrap();
-        let (id, told) = cache.finish(context, &[outcome(5, 0), outcome(5, 0)], Reader::Consumer, 0).unwrap();
+        let (id, changed) =
+            cache.finish(context, &[outcome(5, 0), outcome(5, 0)], Reader::Consumer, 0).unwrap();
         assert!(id > 0);
-        assert_eq!(told, [true, true], "a full fetch is answered in full");
+        assert_eq!(changed, [true, true], "a full fetch is answered in full");
         id
     }
 
@@ -440,9 +441,9 @@ mod tests {
         let id = opened(&cache);
         let context = begin(&cache, (id, 1), vec![]).unwrap();
         assert_eq!(context.items.len(), 2, "what was named before need not be named again");
-        let (_, told) =
+        let (_, changed) =
             cache.finish(context, &[outcome(5, 0), outcome(6, 100)], Reader::Consumer, 0).unwrap();
-        assert_eq!(told, [false, true]);
+        assert_eq!(changed, [false, true]);
 
         let context = begin(&cache, (id, 2), vec![item("a", 0, 7)]).unwrap();
         assert_eq!(context.items[0], item("a", 0, 7), "who got records goes to the end");
@@ -452,8 +453,8 @@ mod tests {
             [true, false]
         );
         let context = begin(&cache, (id, 3), vec![]).unwrap();
-        let told = cache.finish(context, &[outcome(5, 0), outcome(6, 0)], Reader::Consumer, 0).unwrap().1;
-        assert_eq!(told, [true, false], "after an error everything is news");
+        let changed = cache.finish(context, &[outcome(5, 0), outcome(6, 0)], Reader::Consumer, 0).unwrap().1;
+        assert_eq!(changed, [true, false], "after an error everything is news");
     }
 
     #[test]
@@ -527,7 +528,7 @@ mod tests {
         assert!(larger != NO_SESSION && !has(large, later) && has(follower, later));
         // A session is worth what it has grown to.
         begin(&cache, (larger, 1), (4..8).map(|partition| item("t", partition, 0)).collect()).unwrap();
-        assert_eq!(cache.inner.lock().sessions[&larger].worth, (Reader::Consumer, 8));
+        assert_eq!(cache.inner.lock().sessions[&larger].priority, (Reader::Consumer, 8));
     }
 
     #[test]

@@ -27,8 +27,8 @@ use tracing::{debug, error, info, warn};
 
 use super::divergence::Resume;
 use super::fetchers::Sources;
-use super::fetching::{Answered, Key, Session, key_of};
-use super::following::{Position, Sent, Taken};
+use super::follower::{Position, Sent, Taken};
+use super::follower_session::{Key, Session, SessionResponse, key_of};
 use super::leader::LogOffsets;
 use super::partition::{Partition, PartitionError};
 use super::throttle::Throttle;
@@ -39,42 +39,42 @@ pub(super) const EARLIEST: i64 = -2;
 /// From this version on a follower names itself with its broker's epoch.
 const REPLICA_STATE_FROM: i16 = 15;
 /// How often a fetch on its way is given up at the most: the next one has to name every partition.
-const GIVE_UP_PAUSE: Duration = Duration::from_secs(1);
+const CANCEL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The first pause after the leader knew of another leader than this follower; it doubles.
-const DISAGREEMENT_PAUSE: Duration = Duration::from_millis(10);
-const DISAGREEMENTS_MAX: u32 = 10;
+const LEADER_MISMATCH_BACKOFF: Duration = Duration::from_millis(10);
+const BACKOFF_DOUBLINGS_MAX: u32 = 10;
 
 /// What a fetcher is told.
 #[derive(Default)]
 pub(super) struct Inbox {
-    orders: Mutex<Vec<Order>>,
+    commands: Mutex<Vec<Command>>,
     wake: Notify,
     /// A partition has changed its leader, and its new one waits for this follower.
     is_urgent: AtomicBool,
 }
 
-pub(super) enum Order {
+pub(super) enum Command {
     Begin(Arc<Partition>),
     End(Key),
 }
 
 impl Inbox {
-    pub(super) fn put(&self, order: Order) {
-        let is_urgent = match &order {
+    pub(super) fn put(&self, command: Command) {
+        let is_urgent = match &command {
             // The first leader of a new topic has nobody waiting yet.
-            Order::Begin(partition) => partition.following().is_some_and(|it| it.epoch > LeaderEpoch(0)),
-            Order::End(_) => false,
+            Command::Begin(partition) => partition.following().is_some_and(|it| it.epoch > LeaderEpoch(0)),
+            Command::End(_) => false,
         };
-        self.orders.lock().push(order);
+        self.commands.lock().push(command);
         self.is_urgent.fetch_or(is_urgent, Ordering::AcqRel);
         self.wake.notify_one();
     }
 
-    fn take(&self) -> Vec<Order> {
+    fn take(&self) -> Vec<Command> {
         // Before the orders: one that comes in between stays urgent.
         self.is_urgent.store(false, Ordering::Release);
-        std::mem::take(&mut *self.orders.lock())
+        std::mem::take(&mut *self.commands.lock())
     }
 
     /// Resolves when something has come that cannot wait. Whoever waits takes the orders next.
@@ -86,7 +86,7 @@ impl Inbox {
 }
 
 /// One connection to one leader.
-pub(super) struct Fetcher {
+pub(super) struct ReplicaFetcher {
     leader: BrokerId,
     sources: Arc<dyn Sources>,
     throttle: Arc<Throttle>,
@@ -97,17 +97,17 @@ pub(super) struct Fetcher {
     /// Until when they wait.
     delayed: HashMap<Key, Duration>,
     /// How often in a row the two sides did not know of the same leader.
-    disagreements: HashMap<Key, u32>,
+    leader_mismatches: HashMap<Key, u32>,
     /// The leader cannot be reached, and that has been said.
-    is_cut_off: bool,
+    is_disconnected: bool,
     /// From when on a fetch on its way may be given up again.
-    may_give_up_at: Duration,
+    may_cancel_at: Duration,
     /// A log may begin later than its checkpoint says: its leader's does, or another fetcher had it and was ended
     /// before it could store that.
     has_unstored_starts: bool,
 }
 
-impl Fetcher {
+impl ReplicaFetcher {
     /// One without partitions.
     pub(super) fn new(
         leader: BrokerId,
@@ -124,9 +124,9 @@ impl Fetcher {
             session: Session::default(),
             partitions: HashMap::new(),
             delayed: HashMap::new(),
-            disagreements: HashMap::new(),
-            is_cut_off: false,
-            may_give_up_at: Duration::ZERO,
+            leader_mismatches: HashMap::new(),
+            is_disconnected: false,
+            may_cancel_at: Duration::ZERO,
             has_unstored_starts: false,
         }
     }
@@ -134,18 +134,18 @@ impl Fetcher {
     /// Fetches until it is aborted.
     pub(super) async fn run(mut self) {
         loop {
-            self.take_orders();
+            self.take_commands();
             self.wake_delayed();
             if self.partitions.len() == self.delayed.len() {
-                self.rest().await;
+                self.wait_for_work().await;
                 continue;
             }
-            match self.round().await {
-                Ok(true) => self.is_cut_off = false,
+            match self.fetch_once().await {
+                Ok(true) => self.is_disconnected = false,
                 Ok(false) => self.back_off().await,
                 Err(why) => {
                     // Said once, however long it lasts.
-                    if !std::mem::replace(&mut self.is_cut_off, true) {
+                    if !std::mem::replace(&mut self.is_disconnected, true) {
                         warn!(leader = %self.leader, "replica fetcher cannot fetch from the leader: {why}");
                     }
                     self.connection = None;
@@ -164,21 +164,21 @@ impl Fetcher {
         }
     }
 
-    fn take_orders(&mut self) {
-        for order in self.inbox.take() {
-            match order {
-                Order::Begin(partition) => {
+    fn take_commands(&mut self) {
+        for command in self.inbox.take() {
+            match command {
+                Command::Begin(partition) => {
                     let key = key_of(&partition);
                     self.delayed.remove(&key);
-                    self.disagreements.remove(&key);
+                    self.leader_mismatches.remove(&key);
                     self.session.touch(key);
                     self.has_unstored_starts |=
                         partition.following().is_some_and(|it| it.epoch > LeaderEpoch(0));
                     self.partitions.insert(key, partition);
                 }
-                Order::End(key) => {
+                Command::End(key) => {
                     self.delayed.remove(&key);
-                    self.disagreements.remove(&key);
+                    self.leader_mismatches.remove(&key);
                     self.session.forget(key);
                     self.partitions.remove(&key);
                 }
@@ -196,7 +196,7 @@ impl Fetcher {
     }
 
     /// Waits until there is something to fetch.
-    async fn rest(&self) {
+    async fn wait_for_work(&self) {
         let clock = self.sources.clock();
         let next =
             self.delayed.values().min().copied().unwrap_or(clock.elapsed() + Duration::from_secs(3600));
@@ -222,15 +222,15 @@ impl Fetcher {
     }
 
     /// The two sides learn of a new leader within milliseconds of each other: a short wait at first.
-    fn disagree(&mut self, key: Key) {
-        let times = self.disagreements.entry(key).or_default();
-        let pause = DISAGREEMENT_PAUSE.saturating_mul(1 << (*times).min(DISAGREEMENTS_MAX));
+    fn delay_for_leader_mismatch(&mut self, key: Key) {
+        let times = self.leader_mismatches.entry(key).or_default();
+        let pause = LEADER_MISMATCH_BACKOFF.saturating_mul(1 << (*times).min(BACKOFF_DOUBLINGS_MAX));
         *times = times.saturating_add(1);
         self.delay_for(key, pause.min(self.backoff()));
     }
 
     /// One request and its answer; `false` where none of the partitions can be fetched now.
-    async fn round(&mut self) -> Result<bool, ConnectionError> {
+    async fn fetch_once(&mut self) -> Result<bool, ConnectionError> {
         let connection = self.connected().await?;
         self.store_log_starts().await;
         let config = self.sources.config();
@@ -267,20 +267,20 @@ impl Fetcher {
             response = pending.answer() => response?,
             () = self.urgent() => {
                 // Nothing of that fetch counts: the connection goes with it, and the next one begins a session.
-                self.may_give_up_at = self.sources.clock().elapsed() + GIVE_UP_PAUSE;
+                self.may_cancel_at = self.sources.clock().elapsed() + CANCEL_INTERVAL;
                 self.connection = None;
                 return Ok(true);
             }
         };
-        match self.session.answered(version, response) {
-            Answered::Partitions(answers) => {
-                for (key, asked, data) in answers {
-                    self.take(&connection, key, &asked, data).await;
+        match self.session.handle_response(version, response) {
+            SessionResponse::Partitions(responses) => {
+                for (key, requested, data) in responses {
+                    self.process_partition_data(&connection, key, &requested, data).await;
                 }
             }
             // The session begins anew with the next request.
-            Answered::SessionEnded => {}
-            Answered::Refused(code) => {
+            SessionResponse::SessionEnded => {}
+            SessionResponse::Rejected(code) => {
                 info!(leader = %self.leader, "the leader rejected the fetch request: {}", code.name());
                 self.partitions
                     .keys()
@@ -306,7 +306,7 @@ impl Fetcher {
     /// Resolves when the fetch on its way should be given up for a partition that cannot wait for it.
     async fn urgent(&self) {
         self.inbox.urgent().await;
-        self.sources.clock().wait_until(self.may_give_up_at).await;
+        self.sources.clock().wait_until(self.may_cancel_at).await;
     }
 
     async fn connected(&mut self) -> Result<Connection, ConnectionError> {
@@ -331,26 +331,32 @@ impl Fetcher {
     }
 
     /// Takes what the leader says of one partition.
-    async fn take(&mut self, connection: &Connection, key: Key, asked: &Position, data: PartitionData) {
+    async fn process_partition_data(
+        &mut self,
+        connection: &Connection,
+        key: Key,
+        requested: &Position,
+        data: PartitionData,
+    ) {
         let Some(partition) = self.partitions.get(&key).cloned() else { return };
         let outcome = match ErrorCode::from_wire(data.error_code) {
-            ErrorCode::None => self.take_records(&partition, key, asked, data).await,
+            ErrorCode::None => self.append_records(&partition, key, requested, data).await,
             ErrorCode::OffsetOutOfRange => {
                 self.session.touch(key);
                 self.has_unstored_starts = true;
-                self.resume(connection, &partition, asked).await
+                self.resume(connection, &partition, requested).await
             }
             code => {
                 debug!(partition = %partition.id(), leader = %self.leader, "the leader returned a fetch error for the partition: {}", code.name());
-                if is_about_the_leader(code) {
-                    return self.disagree(key);
+                if is_leadership_error(code) {
+                    return self.delay_for_leader_mismatch(key);
                 }
                 Ok(false)
             }
         };
         match outcome {
             Ok(true) => {
-                self.disagreements.remove(&key);
+                self.leader_mismatches.remove(&key);
             }
             Ok(false) => self.delay(key),
             Err(error) => {
@@ -361,11 +367,11 @@ impl Fetcher {
         }
     }
 
-    async fn take_records(
+    async fn append_records(
         &mut self,
         partition: &Arc<Partition>,
         key: Key,
-        asked: &Position,
+        requested: &Position,
         data: PartitionData,
     ) -> Result<bool, PartitionError> {
         let now_ms = self.sources.clock().now_ms();
@@ -375,7 +381,7 @@ impl Fetcher {
                 end_offset: Offset(data.diverging_epoch.end_offset),
             };
             self.session.touch(key);
-            if let Some(end) = partition.truncate_diverging(asked, leaders, now_ms)? {
+            if let Some(end) = partition.truncate_diverging(requested, leaders, now_ms)? {
                 info!(partition = %partition.id(), leader = %self.leader, %end, "log truncated where it diverged from the leader's");
             }
             return Ok(true);
@@ -389,12 +395,12 @@ impl Fetcher {
             high_watermark: Offset(data.high_watermark),
             log_start_offset: Offset(data.log_start_offset),
         };
-        let begins_later = sent.log_start_offset > asked.log_start_offset;
+        let begins_later = sent.log_start_offset > requested.log_start_offset;
         self.has_unstored_starts |= begins_later;
         if !bytes.is_empty() || begins_later {
             self.session.touch(key);
         }
-        let taken = partition.append_fetched(asked, &sent, now_ms)?;
+        let taken = partition.append_fetched(requested, &sent, now_ms)?;
         if let Taken::Done { must_flush: true, .. } = taken {
             let flushed = Arc::clone(partition);
             // The next fetch says that it has this: not before it has.
@@ -403,11 +409,11 @@ impl Fetcher {
                 Err(_) => return Ok(false),
             }
         }
-        Ok(!self.must_wait(partition, bytes.len()))
+        Ok(!self.should_throttle(partition, bytes.len()))
     }
 
     /// Counts what came for a throttled replica; `true` where it has to wait before it gets more.
-    fn must_wait(&self, partition: &Partition, bytes: usize) -> bool {
+    fn should_throttle(&self, partition: &Partition, bytes: usize) -> bool {
         let node = self.sources.identity().0;
         let is_throttled = partition.config().follower_throttled.contains(partition.id().partition, node.0);
         if !is_throttled || self.sources.is_in_sync(partition) {
@@ -423,20 +429,20 @@ impl Fetcher {
         &self,
         connection: &Connection,
         partition: &Arc<Partition>,
-        asked: &Position,
+        requested: &Position,
     ) -> Result<bool, PartitionError> {
         let (start, end) = (
-            self.offset_at(connection, partition, asked, EARLIEST).await,
-            self.offset_at(connection, partition, asked, LATEST).await,
+            self.offset_at(connection, partition, requested, EARLIEST).await,
+            self.offset_at(connection, partition, requested, LATEST).await,
         );
         let (Some(start), Some(end)) = (start, end) else { return Ok(false) };
         let offsets = LogOffsets { start, end, held: end, high_watermark: start };
-        let resumed = partition.resume_within(asked, &offsets, self.sources.clock().now_ms())?;
+        let resumed = partition.resume_within(requested, &offsets, self.sources.clock().now_ms())?;
         if let Some(resumed) = resumed {
             warn!(
                 partition = %partition.id(),
                 leader = %self.leader,
-                offset = %asked.fetch_offset,
+                offset = %requested.fetch_offset,
                 "fetch offset is out of range (OFFSET_OUT_OF_RANGE); the leader's log has offsets {start} to {end}: {resumed:?}"
             );
         }
@@ -448,7 +454,7 @@ impl Fetcher {
         &self,
         connection: &Connection,
         partition: &Partition,
-        asked: &Position,
+        requested: &Position,
         timestamp: i64,
     ) -> Option<Offset> {
         let id = partition.id();
@@ -458,7 +464,7 @@ impl Fetcher {
                 name: id.topic.as_str().into(),
                 partitions: vec![ListOffsetsPartition {
                     partition_index: id.partition,
-                    current_leader_epoch: asked.leader_epoch.0,
+                    current_leader_epoch: requested.leader_epoch.0,
                     timestamp,
                     ..ListOffsetsPartition::default()
                 }],
@@ -473,7 +479,7 @@ impl Fetcher {
 }
 
 /// One of the two sides has not heard of a change yet.
-fn is_about_the_leader(code: ErrorCode) -> bool {
+fn is_leadership_error(code: ErrorCode) -> bool {
     matches!(
         code,
         ErrorCode::NotLeaderOrFollower

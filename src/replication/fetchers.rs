@@ -10,8 +10,8 @@ use klamm_types::{BrokerId, Clock, task};
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 
-use super::fetcher::{Fetcher, Inbox, Order};
-use super::fetching::{Key, key_of};
+use super::fetcher::{Command, Inbox, ReplicaFetcher};
+use super::follower_session::{Key, key_of};
 use super::partition::{Partition, PartitionError};
 use super::throttle::Throttle;
 
@@ -77,7 +77,7 @@ impl Fetchers {
                 inner.begin(slot, key, partition, self);
             }
         }
-        inner.rest();
+        inner.remove_idle_fetchers();
     }
 
     /// Ends all fetching.
@@ -96,11 +96,11 @@ impl Inner {
         let worker = self.workers.entry(slot).or_insert_with(|| {
             let inbox = Arc::new(Inbox::default());
             let (sources, throttle) = (Arc::clone(&fetchers.sources), Arc::clone(&fetchers.throttle));
-            let fetcher = Fetcher::new(BrokerId(slot.0), sources, throttle, Arc::clone(&inbox));
+            let fetcher = ReplicaFetcher::new(BrokerId(slot.0), sources, throttle, Arc::clone(&inbox));
             Worker { inbox, task: task::spawn(fetcher.run()), partitions: 0 }
         });
         worker.partitions += 1;
-        worker.inbox.put(Order::Begin(Arc::clone(partition)));
+        worker.inbox.put(Command::Begin(Arc::clone(partition)));
         self.assigned.insert(key, slot);
     }
 
@@ -108,12 +108,12 @@ impl Inner {
         let Some(slot) = self.assigned.remove(key) else { return };
         if let Some(worker) = self.workers.get_mut(&slot) {
             worker.partitions -= 1;
-            worker.inbox.put(Order::End(*key));
+            worker.inbox.put(Command::End(*key));
         }
     }
 
     /// A fetcher without partitions ends.
-    fn rest(&mut self) {
+    fn remove_idle_fetchers(&mut self) {
         self.workers.retain(|_, worker| {
             if worker.partitions == 0 {
                 worker.task.abort();

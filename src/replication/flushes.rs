@@ -21,7 +21,7 @@ impl FlushState {
     const RUNNING: u8 = 2;
 
     /// A sync is wanted; `true` where the partition has to enter the queue for it now.
-    pub(super) fn ask(&self) -> bool {
+    pub(super) fn request(&self) -> bool {
         self.0.fetch_or(Self::WANTED, Ordering::AcqRel) == 0
     }
 
@@ -99,11 +99,11 @@ mod tests {
     #[test]
     fn who_asks_during_a_sync_is_queued_once_when_it_ends() {
         let state = FlushState::default();
-        assert!(state.ask() && !state.ask());
+        assert!(state.request() && !state.request());
         state.begin();
-        assert!(!state.ask());
-        assert!(state.end() && !state.ask());
+        assert!(!state.request());
+        assert!(state.end() && !state.request());
         state.begin();
-        assert!(!state.end() && state.ask());
+        assert!(!state.end() && state.request());
     }
 }

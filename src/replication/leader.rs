@@ -36,7 +36,7 @@ pub struct Standing {
 }
 
 /// Where the standing of a broker is looked up; `None` where it has not registered.
-pub type Standings<'a> = &'a dyn Fn(i32) -> Option<Standing>;
+pub type BrokerStates<'a> = &'a dyn Fn(i32) -> Option<Standing>;
 
 /// What a follower's fetch says of it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -63,11 +63,11 @@ pub struct Terms {
 
 /// Why a fetch is not taken for a follower's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum FetchRefused {
+pub enum FollowerFetchError {
     /// It holds no replica of the partition, as far as the leader knows.
     NoReplica,
     /// Its broker has been started again since.
-    OldIncarnation,
+    StaleBrokerEpoch,
 }
 
 /// An ISR that the controller is asked for.
@@ -104,7 +104,7 @@ pub enum After {
 
 /// One follower.
 #[derive(Debug, Clone)]
-struct Remote {
+struct FollowerState {
     id: i32,
     /// What it has said in this leader's epoch; -1 before.
     end: Offset,
@@ -118,7 +118,7 @@ struct Remote {
     broker_epoch: Option<i64>,
 }
 
-impl Remote {
+impl FollowerState {
     fn new(id: i32, caught_up_ms: Option<i64>) -> Self {
         Self {
             id,
@@ -131,16 +131,16 @@ impl Remote {
         }
     }
 
-    fn is_caught_up(&self, leader_end: Offset, terms: &Terms) -> bool {
-        let is_recent = |at: i64| terms.now_ms.saturating_sub(at) <= terms.lag_max_ms;
+    fn is_caught_up(&self, leader_end: Offset, isr_params: &Terms) -> bool {
+        let is_recent = |at: i64| isr_params.now_ms.saturating_sub(at) <= isr_params.lag_max_ms;
         self.end == leader_end || self.caught_up_ms.is_some_and(is_recent)
     }
 
     /// Whether the incarnation that fetched is the one the metadata knows, and may be in sync (KIP-903).
-    fn is_eligible(&self, standings: Standings<'_>) -> bool {
-        let Some(standing) = standings(self.id) else { return false };
-        let is_same = self.broker_epoch.is_some_and(|epoch| epoch == -1 || epoch == standing.epoch);
-        standing.is_active && is_same
+    fn is_eligible(&self, broker_states: BrokerStates<'_>) -> bool {
+        let Some(broker_state) = broker_states(self.id) else { return false };
+        let is_same = self.broker_epoch.is_some_and(|epoch| epoch == -1 || epoch == broker_state.epoch);
+        broker_state.is_active && is_same
     }
 }
 
@@ -149,7 +149,7 @@ impl Remote {
 struct Pending {
     isr: Vec<i32>,
     /// Who comes in, and the incarnation that has caught up: one that was started since then may have lost everything.
-    newcomer: Option<(i32, Option<i64>)>,
+    added_replica: Option<(i32, Option<i64>)>,
 }
 
 #[derive(Debug, Clone)]
@@ -161,7 +161,7 @@ pub struct Leader {
     epoch_start: Offset,
     isr: Vec<i32>,
     pending: Option<Pending>,
-    remotes: Vec<Remote>,
+    followers: Vec<FollowerState>,
 }
 
 impl Leader {
@@ -175,9 +175,9 @@ impl Leader {
             epoch_start,
             isr: Vec::new(),
             pending: None,
-            remotes: Vec::new(),
+            followers: Vec::new(),
         };
-        leader.take_over(registration, now_ms);
+        leader.update_assignment_and_isr(registration, now_ms);
         leader
     }
 
@@ -186,18 +186,18 @@ impl Leader {
         if registration.partition_epoch > self.partition_epoch {
             self.partition_epoch = registration.partition_epoch;
             self.pending = None;
-            self.take_over(registration, now_ms);
+            self.update_assignment_and_isr(registration, now_ms);
         }
     }
 
-    fn take_over(&mut self, registration: &PartitionRegistration, now_ms: i64) {
+    fn update_assignment_and_isr(&mut self, registration: &PartitionRegistration, now_ms: i64) {
         self.isr.clone_from(&registration.isr);
         let others = registration.replicas.iter().filter(|id| **id != self.node);
-        self.remotes = others
+        self.followers = others
             .map(|id| {
-                let known = self.remotes.iter().find(|remote| remote.id == *id);
+                let known = self.followers.iter().find(|follower| follower.id == *id);
                 let in_sync = registration.isr.contains(id).then_some(now_ms);
-                known.cloned().unwrap_or_else(|| Remote::new(*id, in_sync))
+                known.cloned().unwrap_or_else(|| FollowerState::new(*id, in_sync))
             })
             .collect();
     }
@@ -223,7 +223,7 @@ impl Leader {
     /// Whether nobody else holds a replica.
     #[must_use]
     pub fn is_alone(&self) -> bool {
-        self.remotes.is_empty()
+        self.followers.is_empty()
     }
 
     /// The replicas in sync, as the controller has decided.
@@ -233,70 +233,77 @@ impl Leader {
     }
 
     /// How many replicas must be in sync, of those there are.
-    fn insync_min(&self, terms: &Terms) -> usize {
-        terms.insync_min.min(self.remotes.len() + 1)
+    fn insync_min(&self, isr_params: &Terms) -> usize {
+        isr_params.insync_min.min(self.followers.len() + 1)
     }
 
     /// Whether so few replicas are in sync that acks=all is refused.
     #[must_use]
-    pub fn is_under_min_isr(&self, terms: &Terms) -> bool {
-        self.isr.len() < self.insync_min(terms)
+    pub fn is_under_min_isr(&self, isr_params: &Terms) -> bool {
+        self.isr.len() < self.insync_min(isr_params)
     }
 
     /// Whether what is committed may be acknowledged as such: enough replicas have it now.
     #[must_use]
-    pub fn may_acknowledge(&self, terms: &Terms) -> bool {
+    pub fn may_acknowledge(&self, isr_params: &Terms) -> bool {
         let joining =
             self.pending.iter().flat_map(|pending| &pending.isr).filter(|id| !self.isr.contains(id)).count();
-        self.isr.len() + joining >= self.insync_min(terms)
+        self.isr.len() + joining >= self.insync_min(isr_params)
     }
 
     /// Records a follower's fetch: it has everything below the offset that it asks for.
     ///
     /// # Errors
-    /// [`FetchRefused`]: then it counts for nothing.
+    /// [`FollowerFetchError`]: then it counts for nothing.
     pub fn note_fetch(
         &mut self,
         fetch: &ReplicaFetch,
         offsets: &LogOffsets,
         now_ms: i64,
-        standings: Standings<'_>,
-    ) -> Result<(), FetchRefused> {
-        let remote = self.remotes.iter_mut().find(|remote| remote.id == fetch.replica);
-        let remote = remote.ok_or(FetchRefused::NoReplica)?;
-        if fetch.broker_epoch != -1 && standings(remote.id).is_some_and(|it| it.epoch > fetch.broker_epoch) {
-            return Err(FetchRefused::OldIncarnation);
+        broker_states: BrokerStates<'_>,
+    ) -> Result<(), FollowerFetchError> {
+        let follower = self.followers.iter_mut().find(|follower| follower.id == fetch.replica);
+        let follower = follower.ok_or(FollowerFetchError::NoReplica)?;
+        if fetch.broker_epoch != -1
+            && broker_states(follower.id).is_some_and(|it| it.epoch > fetch.broker_epoch)
+        {
+            return Err(FollowerFetchError::StaleBrokerEpoch);
         }
         let caught_up_ms = if fetch.fetch_offset >= offsets.end {
             Some(now_ms)
-        } else if fetch.fetch_offset >= remote.fetched_leader_end && remote.fetched_leader_end.0 >= 0 {
-            Some(remote.fetched_ms)
+        } else if fetch.fetch_offset >= follower.fetched_leader_end && follower.fetched_leader_end.0 >= 0 {
+            Some(follower.fetched_ms)
         } else {
             None
         };
-        remote.caught_up_ms = remote.caught_up_ms.max(caught_up_ms);
-        remote.end = fetch.fetch_offset;
-        remote.start = fetch.log_start_offset;
-        remote.fetched_ms = now_ms;
-        remote.fetched_leader_end = remote.fetched_leader_end.max(offsets.end);
-        remote.broker_epoch = Some(fetch.broker_epoch);
+        follower.caught_up_ms = follower.caught_up_ms.max(caught_up_ms);
+        follower.end = fetch.fetch_offset;
+        follower.start = fetch.log_start_offset;
+        follower.fetched_ms = now_ms;
+        follower.fetched_leader_end = follower.fetched_leader_end.max(offsets.end);
+        follower.broker_epoch = Some(fetch.broker_epoch);
         Ok(())
     }
 
     /// Up to where everything is committed now; never less than before.
     #[must_use]
-    pub fn high_watermark(&self, offsets: &LogOffsets, terms: &Terms, standings: Standings<'_>) -> Offset {
-        if self.is_under_min_isr(terms) {
+    pub fn high_watermark(
+        &self,
+        offsets: &LogOffsets,
+        isr_params: &Terms,
+        broker_states: BrokerStates<'_>,
+    ) -> Offset {
+        if self.is_under_min_isr(isr_params) {
             return offsets.high_watermark;
         }
         let mut lowest = offsets.held;
-        for remote in self.remotes.iter().filter(|remote| remote.end < offsets.held) {
+        for follower in self.followers.iter().filter(|follower| follower.end < offsets.held) {
             // One that has caught up and is about to come in is waited for: else it would run after the high
             // watermark for ever.
-            let is_awaited = self.is_in_maximal_isr(remote.id)
-                || (remote.is_caught_up(offsets.end, terms) && remote.is_eligible(standings));
+            let is_awaited = self.is_in_maximal_isr(follower.id)
+                || (follower.is_caught_up(offsets.end, isr_params) && follower.is_eligible(broker_states));
             if is_awaited {
-                lowest = lowest.min(remote.end);
+                lowest = lowest.min(follower.end);
             }
         }
         lowest.max(offsets.high_watermark)
@@ -308,15 +315,15 @@ impl Leader {
 
     /// The lowest log start of all replicas that live: what DeleteRecords answers. `None` where one has not said.
     #[must_use]
-    pub fn low_watermark(&self, offsets: &LogOffsets, standings: Standings<'_>) -> Option<Offset> {
-        let alive = self.remotes.iter().filter(|it| standings(it.id).is_some_and(|it| it.is_active));
-        let lowest = alive.fold(offsets.start, |lowest, remote| lowest.min(remote.start));
+    pub fn low_watermark(&self, offsets: &LogOffsets, broker_states: BrokerStates<'_>) -> Option<Offset> {
+        let alive = self.followers.iter().filter(|it| broker_states(it.id).is_some_and(|it| it.is_active));
+        let lowest = alive.fold(offsets.start, |lowest, follower| lowest.min(follower.start));
         (lowest.0 >= 0).then_some(lowest)
     }
 
     /// Followers that may serve a consumer at `fetch_offset`: in sync, and with that record.
     pub fn readable_replicas(&self, fetch_offset: Offset) -> impl Iterator<Item = (i32, Offset, i64)> + '_ {
-        self.remotes
+        self.followers
             .iter()
             .filter(move |it| {
                 self.isr.contains(&it.id)
@@ -333,50 +340,52 @@ impl Leader {
         &mut self,
         replica: i32,
         offsets: &LogOffsets,
-        standings: Standings<'_>,
+        broker_states: BrokerStates<'_>,
     ) -> bool {
         if self.pending.is_some() || self.isr.contains(&replica) {
             return false;
         }
-        let Some(remote) = self.remotes.iter().find(|remote| remote.id == replica) else { return false };
-        let has_all = remote.end >= offsets.high_watermark && remote.end >= self.epoch_start;
-        if !has_all || !remote.is_eligible(standings) {
+        let Some(follower) = self.followers.iter().find(|follower| follower.id == replica) else {
+            return false;
+        };
+        let has_all = follower.end >= offsets.high_watermark && follower.end >= self.epoch_start;
+        if !has_all || !follower.is_eligible(broker_states) {
             return false;
         }
-        let newcomer = Some((replica, remote.broker_epoch));
+        let added_replica = Some((replica, follower.broker_epoch));
         let isr = self.isr.iter().copied().chain([replica]).collect();
-        self.pending = Some(Pending { isr, newcomer });
+        self.pending = Some(Pending { isr, added_replica });
         true
     }
 
     /// Looks for replicas that have been behind for too long, and proposes an ISR without them.
-    pub fn propose_shrink(&mut self, offsets: &LogOffsets, terms: &Terms) -> bool {
+    pub fn propose_shrink(&mut self, offsets: &LogOffsets, isr_params: &Terms) -> bool {
         if self.pending.is_some() {
             return false;
         }
         let lags = |id: &i32| {
-            let remote = self.remotes.iter().find(|remote| remote.id == *id);
-            remote.is_some_and(|remote| !remote.is_caught_up(offsets.end, terms))
+            let follower = self.followers.iter().find(|follower| follower.id == *id);
+            follower.is_some_and(|follower| !follower.is_caught_up(offsets.end, isr_params))
         };
         let isr: Vec<i32> = self.isr.iter().copied().filter(|id| !lags(id)).collect();
         let is_smaller = isr.len() < self.isr.len();
         if is_smaller {
-            self.pending = Some(Pending { isr, newcomer: None });
+            self.pending = Some(Pending { isr, added_replica: None });
         }
         is_smaller
     }
 
     /// What the controller is to be asked, where there is something.
     #[must_use]
-    pub fn proposal(&self, standings: Standings<'_>) -> Option<Proposal> {
+    pub fn proposal(&self, broker_states: BrokerStates<'_>) -> Option<Proposal> {
         let pending = self.pending.as_ref()?;
         let epoch_of = |id: i32| {
             if id == self.node {
-                return standings(id).map_or(-1, |standing| standing.epoch);
+                return broker_states(id).map_or(-1, |broker_state| broker_state.epoch);
             }
-            let fetched = || self.remotes.iter().find(|remote| remote.id == id)?.broker_epoch;
-            let newcomer = pending.newcomer.filter(|(newcomer, _)| *newcomer == id);
-            newcomer.map_or_else(fetched, |(_, broker_epoch)| broker_epoch).unwrap_or(-1)
+            let fetched = || self.followers.iter().find(|follower| follower.id == id)?.broker_epoch;
+            let added_replica = pending.added_replica.filter(|(added_replica, _)| *added_replica == id);
+            added_replica.map_or_else(fetched, |(_, broker_epoch)| broker_epoch).unwrap_or(-1)
         };
         Some(Proposal {
             leader_epoch: self.epoch,
@@ -451,7 +460,7 @@ mod tests {
         Some(Standing { epoch: 100 + i64::from(id), is_active: true })
     }
 
-    fn terms(now_ms: i64) -> Terms {
+    fn isr_params(now_ms: i64) -> Terms {
         Terms { now_ms, ..TERMS }
     }
 
@@ -466,7 +475,7 @@ mod tests {
         assert_eq!(leader.high_watermark(&at, &TERMS, &alive), Offset(7));
         let unflushed = LogOffsets { held: Offset(6), ..at };
         assert_eq!(leader.high_watermark(&unflushed, &TERMS, &alive), Offset(6));
-        assert_eq!(leader.note_fetch(&fetch(4, 104, 9), &at, 0, &alive), Err(FetchRefused::NoReplica));
+        assert_eq!(leader.note_fetch(&fetch(4, 104, 9), &at, 0, &alive), Err(FollowerFetchError::NoReplica));
     }
 
     #[test]
@@ -475,7 +484,7 @@ mod tests {
         let at = offsets(9, 5);
         assert!(leader.is_under_min_isr(&TERMS) && !leader.may_acknowledge(&TERMS));
         assert_eq!(leader.high_watermark(&at, &TERMS, &alive), Offset(5));
-        let alone = Terms { insync_min: 1, ..terms(60_000) };
+        let alone = Terms { insync_min: 1, ..isr_params(60_000) };
         assert_eq!(leader.high_watermark(&at, &alone, &alive), Offset(9));
         leader.note_fetch(&fetch(2, 102, 9), &at, 0, &alive).unwrap();
         assert!(leader.propose_expansion(2, &at, &alive) && leader.may_acknowledge(&TERMS));
@@ -502,7 +511,7 @@ mod tests {
         assert!(!leader.propose_expansion(3, &at, &alive), "below the start of the epoch");
         leader.note_fetch(&fetch(3, 103, 6), &at, 0, &alive).unwrap();
         assert!(leader.propose_expansion(3, &at, &alive));
-        assert!(!leader.propose_shrink(&at, &terms(99_000)), "one thing at a time");
+        assert!(!leader.propose_shrink(&at, &isr_params(99_000)), "one thing at a time");
         let proposal = leader.proposal(&alive).unwrap();
         assert_eq!(proposal.isr, [(1, 101), (2, -1), (3, 103)]);
         leader.note_fetch(&fetch(2, 102, 9), &at, 0, &alive).unwrap();
@@ -510,13 +519,13 @@ mod tests {
         let granted = Granted { leader_epoch: LeaderEpoch(4), partition_epoch: 1, isr: vec![1, 2, 3] };
         assert_eq!(leader.granted(granted), After::Settled);
         leader.note_fetch(&fetch(2, 102, 9), &at, 11_000, &alive).unwrap();
-        assert!(leader.propose_shrink(&at, &terms(11_001)));
+        assert!(leader.propose_shrink(&at, &isr_params(11_001)));
         assert_eq!(leader.proposal(&alive).unwrap().isr, [(1, 101), (2, 102)]);
-        assert_eq!(leader.high_watermark(&at, &terms(11_001), &alive), Offset(6), "until it is decided");
+        assert_eq!(leader.high_watermark(&at, &isr_params(11_001), &alive), Offset(6), "until it is decided");
         assert_eq!(leader.refused(1, ErrorCode::RequestTimedOut), After::Again);
         leader.follow(&registration(&[1, 2], 2), 11_001);
         assert_eq!(leader.proposal(&alive), None);
-        assert_eq!(leader.high_watermark(&at, &terms(11_001), &alive), Offset(9));
+        assert_eq!(leader.high_watermark(&at, &isr_params(11_001), &alive), Offset(9));
     }
 
     #[test]
@@ -526,7 +535,7 @@ mod tests {
             let at = offsets(step * 10 + 10, 0);
             leader.note_fetch(&fetch(2, 102, step * 10), &at, step * 5_000, &alive).unwrap();
         }
-        assert!(!leader.propose_shrink(&offsets(100, 0), &terms(45_000)));
+        assert!(!leader.propose_shrink(&offsets(100, 0), &isr_params(45_000)));
     }
 
     #[test]
@@ -534,12 +543,12 @@ mod tests {
         let mut leader = Leader::new(1, &registration(&[1, 2], 0), Offset(5), 0);
         let at = offsets(9, 6);
         let refused = leader.note_fetch(&fetch(3, 99, 9), &at, 0, &alive);
-        assert_eq!(refused, Err(FetchRefused::OldIncarnation));
+        assert_eq!(refused, Err(FollowerFetchError::StaleBrokerEpoch));
         // The fetch came first and the news of the restart second.
         leader.note_fetch(&fetch(3, 103, 9), &at, 0, &alive).unwrap();
         let restarted = |id| Some(Standing { epoch: 200 + i64::from(id), is_active: true });
         assert!(!leader.propose_expansion(3, &at, &restarted));
-        let fenced = |id| alive(id).map(|standing| Standing { is_active: false, ..standing });
+        let fenced = |id| alive(id).map(|broker_state| Standing { is_active: false, ..broker_state });
         assert!(!leader.propose_expansion(3, &at, &fenced));
         assert!(leader.propose_expansion(3, &at, &alive));
         assert_eq!(

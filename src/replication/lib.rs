@@ -8,9 +8,9 @@ pub mod divergence;
 pub mod fetch_session;
 mod fetcher;
 pub mod fetchers;
-pub mod fetching;
 mod flushes;
-pub mod following;
+pub mod follower;
+pub mod follower_session;
 pub mod leader;
 pub mod manager;
 pub mod partition;
@@ -30,8 +30,10 @@ pub use divergence::{Relation, Resume};
 pub use fetch_session::{FetchItem, Outcome, SessionCache, TopicKey};
 pub use fetchers::{Fetchers, Sources};
 pub use flushes::FlushQueue;
-pub use following::{Position, Sent, Taken};
-pub use leader::{After, FetchRefused, Granted, Leader, LogOffsets, Proposal, ReplicaFetch, Standing, Terms};
+pub use follower::{Position, Sent, Taken};
+pub use leader::{
+    After, FollowerFetchError, Granted, Leader, LogOffsets, Proposal, ReplicaFetch, Standing, Terms,
+};
 pub use manager::Partitions;
 pub use partition::{
     Accepted, Acks, Durability, Isolation, Partition, PartitionError, ReadOutcome, ReadSpec,
@@ -42,6 +44,6 @@ pub use role::Following;
 pub use surroundings::Surroundings;
 pub use throttle::Throttle;
 pub use topic::Topic;
-pub use traffic::{Counts, DepartedCounts, IsrChanges, Passed, Traffic};
+pub use traffic::{Counts, IsrChanges, Passed, RemovedCounts, Traffic};
 pub use waiters::Waiter;
 pub use writer::Writer;

@@ -24,7 +24,7 @@ use super::partition::Partition;
 use super::recoveries::Recoveries;
 use super::surroundings::Surroundings;
 use super::topic::{Slot, Topic};
-use super::traffic::DepartedCounts;
+use super::traffic::RemovedCounts;
 
 #[derive(Debug, Default)]
 struct Map {
@@ -107,10 +107,10 @@ impl Partitions {
             .iter()
             .map(|topic| (topic.id, Arc::new(partitions.settings_of(&image, &config, &topic.name))))
             .collect();
-        image.topics().iter().for_each(|topic| warn_of_passed_over(None, &image, &topic.name));
+        image.topics().iter().for_each(|topic| warn_of_ignored_configs(None, &image, &topic.name));
         let found = partitions.open_all(&image, &config, &settings, planned, threads);
         for topic in image.topics().iter() {
-            partitions.put(partitions.first_look(&config, &settings, topic, &found));
+            partitions.put(partitions.load_topic(&config, &settings, topic, &found));
         }
         moving.into_iter().for_each(|planned| partitions.resume_move(&config, planned));
         partitions.finish(image, config);
@@ -137,7 +137,7 @@ impl Partitions {
         };
         let now_ms = self.clock.now_ms();
         if *planned.directory().path() == **partition.directory() {
-            if let Err(error) = planned.put_away_for_delete(random::id(), now_ms) {
+            if let Err(error) = planned.rename_for_delete(random::id(), now_ms) {
                 error!(partition = %id, "cannot delete the future log of the partition: {error}");
             }
             return;
@@ -191,16 +191,25 @@ impl Partitions {
     /// Every partition whose log is open.
     #[must_use]
     pub fn all(&self) -> Vec<Arc<Partition>> {
-        self.map.read().by_name.values().flat_map(|topic| topic.here().cloned().collect::<Vec<_>>()).collect()
+        self.map
+            .read()
+            .by_name
+            .values()
+            .flat_map(|topic| topic.online_partitions().cloned().collect::<Vec<_>>())
+            .collect()
     }
 
     /// The same, and what passed through replicas that are gone, both of one moment: no count is missed, and none is there
     /// twice.
     #[must_use]
-    pub fn all_and_departed(&self) -> (Vec<Arc<Partition>>, DepartedCounts) {
+    pub fn all_and_departed(&self) -> (Vec<Arc<Partition>>, RemovedCounts) {
         let map = self.map.read();
-        let all = map.by_name.values().flat_map(|topic| topic.here().cloned().collect::<Vec<_>>()).collect();
-        (all, self.surroundings.departed().counts())
+        let all = map
+            .by_name
+            .values()
+            .flat_map(|topic| topic.online_partitions().cloned().collect::<Vec<_>>())
+            .collect();
+        (all, self.surroundings.removed_traffic().counts())
     }
 
     /// Whether any log is to be flushed by the clock.
@@ -248,7 +257,7 @@ impl Partitions {
     }
 
     /// Holds a log, with the role that the image gives.
-    fn hold(
+    fn add_partition(
         &self,
         id: &TopicPartition,
         topic: &TopicImage,
@@ -293,7 +302,7 @@ impl Partitions {
             }
             let own_changed = !shares_settings && settings_differ(&before.image, &image, &topic.name);
             if known.is_none() || own_changed {
-                warn_of_passed_over(known.map(|_| &*before.image), &image, &topic.name);
+                warn_of_ignored_configs(known.map(|_| &*before.image), &image, &topic.name);
             }
             if known.is_some() && (all_settings_changed || own_changed) {
                 self.set_config(&image, &config, topic);
@@ -334,7 +343,7 @@ impl Partitions {
     #[must_use]
     pub fn close(&self, threads: usize) -> Vec<LogPoint> {
         let points = Mutex::new(Vec::new());
-        each(self.all(), threads, |partition| {
+        for_each_parallel(self.all(), threads, |partition| {
             let point = partition.with_log_alone(|log| {
                 if let Err(error) = log.close_clean() {
                     error!(partition = %partition.id(), "cannot close the log: {error}");
@@ -369,7 +378,7 @@ impl Partitions {
         };
         for partition in self.all().into_iter().filter(is_meant) {
             points.push(partition.look(Log::point));
-            points.extend(partition.future_point());
+            points.extend(partition.future_checkpoint());
         }
         write(points)
     }
@@ -385,7 +394,7 @@ impl Partitions {
         let found = Mutex::new(BTreeMap::new());
         let recoveries = Mutex::new(Recoveries::default());
         let begun = self.clock.elapsed();
-        each(planned, threads, |planned| {
+        for_each_parallel(planned, threads, |planned| {
             let id = planned.partition().clone();
             let unclean = Some(planned.directory()).filter(|it| it.clean_broker_epoch().is_none()).cloned();
             let note = |recovered: &Recovered| {
@@ -447,13 +456,13 @@ impl Partitions {
         let options = LogOptions { is_replicated: registration.replicas.len() > 1, ..options };
         let opened = planned.open(options, self.clock.now_ms()).and_then(|(mut log, recovered)| {
             note(&recovered);
-            info_recovered(&id, &recovered);
+            log_recovery(&id, &recovered);
             log.assign_topic_id(topic.id)?;
             self.note_directory(topic, id.partition, registration, &log);
-            Ok(self.hold(&id, topic, registration, settings, log))
+            Ok(self.add_partition(&id, topic, registration, settings, log))
         });
         Some(match opened {
-            Ok(partition) => Slot::Here(partition),
+            Ok(partition) => Slot::Online(partition),
             Err(error) => {
                 error!(partition = %id, "cannot open the log: {error}");
                 Slot::Offline
@@ -462,7 +471,7 @@ impl Partitions {
     }
 
     /// A topic at the start: opened logs, and new ones where none can be lost by making them.
-    fn first_look(
+    fn load_topic(
         &self,
         config: &BrokerConfig,
         settings: &Settings,
@@ -474,15 +483,15 @@ impl Partitions {
             let id = TopicPartition::new(topic.name.clone(), index);
             match found.get(&id) {
                 Some(slot) => slot.clone(),
-                None if self.may_be_elsewhere(registration) => Slot::Offline,
-                None => self.make(topic, &id, registration, &settings, config),
+                None if self.may_be_in_offline_dir(registration) => Slot::Offline,
+                None => self.create_partition(topic, &id, registration, &settings, config),
             }
         })
     }
 
     /// Whether the log may lie in a directory that is offline now: then no new one is made. Where every directory
     /// works and another broker leads, the one that is missing was wiped, and what it held is fetched anew.
-    fn may_be_elsewhere(&self, registration: &PartitionRegistration) -> bool {
+    fn may_be_in_offline_dir(&self, registration: &PartitionRegistration) -> bool {
         let directory = registration.directory_of(self.node.0);
         if directory.is_reserved() {
             return !self.directories.failed().is_empty();
@@ -504,21 +513,21 @@ impl Partitions {
         let next = self.build(topic, |index, registration| {
             let slot = current.as_ref().and_then(|topic| topic.slot(index)).cloned();
             match slot {
-                Some(Slot::Here(partition)) => {
+                Some(Slot::Online(partition)) => {
                     self.assume(&partition, registration);
-                    Slot::Here(partition)
+                    Slot::Online(partition)
                 }
                 Some(Slot::Offline) => Slot::Offline,
                 Some(Slot::Missing) | None => {
                     let id = TopicPartition::new(topic.name.clone(), index);
-                    self.make(topic, &id, registration, &settings, config)
+                    self.create_partition(topic, &id, registration, &settings, config)
                 }
             }
         });
         let gone = current.iter().flat_map(|topic| topic.slots.iter().enumerate());
         let gone: Vec<_> = gone
             .filter_map(|(index, slot)| match (slot, next.slots.get(index)) {
-                (Slot::Here(partition), None | Some(Slot::Missing)) => Some(Arc::clone(partition)),
+                (Slot::Online(partition), None | Some(Slot::Missing)) => Some(Arc::clone(partition)),
                 _ => None,
             })
             .collect();
@@ -540,7 +549,7 @@ impl Partitions {
         Topic { name: topic.name.clone(), text: Str::from(topic.name.as_str()), id: topic.id, slots }
     }
 
-    fn make(
+    fn create_partition(
         &self,
         topic: &TopicImage,
         id: &TopicPartition,
@@ -559,7 +568,7 @@ impl Partitions {
         match log {
             Ok(log) => {
                 self.note_directory(topic, id.partition, registration, &log);
-                Slot::Here(self.hold(id, topic, registration, Arc::clone(settings), log))
+                Slot::Online(self.add_partition(id, topic, registration, Arc::clone(settings), log))
             }
             Err(error) => {
                 error!(partition = %id, "cannot create the log: {error}");
@@ -576,7 +585,7 @@ impl Partitions {
     fn put_without(&self, topic: Topic, gone: &[Arc<Partition>]) {
         let topic = Arc::new(topic);
         let mut map = self.map.write();
-        gone.iter().for_each(|partition| self.surroundings.departed().add(partition));
+        gone.iter().for_each(|partition| self.surroundings.removed_traffic().add(partition));
         map.by_id.insert(topic.id, Arc::clone(&topic));
         map.by_name.insert(topic.text.clone(), topic);
     }
@@ -584,7 +593,7 @@ impl Partitions {
     fn set_config(&self, image: &Image, config: &BrokerConfig, topic: &TopicImage) {
         let settings = Arc::new(self.settings_of(image, config, &topic.name));
         let options = LogOptions::new(&settings, config.producer_id_expiration_ms);
-        for partition in self.topic_by_id(topic.id).iter().flat_map(|topic| topic.here()) {
+        for partition in self.topic_by_id(topic.id).iter().flat_map(|topic| topic.online_partitions()) {
             partition.set_config(Arc::clone(&settings), options);
         }
     }
@@ -612,12 +621,12 @@ impl Partitions {
         if map.by_name.get(topic.name.as_str()).is_some_and(|current| current.id == topic.id) {
             map.by_name.remove(topic.name.as_str());
         }
-        let gone = removed.iter().flat_map(|topic| topic.here());
-        gone.for_each(|partition| self.surroundings.departed().add(partition));
+        let gone = removed.iter().flat_map(|topic| topic.online_partitions());
+        gone.for_each(|partition| self.surroundings.removed_traffic().add(partition));
         drop(map);
         let Some(removed) = removed else { return };
-        removed.here().for_each(|partition| self.discard(partition));
-        self.surroundings.departed().forget(removed.id);
+        removed.online_partitions().for_each(|partition| self.discard(partition));
+        self.surroundings.removed_traffic().forget(removed.id);
         self.directories.sync_names();
     }
 
@@ -635,7 +644,7 @@ impl Partitions {
 }
 
 /// Says which of a topic's settings cannot be read, but for those that were there before.
-fn warn_of_passed_over(before: Option<&Image>, image: &Image, topic: &TopicName) {
+fn warn_of_ignored_configs(before: Option<&Image>, image: &Image, topic: &TopicName) {
     let own = |image: &Image| image.configs(&ConfigResource::topic(topic.as_str()));
     let known = before.map(own).unwrap_or_default();
     let known: Vec<_> = TopicConfig::passed_over(&known).collect();
@@ -649,18 +658,18 @@ fn settings_differ(before: &Image, after: &Image, topic: &TopicName) -> bool {
     before.configs(&resource) != after.configs(&resource)
 }
 
-fn info_recovered(id: &TopicPartition, recovered: &Recovered) {
+fn log_recovery(id: &TopicPartition, recovered: &Recovered) {
     if let Some(fault) = &recovered.fault {
         info!(partition = %id, bytes = recovered.bytes_cut, "recovered; truncated after the last valid batch: {fault}");
     }
 }
 
-/// Runs `act` for each item on up to `threads` threads.
-fn each<T: Send>(items: Vec<T>, threads: usize, act: impl Fn(T) + Sync) {
-    const WORTH_A_THREAD: usize = 8;
-    let threads = threads.min(items.len().div_ceil(WORTH_A_THREAD));
+/// Runs `action` for each item on up to `threads` threads.
+fn for_each_parallel<T: Send>(items: Vec<T>, threads: usize, action: impl Fn(T) + Sync) {
+    const ITEMS_PER_THREAD_MIN: usize = 8;
+    let threads = threads.min(items.len().div_ceil(ITEMS_PER_THREAD_MIN));
     if threads <= 1 {
-        return items.into_iter().for_each(act);
+        return items.into_iter().for_each(action);
     }
     let queue = Mutex::new(VecDeque::from(items));
     let next = || queue.lock().pop_front();
@@ -668,7 +677,7 @@ fn each<T: Send>(items: Vec<T>, threads: usize, act: impl Fn(T) + Sync) {
         for _ in 0..threads {
             scope.spawn(|| {
                 while let Some(item) = next() {
-                    act(item);
+                    action(item);
                 }
             });
         }

@@ -77,19 +77,19 @@ impl Partition {
     #[must_use]
     pub fn places(&self) -> Places {
         let future = self.future.lock();
-        let held = self.lock();
-        let end: Offset = held.log.log_end_offset();
+        let locked = self.lock();
+        let end: Offset = locked.log.log_end_offset();
         let future = future.as_ref().map(|future| FutureLog {
             directory: future.directory(),
             size_bytes: future.size_bytes(),
             lag: (end - future.log_end_offset()).max(0),
         });
-        Places { directory: held.log.directory(), size_bytes: held.log.size_bytes(), future }
+        Places { directory: locked.log.directory(), size_bytes: locked.log.size_bytes(), future }
     }
 
     /// What the checkpoints of its directory say of the future log.
     #[must_use]
-    pub fn future_point(&self) -> Option<LogPoint> {
+    pub fn future_checkpoint(&self) -> Option<LogPoint> {
         self.future.lock().as_ref().map(|future| future.point())
     }
 
@@ -100,8 +100,8 @@ impl Partition {
     pub fn copy_to_future(&self, max_bytes: usize, now_ms: i64) -> Result<Option<Copied>, StorageError> {
         let mut future = self.future.lock();
         let Some(future) = future.as_mut().filter(|_| self.check_online().is_ok()) else { return Ok(None) };
-        let extract = self.lock().log.extract(future.log_end_offset(), max_bytes)?;
-        let (bytes, lag) = future.append_extract(&extract, now_ms)?;
+        let copy_chunk = self.lock().log.copy_chunk(future.log_end_offset(), max_bytes)?;
+        let (bytes, lag) = future.append_copy_chunk(&copy_chunk, now_ms)?;
         self.surroundings().touch();
         Ok(Some(Copied { bytes, lag }))
     }
@@ -129,20 +129,20 @@ impl Partition {
     ) -> Result<Option<Log>, StorageError> {
         let _no_flush = self.flushing.lock();
         let mut slot = self.future.lock();
-        let mut held = self.lock();
+        let mut locked = self.lock();
         let Some(future) = slot.as_mut().filter(|_| self.check_online().is_ok()) else { return Ok(None) };
         loop {
-            let extract = held.log.extract(future.log_end_offset(), LAST_PIECE_BYTES)?;
-            if future.append_extract(&extract, now_ms)?.1 == 0 {
+            let copy_chunk = locked.log.copy_chunk(future.log_end_offset(), LAST_PIECE_BYTES)?;
+            if future.append_copy_chunk(&copy_chunk, now_ms)?.1 == 0 {
                 break;
             }
         }
-        future.take_over(&held.log)?;
+        future.adopt_state(&locked.log)?;
         settle(future.point());
         future.become_current()?;
         let Some(future) = slot.take() else { return Ok(None) };
-        let before = self.replace_log(&mut held, *future);
-        drop(held);
+        let before = self.replace_log(&mut locked, *future);
+        drop(locked);
         self.notify_all();
         Ok(Some(before))
     }

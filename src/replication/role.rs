@@ -27,12 +27,12 @@ pub(super) enum Role {
 
 /// What a partition's lock guards.
 #[derive(Debug)]
-pub(super) struct Held {
+pub(super) struct PartitionState {
     pub(super) log: Log,
     pub(super) role: Role,
 }
 
-impl Held {
+impl PartitionState {
     pub(super) fn offsets(&self) -> LogOffsets {
         offsets_of(&self.log)
     }
@@ -60,13 +60,13 @@ pub(super) fn offsets_of(log: &Log) -> LogOffsets {
 /// whoever appended, as leader or follower, does not have to think of it.
 pub(super) struct Locked<'a> {
     partition: &'a Partition,
-    held: MutexGuard<'a, Held>,
+    held: MutexGuard<'a, PartitionState>,
     /// Somebody may have changed it, not only looked.
     is_touched: bool,
 }
 
 impl<'a> Locked<'a> {
-    pub(super) fn new(partition: &'a Partition, held: MutexGuard<'a, Held>) -> Self {
+    pub(super) fn new(partition: &'a Partition, held: MutexGuard<'a, PartitionState>) -> Self {
         Self { partition, held, is_touched: false }
     }
 
@@ -81,22 +81,22 @@ impl Drop for Locked<'_> {
         if self.is_touched {
             self.partition.surroundings().touch();
         }
-        if self.held.log.take_owed_flush() {
+        if self.held.log.take_flush_request() {
             self.partition.flush_soon();
         }
     }
 }
 
 impl Deref for Locked<'_> {
-    type Target = Held;
+    type Target = PartitionState;
 
-    fn deref(&self) -> &Held {
+    fn deref(&self) -> &PartitionState {
         &self.held
     }
 }
 
 impl DerefMut for Locked<'_> {
-    fn deref_mut(&mut self) -> &mut Held {
+    fn deref_mut(&mut self) -> &mut PartitionState {
         self.is_touched = true;
         &mut self.held
     }

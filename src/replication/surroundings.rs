@@ -14,16 +14,16 @@ use klamm_types::{BrokerId, Clock};
 
 use super::flushes::FlushQueue;
 use super::leader::{Standing, Terms};
-use super::traffic::{Departed, IsrChanges};
+use super::traffic::{IsrChanges, RemovedTraffic};
 
 pub struct Surroundings {
     node: BrokerId,
     clock: Arc<dyn Clock>,
     /// `replica.lag.time.max.ms`
     lag_max_ms: AtomicI64,
-    standings: ArcSwap<HashMap<i32, Standing>>,
+    broker_states: ArcSwap<HashMap<i32, Standing>>,
     flushes: FlushQueue,
-    departed: Departed,
+    removed_traffic: RemovedTraffic,
     isr_changes: IsrChanges,
     /// A bit for each checkpoint that may have to be written.
     touched: AtomicU8,
@@ -43,9 +43,9 @@ impl Surroundings {
             node,
             clock,
             lag_max_ms: AtomicI64::new(i64::MAX),
-            standings: ArcSwap::default(),
+            broker_states: ArcSwap::default(),
             flushes: FlushQueue::default(),
-            departed: Departed::default(),
+            removed_traffic: RemovedTraffic::default(),
             isr_changes: IsrChanges::default(),
             touched: AtomicU8::new(u8::MAX),
         }
@@ -54,7 +54,7 @@ impl Surroundings {
     /// Takes over what the metadata says of the brokers now.
     pub fn follow(&self, image: &Image, config: &BrokerConfig) {
         self.lag_max_ms.store(config.replication.lag_time_max_ms, Ordering::Relaxed);
-        let standings: HashMap<i32, Standing> = image
+        let broker_states: HashMap<i32, Standing> = image
             .brokers()
             .iter()
             .map(|(id, broker)| {
@@ -62,8 +62,8 @@ impl Surroundings {
                 (*id, Standing { epoch: broker.epoch, is_active })
             })
             .collect();
-        if **self.standings.load() != standings {
-            self.standings.store(Arc::new(standings));
+        if **self.broker_states.load() != broker_states {
+            self.broker_states.store(Arc::new(broker_states));
         }
     }
 
@@ -81,8 +81,8 @@ impl Surroundings {
 
     /// What passed through replicas that are gone.
     #[must_use]
-    pub(super) fn departed(&self) -> &Departed {
-        &self.departed
+    pub(super) fn removed_traffic(&self) -> &RemovedTraffic {
+        &self.removed_traffic
     }
 
     /// How often the in-sync replicas have changed.
@@ -121,7 +121,7 @@ impl Surroundings {
 
     /// What holds now for a topic with this `min.insync.replicas`.
     #[must_use]
-    pub fn terms(&self, insync_min: i32) -> Terms {
+    pub fn isr_params(&self, insync_min: i32) -> Terms {
         Terms {
             now_ms: self.now_ms(),
             lag_max_ms: self.lag_max_ms.load(Ordering::Relaxed),
@@ -131,8 +131,8 @@ impl Surroundings {
 
     /// How a broker stands; `None` where none of this id has registered.
     #[must_use]
-    pub fn standing(&self, id: i32) -> Option<Standing> {
-        self.standings.load().get(&id).copied()
+    pub fn broker_state(&self, id: i32) -> Option<Standing> {
+        self.broker_states.load().get(&id).copied()
     }
 }
 

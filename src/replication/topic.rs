@@ -23,7 +23,7 @@ pub(super) enum Slot {
     Missing,
     /// Its log directory has failed, or its log could not be opened.
     Offline,
-    Here(Arc<Partition>),
+    Online(Arc<Partition>),
 }
 
 impl Topic {
@@ -31,7 +31,7 @@ impl Topic {
     #[must_use]
     pub fn partition(&self, index: i32) -> Option<&Arc<Partition>> {
         match self.slot(index)? {
-            Slot::Here(partition) => Some(partition),
+            Slot::Online(partition) => Some(partition),
             Slot::Missing | Slot::Offline => None,
         }
     }
@@ -46,9 +46,9 @@ impl Topic {
         self.slots.get(usize::try_from(index).ok()?)
     }
 
-    pub(super) fn here(&self) -> impl Iterator<Item = &Arc<Partition>> {
+    pub(super) fn online_partitions(&self) -> impl Iterator<Item = &Arc<Partition>> {
         self.slots
             .iter()
-            .filter_map(|slot| if let Slot::Here(partition) = slot { Some(partition) } else { None })
+            .filter_map(|slot| if let Slot::Online(partition) = slot { Some(partition) } else { None })
     }
 }

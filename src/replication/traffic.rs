@@ -93,12 +93,12 @@ impl Traffic {
 
 /// What passed through replicas that this broker has no more: sums may not shrink, or they would look like a restart.
 #[derive(Debug, Default)]
-pub(super) struct Departed(Mutex<DepartedCounts>);
+pub(super) struct RemovedTraffic(Mutex<RemovedCounts>);
 
 /// Counts of all topics, and of each that is still there.
-pub type DepartedCounts = (Counts, HashMap<Uuid, Counts>);
+pub type RemovedCounts = (Counts, HashMap<Uuid, Counts>);
 
-impl Departed {
+impl RemovedTraffic {
     /// `partition` is leaving the map of partitions, which is locked.
     pub(super) fn add(&self, partition: &Partition) {
         let counts = partition.traffic().counts();
@@ -114,7 +114,7 @@ impl Departed {
 
     /// What they were when this is asked.
     #[must_use]
-    pub(super) fn counts(&self) -> DepartedCounts {
+    pub(super) fn counts(&self) -> RemovedCounts {
         self.0.lock().clone()
     }
 }

@@ -4,7 +4,7 @@ use klamm_storage::{AppendError, AppendOrigin, Appended, Log, Opening, Verificat
 use klamm_types::{LeaderEpoch, ProducerEpoch, ProducerId};
 
 use super::partition::{Accepted, Acks, Partition, PartitionError};
-use super::role::{Held, Role};
+use super::role::{PartitionState, Role};
 
 /// Who appends a batch, and what it has to show for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -70,8 +70,8 @@ impl Partition {
         now_ms: i64,
     ) -> Result<Option<VerificationGuard>, PartitionError> {
         self.check_online()?;
-        let mut held = self.lock();
-        let Held { log, role: Role::Leader(_) } = &mut *held else {
+        let mut locked = self.lock();
+        let PartitionState { log, role: Role::Leader(_) } = &mut *locked else {
             return Err(PartitionError::NotLeader);
         };
         Ok(log.begin_verification(opening, now_ms)?)

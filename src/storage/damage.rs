@@ -66,7 +66,7 @@ impl fmt::Display for Damage {
         f.write_str(&self.why)?;
         if !self.offsets.is_empty() {
             let state = if self.kind == DamageKind::Corrupt { "unreadable" } else { "missing" };
-            write!(f, "; {} {state}", offsets_are(&self.offsets))?;
+            write!(f, "; {} {state}", describe_offsets(&self.offsets))?;
         }
         let directory = self.directory.display();
         match self.kind {
@@ -100,7 +100,7 @@ pub(crate) fn has_entries(disk: &dyn Disk, path: &Path) -> bool {
 }
 
 /// `offset 7 is`, `offsets 7 to 9 are`.
-pub(crate) fn offsets_are(offsets: &Range<Offset>) -> String {
+pub(crate) fn describe_offsets(offsets: &Range<Offset>) -> String {
     match offsets.end - offsets.start {
         1 => format!("offset {} is", offsets.start),
         _ => format!("offsets {} to {} are", offsets.start, offsets.end + -1),

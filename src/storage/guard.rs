@@ -15,16 +15,16 @@ use super::disk::{
     Region,
 };
 use super::error::DirectoryOffline;
-use super::room::Room;
+use super::reserved_space::SpaceBudget;
 
 /// Whether a log directory still works, shared by everything in it.
 #[derive(Debug)]
-pub struct Health {
+pub struct DirectoryHealth {
     directory: PathBuf,
     failure: OnceLock<DirectoryOffline>,
 }
 
-impl Health {
+impl DirectoryHealth {
     fn new(directory: &Path) -> Arc<Self> {
         Arc::new(Self { directory: directory.to_owned(), failure: OnceLock::new() })
     }
@@ -51,15 +51,15 @@ impl Health {
     }
 
     /// Runs what changes the disk; its failure is the directory's.
-    fn change<T>(&self, what: &str, path: &Path, act: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+    fn write_op<T>(&self, what: &str, path: &Path, op: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
         self.check()?;
-        act().inspect_err(|error| self.fail(&format!("{what} {}: {error}", path.display())))
+        op().inspect_err(|error| self.fail(&format!("{what} {}: {error}", path.display())))
     }
 
     /// Runs what only reads; only a device error is the directory's failure.
-    fn look<T>(&self, what: &str, path: &Path, act: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+    fn read_op<T>(&self, what: &str, path: &Path, op: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
         self.check()?;
-        act().inspect_err(|error| {
+        op().inspect_err(|error| {
             if error.raw_os_error() == Some(nix::libc::EIO) {
                 self.fail(&format!("{what} {}: {error}", path.display()));
             }
@@ -70,20 +70,20 @@ impl Health {
 #[derive(Debug)]
 pub struct GuardedDisk {
     inner: Arc<dyn Disk>,
-    health: Arc<Health>,
-    room: Room,
+    health: Arc<DirectoryHealth>,
+    budget: SpaceBudget,
 }
 
 impl GuardedDisk {
     /// Guards `directory` on `inner`.
     #[must_use]
     pub fn new(inner: Arc<dyn Disk>, directory: &Path) -> Arc<Self> {
-        Arc::new(Self { inner, health: Health::new(directory), room: Room::default() })
+        Arc::new(Self { inner, health: DirectoryHealth::new(directory), budget: SpaceBudget::default() })
     }
 
     /// The state shared with every file opened through this disk.
     #[must_use]
-    pub fn health(&self) -> &Arc<Health> {
+    pub fn health(&self) -> &Arc<DirectoryHealth> {
         &self.health
     }
 }
@@ -91,7 +91,7 @@ impl GuardedDisk {
 #[derive(Debug)]
 struct GuardedFile {
     inner: Arc<dyn DiskFile>,
-    health: Arc<Health>,
+    health: Arc<DirectoryHealth>,
     path: PathBuf,
 }
 
@@ -99,38 +99,38 @@ impl Disk for GuardedDisk {
     fn open(&self, path: &Path, access: Access) -> io::Result<Arc<dyn DiskFile>> {
         let open = || self.inner.open(path, access);
         let inner = match access {
-            Access::Read | Access::Write => self.health.look("open", path, open),
-            Access::Create | Access::Replace => self.health.change("create", path, open),
+            Access::Read | Access::Write => self.health.read_op("open", path, open),
+            Access::Create | Access::Replace => self.health.write_op("create", path, open),
         }?;
         Ok(Arc::new(GuardedFile { inner, health: Arc::clone(&self.health), path: path.to_owned() }))
     }
 
     fn list(&self, folder: &Path) -> io::Result<Vec<DirectoryEntry>> {
-        self.health.look("list", folder, || self.inner.list(folder))
+        self.health.read_op("list", folder, || self.inner.list(folder))
     }
 
     fn stat(&self, path: &Path) -> io::Result<Option<FileStat>> {
-        self.health.look("stat", path, || self.inner.stat(path))
+        self.health.read_op("stat", path, || self.inner.stat(path))
     }
 
     fn create_folder(&self, path: &Path) -> io::Result<()> {
-        self.health.change("create", path, || self.inner.create_folder(path))
+        self.health.write_op("create", path, || self.inner.create_folder(path))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.health.change("rename", from, || self.inner.rename(from, to))
+        self.health.write_op("rename", from, || self.inner.rename(from, to))
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
-        self.health.change("remove", path, || self.inner.remove_file(path))
+        self.health.write_op("remove", path, || self.inner.remove_file(path))
     }
 
     fn remove_folder(&self, path: &Path) -> io::Result<()> {
-        self.health.change("remove", path, || self.inner.remove_folder(path))
+        self.health.write_op("remove", path, || self.inner.remove_folder(path))
     }
 
     fn sync_dir(&self, folder: &Path) -> io::Result<()> {
-        self.health.change("sync", folder, || self.inner.sync_dir(folder))
+        self.health.write_op("sync", folder, || self.inner.sync_dir(folder))
     }
 
     fn lock(&self, path: &Path) -> Result<Box<dyn DiskLock>, LockError> {
@@ -138,56 +138,56 @@ impl Disk for GuardedDisk {
     }
 
     fn space(&self, folder: &Path) -> io::Result<DiskSpace> {
-        self.health.look("statvfs", folder, || self.inner.space(folder))
+        self.health.read_op("statvfs", folder, || self.inner.space(folder))
     }
 
-    fn has_room(&self, bytes: u64) -> bool {
-        self.room.has(bytes, || self.space(&self.health.directory).ok())
+    fn has_space(&self, bytes: u64) -> bool {
+        self.budget.has(bytes, || self.space(&self.health.directory).ok())
     }
 
     fn stats(&self) -> &DiskStats {
         self.inner.stats()
     }
 
-    fn is_short_of_files(&self) -> bool {
-        self.inner.is_short_of_files()
+    fn is_near_open_files_limit(&self) -> bool {
+        self.inner.is_near_open_files_limit()
     }
 }
 
 impl DiskFile for GuardedFile {
     fn len(&self) -> io::Result<u64> {
-        self.health.look("stat", &self.path, || self.inner.len())
+        self.health.read_op("stat", &self.path, || self.inner.len())
     }
 
     fn read_some_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
-        self.health.look("read", &self.path, || self.inner.read_some_at(buffer, position))
+        self.health.read_op("read", &self.path, || self.inner.read_some_at(buffer, position))
     }
 
     fn read_cached_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
-        self.health.look("read", &self.path, || self.inner.read_cached_at(buffer, position))
+        self.health.read_op("read", &self.path, || self.inner.read_cached_at(buffer, position))
     }
 
     fn write_at(&self, pieces: &mut [IoSlice<'_>], position: u64) -> io::Result<()> {
-        self.health.change("write", &self.path, || self.inner.write_at(pieces, position))
+        self.health.write_op("write", &self.path, || self.inner.write_at(pieces, position))
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.health.change("truncate", &self.path, || self.inner.set_len(len))
+        self.health.write_op("truncate", &self.path, || self.inner.set_len(len))
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.health.change("sync", &self.path, || self.inner.sync())
+        self.health.write_op("sync", &self.path, || self.inner.sync())
     }
 
     fn set_modified_ms(&self, modified_ms: i64) -> io::Result<()> {
-        self.health.look("set mtime of", &self.path, || self.inner.set_modified_ms(modified_ms))
+        self.health.read_op("set mtime of", &self.path, || self.inner.set_modified_ms(modified_ms))
     }
 
     fn map(&self, len: usize) -> io::Result<Mapped> {
-        self.health.look("map", &self.path, || self.inner.map(len))
+        self.health.read_op("map", &self.path, || self.inner.map(len))
     }
 
     fn region(&self, position: u64, len: usize) -> io::Result<Region> {
-        self.health.look("read", &self.path, || self.inner.region(position, len))
+        self.health.read_op("read", &self.path, || self.inner.region(position, len))
     }
 }

@@ -264,12 +264,12 @@ impl<const N: usize> IndexFile<N> {
         self.sealed = false;
         (self.marks, self.block, self.map) = Default::default();
         self.entries = entries;
-        self.cut()?;
+        self.trim_to_valid_size()?;
         self.fill_tail()
     }
 
     /// Leaves all entries in the file, and nothing else.
-    pub(super) fn cut(&mut self) -> io::Result<()> {
+    pub(super) fn trim_to_valid_size(&mut self) -> io::Result<()> {
         self.write_out()?;
         let len = u64::from(self.entries) * N as u64;
         if self.file_len != len {
@@ -281,7 +281,7 @@ impl<const N: usize> IndexFile<N> {
 
     /// Cuts the file to its entries and takes no more of them.
     pub(super) fn seal(&mut self) -> io::Result<()> {
-        self.cut()?;
+        self.trim_to_valid_size()?;
         self.sealed = true;
         (self.tail, self.marks, self.block) = Default::default();
         Ok(())

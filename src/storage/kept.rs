@@ -20,7 +20,7 @@ pub(crate) fn suffixed(path: &Path, suffix: &str) -> PathBuf {
 }
 
 /// Copies a range of the file at `path` into a `.kept` file, which is on disk when this returns.
-pub(crate) fn keep(
+pub(crate) fn save_range(
     disk: &dyn Disk,
     file: &dyn DiskFile,
     path: &Path,
@@ -35,7 +35,7 @@ pub(crate) fn keep(
 }
 
 /// Renames a file to a `.kept` name; `None` where there is no file.
-pub(crate) fn put_aside(disk: &dyn Disk, path: &Path) -> io::Result<Option<PathBuf>> {
+pub(crate) fn rename_to_kept(disk: &dyn Disk, path: &Path) -> io::Result<Option<PathBuf>> {
     if disk.stat(path)?.is_none() {
         return Ok(None);
     }

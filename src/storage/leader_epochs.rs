@@ -9,7 +9,7 @@ use klamm_types::{LeaderEpoch, Offset};
 use super::checkpoint::{LEADER_EPOCH_FILE, parse_epochs, render_epochs};
 use super::disk::{read_small, replace_file};
 use super::error::StorageError;
-use super::place::Place;
+use super::place::LogLocation;
 
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub struct LeaderEpochs {
@@ -34,9 +34,9 @@ impl EpochEnd {
 impl LeaderEpochs {
     /// Reads the checkpoint. One that is torn or unordered counts as missing, with `false`: its entries stand
     /// in the batches too, and recovery finds them there.
-    pub(super) fn load(place: &Place) -> Result<(Self, bool), StorageError> {
-        let path = place.named(LEADER_EPOCH_FILE);
-        let bytes = read_small(&*place.disk, &path).map_err(StorageError::io("read", &path))?;
+    pub(super) fn load(location: &LogLocation) -> Result<(Self, bool), StorageError> {
+        let path = location.named(LEADER_EPOCH_FILE);
+        let bytes = read_small(&*location.disk, &path).map_err(StorageError::io("read", &path))?;
         let Some(bytes) = bytes else { return Ok((Self::default(), true)) };
         let grows = |pair: &[(LeaderEpoch, Offset)]| pair[0].0 < pair[1].0 && pair[0].1 <= pair[1].1;
         match parse_epochs(&bytes) {
@@ -53,10 +53,10 @@ impl LeaderEpochs {
     }
 
     /// Replaces the checkpoint.
-    pub(super) fn store(&self, place: &Place) -> Result<(), StorageError> {
-        let path = place.named(LEADER_EPOCH_FILE);
+    pub(super) fn store(&self, location: &LogLocation) -> Result<(), StorageError> {
+        let path = location.named(LEADER_EPOCH_FILE);
         let bytes = render_epochs(self.entries.iter().copied());
-        replace_file(&*place.disk, &path, &bytes).map_err(StorageError::io("replace", &path))
+        replace_file(&*location.disk, &path, &bytes).map_err(StorageError::io("replace", &path))
     }
 
     /// The epochs and where they began.
@@ -124,8 +124,8 @@ impl LeaderEpochs {
     pub(super) fn prepend(&mut self, earlier: Self) {
         let Self { mut entries } = earlier;
         let known = std::mem::take(&mut self.entries);
-        let youngest = entries.last().map_or(LeaderEpoch::UNKNOWN, |(epoch, _)| *epoch);
-        entries.extend(known.into_iter().filter(|(epoch, _)| *epoch > youngest));
+        let newest = entries.last().map_or(LeaderEpoch::UNKNOWN, |(epoch, _)| *epoch);
+        entries.extend(known.into_iter().filter(|(epoch, _)| *epoch > newest));
         self.entries = entries;
     }
 
@@ -223,17 +223,17 @@ mod tests {
     #[test]
     fn kafka_16541_a_torn_checkpoint_is_taken_as_missing_and_stored_whole() {
         let folder = tempfile::tempdir().unwrap();
-        let place = Place::new(RealDisk::new(), folder.path(), &LogOptions::default());
-        assert_eq!(LeaderEpochs::load(&place).unwrap(), (LeaderEpochs::default(), true));
+        let location = LogLocation::new(RealDisk::new(), folder.path(), &LogOptions::default());
+        assert_eq!(LeaderEpochs::load(&location).unwrap(), (LeaderEpochs::default(), true));
         let known = epochs(&[(1, 0), (3, 10)]);
-        known.store(&place).unwrap();
-        assert_eq!(LeaderEpochs::load(&place).unwrap(), (known, true));
+        known.store(&location).unwrap();
+        assert_eq!(LeaderEpochs::load(&location).unwrap(), (known, true));
         let path = folder.path().join(LEADER_EPOCH_FILE);
         for torn in ["0\n2\n1 0\n", "0\n2\n1 0\n3", "0\n2\n3 0\n1 5\n", "\0\0\0"] {
             std::fs::write(&path, torn).unwrap();
-            assert_eq!(LeaderEpochs::load(&place).unwrap(), (LeaderEpochs::default(), false), "{torn:?}");
+            assert_eq!(LeaderEpochs::load(&location).unwrap(), (LeaderEpochs::default(), false), "{torn:?}");
         }
         std::fs::write(&path, "").unwrap();
-        assert!(LeaderEpochs::load(&place).unwrap().1);
+        assert!(LeaderEpochs::load(&location).unwrap().1);
     }
 }

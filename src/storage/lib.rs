@@ -34,7 +34,7 @@ mod producer_state;
 pub mod reader;
 mod recovery;
 mod region;
-mod room;
+mod reserved_space;
 mod scan;
 mod segment;
 mod time_index;
@@ -48,10 +48,10 @@ pub use directories::LogDirectories;
 pub use directory::{DirectoryError, LogDirectory, METADATA_TOPIC, PlannedLog};
 pub use disk::{Disk, DiskFile, FileKind, RealDisk, Region};
 pub use error::{AppendError, DirectoryOffline, ReadError, StorageError, room_hint};
-pub use guard::{GuardedDisk, Health};
+pub use guard::{DirectoryHealth, GuardedDisk};
 pub use leader_epochs::{EpochEnd, LeaderEpochs};
 pub use log::{
-    Appended, Deleted, Dirtiness, Extract, FlushTicket, Log, LogHome, ReadSlice, ReadStart,
+    Appended, CopyChunk, Deleted, Dirtiness, FlushTicket, Log, LogHome, ReadSlice, ReadStart,
     folder_name_for_delete, folder_name_for_future, folder_name_for_stray,
 };
 pub use offset_checkpoints::{Checkpoint, LogPoint, OffsetCheckpoints};

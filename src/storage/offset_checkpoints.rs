@@ -78,7 +78,7 @@ impl Log {
             directory: self.directory(),
             recovery_point: self.recovery_point(),
             high_watermark: self.high_watermark(),
-            log_start_offset: (start > self.first_segment_base_offset() || self.may_return())
+            log_start_offset: (start > self.first_segment_base_offset() || self.has_unsynced_dir_changes())
                 .then_some(start)
                 .filter(|start| *start > Offset::ZERO),
             cleaner_point: self.cleaner_point(),

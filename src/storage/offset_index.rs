@@ -114,8 +114,8 @@ impl OffsetIndex {
         self.file.write_out()
     }
 
-    pub(super) fn cut(&mut self) -> io::Result<()> {
-        self.file.cut()
+    pub(super) fn trim_to_valid_size(&mut self) -> io::Result<()> {
+        self.file.trim_to_valid_size()
     }
 
     pub(super) fn seal(&mut self) -> io::Result<()> {

@@ -66,7 +66,7 @@ impl LogOptions {
     }
 
     /// One segment's share of the jitter, so that partitions made together do not roll together.
-    pub(super) fn draw_jitter_ms(&self) -> i64 {
+    pub(super) fn random_jitter_ms(&self) -> i64 {
         let most = self.segment_jitter_ms.min(self.segment_ms);
         if most <= 0 { 0 } else { (random::seed() % most.unsigned_abs()) as i64 }
     }

@@ -66,7 +66,7 @@ pub fn parse_file_name(name: &str) -> Option<(Offset, Suffix)> {
 }
 
 #[derive(Clone)]
-pub(super) struct Place {
+pub(super) struct LogLocation {
     pub(super) disk: Arc<dyn Disk>,
     pub(super) folder: PathBuf,
     /// What stands behind the name of every file: nothing, but where files are being written that others stand for yet.
@@ -75,7 +75,7 @@ pub(super) struct Place {
     pub(super) segment_index_bytes: u64,
 }
 
-impl Place {
+impl LogLocation {
     pub(super) fn new(disk: Arc<dyn Disk>, folder: &Path, options: &LogOptions) -> Self {
         Self {
             disk,
@@ -112,7 +112,7 @@ impl Place {
     }
 }
 
-impl fmt::Debug for Place {
+impl fmt::Debug for LogLocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.folder.fmt(f)
     }

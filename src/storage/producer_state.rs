@@ -1,7 +1,7 @@
 //! What a log knows of the producers that write to it: the last five batches of each idempotent one, its epoch,
 //! and its open transaction.
 //!
-//! [`ProducerStates::check`] decides before an append, changing nothing; [`ProducerStates::note`] takes over
+//! [`ProducerStateManager::check`] decides before an append, changing nothing; [`ProducerStateManager::update`] takes over
 //! what is in the log, for the leader's own appends, a follower's, and recovery alike. A transaction that ended
 //! stays unstable until its marker is below the high watermark.
 
@@ -13,7 +13,7 @@ use klamm_types::{Offset, ProducerEpoch, ProducerId};
 
 use super::disk::{Access, read_small};
 use super::error::{AppendError, StorageError};
-use super::place::{Place, Suffix};
+use super::place::{LogLocation, Suffix};
 use super::producer_snapshot::{self, SnapshotEntry};
 use super::transaction_index::AbortedTransaction;
 use super::verifications::{Opening, VerificationGuard, Verifications};
@@ -71,14 +71,14 @@ impl Marker {
 
 /// The last thing known of one batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct BatchTrace {
+pub(super) struct BatchMetadata {
     last_sequence: i32,
     last_offset: Offset,
     offset_delta: i32,
     timestamp_ms: i64,
 }
 
-impl BatchTrace {
+impl BatchMetadata {
     pub(super) fn of(header: &BatchHeader) -> Self {
         Self {
             last_sequence: header.last_sequence(),
@@ -102,7 +102,7 @@ impl BatchTrace {
 struct Producer {
     epoch: ProducerEpoch,
     /// Oldest first; of the current epoch only.
-    batches: [Option<BatchTrace>; BATCHES_MAX],
+    batches: [Option<BatchMetadata>; BATCHES_MAX],
     last_timestamp_ms: i64,
     coordinator_epoch: i32,
     transaction_first_offset: Option<Offset>,
@@ -122,7 +122,7 @@ impl Producer {
         }
     }
 
-    fn last_batch(&self) -> Option<&BatchTrace> {
+    fn last_batch(&self) -> Option<&BatchMetadata> {
         self.batches.iter().rev().flatten().next()
     }
 
@@ -134,7 +134,7 @@ impl Producer {
         }
     }
 
-    fn push(&mut self, batch: BatchTrace) {
+    fn push(&mut self, batch: BatchMetadata) {
         match self.batches.iter().position(Option::is_none) {
             Some(free) => self.batches[free] = Some(batch),
             None => {
@@ -180,7 +180,7 @@ pub struct ActiveProducer {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct ProducerStates {
+pub(super) struct ProducerStateManager {
     producers: BTreeMap<ProducerId, Box<Producer>>,
     /// Open transactions by first offset.
     ongoing: BTreeMap<Offset, ProducerId>,
@@ -193,7 +193,7 @@ pub(super) struct ProducerStates {
     last_snapshot_offset: Offset,
 }
 
-impl ProducerStates {
+impl ProducerStateManager {
     /// No producer, but snapshots on the disk.
     pub(super) fn new(snapshots: BTreeSet<Offset>) -> Self {
         Self { snapshots, ..Self::default() }
@@ -217,7 +217,7 @@ impl ProducerStates {
         if producer.epoch != header.producer_epoch {
             return None;
         }
-        let repeats = |batch: &&BatchTrace| {
+        let repeats = |batch: &&BatchMetadata| {
             batch.first_sequence() == header.base_sequence && batch.last_sequence == header.last_sequence()
         };
         producer.batches.iter().flatten().find(repeats).map(|batch| Duplicate {
@@ -228,7 +228,7 @@ impl ProducerStates {
     }
 
     /// Where the batches end that may hold more of this producer's epoch than is known; `None` where all is known.
-    pub(super) fn unrecalled_before(&self, header: &BatchHeader) -> Option<Offset> {
+    pub(super) fn unloaded_history_end(&self, header: &BatchHeader) -> Option<Offset> {
         let producer = self.producers.get(&header.producer_id)?;
         let is_open = producer.is_from_snapshot && producer.epoch == header.producer_epoch;
         let oldest = producer.batches[0].map_or(self.end_offset, |batch| batch.base_offset());
@@ -236,7 +236,11 @@ impl ProducerStates {
     }
 
     /// Takes over the batches of a producer's epoch that stand in the log before those that are known.
-    pub(super) fn recall(&mut self, producer_id: ProducerId, earlier: impl IntoIterator<Item = BatchTrace>) {
+    pub(super) fn restore_batches(
+        &mut self,
+        producer_id: ProducerId,
+        earlier: impl IntoIterator<Item = BatchMetadata>,
+    ) {
         let Some(producer) = self.producers.get_mut(&producer_id) else { return };
         let known = std::mem::replace(&mut producer.batches, [None; BATCHES_MAX]);
         earlier.into_iter().chain(known.into_iter().flatten()).for_each(|batch| producer.push(batch));
@@ -274,7 +278,7 @@ impl ProducerStates {
     }
 
     /// Takes over a batch that is in the log. An aborted transaction that it ended is returned, for the index.
-    pub(super) fn note(
+    pub(super) fn update(
         &mut self,
         header: &BatchHeader,
         marker: Option<&Marker>,
@@ -283,12 +287,12 @@ impl ProducerStates {
         if !header.has_producer() {
             return None;
         }
-        self.verifications.note(header);
+        self.verifications.update(header);
         match marker {
-            Some(marker) => self.note_marker(header, marker),
+            Some(marker) => self.append_end_txn_marker(header, marker),
             None => {
                 if !header.is_control() {
-                    self.note_data(header);
+                    self.append_data_batch(header);
                 }
                 None
             }
@@ -300,10 +304,10 @@ impl ProducerStates {
         self.producers.entry(header.producer_id).or_insert_with(fresh)
     }
 
-    fn note_data(&mut self, header: &BatchHeader) {
+    fn append_data_batch(&mut self, header: &BatchHeader) {
         let producer = self.producer(header);
         producer.set_epoch(header.producer_epoch);
-        producer.push(BatchTrace::of(header));
+        producer.push(BatchMetadata::of(header));
         producer.last_timestamp_ms = header.max_timestamp_ms;
         if header.is_transactional() && producer.transaction_first_offset.is_none() {
             producer.transaction_first_offset = Some(header.base_offset);
@@ -311,7 +315,7 @@ impl ProducerStates {
         }
     }
 
-    fn note_marker(&mut self, header: &BatchHeader, marker: &Marker) -> Option<AbortedTransaction> {
+    fn append_end_txn_marker(&mut self, header: &BatchHeader, marker: &Marker) -> Option<AbortedTransaction> {
         let producer = self.producer(header);
         producer.set_epoch(header.producer_epoch);
         producer.coordinator_epoch = marker.coordinator_epoch;
@@ -433,26 +437,26 @@ impl ProducerStates {
     /// outside are removed; a broken one is, too, and the one before it is used.
     pub(super) fn reload(
         &mut self,
-        place: &Place,
+        location: &LogLocation,
         (start, end): (Offset, Offset),
         now_ms: i64,
         expiration_ms: i64,
     ) -> Result<(), StorageError> {
-        self.forget();
+        self.clear();
         // The one at the very end is kept even where all records are deleted: it confirms where the end is.
         let is_outside = |offset: Offset| offset > end || (offset <= start && offset != end);
         let outside: Vec<Offset> =
             self.snapshots.iter().copied().filter(|&offset| is_outside(offset)).collect();
         for offset in outside {
-            self.remove_snapshot(place, offset)?;
+            self.remove_snapshot(location, offset)?;
         }
         while let Some(&offset) = self.snapshots.last() {
-            let path = place.file(offset, Suffix::Snapshot);
-            let bytes = read_small(&*place.disk, &path).map_err(StorageError::io("read", &path))?;
+            let path = location.file(offset, Suffix::Snapshot);
+            let bytes = read_small(&*location.disk, &path).map_err(StorageError::io("read", &path))?;
             match producer_snapshot::parse(&bytes.unwrap_or_default()) {
                 Ok(entries) => {
-                    entries.iter().for_each(|entry| self.take_over(entry));
-                    let stat = place.disk.stat(&path).map_err(StorageError::io("stat", &path))?;
+                    entries.iter().for_each(|entry| self.load_entry(entry));
+                    let stat = location.disk.stat(&path).map_err(StorageError::io("stat", &path))?;
                     if stat.is_some_and(|stat| stat.modified_ms.abs_diff(now_ms) < RETRY_WINDOW_MS) {
                         self.expire_all_but_the_latest(now_ms, expiration_ms);
                     } else {
@@ -463,7 +467,7 @@ impl ProducerStates {
                 }
                 Err(why) => {
                     tracing::warn!(path = %path.display(), why, "ignoring a corrupt producer snapshot");
-                    self.remove_snapshot(place, offset)?;
+                    self.remove_snapshot(location, offset)?;
                 }
             }
         }
@@ -480,7 +484,7 @@ impl ProducerStates {
         self.end_offset = other.end_offset;
     }
 
-    fn forget(&mut self) {
+    fn clear(&mut self) {
         self.producers.clear();
         self.ongoing.clear();
         self.unreplicated.clear();
@@ -488,10 +492,10 @@ impl ProducerStates {
         self.verifications.clear();
     }
 
-    fn take_over(&mut self, entry: &SnapshotEntry) {
+    fn load_entry(&mut self, entry: &SnapshotEntry) {
         let mut producer = Producer::new(entry.epoch);
         if entry.last_offset.0 >= 0 {
-            producer.push(BatchTrace {
+            producer.push(BatchMetadata {
                 last_sequence: entry.last_sequence,
                 last_offset: entry.last_offset,
                 offset_delta: entry.offset_delta,
@@ -510,13 +514,13 @@ impl ProducerStates {
 
     /// Writes a snapshot at the end offset, where there is none newer. Not synced: a torn one is recognised,
     /// and the next flush syncs it.
-    pub(super) fn take_snapshot(&mut self, place: &Place) -> Result<Option<Offset>, StorageError> {
+    pub(super) fn take_snapshot(&mut self, location: &LogLocation) -> Result<Option<Offset>, StorageError> {
         if self.end_offset <= self.last_snapshot_offset {
             return Ok(None);
         }
-        let path = place.file(self.end_offset, Suffix::Snapshot);
+        let path = location.file(self.end_offset, Suffix::Snapshot);
         let bytes = producer_snapshot::render(self.entries());
-        let written = place
+        let written = location
             .disk
             .open(&path, Access::Replace)
             .and_then(|file| file.write_at(&mut [std::io::IoSlice::new(&bytes)], 0));
@@ -547,17 +551,17 @@ impl ProducerStates {
         self.snapshots.remove(&offset)
     }
 
-    fn remove_snapshot(&mut self, place: &Place, offset: Offset) -> Result<(), StorageError> {
+    fn remove_snapshot(&mut self, location: &LogLocation, offset: Offset) -> Result<(), StorageError> {
         self.snapshots.remove(&offset);
-        let path = place.file(offset, Suffix::Snapshot);
-        place.disk.remove_file(&path).map_err(StorageError::io("remove", &path))
+        let path = location.file(offset, Suffix::Snapshot);
+        location.disk.remove_file(&path).map_err(StorageError::io("remove", &path))
     }
 
     /// Forgets everything, snapshots too; the next batch is expected at `offset`.
-    pub(super) fn reset(&mut self, place: &Place, offset: Offset) -> Result<(), StorageError> {
-        self.forget();
+    pub(super) fn reset(&mut self, location: &LogLocation, offset: Offset) -> Result<(), StorageError> {
+        self.clear();
         while let Some(&snapshot) = self.snapshots.last() {
-            self.remove_snapshot(place, snapshot)?;
+            self.remove_snapshot(location, snapshot)?;
         }
         (self.end_offset, self.last_snapshot_offset) = (offset, Offset::ZERO);
         Ok(())
@@ -602,7 +606,7 @@ fn check_sequence(header: &BatchHeader, producer: &Producer) -> Result<(), Appen
     if fits { Ok(()) } else { Err(out_of_order(header, producer.last_batch())) }
 }
 
-fn out_of_order(header: &BatchHeader, last: Option<&BatchTrace>) -> AppendError {
+fn out_of_order(header: &BatchHeader, last: Option<&BatchMetadata>) -> AppendError {
     AppendError::OutOfOrderSequence {
         producer_id: header.producer_id,
         sequence: header.base_sequence,

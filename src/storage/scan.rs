@@ -17,11 +17,11 @@ use super::verify::next_intact;
 /// A look-up scans about one index interval: a window of this size rarely has to be filled twice.
 pub(super) const LOOKUP_WINDOW: usize = 4_096;
 /// For walks over whole segments.
-pub(super) const WALK_WINDOW: usize = 256 * 1_024;
+pub(super) const SCAN_WINDOW: usize = 256 * 1_024;
 
 /// One entry of a log, and where it stands.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Scanned {
+pub(super) struct ScannedBatch {
     pub(super) position: u64,
     pub(super) size: u64,
     pub(super) base_offset: Offset,
@@ -31,7 +31,7 @@ pub(super) struct Scanned {
     pub(super) header: Option<BatchHeader>,
 }
 
-impl Scanned {
+impl ScannedBatch {
     /// The entry that `bytes` begin with, `left` bytes before the end of its file; else why there is no whole one.
     pub(super) fn parse(bytes: &[u8], position: u64, left: u64) -> Result<Self, String> {
         if bytes.len() < FRAME_SIZE {
@@ -148,7 +148,7 @@ impl<'a> Scanner<'a> {
     }
 
     /// The first entry from here on that ends at or behind `offset`.
-    pub(super) fn seek(&mut self, offset: Offset) -> Result<Option<Scanned>, ScanError> {
+    pub(super) fn seek(&mut self, offset: Offset) -> Result<Option<ScannedBatch>, ScanError> {
         loop {
             match self.next()? {
                 Some(scanned) if scanned.last_offset < offset => {}
@@ -182,13 +182,13 @@ impl<'a> Scanner<'a> {
     }
 
     /// The entry at the current position; moves behind it. `None` at the end.
-    pub(super) fn next(&mut self) -> Result<Option<Scanned>, ScanError> {
+    pub(super) fn next(&mut self) -> Result<Option<ScannedBatch>, ScanError> {
         if self.position >= self.end {
             return Ok(None);
         }
         let position = self.position;
         let left = self.end - position;
-        let scanned = Scanned::parse(self.peek(BATCH_HEADER_SIZE)?, position, left);
+        let scanned = ScannedBatch::parse(self.peek(BATCH_HEADER_SIZE)?, position, left);
         let scanned = scanned.map_err(|why| ScanError::Broken { position, why })?;
         self.position = scanned.end();
         Ok(Some(scanned))
@@ -203,7 +203,11 @@ impl<'a> Scanner<'a> {
     }
 
     /// All bytes of an entry that [`Self::next`] gave last: from the window, else read into `spill`.
-    pub(super) fn bytes<'b>(&'b mut self, scanned: &Scanned, spill: &'b mut Vec<u8>) -> io::Result<&'b [u8]> {
+    pub(super) fn bytes<'b>(
+        &'b mut self,
+        scanned: &ScannedBatch,
+        spill: &'b mut Vec<u8>,
+    ) -> io::Result<&'b [u8]> {
         let size = scanned.size as usize;
         if scanned.position < self.window_start || scanned.end() > self.window_start + self.window_len as u64
         {
@@ -230,7 +234,7 @@ impl<'a> Scanner<'a> {
 
 /// The position and base offset of the first intact batch behind the bad bytes that `range` begins with, among those
 /// that have offsets from `expected` on and below `limit`.
-pub(super) fn intact_behind(
+pub(super) fn next_intact_batch(
     file: &Arc<dyn DiskFile>,
     range: Range<u64>,
     expected: Offset,

@@ -97,7 +97,7 @@ impl TimeIndex {
     }
 
     /// Adds `largest` where it is younger than the last entry.
-    pub(super) fn push_if_younger(&mut self, largest: TimeEntry, index_bytes: u64) -> io::Result<()> {
+    pub(super) fn push_if_newer(&mut self, largest: TimeEntry, index_bytes: u64) -> io::Result<()> {
         let last = self.last()?;
         if largest.timestamp_ms <= last.timestamp_ms {
             return Ok(());
@@ -120,8 +120,8 @@ impl TimeIndex {
         self.file.write_out()
     }
 
-    pub(super) fn cut(&mut self) -> io::Result<()> {
-        self.file.cut()
+    pub(super) fn trim_to_valid_size(&mut self) -> io::Result<()> {
+        self.file.trim_to_valid_size()
     }
 
     pub(super) fn seal(&mut self) -> io::Result<()> {
@@ -147,7 +147,7 @@ mod tests {
         let mut index = TimeIndex::empty(Offset(10), file).unwrap();
         assert_eq!(index.lookup(5).unwrap(), Offset(10));
         for (timestamp_ms, offset) in [(100, 19), (100, 29), (90, 39), (200, 49), (-1, 59)] {
-            index.push_if_younger(TimeEntry { timestamp_ms, offset: Offset(offset) }, 1_200).unwrap();
+            index.push_if_newer(TimeEntry { timestamp_ms, offset: Offset(offset) }, 1_200).unwrap();
         }
         assert_eq!(index.file.entries(), 2);
         for (timestamp_ms, offset) in [(99, 10), (100, 19), (199, 19), (200, 49), (i64::MAX, 49)] {

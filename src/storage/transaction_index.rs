@@ -12,7 +12,7 @@ use std::io::IoSlice;
 use klamm_types::{Offset, ProducerId};
 
 use super::disk::{Access, read_small};
-use super::place::{Place, Suffix};
+use super::place::{LogLocation, Suffix};
 
 pub(super) const ENTRY_SIZE: usize = 34;
 const VERSION: i16 = 0;
@@ -83,9 +83,9 @@ pub(super) struct TransactionIndex {
 
 impl TransactionIndex {
     /// `None` where the file is there and is no transaction index.
-    pub(super) fn load(place: &Place, base: Offset) -> io::Result<Option<Self>> {
+    pub(super) fn load(location: &LogLocation, base: Offset) -> io::Result<Option<Self>> {
         let bytes =
-            read_small(&*place.disk, &place.file(base, Suffix::TransactionIndex))?.unwrap_or_default();
+            read_small(&*location.disk, &location.file(base, Suffix::TransactionIndex))?.unwrap_or_default();
         Ok(parse(&bytes, base).map(|entries| Self { entries }))
     }
 
@@ -95,13 +95,13 @@ impl TransactionIndex {
 
     pub(super) fn push(
         &mut self,
-        place: &Place,
+        location: &LogLocation,
         base: Offset,
         aborted: AbortedTransaction,
     ) -> io::Result<()> {
         let last = self.entries.last().map(|last| last.last_offset);
         assert!(last.is_none_or(|last| last < aborted.last_offset), "markers are appended in order");
-        let file = place.disk.open(&place.file(base, Suffix::TransactionIndex), Access::Create)?;
+        let file = location.disk.open(&location.file(base, Suffix::TransactionIndex), Access::Create)?;
         let position = self.entries.len() * ENTRY_SIZE;
         file.write_at(&mut [IoSlice::new(&aborted.to_bytes())], position as u64)?;
         self.entries.push(aborted);
@@ -109,17 +109,22 @@ impl TransactionIndex {
     }
 
     /// Drops the transactions whose marker is at `offset` or behind it.
-    pub(super) fn truncate_to(&mut self, place: &Place, base: Offset, offset: Offset) -> io::Result<()> {
+    pub(super) fn truncate_to(
+        &mut self,
+        location: &LogLocation,
+        base: Offset,
+        offset: Offset,
+    ) -> io::Result<()> {
         let keep = self.entries.partition_point(|entry| entry.last_offset < offset);
         if keep == self.entries.len() {
             return Ok(());
         }
         self.entries.truncate(keep);
-        let path = place.file(base, Suffix::TransactionIndex);
+        let path = location.file(base, Suffix::TransactionIndex);
         if keep == 0 {
-            return place.disk.remove_file(&path);
+            return location.disk.remove_file(&path);
         }
-        place.disk.open(&path, Access::Write)?.set_len((keep * ENTRY_SIZE) as u64)
+        location.disk.open(&path, Access::Write)?.set_len((keep * ENTRY_SIZE) as u64)
     }
 }
 
@@ -140,17 +145,17 @@ mod tests {
     #[test]
     fn entries_have_kafkas_layout_and_survive_a_reload() {
         let folder = tempfile::tempdir().unwrap();
-        let place = Place::new(crate::disk::RealDisk::new(), folder.path(), &LogOptions::default());
-        let mut index = TransactionIndex::load(&place, Offset(0)).unwrap().unwrap();
-        index.push(&place, Offset(0), aborted(1, 5)).unwrap();
-        index.push(&place, Offset(0), aborted(3, 9)).unwrap();
+        let location = LogLocation::new(crate::disk::RealDisk::new(), folder.path(), &LogOptions::default());
+        let mut index = TransactionIndex::load(&location, Offset(0)).unwrap().unwrap();
+        index.push(&location, Offset(0), aborted(1, 5)).unwrap();
+        index.push(&location, Offset(0), aborted(3, 9)).unwrap();
         let bytes = std::fs::read(folder.path().join("00000000000000000000.txnindex")).unwrap();
         assert_eq!(bytes.len(), 68);
         assert_eq!(bytes[..18], [0, 0, 0, 0, 0, 0, 0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 0, 1]);
-        let mut reloaded = TransactionIndex::load(&place, Offset(0)).unwrap().unwrap();
+        let mut reloaded = TransactionIndex::load(&location, Offset(0)).unwrap().unwrap();
         assert_eq!(reloaded.entries(), [aborted(1, 5), aborted(3, 9)]);
-        reloaded.truncate_to(&place, Offset(0), Offset(9)).unwrap();
-        assert_eq!(TransactionIndex::load(&place, Offset(0)).unwrap().unwrap().entries(), [aborted(1, 5)]);
+        reloaded.truncate_to(&location, Offset(0), Offset(9)).unwrap();
+        assert_eq!(TransactionIndex::load(&location, Offset(0)).unwrap().unwrap().entries(), [aborted(1, 5)]);
     }
 
     #[test]

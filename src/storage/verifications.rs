@@ -73,14 +73,14 @@ impl Verifications {
     pub(super) fn is_ahead(&self, header: &BatchHeader, is_known: bool) -> bool {
         let sequence = header.base_sequence;
         self.0.get(&header.producer_id).is_some_and(|verification| {
-            let begins_anew = verification.bumps_epoch && !is_known;
-            sequence > verification.lowest_sequence || (begins_anew && sequence != 0)
+            let must_start_at_zero = verification.bumps_epoch && !is_known;
+            sequence > verification.lowest_sequence || (must_start_at_zero && sequence != 0)
         })
     }
 
     /// A transactional batch is in the log. Its guard goes, unless the batch is the marker of the transaction before:
     /// a producer with an epoch for each transaction may begin the next one before that has come here.
-    pub(super) fn note(&mut self, header: &BatchHeader) {
+    pub(super) fn update(&mut self, header: &BatchHeader) {
         if self.0.is_empty() || !header.is_transactional() {
             return;
         }

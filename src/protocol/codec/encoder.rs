@@ -199,21 +199,21 @@ impl Encoder {
         }
     }
 
-    /// `int32`: for how long the reader is held back. [`Encoder::hold_back`] may raise it.
+    /// `int32`: for how long the reader is held back. [`Encoder::raise_throttle_time`] may raise it.
     pub fn throttle_time_ms(&mut self, value: i32) {
         self.throttle_at = Some(self.buffer.len());
         self.int32(value);
     }
 
-    /// Holds the reader back for `least_ms`, if the message does not for longer: for how long it does then. A version
+    /// Holds the reader back for `min_throttle_ms`, if the message does not for longer: for how long it does then. A version
     /// without a field for it says nothing of it.
-    pub(crate) fn hold_back(&mut self, least_ms: i32) -> i32 {
-        let Some(at) = self.throttle_at else { return least_ms };
-        let said =
+    pub(crate) fn raise_throttle_time(&mut self, min_throttle_ms: i32) -> i32 {
+        let Some(at) = self.throttle_at else { return min_throttle_ms };
+        let current =
             self.buffer.get(at..at + 4).and_then(|bytes| bytes.try_into().ok()).map(i32::from_be_bytes);
-        let hold_ms = said.unwrap_or(0).max(least_ms);
-        self.patch_int32(at, hold_ms);
-        hold_ms
+        let throttle_ms = current.unwrap_or(0).max(min_throttle_ms);
+        self.patch_int32(at, throttle_ms);
+        throttle_ms
     }
 
     /// `int8`.

@@ -62,7 +62,7 @@ impl Compressor {
     /// Appends the compressed form of `input` to `out`.
     ///
     /// # Errors
-    /// `Inflate` with the codec's own words; none is known to happen short of memory running out.
+    /// `Decompression` with the codec's own words; none is known to happen short of memory running out.
     pub fn compress_into(&mut self, input: &[u8], out: &mut Vec<u8>) -> Result<(), BatchError> {
         match &mut self.state {
             State::None => out.extend_from_slice(input),
@@ -93,7 +93,7 @@ fn write_gzip(deflate: &mut Compress, mut input: &[u8], out: &mut Vec<u8>) -> Re
         let read_before = deflate.total_in();
         let status = deflate
             .compress_vec(input, out, FlushCompress::Finish)
-            .map_err(|error| Codec::Gzip.broken(error.to_string()))?;
+            .map_err(|error| Codec::Gzip.corrupt(error.to_string()))?;
         input = &input[(deflate.total_in() - read_before) as usize..];
         if status == Status::StreamEnd {
             break;
@@ -112,7 +112,7 @@ fn write_xerial(encoder: &mut snap::raw::Encoder, input: &[u8], out: &mut Vec<u8
         out.resize(block_at + snap::raw::max_compress_len(block.len()), 0);
         let size = encoder
             .compress(block, &mut out[block_at..])
-            .map_err(|error| Codec::Snappy.broken(error.to_string()))?;
+            .map_err(|error| Codec::Snappy.corrupt(error.to_string()))?;
         out[length_at..block_at].copy_from_slice(&(size as u32).to_be_bytes());
         out.truncate(block_at + size);
     }
@@ -126,7 +126,7 @@ fn write_lz4_frame(table: &mut CompressTable, input: &[u8], out: &mut Vec<u8>) -
         let block_at = length_at + 4;
         out.resize(block_at + get_maximum_output_size(block.len()), 0);
         let size = compress_into_with_table(block, &mut out[block_at..], table)
-            .map_err(|error| Codec::Lz4.broken(error.to_string()))?;
+            .map_err(|error| Codec::Lz4.corrupt(error.to_string()))?;
         // What did not shrink is stored as it is, as the frame format asks for.
         let (size, length) = if size < block.len() {
             (size, size as u32)
@@ -146,11 +146,11 @@ fn write_zstd(
     input: &[u8],
     out: &mut Vec<u8>,
 ) -> Result<(), BatchError> {
-    let context = context.ok_or_else(|| Codec::Zstd.broken("out of memory"))?;
+    let context = context.ok_or_else(|| Codec::Zstd.corrupt("out of memory"))?;
     let at = out.len();
     out.resize(at + compress_bound(input.len()), 0);
     let size =
-        context.compress2(&mut out[at..], input).map_err(|code| Codec::Zstd.broken(get_error_name(code)))?;
+        context.compress2(&mut out[at..], input).map_err(|code| Codec::Zstd.corrupt(get_error_name(code)))?;
     out.truncate(at + size);
     Ok(())
 }

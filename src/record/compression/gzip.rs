@@ -46,7 +46,7 @@ impl<'s> Stream<'s> {
             let status = self
                 .inflate
                 .decompress(self.input, out, FlushDecompress::None)
-                .map_err(|error| Codec::Gzip.broken(error.to_string()))?;
+                .map_err(|error| Codec::Gzip.corrupt(error.to_string()))?;
             let read = (self.inflate.total_in() - read_before) as usize;
             let written = (self.inflate.total_out() - written_before) as usize;
             self.input = &self.input[read..];
@@ -54,7 +54,7 @@ impl<'s> Stream<'s> {
             if status == Status::StreamEnd {
                 self.end_member()?;
             } else if read == 0 && written == 0 {
-                return Err(Codec::Gzip.broken("it ends early"));
+                return Err(Codec::Gzip.corrupt("it ends early"));
             }
             if written > 0 {
                 return Ok(written);
@@ -64,7 +64,7 @@ impl<'s> Stream<'s> {
 
     fn begin_member(&mut self) -> Result<(), BatchError> {
         let rest = header_rest(self.input).ok_or_else(|| {
-            Codec::Gzip.broken(if self.members == 0 {
+            Codec::Gzip.corrupt(if self.members == 0 {
                 "no gzip header"
             } else {
                 "bytes follow the last member"
@@ -80,14 +80,14 @@ impl<'s> Stream<'s> {
 
     fn end_member(&mut self) -> Result<(), BatchError> {
         let Some((trailer, rest)) = self.input.split_first_chunk::<TRAILER_SIZE>() else {
-            return Err(Codec::Gzip.broken("it ends inside the trailer"));
+            return Err(Codec::Gzip.corrupt("it ends inside the trailer"));
         };
         let [a, b, c, d, e, f, g, h] = *trailer;
         if u32::from_le_bytes([a, b, c, d]) != self.crc.sum() {
-            return Err(Codec::Gzip.broken("CRC-32 mismatch"));
+            return Err(Codec::Gzip.corrupt("CRC-32 mismatch"));
         }
         if u32::from_le_bytes([e, f, g, h]) != self.inflate.total_out() as u32 {
-            return Err(Codec::Gzip.broken("the length in the trailer is wrong"));
+            return Err(Codec::Gzip.corrupt("the length in the trailer is wrong"));
         }
         self.input = rest;
         self.inside_member = false;

@@ -4,7 +4,7 @@
 use twox_hash::XxHash32;
 
 use super::super::error::BatchError;
-use super::{Aside, Codec};
+use super::{Codec, SpillBuffer};
 
 /// Frame magic, flags (version 1, independent blocks, no checksums), 64 KiB blocks, header checksum: the seven
 /// bytes that Java's producer writes too.
@@ -21,7 +21,7 @@ const FRAME_MAGIC: [u8; 4] = [0x04, 0x22, 0x4d, 0x18];
 /// A block that did not fit the window.
 #[derive(Default)]
 pub(super) struct Context {
-    aside: Aside,
+    spill: SpillBuffer,
 }
 
 pub(super) struct Stream<'s> {
@@ -30,41 +30,42 @@ pub(super) struct Stream<'s> {
     has_block_checksums: bool,
     has_content_checksum: bool,
     ended: bool,
-    aside: &'s mut Aside,
+    spill: &'s mut SpillBuffer,
 }
 
 impl<'s> Stream<'s> {
     pub(super) fn new(input: &'s [u8], context: &'s mut Context) -> Result<Self, BatchError> {
-        context.aside.clear();
-        let broken = |why: &str| Codec::Lz4.broken(why);
-        let [magic @ .., flags, sizes] = input.first_chunk::<6>().ok_or_else(|| broken("no frame header"))?;
+        context.spill.clear();
+        let corrupt = |why: &str| Codec::Lz4.corrupt(why);
+        let [magic @ .., flags, sizes] =
+            input.first_chunk::<6>().ok_or_else(|| corrupt("no frame header"))?;
         if *magic != FRAME_MAGIC {
-            return Err(broken("no LZ4 frame magic"));
+            return Err(corrupt("no LZ4 frame magic"));
         }
         // Version 01; the bit below dictionary id is reserved.
         if flags >> 6 != 1 || flags & 0b10 != 0 {
-            return Err(broken("the frame has an unknown version or flag"));
+            return Err(corrupt("the frame has an unknown version or flag"));
         }
         if flags & 0x20 == 0 {
-            return Err(broken("linked blocks are not supported"));
+            return Err(corrupt("linked blocks are not supported"));
         }
         if flags & 1 != 0 {
-            return Err(broken("dictionaries are not supported"));
+            return Err(corrupt("dictionaries are not supported"));
         }
         let block_size_max = match sizes {
             0x40 => 64 << 10,
             0x50 => 256 << 10,
             0x60 => 1 << 20,
             0x70 => 4 << 20,
-            _ => return Err(broken("the frame has an unknown block size")),
+            _ => return Err(corrupt("the frame has an unknown block size")),
         };
         // The content size, where there is one, is a claim that nobody needs.
         let described = if flags & 0x08 == 0 { 6 } else { 14 };
         let (header, rest) =
-            input.split_at_checked(described + 1).ok_or_else(|| broken("the frame header ends early"))?;
+            input.split_at_checked(described + 1).ok_or_else(|| corrupt("the frame header ends early"))?;
         let checksum = (XxHash32::oneshot(0, &header[4..described]) >> 8) as u8;
         if header[described] != checksum {
-            return Err(broken("the frame header's checksum is wrong"));
+            return Err(corrupt("the frame header's checksum is wrong"));
         }
         Ok(Self {
             input: rest,
@@ -72,13 +73,13 @@ impl<'s> Stream<'s> {
             has_block_checksums: flags & 0x10 != 0,
             has_content_checksum: flags & 0x04 != 0,
             ended: false,
-            aside: &mut context.aside,
+            spill: &mut context.spill,
         })
     }
 
     pub(super) fn fill(&mut self, out: &mut [u8]) -> Result<usize, BatchError> {
         loop {
-            let held = self.aside.drain(out);
+            let held = self.spill.drain(out);
             if held > 0 || self.ended {
                 return Ok(held);
             }
@@ -87,37 +88,37 @@ impl<'s> Stream<'s> {
                 return Ok(0);
             };
             if is_stored {
-                self.aside.room(block.len()).copy_from_slice(block);
-                self.aside.hold(block.len());
+                self.spill.reserve(block.len()).copy_from_slice(block);
+                self.spill.hold(block.len());
             } else if out.len() >= self.block_size_max {
                 let count = inflate(block, &mut out[..self.block_size_max])?;
                 if count > 0 {
                     return Ok(count);
                 }
             } else {
-                let count = inflate(block, self.aside.room(self.block_size_max))?;
-                self.aside.hold(count);
+                let count = inflate(block, self.spill.reserve(self.block_size_max))?;
+                self.spill.hold(count);
             }
         }
     }
 
     /// The next block and whether it is stored as it is; `None` at the end mark.
     fn next_block(&mut self) -> Result<Option<(&'s [u8], bool)>, BatchError> {
-        let length = self.take_u32().ok_or_else(|| Codec::Lz4.broken("it ends early"))?;
+        let length = self.take_u32().ok_or_else(|| Codec::Lz4.corrupt("it ends early"))?;
         if length == 0 {
             return Ok(None);
         }
         let size = (length & !STORED_BIT) as usize;
         if size > self.block_size_max {
             return Err(
-                Codec::Lz4.broken(format!("a block has {size} bytes; {} are allowed", self.block_size_max))
+                Codec::Lz4.corrupt(format!("a block has {size} bytes; {} are allowed", self.block_size_max))
             );
         }
         let (block, rest) =
-            self.input.split_at_checked(size).ok_or_else(|| Codec::Lz4.broken("it ends inside a block"))?;
+            self.input.split_at_checked(size).ok_or_else(|| Codec::Lz4.corrupt("it ends inside a block"))?;
         self.input = rest;
         if self.has_block_checksums && self.take_u32() != Some(XxHash32::oneshot(0, block)) {
-            return Err(Codec::Lz4.broken("a block's checksum is wrong"));
+            return Err(Codec::Lz4.corrupt("a block's checksum is wrong"));
         }
         Ok(Some((block, length & STORED_BIT != 0)))
     }
@@ -125,9 +126,9 @@ impl<'s> Stream<'s> {
     fn end(&mut self) -> Result<(), BatchError> {
         self.ended = true;
         if self.has_content_checksum && self.take_u32().is_none() {
-            return Err(Codec::Lz4.broken("it ends inside the content checksum"));
+            return Err(Codec::Lz4.corrupt("it ends inside the content checksum"));
         }
-        if self.input.is_empty() { Ok(()) } else { Err(Codec::Lz4.broken("bytes follow the frame")) }
+        if self.input.is_empty() { Ok(()) } else { Err(Codec::Lz4.corrupt("bytes follow the frame")) }
     }
 
     fn take_u32(&mut self) -> Option<u32> {
@@ -139,7 +140,7 @@ impl<'s> Stream<'s> {
 
 /// `frame` with the header checksum that it should have: Kafka's clients took that of message format 0 over the frame's
 /// magic as well.
-pub(crate) fn mended(frame: &[u8]) -> Vec<u8> {
+pub(crate) fn fix_header_checksum(frame: &[u8]) -> Vec<u8> {
     let mut frame = frame.to_vec();
     let described = if frame.get(4).is_some_and(|flags| flags & 0x08 != 0) { 14 } else { 6 };
     if frame.len() > described {
@@ -149,5 +150,5 @@ pub(crate) fn mended(frame: &[u8]) -> Vec<u8> {
 }
 
 fn inflate(block: &[u8], out: &mut [u8]) -> Result<usize, BatchError> {
-    lz4_flex::block::decompress_into(block, out).map_err(|error| Codec::Lz4.broken(error.to_string()))
+    lz4_flex::block::decompress_into(block, out).map_err(|error| Codec::Lz4.corrupt(error.to_string()))
 }

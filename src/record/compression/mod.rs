@@ -13,7 +13,7 @@ mod zstandard;
 
 use bytes::Bytes;
 pub use compressor::{Compressor, compress};
-pub(super) use lz4::mended as mended_lz4;
+pub(super) use lz4::fix_header_checksum as fix_lz4_header_checksum;
 use thiserror::Error;
 pub(super) use window::Window;
 
@@ -68,8 +68,8 @@ impl Codec {
         Self::ALL.into_iter().find(|codec| codec.name() == name)
     }
 
-    fn broken(self, why: impl Into<String>) -> BatchError {
-        BatchError::Inflate { codec: self, why: why.into() }
+    fn corrupt(self, why: impl Into<String>) -> BatchError {
+        BatchError::Decompression { codec: self, why: why.into() }
     }
 }
 
@@ -206,8 +206,8 @@ impl Scratch {
         compressed: &'s [u8],
         limits: &InflateLimits,
     ) -> Result<Window<'s>, BatchError> {
-        let inflater = Inflater::new(codec, compressed, limits, &mut self.decoders)?;
-        Ok(Window::new(inflater, &mut self.window))
+        let decompressor = Decompressor::new(codec, compressed, limits, &mut self.decoders)?;
+        Ok(Window::new(decompressor, &mut self.window))
     }
 }
 
@@ -227,7 +227,7 @@ struct Decoders {
 }
 
 /// One compressed piece on its way out, under a cap.
-pub(super) struct Inflater<'s> {
+pub(super) struct Decompressor<'s> {
     codec: Codec,
     stream: Stream<'s>,
     produced: u64,
@@ -241,7 +241,7 @@ enum Stream<'s> {
     Zstd(zstandard::Stream<'s>),
 }
 
-impl<'s> Inflater<'s> {
+impl<'s> Decompressor<'s> {
     fn new(
         codec: Codec,
         compressed: &'s [u8],
@@ -250,7 +250,7 @@ impl<'s> Inflater<'s> {
     ) -> Result<Self, BatchError> {
         let cap = limits.cap_bytes(compressed.len());
         let stream = match codec {
-            Codec::None => return Err(codec.broken("the batch is not compressed")),
+            Codec::None => return Err(codec.corrupt("the batch is not compressed")),
             Codec::Gzip => Stream::Gzip(gzip::Stream::new(compressed, &mut decoders.gzip)),
             Codec::Snappy => Stream::Snappy(snappy::Stream::new(compressed, cap, &mut decoders.snappy)?),
             Codec::Lz4 => Stream::Lz4(lz4::Stream::new(compressed, &mut decoders.lz4)?),
@@ -282,13 +282,13 @@ impl<'s> Inflater<'s> {
 
 /// A block that was inflated aside because the caller's window had no room for all of it.
 #[derive(Default)]
-struct Aside {
+struct SpillBuffer {
     block: Vec<u8>,
     start: usize,
     end: usize,
 }
 
-impl Aside {
+impl SpillBuffer {
     /// What is kept between pieces; a block that one odd piece blew up is given back.
     const KEPT_SIZE_MAX: usize = 1 << 20;
 
@@ -299,8 +299,8 @@ impl Aside {
         (self.start, self.end) = (0, 0);
     }
 
-    /// Room for a block of up to `len` bytes; [`Aside::hold`] says how many it became.
-    fn room(&mut self, len: usize) -> &mut [u8] {
+    /// Room for a block of up to `len` bytes; [`SpillBuffer::hold`] says how many it became.
+    fn reserve(&mut self, len: usize) -> &mut [u8] {
         if self.block.len() < len {
             self.block.resize(len, 0);
         }
@@ -323,7 +323,7 @@ impl Aside {
 /// Inflates a whole compressed piece into one buffer that grows with what really comes out.
 ///
 /// # Errors
-/// `Inflate` where the piece is broken, `InflatesTooFar` beyond the cap of `limits`.
+/// `Decompression` where the piece is broken, `InflatesTooFar` beyond the cap of `limits`.
 pub fn inflate_to_vec(
     codec: Codec,
     compressed: &[u8],
@@ -343,7 +343,7 @@ pub fn inflate_to_vec(
 }
 
 /// [`inflate_to_vec`] with a scratch of its own, as shared bytes.
-pub(super) fn inflate_to_bytes(
+pub(super) fn decompress_to_bytes(
     codec: Codec,
     compressed: &[u8],
     limits: &InflateLimits,

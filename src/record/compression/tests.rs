@@ -88,7 +88,7 @@ fn cve_2023_34455_a_snappy_block_that_claims_gigabytes_is_refused_before_allocat
         framed.extend((block.len() as u32).to_be_bytes());
         framed.extend(&block);
         assert!(inflate_to_vec(Codec::Snappy, &framed, &InflateLimits::default(), &mut scratch).is_err());
-        assert!(scratch.decoders.snappy.aside.block.len() < 1 << 10);
+        assert!(scratch.decoders.snappy.spill.block.len() < 1 << 10);
     }
     let mut framed = snappy::XERIAL_HEADER.to_vec();
     framed.extend(i32::MAX.to_be_bytes());
@@ -148,7 +148,7 @@ fn limits_pieces_that_end_early_or_go_on_are_broken() {
 fn lz4_blocks_that_depend_on_each_other_are_refused() {
     let mut frame = lz4::FRAME_HEADER;
     frame[4] = 0x40;
-    let Err(BatchError::Inflate { why, .. }) = inflate(Codec::Lz4, &frame) else { panic!("accepted") };
+    let Err(BatchError::Decompression { why, .. }) = inflate(Codec::Lz4, &frame) else { panic!("accepted") };
     assert!(why.contains("linked blocks"), "{why}");
 }
 

@@ -3,7 +3,7 @@
 
 use super::super::error::{BatchError, RecordFault};
 use super::super::varint::{VARLONG_SIZE_MAX, take_varint, take_varlong};
-use super::Inflater;
+use super::Decompressor;
 
 /// Two LZ4 blocks of the size that Java writes: there is room for a whole one beside what is left.
 const WINDOW_SIZE: usize = 128 * 1024;
@@ -11,7 +11,7 @@ const WINDOW_SIZE: usize = 128 * 1024;
 const KEPT_SIZE_MAX: usize = 1024 * 1024;
 
 pub(crate) struct Window<'s> {
-    inflater: Inflater<'s>,
+    decompressor: Decompressor<'s>,
     buffer: &'s mut Vec<u8>,
     start: usize,
     end: usize,
@@ -21,7 +21,7 @@ pub(crate) struct Window<'s> {
 }
 
 impl<'s> Window<'s> {
-    pub(super) fn new(inflater: Inflater<'s>, buffer: &'s mut Vec<u8>) -> Self {
+    pub(super) fn new(decompressor: Decompressor<'s>, buffer: &'s mut Vec<u8>) -> Self {
         if buffer.len() > KEPT_SIZE_MAX {
             buffer.truncate(WINDOW_SIZE);
             buffer.shrink_to_fit();
@@ -29,7 +29,7 @@ impl<'s> Window<'s> {
         if buffer.len() < WINDOW_SIZE {
             buffer.resize(WINDOW_SIZE, 0);
         }
-        Self { inflater, buffer, start: 0, end: 0, passed: 0, ended: false }
+        Self { decompressor, buffer, start: 0, end: 0, passed: 0, ended: false }
     }
 
     /// What is inflated and not yet consumed.
@@ -59,7 +59,7 @@ impl<'s> Window<'s> {
         }
         self.slide();
         let end = self.end;
-        let count = self.inflater.fill(&mut self.buffer[end..])?;
+        let count = self.decompressor.fill(&mut self.buffer[end..])?;
         self.end += count;
         self.ended = count == 0;
         Ok(!self.ended)

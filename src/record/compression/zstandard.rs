@@ -27,17 +27,17 @@ impl<'s> Stream<'s> {
         context: &'s mut Context,
     ) -> Result<Self, BatchError> {
         if input.is_empty() {
-            return Err(Codec::Zstd.broken("it is empty"));
+            return Err(Codec::Zstd.corrupt("it is empty"));
         }
         if context.decoder.as_ref().is_some_and(|decoder| decoder.sizeof() > KEPT_SIZE_MAX) {
             context.decoder = None;
         }
         let decoder = match &mut context.decoder {
             Some(decoder) => decoder,
-            empty => empty.insert(DCtx::try_create().ok_or_else(|| Codec::Zstd.broken("out of memory"))?),
+            empty => empty.insert(DCtx::try_create().ok_or_else(|| Codec::Zstd.corrupt("out of memory"))?),
         };
-        decoder.reset(ResetDirective::SessionOnly).map_err(broken)?;
-        decoder.set_parameter(DParameter::WindowLogMax(window_log_max)).map_err(broken)?;
+        decoder.reset(ResetDirective::SessionOnly).map_err(corrupt)?;
+        decoder.set_parameter(DParameter::WindowLogMax(window_log_max)).map_err(corrupt)?;
         Ok(Self { size: input.len(), input: InBuffer::around(input), decoder, inside_frame: false })
     }
 
@@ -48,19 +48,19 @@ impl<'s> Stream<'s> {
             }
             let read_before = self.input.pos();
             let mut output = OutBuffer::around(&mut *out);
-            let hint = self.decoder.decompress_stream(&mut output, &mut self.input).map_err(broken)?;
+            let hint = self.decoder.decompress_stream(&mut output, &mut self.input).map_err(corrupt)?;
             self.inside_frame = hint != 0;
             let written = output.pos();
             if written > 0 {
                 return Ok(written);
             }
             if self.inside_frame && self.input.pos() == read_before {
-                return Err(Codec::Zstd.broken("it ends early"));
+                return Err(Codec::Zstd.corrupt("it ends early"));
             }
         }
     }
 }
 
-fn broken(code: usize) -> BatchError {
-    Codec::Zstd.broken(get_error_name(code))
+fn corrupt(code: usize) -> BatchError {
+    Codec::Zstd.corrupt(get_error_name(code))
 }

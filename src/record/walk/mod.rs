@@ -11,9 +11,9 @@ use klamm_types::{Offset, plural};
 use super::batch::BatchRef;
 use super::compression::{Codec, Compression, InflateLimits, Scratch, Window};
 use super::error::{BatchError, RecordFault};
+use super::fast_path::step_fast_path;
 use super::header::{BatchFrame, BatchHeader, FRAME_SIZE, NO_TIMESTAMP, TimestampType};
 use super::rewrite::Rewrite;
-use super::usual::step_usual;
 use super::varint::{short_varint, take_varint, take_varlong, unzigzag, unzigzag_32};
 
 /// What a partition asks of the batches that producers send to it.
@@ -61,7 +61,7 @@ impl Default for WalkRules {
 
 /// A batch that may be appended, and what is to be changed before.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Walked {
+pub struct ValidatedBatch {
     /// The header as it came.
     pub header: BatchHeader,
     /// The codec as it came.
@@ -74,7 +74,7 @@ pub struct Walked {
     /// all are equal, the last record.
     pub offset_delta_of_max_timestamp: i32,
     /// Bytes of the records, inflated.
-    pub inflated_bytes: u64,
+    pub decompressed_bytes: u64,
     pub rewrite: Rewrite,
 }
 
@@ -155,18 +155,18 @@ impl From<BatchError> for WalkError {
 ///
 /// # Errors
 /// [`WalkError`], with Kafka's answer and a message for people.
-pub fn walk(bytes: &[u8], rules: &WalkRules, scratch: &mut Scratch) -> Result<Walked, WalkError> {
+pub fn walk(bytes: &[u8], rules: &WalkRules, scratch: &mut Scratch) -> Result<ValidatedBatch, WalkError> {
     let batch = single_batch(bytes)?;
     let codec = check_header(&batch, rules)?;
     batch.check_crc()?;
     check_counts(&batch.header)?;
     let mut tally = Tally::new(&batch.header, rules);
-    let inflated_bytes = match codec {
-        Codec::None => walk_plain(batch.payload(), &mut tally)?,
-        codec => walk_window(scratch.window(codec, batch.payload(), &rules.inflate)?, &mut tally)?,
+    let decompressed_bytes = match codec {
+        Codec::None => validate_plain(batch.payload(), &mut tally)?,
+        codec => validate_window(scratch.window(codec, batch.payload(), &rules.inflate)?, &mut tally)?,
     };
     tally.finish()?;
-    Ok(conclude(&tally, codec, inflated_bytes, rules))
+    Ok(conclude(&tally, codec, decompressed_bytes, rules))
 }
 
 /// The batch, if `bytes` are one whole batch of magic 2. A few bytes behind it are passed over, as Kafka does: they are
@@ -282,17 +282,17 @@ impl<'r> Tally<'r> {
 
     /// Takes over the usual records at the front of the batch, unless one of them may be to blame; returns their size.
     #[inline(never)]
-    fn usual(&mut self, records: &[u8]) -> usize {
-        let usual = step_usual(records, self.header.record_count);
+    fn fast_path(&mut self, records: &[u8]) -> usize {
+        let fast_path = step_fast_path(records, self.header.record_count);
         let base_ms = self.header.base_timestamp_ms;
-        let Some(max_ms) = base_ms.checked_add(usual.latest.0) else { return 0 };
+        let Some(max_ms) = base_ms.checked_add(fast_path.latest.0) else { return 0 };
         let is_in_time = base_ms >= self.earliest_ms.max(0) && max_ms <= self.latest_ms;
-        if usual.count == 0 || !is_in_time || (usual.lacks_key && self.rules.key_required) {
+        if fast_path.count == 0 || !is_in_time || (fast_path.lacks_key && self.rules.key_required) {
             return 0;
         }
         (self.next_index, self.max_timestamp_ms, self.max_timestamp_delta) =
-            (usual.count, max_ms, usual.latest.1);
-        usual.size
+            (fast_path.count, max_ms, fast_path.latest.1);
+        fast_path.size
     }
 
     #[inline(always)]
@@ -307,12 +307,12 @@ impl<'r> Tally<'r> {
         let is_in_time = (self.earliest_ms..=self.latest_ms).contains(&timestamp_ms);
         let is_keyed = record.has_key || !self.rules.key_required;
         if record.offset_delta != index || !is_keyed || !(is_in_time || timestamp_ms == NO_TIMESTAMP) {
-            self.blame(index, timestamp_ms, record);
+            self.reject_record(index, timestamp_ms, record);
         }
     }
 
     #[cold]
-    fn blame(&mut self, index: i32, timestamp_ms: i64, record: &Stepped) {
+    fn reject_record(&mut self, index: i32, timestamp_ms: i64, record: &Stepped) {
         self.error_count += 1;
         let message = if record.offset_delta != index {
             format!("its offset delta is {}, expected {index}", record.offset_delta)
@@ -365,10 +365,10 @@ fn span_in_words(ms: i64) -> String {
 }
 
 /// Walks the records where they lie.
-fn walk_plain(mut rest: &[u8], tally: &mut Tally<'_>) -> Result<u64, WalkError> {
+fn validate_plain(mut rest: &[u8], tally: &mut Tally<'_>) -> Result<u64, WalkError> {
     let size = rest.len() as u64;
     let count = tally.header.record_count;
-    rest = &rest[tally.usual(rest)..];
+    rest = &rest[tally.fast_path(rest)..];
     for index in tally.next_index..count {
         let record = step(&mut rest).map_err(|fault| BatchError::Record { index, fault })?;
         tally.record(&record);
@@ -467,7 +467,7 @@ fn step_headers(rest: &mut &[u8], count: i32) -> Result<(), RecordFault> {
 }
 
 /// Walks the records of a compressed batch as they stream by.
-fn walk_window(mut window: Window<'_>, tally: &mut Tally<'_>) -> Result<u64, WalkError> {
+fn validate_window(mut window: Window<'_>, tally: &mut Tally<'_>) -> Result<u64, WalkError> {
     let count = tally.header.record_count;
     for index in 0..count {
         let begin = window.position();
@@ -565,7 +565,7 @@ impl StreamStep<'_, '_> {
     }
 }
 
-fn conclude(tally: &Tally<'_>, codec: Codec, inflated_bytes: u64, rules: &WalkRules) -> Walked {
+fn conclude(tally: &Tally<'_>, codec: Codec, decompressed_bytes: u64, rules: &WalkRules) -> ValidatedBatch {
     let header = tally.header;
     let (max_timestamp_ms, delta) = match rules.timestamp_type {
         TimestampType::CreateTime => (tally.max_timestamp_ms, tally.max_timestamp_delta),
@@ -578,13 +578,13 @@ fn conclude(tally: &Tally<'_>, codec: Codec, inflated_bytes: u64, rules: &WalkRu
         _ if is_stamped => Rewrite::None,
         _ => Rewrite::Stamp,
     };
-    Walked {
+    ValidatedBatch {
         header,
         codec,
         timestamp_type: rules.timestamp_type,
         max_timestamp_ms,
         offset_delta_of_max_timestamp: delta,
-        inflated_bytes,
+        decompressed_bytes,
         rewrite,
     }
 }

@@ -56,12 +56,12 @@ fn a_good_batch_stays_as_it_came_whatever_its_codec() {
     for codec in Codec::ALL {
         for count in [1, 7, 3_000] {
             let bytes = batch(codec, count);
-            let walked = walk(&bytes, &rules(), &mut scratch).unwrap();
-            assert_eq!(walked.rewrite, Rewrite::None, "{codec}");
-            assert_eq!(walked.header.record_count, count);
+            let validated = walk(&bytes, &rules(), &mut scratch).unwrap();
+            assert_eq!(validated.rewrite, Rewrite::None, "{codec}");
+            assert_eq!(validated.header.record_count, count);
             let delta = (count - 1).min(6);
             assert_eq!(
-                (walked.max_timestamp_ms, walked.offset_delta_of_max_timestamp),
+                (validated.max_timestamp_ms, validated.offset_delta_of_max_timestamp),
                 (NOW_MS + i64::from(delta), delta)
             );
         }
@@ -81,8 +81,8 @@ fn records_larger_than_the_window_stream_past_it() {
             builder.append(NOW_MS, Some(&noise), Some(&noise), [header]);
         }
         let bytes = builder.build().unwrap();
-        let walked = walk(&bytes, &rules, &mut scratch).unwrap();
-        assert!(walked.inflated_bytes > 4_800_000, "{codec}");
+        let validated = walk(&bytes, &rules, &mut scratch).unwrap();
+        assert!(validated.decompressed_bytes > 4_800_000, "{codec}");
     }
     assert!(format!("{scratch:?}").contains("131072"), "the window did not grow: {scratch:?}");
 }
@@ -106,9 +106,9 @@ fn bytes_that_are_too_few_for_another_batch_are_passed_over() {
         let alone = batch(codec, 2);
         let tailed = [&alone[..], &[0; 16]].concat();
         let mut scratch = Scratch::new();
-        let walked = walk(&tailed, &rules(), &mut scratch).unwrap();
-        assert_eq!(walked.header.size(), alone.len());
-        let stamped = Walked { rewrite: Rewrite::Stamp, ..walked };
+        let validated = walk(&tailed, &rules(), &mut scratch).unwrap();
+        assert_eq!(validated.header.size(), alone.len());
+        let stamped = ValidatedBatch { rewrite: Rewrite::Stamp, ..validated };
         assert_eq!(rewrite(&tailed, &stamped, &rules(), &mut scratch).unwrap(), alone);
     }
 }
@@ -121,8 +121,8 @@ fn a_batch_that_outgrows_max_message_bytes_in_the_topics_codec_is_refused() {
     for (batch_bytes_max, is_taken) in [(plain, true), (plain - 1, false)] {
         assert!(bytes.len() < batch_bytes_max);
         let rules = WalkRules { compression: Some(Compression::NONE), batch_bytes_max, ..rules() };
-        let walked = walk(&bytes, &rules, &mut scratch).unwrap();
-        let refused = rewrite(&bytes, &walked, &rules, &mut scratch).err().map(|error| error.kind);
+        let validated = walk(&bytes, &rules, &mut scratch).unwrap();
+        let refused = rewrite(&bytes, &validated, &rules, &mut scratch).err().map(|error| error.kind);
         assert_eq!(refused, (!is_taken).then_some(WalkErrorKind::RecordTooLarge));
     }
 }
@@ -131,8 +131,8 @@ fn a_batch_that_outgrows_max_message_bytes_in_the_topics_codec_is_refused() {
 fn a_batch_stamped_with_log_append_time_becomes_one_of_create_time() {
     let bytes = patched(batch(Codec::None, 3), ATTRIBUTES_AT, &8_i16.to_be_bytes());
     let mut scratch = Scratch::new();
-    let walked = walk(&bytes, &rules(), &mut scratch).unwrap();
-    assert_eq!(rewrite(&bytes, &walked, &rules(), &mut scratch).unwrap(), batch(Codec::None, 3));
+    let validated = walk(&bytes, &rules(), &mut scratch).unwrap();
+    assert_eq!(rewrite(&bytes, &validated, &rules(), &mut scratch).unwrap(), batch(Codec::None, 3));
 }
 
 #[test]
@@ -235,8 +235,8 @@ fn limits_nested_compression_is_only_bytes() {
     let inner = batch(Codec::Gzip, 3);
     let mut builder = BatchBuilder::new(Codec::Gzip.into());
     builder.append(NOW_MS, None, Some(&inner), []);
-    let walked = walk(&builder.build().unwrap(), &rules(), &mut Scratch::new()).unwrap();
-    assert_eq!(walked.header.record_count, 1);
+    let validated = walk(&builder.build().unwrap(), &rules(), &mut Scratch::new()).unwrap();
+    assert_eq!(validated.header.record_count, 1);
 }
 
 #[test]
@@ -273,9 +273,9 @@ fn limits_a_max_timestamp_that_lies_is_stamped_right() {
     for codec in Codec::ALL {
         let lying = patched(batch(codec, 9), MAX_TIMESTAMP_AT, &(NOW_MS + 900).to_be_bytes());
         let mut scratch = Scratch::new();
-        let walked = walk(&lying, &rules(), &mut scratch).unwrap();
-        assert_eq!(walked.rewrite, Rewrite::Stamp);
-        let mended = rewrite(&lying, &walked, &rules(), &mut scratch).unwrap();
+        let validated = walk(&lying, &rules(), &mut scratch).unwrap();
+        assert_eq!(validated.rewrite, Rewrite::Stamp);
+        let mended = rewrite(&lying, &validated, &rules(), &mut scratch).unwrap();
         assert_eq!(mended, batch(codec, 9), "{codec}");
     }
 }
@@ -284,9 +284,9 @@ fn limits_a_max_timestamp_that_lies_is_stamped_right() {
 fn limits_log_append_time_is_stamped_in_place() {
     let rules = WalkRules { timestamp_type: TimestampType::LogAppendTime, ..rules() };
     let mut bytes = batch(Codec::Gzip, 9);
-    let walked = walk(&bytes, &rules, &mut Scratch::new()).unwrap();
-    assert_eq!((walked.rewrite, walked.offset_delta_of_max_timestamp), (Rewrite::Stamp, 8));
-    stamp(&mut bytes, walked.timestamp_type, walked.max_timestamp_ms);
+    let validated = walk(&bytes, &rules, &mut Scratch::new()).unwrap();
+    assert_eq!((validated.rewrite, validated.offset_delta_of_max_timestamp), (Rewrite::Stamp, 8));
+    stamp(&mut bytes, validated.timestamp_type, validated.max_timestamp_ms);
     let batch = BatchRef::first(&bytes).unwrap();
     batch.check_crc().unwrap();
     assert_eq!(batch.header.timestamp_type(), TimestampType::LogAppendTime);
@@ -306,10 +306,10 @@ fn limits_another_codec_than_the_topics_is_recompressed() {
         for to in Codec::ALL {
             let rules = WalkRules { compression: Some(to.into()), ..rules() };
             let bytes = batch(from, 40);
-            let walked = walk(&bytes, &rules, &mut scratch).unwrap();
+            let validated = walk(&bytes, &rules, &mut scratch).unwrap();
             let expected = if from == to { Rewrite::None } else { Rewrite::Recompress(to.into()) };
-            assert_eq!(walked.rewrite, expected);
-            let out = rewrite(&bytes, &walked, &rules, &mut scratch).unwrap();
+            assert_eq!(validated.rewrite, expected);
+            let out = rewrite(&bytes, &validated, &rules, &mut scratch).unwrap();
             assert_eq!(out, batch(to, 40), "{from} to {to}");
         }
     }
@@ -418,8 +418,8 @@ proptest! {
         }
         let mut bytes = builder.build().unwrap().to_vec();
         let rules = WalkRules { timestamp_after_max_ms: i64::MAX, ..rules() };
-        let walked = walk(&bytes, &rules, &mut Scratch::new()).unwrap();
-        prop_assert_eq!(walked.rewrite, Rewrite::None);
+        let validated = walk(&bytes, &rules, &mut Scratch::new()).unwrap();
+        prop_assert_eq!(validated.rewrite, Rewrite::None);
         super::super::assign_offsets(&mut bytes, Offset(base), LeaderEpoch(3));
         let batch = super::super::Batch::first(&bytes.clone().into()).unwrap();
         batch.as_ref().check_crc().unwrap();
@@ -445,7 +445,7 @@ proptest! {
         let mut bytes = raw_batch(&tail, count);
         bytes[ATTRIBUTES_AT + 1] = which;
         seal(&mut bytes);
-        let walked = walk(&bytes, &rules(), &mut Scratch::new());
+        let validated = walk(&bytes, &rules(), &mut Scratch::new());
         let mut scratch = Scratch::new();
         for batch in batches(&bytes).flatten() {
             let mut read = batch.records(&InflateLimits::default(), &mut scratch);
@@ -453,7 +453,7 @@ proptest! {
             while let Some(Some(Ok(_))) = read.as_mut().ok().map(|records| records.next()) {
                 seen += 1;
             }
-            prop_assert!(walked.is_err() || seen == count);
+            prop_assert!(validated.is_err() || seen == count);
         }
     }
 }

@@ -6,7 +6,7 @@ use klamm_storage::Appended;
 use klamm_types::LeaderEpoch;
 
 use super::{Accepted, Acks, Durability, Partition, PartitionError};
-use crate::role::{Held, Locked, Role};
+use crate::role::{Locked, PartitionState, Role};
 use crate::writer::Writer;
 
 /// A leader's consent to an append.
@@ -28,10 +28,10 @@ impl Partition {
         current_leader_epoch: i32,
         now_ms: i64,
     ) -> Result<Accepted, PartitionError> {
-        let mut held = self.lock_in_epoch(current_leader_epoch)?;
-        let admission = self.admit(&held, acks)?;
-        let appended = writer.append(&mut held.log, batch, admission.leader_epoch, now_ms)?;
-        self.announce(held, admission, writer, appended.size);
+        let mut locked = self.lock_in_epoch(current_leader_epoch)?;
+        let admission = self.admit(&locked, acks)?;
+        let appended = writer.append(&mut locked.log, batch, admission.leader_epoch, now_ms)?;
+        self.notify_append(locked, admission, writer, appended.size);
         Ok(self.accepted(admission, &appended))
     }
 
@@ -44,19 +44,24 @@ impl Partition {
         now_ms: i64,
     ) -> Result<Option<Vec<Accepted>>, PartitionError> {
         self.check_online()?;
-        let mut held = self.lock();
-        let admission = self.admit(&held, acks)?;
-        let Some(each) = held.log.append_joined(batches, admission.leader_epoch, now_ms)? else {
+        let mut locked = self.lock();
+        let admission = self.admit(&locked, acks)?;
+        let Some(each) = locked.log.append_joined(batches, admission.leader_epoch, now_ms)? else {
             return Ok(None);
         };
-        self.announce(held, admission, Writer::Producer, each.iter().map(|appended| appended.size).sum());
+        self.notify_append(
+            locked,
+            admission,
+            Writer::Producer,
+            each.iter().map(|appended| appended.size).sum(),
+        );
         Ok(Some(each.iter().map(|appended| self.accepted(admission, appended)).collect()))
     }
 
-    fn admit(&self, held: &Held, acks: Acks) -> Result<Admission, PartitionError> {
-        let Role::Leader(leader) = &held.role else { return Err(PartitionError::NotLeader) };
+    fn admit(&self, locked: &PartitionState, acks: Acks) -> Result<Admission, PartitionError> {
+        let Role::Leader(leader) = &locked.role else { return Err(PartitionError::NotLeader) };
         let is_alone = leader.is_alone();
-        if !is_alone && acks == Acks::All && leader.is_under_min_isr(&self.terms()) {
+        if !is_alone && acks == Acks::All && leader.is_under_min_isr(&self.isr_params()) {
             let (in_sync, min) = (leader.isr().len(), self.config.load().min_insync_replicas);
             return Err(PartitionError::TooFewInSync { in_sync, min });
         }
@@ -64,13 +69,13 @@ impl Partition {
     }
 
     /// Releases the lock, and tells who waits for the `size` bytes that were appended.
-    fn announce(&self, mut held: Locked<'_>, admission: Admission, writer: Writer, size: usize) {
-        let is_visible = self.advance(&mut held);
-        let high_watermark = held.log.high_watermark();
-        drop(held);
+    fn notify_append(&self, mut locked: Locked<'_>, admission: Admission, writer: Writer, size: usize) {
+        let is_visible = self.maybe_increment_high_watermark(&mut locked);
+        let high_watermark = locked.log.high_watermark();
+        drop(locked);
         if !admission.is_alone {
             self.replication.notify_bytes(size);
-            self.settle(is_visible, high_watermark);
+            self.complete_delayed_operations(is_visible, high_watermark);
         } else if is_visible {
             // With a marker all of its transaction becomes stable, however small it is.
             self.waiters.notify_bytes(if writer.ends_transactions() { usize::MAX } else { size });

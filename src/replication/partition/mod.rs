@@ -23,7 +23,7 @@ use thiserror::Error;
 
 use super::flushes::FlushState;
 use super::leader::{Leader, Terms};
-use super::role::{Following, Held, Locked, Role, offsets_of};
+use super::role::{Following, Locked, PartitionState, Role, offsets_of};
 use super::settings::compression_of;
 use super::surroundings::Surroundings;
 use super::traffic::Traffic;
@@ -212,13 +212,13 @@ pub struct Partition {
     leader_epoch: AtomicI32,
     state: AtomicU8,
     config: ArcSwap<TopicConfig>,
-    log: Mutex<Held>,
+    log: Mutex<PartitionState>,
     /// Readers wait for bytes to become visible, acknowledgements for the flushed offset.
     waiters: Waiters,
     /// Followers wait for bytes to be appended, acknowledgements for the high watermark.
     replication: Waiters,
     /// DeleteRecords waits for the low watermark.
-    trimming: Waiters,
+    delete_records_waiters: Waiters,
     flush_state: FlushState,
     /// Held while a flush is on its way, and taken before `log`: two flushes at once would write the same
     /// epoch file, and one of a folder that is being renamed would look like a failed disk.
@@ -249,10 +249,10 @@ impl Partition {
             leader_epoch: AtomicI32::new(LeaderEpoch::UNKNOWN.0),
             state: AtomicU8::new(ONLINE),
             config: ArcSwap::new(config),
-            log: Mutex::new(Held { log, role }),
+            log: Mutex::new(PartitionState { log, role }),
             waiters: Waiters::default(),
             replication: Waiters::default(),
-            trimming: Waiters::default(),
+            delete_records_waiters: Waiters::default(),
             flush_state: FlushState::default(),
             flushing: Mutex::new(()),
             directory: ArcSwap::new(directory),
@@ -269,74 +269,74 @@ impl Partition {
     /// leader epoch than the current one.
     pub(super) fn lock_in_epoch(&self, current_leader_epoch: i32) -> Result<Locked<'_>, PartitionError> {
         self.check_online()?;
-        let held = self.lock();
+        let locked = self.lock();
         self.check_leader_epoch(current_leader_epoch)?;
-        Ok(held)
+        Ok(locked)
     }
 
     /// Takes the role that the metadata gives this broker; `true` where it is another one than before. An older
     /// registration changes nothing.
     pub fn assume(&self, registration: &PartitionRegistration) -> bool {
-        let mut held = self.lock();
-        let in_sync_before = held.in_sync();
+        let mut locked = self.lock();
+        let in_sync_before = locked.in_sync();
         let (node, epoch) = (self.surroundings.node(), registration.epoch());
         let is_new = epoch > self.leader_epoch();
         if is_new && registration.leader_id() == node {
-            self.take_office(&mut held, registration);
+            self.make_leader(&mut locked, registration);
         } else if is_new {
-            held.role = Role::Follower(Following { leader: registration.leader_id(), epoch });
-        } else if let Role::Leader(leader) = &mut held.role {
+            locked.role = Role::Follower(Following { leader: registration.leader_id(), epoch });
+        } else if let Role::Leader(leader) = &mut locked.role {
             leader.follow(registration, self.surroundings.now_ms());
         }
-        self.surroundings.isr_changes().note(in_sync_before, held.in_sync());
+        self.surroundings.isr_changes().note(in_sync_before, locked.in_sync());
         self.leader_epoch.store(epoch.max(self.leader_epoch()).0, Ordering::Release);
-        let is_visible = self.advance(&mut held);
-        let high_watermark = held.log.high_watermark();
-        drop(held);
+        let is_visible = self.maybe_increment_high_watermark(&mut locked);
+        let high_watermark = locked.log.high_watermark();
+        drop(locked);
         if is_new {
             self.notify_all();
         } else {
-            self.settle(is_visible, high_watermark);
+            self.complete_delayed_operations(is_visible, high_watermark);
             self.notify_committing();
         }
         is_new
     }
 
     /// Leads from here on. The epoch's start is noted before anything is written in it (KAFKA-7415).
-    fn take_office(&self, held: &mut Held, registration: &PartitionRegistration) {
-        let end = held.log.log_end_offset();
-        held.log.assign_epoch_start(registration.epoch(), end);
+    fn make_leader(&self, locked: &mut PartitionState, registration: &PartitionRegistration) {
+        let end = locked.log.log_end_offset();
+        locked.log.assign_epoch_start(registration.epoch(), end);
         let leader = Leader::new(self.surroundings.node().0, registration, end, self.surroundings.now_ms());
         if leader.is_alone() {
             // What a stop left behind is in the log: with no other replica, it is committed.
-            held.log.advance_high_watermark(end);
+            locked.log.advance_high_watermark(end);
         }
-        held.role = Role::Leader(leader);
+        locked.role = Role::Leader(leader);
     }
 
     pub(super) fn surroundings(&self) -> &Surroundings {
         &self.surroundings
     }
 
-    pub(super) fn terms(&self) -> Terms {
-        self.surroundings.terms(self.config.load().min_insync_replicas)
+    pub(super) fn isr_params(&self) -> Terms {
+        self.surroundings.isr_params(self.config.load().min_insync_replicas)
     }
 
     /// Moves the high watermark as far as the role allows; `true` where it moved. A follower's moves by what its
     /// leader says alone.
-    pub(super) fn advance(&self, held: &mut Held) -> bool {
-        let Role::Leader(leader) = &held.role else { return false };
+    pub(super) fn maybe_increment_high_watermark(&self, locked: &mut PartitionState) -> bool {
+        let Role::Leader(leader) = &locked.role else { return false };
         let end = if leader.is_alone() {
-            held.log.visible_end_offset()
+            locked.log.visible_end_offset()
         } else {
-            let offsets = offsets_of(&held.log);
-            leader.high_watermark(&offsets, &self.terms(), &|id| self.surroundings.standing(id))
+            let offsets = offsets_of(&locked.log);
+            leader.high_watermark(&offsets, &self.isr_params(), &|id| self.surroundings.broker_state(id))
         };
-        held.log.advance_high_watermark(end)
+        locked.log.advance_high_watermark(end)
     }
 
     /// Tells who waited for the high watermark, where it has moved.
-    pub(super) fn settle(&self, is_visible: bool, high_watermark: Offset) {
+    pub(super) fn complete_delayed_operations(&self, is_visible: bool, high_watermark: Offset) {
         if is_visible {
             self.notify_visible();
             self.replication.notify_offset(high_watermark);
@@ -355,7 +355,7 @@ impl Partition {
 
     /// Whoever waits for replicas to follow a log start looks again.
     pub(super) fn notify_low_watermark(&self) {
-        self.trimming.notify_offset(Offset(i64::MAX));
+        self.delete_records_waiters.notify_offset(Offset(i64::MAX));
     }
 
     /// Topic and number.
@@ -418,10 +418,10 @@ impl Partition {
     pub fn with_log<T>(
         &self,
         current_leader_epoch: i32,
-        ask: impl FnOnce(&mut Log) -> Result<T, PartitionError>,
+        query: impl FnOnce(&mut Log) -> Result<T, PartitionError>,
     ) -> Result<T, PartitionError> {
-        let mut held = self.lock_in_epoch(current_leader_epoch)?;
-        ask(&mut held.log)
+        let mut locked = self.lock_in_epoch(current_leader_epoch)?;
+        query(&mut locked.log)
     }
 
     /// The log as it is now, whatever the partition's state: for checkpoints and metrics.
@@ -430,22 +430,22 @@ impl Partition {
     }
 
     /// The log, whatever the partition's state.
-    pub fn with_log_anyway<T>(&self, act: impl FnOnce(&mut Log) -> T) -> T {
-        act(&mut self.lock().log)
+    pub fn with_log_anyway<T>(&self, action: impl FnOnce(&mut Log) -> T) -> T {
+        action(&mut self.lock().log)
     }
 
     /// The log while no flush of it is on its way: for closing it and renaming its folder.
-    pub fn with_log_alone<T>(&self, act: impl FnOnce(&mut Log) -> T) -> T {
+    pub fn with_log_alone<T>(&self, action: impl FnOnce(&mut Log) -> T) -> T {
         let _no_flush = self.flushing.lock();
-        act(&mut self.lock().log)
+        action(&mut self.lock().log)
     }
 
     /// Puts a log that is complete in the place of this partition's, under all of its locks; returns the one
     /// that was there.
-    pub(super) fn replace_log(&self, held: &mut Held, next: Log) -> Log {
+    pub(super) fn replace_log(&self, locked: &mut PartitionState, next: Log) -> Log {
         self.directory.store(next.directory());
-        let before = std::mem::replace(&mut held.log, next);
-        self.advance(held);
+        let before = std::mem::replace(&mut locked.log, next);
+        self.maybe_increment_high_watermark(locked);
         before
     }
 
@@ -453,7 +453,7 @@ impl Partition {
     pub(super) fn notify_all(&self) {
         self.waiters.notify_all();
         self.replication.notify_all();
-        self.trimming.notify_all();
+        self.delete_records_waiters.notify_all();
     }
 
     /// Makes everything below `offset` unreachable; the segments go later. `None` is the high watermark.
@@ -463,8 +463,8 @@ impl Partition {
     /// [`PartitionError::OffsetOutOfRange`] beyond the high watermark.
     pub fn delete_records_before(&self, offset: Option<Offset>) -> Result<Offset, PartitionError> {
         self.check_online()?;
-        let mut held = self.lock();
-        let Held { log, role: Role::Leader(_) } = &mut *held else {
+        let mut locked = self.lock();
+        let PartitionState { log, role: Role::Leader(_) } = &mut *locked else {
             return Err(PartitionError::NotLeader);
         };
         let (start, end) = (log.log_start_offset(), log.high_watermark());
@@ -498,12 +498,12 @@ impl Partition {
 
     /// `waiter` is told when the low watermark may have moved.
     pub fn wait_for_low_watermark(&self, waiter: &Waiter) {
-        self.trimming.wait_for_offset(waiter, Offset::ZERO);
+        self.delete_records_waiters.wait_for_offset(waiter, Offset::ZERO);
     }
 
     /// Has the log synced soon, by a thread of the broker's.
     pub fn flush_soon(&self) {
-        if self.flush_state.ask() {
+        if self.flush_state.request() {
             self.surroundings.flushes().put(Weak::clone(&self.this));
         }
     }
@@ -529,12 +529,12 @@ impl Partition {
         }
         let Some(ticket) = self.lock().log.flush_ticket()? else { return Ok(()) };
         ticket.sync()?;
-        let mut held = self.lock();
-        held.log.mark_flushed(&ticket);
-        let is_visible = self.advance(&mut held);
-        let (high_watermark, flushed) = (held.log.high_watermark(), held.log.flushed_offset());
-        drop(held);
-        self.settle(is_visible, high_watermark);
+        let mut locked = self.lock();
+        locked.log.mark_flushed(&ticket);
+        let is_visible = self.maybe_increment_high_watermark(&mut locked);
+        let (high_watermark, flushed) = (locked.log.high_watermark(), locked.log.flushed_offset());
+        drop(locked);
+        self.complete_delayed_operations(is_visible, high_watermark);
         self.waiters.notify_offset(flushed);
         Ok(())
     }
@@ -543,12 +543,12 @@ impl Partition {
     pub fn set_config(&self, config: Arc<TopicConfig>, options: LogOptions) {
         self.config.store(config);
         self.set_future_options(options);
-        let mut held = self.lock();
-        held.log.set_options(options);
-        self.advance(&mut held);
-        let high_watermark = held.log.high_watermark();
-        drop(held);
-        self.settle(true, high_watermark);
+        let mut locked = self.lock();
+        locked.log.set_options(options);
+        self.maybe_increment_high_watermark(&mut locked);
+        let high_watermark = locked.log.high_watermark();
+        drop(locked);
+        self.complete_delayed_operations(true, high_watermark);
         self.notify_committing();
     }
 

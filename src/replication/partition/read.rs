@@ -16,12 +16,12 @@ impl Partition {
             Isolation::Uncommitted => Log::high_watermark,
             Isolation::Committed => Log::last_stable_offset,
         };
-        let (mut held, start) = self.lock_to_read(spec, end)?;
-        if spec.leader_only && !matches!(held.role, Role::Leader(_)) {
+        let (mut locked, start) = self.lock_to_read(spec, end)?;
+        if spec.leader_only && !matches!(locked.role, Role::Leader(_)) {
             return Err(PartitionError::NotLeader);
         }
-        let outcome = read_log(&held.log, spec, start, end(&held.log));
-        held.spare_files();
+        let outcome = read_log(&locked.log, spec, start, end(&locked.log));
+        locked.spare_files();
         outcome
     }
 
@@ -31,11 +31,11 @@ impl Partition {
         spec: &ReadSpec,
         end: fn(&Log) -> Offset,
     ) -> Result<(Locked<'_>, ReadStart), PartitionError> {
-        let held = self.lock_in_epoch(spec.current_leader_epoch)?;
-        match held.log.seek(spec.from, end(&held.log))? {
-            Ok(start) => Ok((held, start)),
+        let locked = self.lock_in_epoch(spec.current_leader_epoch)?;
+        match locked.log.seek(spec.from, end(&locked.log))? {
+            Ok(start) => Ok((locked, start)),
             Err(cold) => {
-                drop(held);
+                drop(locked);
                 wait_for_disk(|| cold.warm());
                 Ok((self.lock_in_epoch(spec.current_leader_epoch)?, spec.from.into()))
             }

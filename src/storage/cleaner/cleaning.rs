@@ -10,16 +10,16 @@ use klamm_record::{BatchHeader, BatchRef};
 use klamm_types::{Offset, TopicPartition};
 
 use super::filter::{Filter, Filtered};
-use super::groups::{SegmentSize, group};
+use super::groups::{SegmentSize, group_segments_by_size};
 use super::offset_map::OffsetMap;
-use super::transactions::TransactionTrack;
+use super::transactions::CleanedTransactionMetadata;
 use super::{CleanError, CleaningLimits, CompactionRules};
 use crate::disk::{Access, DiskFile};
 use crate::error::StorageError;
 use crate::log::{Log, Replacement, SourceSegment};
-use crate::place::{Place, Suffix};
-use crate::scan::{Scanned, Scanner};
-use crate::segment::{BatchMark, Segment};
+use crate::place::{LogLocation, Suffix};
+use crate::scan::{ScannedBatch, Scanner};
+use crate::segment::{BatchIndexInfo, Segment};
 use crate::transaction_index::AbortedTransaction;
 
 /// The smallest window that a scan works with.
@@ -68,7 +68,7 @@ struct Cursor {
 
 #[derive(Debug, Clone, Copy)]
 enum Phase {
-    Index(Cursor),
+    BuildOffsetMap(Cursor),
     /// A `.cleaned` segment with this base is to be made, then copying goes on.
     Open(Offset, Cursor),
     Copy(Cursor),
@@ -87,7 +87,7 @@ struct Output {
 #[derive(Debug)]
 pub struct Cleaning {
     partition: TopicPartition,
-    place: Place,
+    location: LogLocation,
     abort: Arc<AtomicBool>,
     now_ms: i64,
     buffer_bytes: usize,
@@ -96,13 +96,13 @@ pub struct Cleaning {
     aborted: Vec<AbortedTransaction>,
     map: OffsetMap,
     filter: Filter,
-    track: TransactionTrack,
+    txn_metadata: CleanedTransactionMetadata,
     source: Option<(usize, Arc<dyn DiskFile>)>,
     window: Vec<u8>,
     spill: Vec<u8>,
     /// What stays and is not written yet.
-    kept: Vec<u8>,
-    marks: Vec<BatchMark>,
+    retained: Vec<u8>,
+    marks: Vec<BatchIndexInfo>,
     groups: VecDeque<Range<usize>>,
     outputs: Vec<Output>,
     phase: Phase,
@@ -131,7 +131,7 @@ impl Cleaning {
         let buffer_bytes = limits.buffer_bytes.max(BUFFER_BYTES_MIN);
         Ok(Some(Self {
             partition: log.partition().clone(),
-            place: source.place,
+            location: source.location,
             abort: source.abort,
             now_ms,
             buffer_bytes,
@@ -139,16 +139,16 @@ impl Cleaning {
             segments: source.segments,
             map: OffsetMap::new(key_map_bytes, load_factor, records, secret),
             filter: Filter::new(now_ms, rules.delete_retention_ms, upper, source.last_records),
-            track: TransactionTrack::new(&source.aborted, first_dirty),
+            txn_metadata: CleanedTransactionMetadata::new(&source.aborted, first_dirty),
             aborted: source.aborted,
             source: None,
             window: vec![0; buffer_bytes],
             spill: Vec::new(),
-            kept: Vec::new(),
+            retained: Vec::new(),
             marks: Vec::new(),
             groups: VecDeque::new(),
             outputs: Vec::new(),
-            phase: Phase::Index(Cursor { slot, position: 0 }),
+            phase: Phase::BuildOffsetMap(Cursor { slot, position: 0 }),
             done: Cleaned { first_dirty_offset: first_dirty, ..Cleaned::default() },
         }))
     }
@@ -171,8 +171,8 @@ impl Cleaning {
             return Err(CleanError::Aborted);
         }
         let done = match self.phase {
-            Phase::Index(at) => self.index(at),
-            Phase::Copy(at) => self.copy(at),
+            Phase::BuildOffsetMap(at) => self.build_offset_map(at),
+            Phase::Copy(at) => self.clean_segment(at),
             Phase::Open(..) | Phase::Swap | Phase::Finish => return Ok(Progress::NeedsLog),
         };
         match done {
@@ -189,7 +189,7 @@ impl Cleaning {
             return Err(CleanError::Aborted);
         }
         match self.phase {
-            Phase::Index(_) | Phase::Copy(_) => {}
+            Phase::BuildOffsetMap(_) | Phase::Copy(_) => {}
             Phase::Open(base, at) => {
                 let may_abort = !self.aborted.is_empty();
                 let (segment, transactions) = log.create_cleaned(base, may_abort, self.now_ms)?;
@@ -215,13 +215,13 @@ impl Cleaning {
     }
 
     /// Notes keys from `at` on.
-    fn index(&mut self, at: Cursor) -> Result<u64, CleanError> {
+    fn build_offset_map(&mut self, at: Cursor) -> Result<u64, CleanError> {
         let Some(segment) = self.segments.get(at.slot).copied() else {
             self.begin_groups()?;
             return Ok(0);
         };
         let file = self.open_source(at.slot)?;
-        let path = self.place.file(segment.base, Suffix::Log);
+        let path = self.location.file(segment.base, Suffix::Log);
         let from = self.done.first_dirty_offset;
         let mut scanner = Scanner::new(&*file, at.position, segment.size, &mut self.window);
         let mut position = at.position;
@@ -231,7 +231,8 @@ impl Cleaning {
             if let Some(header) = scanned.header.filter(|header| header.last_offset() >= from) {
                 let bytes = scanner.bytes(&scanned, &mut self.spill);
                 let batch = BatchRef { header, bytes: bytes.map_err(StorageError::io("read", &path))? };
-                let indexed = self.filter.index(&batch, from, &mut self.track, &mut self.map);
+                let indexed =
+                    self.filter.build_offset_map(&batch, from, &mut self.txn_metadata, &mut self.map);
                 is_full = !indexed.map_err(|error| damaged(&path, &scanned, &error))?;
             }
             position = scanned.end();
@@ -242,9 +243,9 @@ impl Cleaning {
             self.begin_groups()?;
         } else if position >= segment.size {
             self.map.advance(segment.end + -1);
-            self.phase = Phase::Index(Cursor { slot: at.slot + 1, position: 0 });
+            self.phase = Phase::BuildOffsetMap(Cursor { slot: at.slot + 1, position: 0 });
         } else {
-            self.phase = Phase::Index(Cursor { position, ..at });
+            self.phase = Phase::BuildOffsetMap(Cursor { position, ..at });
         }
         Ok(read)
     }
@@ -259,8 +260,8 @@ impl Cleaning {
         self.done.keys = self.map.len();
         self.segments.retain(|segment| segment.base < end);
         let index_bytes = |base, suffix| {
-            let path = self.place.file(base, suffix);
-            let stat = self.place.disk.stat(&path).map_err(StorageError::io("stat", &path))?;
+            let path = self.location.file(base, suffix);
+            let stat = self.location.disk.stat(&path).map_err(StorageError::io("stat", &path))?;
             Ok::<_, StorageError>(stat.map_or(0, |stat| stat.len))
         };
         let mut sizes = Vec::with_capacity(self.segments.len());
@@ -273,9 +274,10 @@ impl Cleaning {
                 time_index_bytes: index_bytes(segment.base, Suffix::TimeIndex)?,
             });
         }
-        self.groups = group(&sizes, self.segment_bytes, self.place.segment_index_bytes).into();
+        self.groups =
+            group_segments_by_size(&sizes, self.segment_bytes, self.location.segment_index_bytes).into();
         let first = self.segments.first().map_or(Offset::ZERO, |segment| segment.base);
-        self.track = TransactionTrack::new(&self.aborted, first);
+        self.txn_metadata = CleanedTransactionMetadata::new(&self.aborted, first);
         self.begin_next_group();
         Ok(())
     }
@@ -291,7 +293,7 @@ impl Cleaning {
     }
 
     /// Copies what stays from `at` on, to the end of the segment at most.
-    fn copy(&mut self, at: Cursor) -> Result<u64, CleanError> {
+    fn clean_segment(&mut self, at: Cursor) -> Result<u64, CleanError> {
         let group_end = self.groups.front().map_or(0, |group| group.end);
         if at.slot >= group_end {
             self.phase = Phase::Swap;
@@ -299,7 +301,7 @@ impl Cleaning {
         }
         let segment = self.segments[at.slot];
         let file = self.open_source(at.slot)?;
-        let path = self.place.file(segment.base, Suffix::Log);
+        let path = self.location.file(segment.base, Suffix::Log);
         let mut window = std::mem::take(&mut self.window);
         let mut spill = std::mem::take(&mut self.spill);
         let mut scanner = Scanner::new(&*file, at.position, segment.size, &mut window);
@@ -323,14 +325,14 @@ impl Cleaning {
             None if position >= segment.size => Phase::Copy(Cursor { slot: at.slot + 1, position: 0 }),
             None => Phase::Copy(Cursor { position, ..at }),
         };
-        Ok(read + self.write_kept()?)
+        Ok(read + self.write_retained()?)
     }
 
     /// Whether a batch can stand in the segment being written: its offset within 2^31 of the base (KAFKA-6264), its
     /// position within 2^31.
-    fn fits(&self, scanned: &Scanned) -> bool {
+    fn fits(&self, scanned: &ScannedBatch) -> bool {
         self.outputs.last().is_some_and(|output| {
-            let position = output.segment.size + self.kept.len() as u64;
+            let position = output.segment.size + self.retained.len() as u64;
             let is_new = position == 0 && scanned.base_offset == output.segment.base;
             is_new
                 || output.segment.can_hold(scanned.last_offset)
@@ -338,56 +340,56 @@ impl Cleaning {
         })
     }
 
-    fn copy_batch(&mut self, scanned: &Scanned, bytes: &[u8]) -> Result<(), klamm_record::BatchError> {
-        let before = self.kept.len();
+    fn copy_batch(&mut self, scanned: &ScannedBatch, bytes: &[u8]) -> Result<(), klamm_record::BatchError> {
+        let before = self.retained.len();
         let filtered = match scanned.header {
             Some(header) => {
                 let batch = BatchRef { header, bytes };
-                self.filter.filter(&batch, &mut self.track, &self.map, &mut self.kept)?
+                self.filter.filter(&batch, &mut self.txn_metadata, &self.map, &mut self.retained)?
             }
             None => {
-                self.kept.extend_from_slice(bytes);
-                Filtered { records_read: 1, records_kept: 1, ..Filtered::default() }
+                self.retained.extend_from_slice(bytes);
+                Filtered { records_read: 1, records_retained: 1, ..Filtered::default() }
             }
         };
         self.done.records_before += filtered.records_read;
-        self.done.records_after += filtered.records_kept;
+        self.done.records_after += filtered.records_retained;
         self.done.records_keyless += filtered.records_keyless;
         if let (Some(aborted), Some(output)) = (filtered.aborted, self.outputs.last_mut()) {
             output.aborted.push(aborted);
         }
-        let size = (self.kept.len() - before) as u64;
+        let size = (self.retained.len() - before) as u64;
         if size > 0 {
             let max_timestamp_ms = match scanned.header {
-                Some(_) => BatchHeader::parse(&self.kept[before..])?.max_timestamp_ms,
+                Some(_) => BatchHeader::parse(&self.retained[before..])?.max_timestamp_ms,
                 None => scanned.max_timestamp_ms,
             };
-            self.marks.push(BatchMark { size, last_offset: scanned.last_offset, max_timestamp_ms });
+            self.marks.push(BatchIndexInfo { size, last_offset: scanned.last_offset, max_timestamp_ms });
         }
         Ok(())
     }
 
     /// Writes what was kept so far to the segment it belongs to.
-    fn write_kept(&mut self) -> Result<u64, CleanError> {
-        let written = self.kept.len() as u64;
+    fn write_retained(&mut self) -> Result<u64, CleanError> {
+        let written = self.retained.len() as u64;
         if let Some(output) = self.outputs.last_mut().filter(|_| written > 0) {
-            let mut pieces = [std::io::IoSlice::new(&self.kept)];
-            output.segment.append(&self.place.cleaned(), &mut pieces, &self.marks, self.now_ms)?;
+            let mut pieces = [std::io::IoSlice::new(&self.retained)];
+            output.segment.append(&self.location.cleaned(), &mut pieces, &self.marks, self.now_ms)?;
         }
         self.done.bytes_after += written;
-        self.kept.clear();
+        self.retained.clear();
         self.marks.clear();
         Ok(written)
     }
 
     /// Seals and syncs the segments of the group; nothing counts before they are swapped in.
     fn finish_outputs(&mut self) -> Result<u64, CleanError> {
-        let place = self.place.cleaned();
+        let location = self.location.cleaned();
         let modified_ms = self.group().last().map_or(self.now_ms, |segment| segment.modified_ms);
         self.source = None;
         for output in &mut self.outputs {
-            let path = place.file(output.segment.base, Suffix::Log);
-            output.segment.seal(&place)?;
+            let path = location.file(output.segment.base, Suffix::Log);
+            output.segment.seal(&location)?;
             let mut files = Vec::with_capacity(4);
             let entries: Vec<u8> = output.aborted.iter().flat_map(AbortedTransaction::to_bytes).collect();
             if let Some(file) = output.transactions.as_ref().filter(|_| !entries.is_empty()) {
@@ -395,8 +397,8 @@ impl Cleaning {
                     .map_err(StorageError::io("write transaction index of", &path))?;
                 files.push(Arc::clone(file));
             }
-            output.segment.files_to_sync(&place, true, &mut files)?;
-            let log_file = output.segment.log_file(&place)?;
+            output.segment.files_to_sync(&location, true, &mut files)?;
+            let log_file = output.segment.log_file(&location)?;
             log_file.set_modified_ms(modified_ms).map_err(StorageError::io("set mtime of", &path))?;
             for file in files {
                 file.sync().map_err(StorageError::io("sync", &path))?;
@@ -411,7 +413,7 @@ impl Cleaning {
 
     fn swap(&mut self, log: &mut Log) -> Result<(), CleanError> {
         let old = self.group().to_vec();
-        if !log.still_holds(&old) {
+        if !log.contains_unchanged(&old) {
             return Err(CleanError::Aborted);
         }
         let modified_ms = old.last().map_or(self.now_ms, |segment| segment.modified_ms);
@@ -438,14 +440,14 @@ impl Cleaning {
         if let Some((_, file)) = self.source.as_ref().filter(|(open, _)| *open == slot) {
             return Ok(Arc::clone(file));
         }
-        let path = self.place.file(self.segments[slot].base, Suffix::Log);
-        let file = self.place.disk.open(&path, Access::Read).map_err(StorageError::io("open", &path))?;
+        let path = self.location.file(self.segments[slot].base, Suffix::Log);
+        let file = self.location.disk.open(&path, Access::Read).map_err(StorageError::io("open", &path))?;
         self.source = Some((slot, Arc::clone(&file)));
         Ok(file)
     }
 }
 
-fn damaged(path: &std::path::Path, scanned: &Scanned, error: &klamm_record::BatchError) -> CleanError {
+fn damaged(path: &std::path::Path, scanned: &ScannedBatch, error: &klamm_record::BatchError) -> CleanError {
     let (offset, position) = (scanned.base_offset, scanned.position);
     StorageError::corrupt(path, format!("batch at offset {offset}, position {position}: {error}")).into()
 }

@@ -14,7 +14,7 @@ use klamm_record::{
 use klamm_types::{Offset, ProducerEpoch, ProducerId};
 
 use super::offset_map::OffsetMap;
-use super::transactions::{MarkerKind, TransactionTrack};
+use super::transactions::{CleanedTransactionMetadata, MarkerKind};
 use crate::transaction_index::AbortedTransaction;
 
 /// What an active producer wrote last.
@@ -41,7 +41,7 @@ pub(super) struct Filter {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct Filtered {
     pub(super) records_read: u64,
-    pub(super) records_kept: u64,
+    pub(super) records_retained: u64,
     /// Records without a key, from before the topic was compacted; they are dropped.
     pub(super) records_keyless: u64,
     /// Stays in the index of aborted transactions.
@@ -52,7 +52,7 @@ pub(super) struct Filtered {
 #[derive(Default)]
 struct Counts {
     read: u64,
-    kept: u64,
+    retained: u64,
     keyless: u64,
     has_tombstone: bool,
 }
@@ -69,18 +69,18 @@ impl Filter {
     }
 
     /// Notes the keys of a batch of the dirty part. `false` where the map was full before the last of them.
-    pub(super) fn index(
+    pub(super) fn build_offset_map(
         &mut self,
         batch: &BatchRef<'_>,
         from: Offset,
-        track: &mut TransactionTrack,
+        txn_metadata: &mut CleanedTransactionMetadata,
         map: &mut OffsetMap,
     ) -> Result<bool, BatchError> {
         batch.check_crc()?;
         if batch.header.is_control() {
             let kind = self.marker_kind(batch)?;
-            track.note_marker(&batch.header, kind);
-        } else if !track.note_data(&batch.header) {
+            txn_metadata.on_control_batch_read(&batch.header, kind);
+        } else if !txn_metadata.on_batch_read(&batch.header) {
             let mut records = batch.records(&InflateLimits::default(), &mut self.scratch)?;
             while let Some(record) = records.next() {
                 let record = record?;
@@ -99,7 +99,7 @@ impl Filter {
     pub(super) fn filter(
         &mut self,
         batch: &BatchRef<'_>,
-        track: &mut TransactionTrack,
+        txn_metadata: &mut CleanedTransactionMetadata,
         map: &OffsetMap,
         out: &mut Vec<u8>,
     ) -> Result<Filtered, BatchError> {
@@ -109,28 +109,31 @@ impl Filter {
         let mut filtered = Filtered::default();
         let (drops_records, is_idle_marker) = if header.is_control() {
             let kind = self.marker_kind(batch)?;
-            let fate = track.note_marker(header, kind);
-            filtered.aborted = fate.aborted;
-            (fate.may_go && horizon_ms.is_some_and(|horizon_ms| horizon_ms <= self.now_ms), fate.may_go)
+            let disposition = txn_metadata.on_control_batch_read(header, kind);
+            filtered.aborted = disposition.aborted;
+            (
+                disposition.can_discard && horizon_ms.is_some_and(|horizon_ms| horizon_ms <= self.now_ms),
+                disposition.can_discard,
+            )
         } else {
-            (track.note_data(header), false)
+            (txn_metadata.on_batch_read(header), false)
         };
-        let stays = self.is_last_of_producer(header) || header.next_offset() == self.upper;
+        let retain_empty = self.is_last_of_producer(header) || header.next_offset() == self.upper;
         let mut counts = Counts { read: header.record_count.max(0) as u64, ..Counts::default() };
         if !drops_records {
             counts = self.count(batch, map)?;
         }
         filtered.records_read = counts.read;
-        filtered.records_kept = counts.kept;
+        filtered.records_retained = counts.retained;
         filtered.records_keyless = counts.keyless;
-        if counts.kept == 0 {
-            if stays {
+        if counts.retained == 0 {
+            if retain_empty {
                 out.extend_from_slice(&empty_batch(header));
             }
             return Ok(filtered);
         }
         let needs_horizon = horizon_ms.is_none() && (counts.has_tombstone || is_idle_marker);
-        if counts.kept == counts.read && !needs_horizon {
+        if counts.retained == counts.read && !needs_horizon {
             out.extend_from_slice(batch.bytes);
         } else {
             let fresh_ms = self.now_ms.saturating_add(self.delete_retention_ms);
@@ -147,8 +150,8 @@ impl Filter {
             let record = record?;
             counts.read += 1;
             counts.keyless += u64::from(record.key.is_none() && record.offset <= map.latest());
-            if keeps(&batch.header, &record, map, self.now_ms) {
-                counts.kept += 1;
+            if should_retain_record(&batch.header, &record, map, self.now_ms) {
+                counts.retained += 1;
                 counts.has_tombstone |= record.value.is_none();
             }
         }
@@ -169,7 +172,7 @@ impl Filter {
         let mut records = batch.records(&InflateLimits::default(), &mut self.scratch)?;
         while let Some(record) = records.next() {
             let record = record?;
-            if keeps(&batch.header, &record, map, self.now_ms) {
+            if should_retain_record(&batch.header, &record, map, self.now_ms) {
                 let offset_delta = (record.offset - batch.header.base_offset) as i32;
                 builder.append_at(
                     offset_delta,
@@ -197,7 +200,7 @@ impl Filter {
 
     fn marker_kind(&mut self, batch: &BatchRef<'_>) -> Result<MarkerKind, BatchError> {
         let mut records = batch.records(&InflateLimits::default(), &mut self.scratch)?;
-        let Some(record) = records.next() else { return Ok(MarkerKind::Gone) };
+        let Some(record) = records.next() else { return Ok(MarkerKind::Removed) };
         Ok(match record?.key.and_then(ControlKey::parse).map(|key| key.kind) {
             Some(ControlType::Abort) => MarkerKind::Abort,
             Some(ControlType::Commit) => MarkerKind::Commit,
@@ -208,7 +211,7 @@ impl Filter {
 
 /// Whether a record stays: what this round has not seen yet does, and the last one of each key, but for a
 /// tombstone whose time is over. Control records are not in the map and never compared with it (KAFKA-14055).
-fn keeps(header: &BatchHeader, record: &RecordRef<'_>, map: &OffsetMap, now_ms: i64) -> bool {
+fn should_retain_record(header: &BatchHeader, record: &RecordRef<'_>, map: &OffsetMap, now_ms: i64) -> bool {
     if header.is_control() || record.offset > map.latest() {
         return true;
     }
@@ -252,7 +255,7 @@ mod tests {
 
     struct Bench {
         filter: Filter,
-        track: TransactionTrack,
+        txn_metadata: CleanedTransactionMetadata,
         map: OffsetMap,
     }
 
@@ -264,13 +267,13 @@ mod tests {
             }
             map.advance(Offset(999));
             let filter = Filter::new(now_ms, RETENTION_MS, Offset(1_000), BTreeMap::new());
-            Self { filter, track: TransactionTrack::default(), map }
+            Self { filter, txn_metadata: CleanedTransactionMetadata::default(), map }
         }
 
         fn run(&mut self, batch: &[u8]) -> Vec<u8> {
             let mut out = Vec::new();
             let batch = BatchRef::first(batch).unwrap();
-            self.filter.filter(&batch, &mut self.track, &self.map, &mut out).unwrap();
+            self.filter.filter(&batch, &mut self.txn_metadata, &self.map, &mut out).unwrap();
             if !out.is_empty() {
                 BatchRef::first(&out).unwrap().check_crc().unwrap();
             }
@@ -393,6 +396,6 @@ mod tests {
         let mut broken = source;
         broken[70] ^= 1;
         let batch = BatchRef::first(&broken).unwrap();
-        assert!(bench.filter.filter(&batch, &mut bench.track, &bench.map, &mut Vec::new()).is_err());
+        assert!(bench.filter.filter(&batch, &mut bench.txn_metadata, &bench.map, &mut Vec::new()).is_err());
     }
 }

@@ -17,7 +17,11 @@ pub(super) struct SegmentSize {
 
 /// Neighbours that together stay within a segment's and an index's size, and whose offsets stay within 2^31 of
 /// the first one's base (KAFKA-5413).
-pub(super) fn group(segments: &[SegmentSize], log_bytes_max: u64, index_bytes_max: u64) -> Vec<Range<usize>> {
+pub(super) fn group_segments_by_size(
+    segments: &[SegmentSize],
+    log_bytes_max: u64,
+    index_bytes_max: u64,
+) -> Vec<Range<usize>> {
     let mut groups = Vec::new();
     let mut start = 0;
     while let Some(first) = segments.get(start) {
@@ -59,19 +63,19 @@ mod tests {
     #[test]
     fn groups_stay_within_their_sizes() {
         let of = segments(&[0, 10, 20, 30, 40], &[60, 40, 70, 40]);
-        assert_eq!(group(&of, 100, 1_000), [0..2, 2..3, 3..4]);
-        assert_eq!(group(&of, 1_000, 36), [0..3, 3..4]);
-        assert_eq!(group(&of, 1, 1), [0..1, 1..2, 2..3, 3..4]);
-        assert_eq!(group(&of, 1_000, 1_000).first(), Some(&(0..4)));
-        assert!(group(&[], 1, 1).is_empty());
+        assert_eq!(group_segments_by_size(&of, 100, 1_000), [0..2, 2..3, 3..4]);
+        assert_eq!(group_segments_by_size(&of, 1_000, 36), [0..3, 3..4]);
+        assert_eq!(group_segments_by_size(&of, 1, 1), [0..1, 1..2, 2..3, 3..4]);
+        assert_eq!(group_segments_by_size(&of, 1_000, 1_000).first(), Some(&(0..4)));
+        assert!(group_segments_by_size(&[], 1, 1).is_empty());
     }
 
     #[test]
     fn kafka_5413_groups_stay_within_2_to_the_31_offsets() {
         let wide = i64::from(i32::MAX);
         let of = segments(&[0, 10, wide + 1, wide + 2, wide + 9], &[10, 10, 10, 10]);
-        assert_eq!(group(&of, 1_000, 1_000), [0..2, 2..4]);
+        assert_eq!(group_segments_by_size(&of, 1_000, 1_000), [0..2, 2..4]);
         let with_an_empty_one = segments(&[0, 10, wide + 2, wide + 9], &[10, 0, 0]);
-        assert_eq!(group(&with_an_empty_one, 1_000, 1_000).first(), Some(&(0..3)));
+        assert_eq!(group_segments_by_size(&with_an_empty_one, 1_000, 1_000).first(), Some(&(0..3)));
     }
 }

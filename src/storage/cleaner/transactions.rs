@@ -17,22 +17,22 @@ pub(super) enum MarkerKind {
     Abort,
     Commit,
     /// The record was removed by an earlier round.
-    Gone,
+    Removed,
     /// A control record that ends no transaction.
     Other,
 }
 
 /// What becomes of a marker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct MarkerFate {
+pub(super) struct MarkerDisposition {
     /// Nothing of its transaction is left.
-    pub(super) may_go: bool,
+    pub(super) can_discard: bool,
     /// The transaction stays in the index of aborted ones.
     pub(super) aborted: Option<AbortedTransaction>,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct TransactionTrack {
+pub(super) struct CleanedTransactionMetadata {
     /// By first offset, the next one last.
     aborted: Vec<AbortedTransaction>,
     ongoing_aborted: BTreeMap<ProducerId, Ongoing>,
@@ -45,7 +45,7 @@ struct Ongoing {
     has_batches: bool,
 }
 
-impl TransactionTrack {
+impl CleanedTransactionMetadata {
     /// A track that begins at `from`, with all the aborted transactions that may come.
     pub(super) fn new(aborted: &[AbortedTransaction], from: Offset) -> Self {
         let mut aborted: Vec<AbortedTransaction> =
@@ -55,8 +55,8 @@ impl TransactionTrack {
     }
 
     /// Notes a batch of records. `true` where its transaction was aborted.
-    pub(super) fn note_data(&mut self, header: &BatchHeader) -> bool {
-        self.begin_up_to(header.last_offset());
+    pub(super) fn on_batch_read(&mut self, header: &BatchHeader) -> bool {
+        self.consume_aborted_up_to(header.last_offset());
         if !header.is_transactional() {
             return false;
         }
@@ -73,24 +73,28 @@ impl TransactionTrack {
     }
 
     /// Notes a control batch.
-    pub(super) fn note_marker(&mut self, header: &BatchHeader, kind: MarkerKind) -> MarkerFate {
-        self.begin_up_to(header.last_offset());
-        let (may_go, aborted) = match kind {
+    pub(super) fn on_control_batch_read(
+        &mut self,
+        header: &BatchHeader,
+        kind: MarkerKind,
+    ) -> MarkerDisposition {
+        self.consume_aborted_up_to(header.last_offset());
+        let (can_discard, aborted) = match kind {
             MarkerKind::Abort => match self.ongoing_aborted.remove(&header.producer_id) {
                 Some(Ongoing { transaction, has_batches: true }) => (false, Some(transaction)),
                 _ => (true, None),
             },
             MarkerKind::Commit => (!self.ongoing_committed.remove(&header.producer_id), None),
-            MarkerKind::Gone => (true, None),
+            MarkerKind::Removed => (true, None),
             MarkerKind::Other => (false, None),
         };
-        MarkerFate { may_go, aborted }
+        MarkerDisposition { can_discard, aborted }
     }
 
-    fn begin_up_to(&mut self, offset: Offset) {
+    fn consume_aborted_up_to(&mut self, offset: Offset) {
         while let Some(next) = self.aborted.last().filter(|next| next.first_offset <= offset) {
-            let is_over = |known: &Ongoing| known.transaction.last_offset < next.first_offset;
-            if self.ongoing_aborted.get(&next.producer_id).is_none_or(is_over) {
+            let has_ended = |known: &Ongoing| known.transaction.last_offset < next.first_offset;
+            if self.ongoing_aborted.get(&next.producer_id).is_none_or(has_ended) {
                 let ongoing = Ongoing { transaction: *next, has_batches: false };
                 self.ongoing_aborted.insert(next.producer_id, ongoing);
             }
@@ -131,29 +135,30 @@ mod tests {
 
     #[test]
     fn kafka_14055_a_marker_stays_while_a_batch_of_its_transaction_is_left() {
-        let mut track = TransactionTrack::new(&[aborted(7, 10, 20), aborted(7, 30, 40)], Offset(0));
-        assert!(!track.note_data(&batch(7, 0, 2)), "committed before");
+        let mut txn_metadata =
+            CleanedTransactionMetadata::new(&[aborted(7, 10, 20), aborted(7, 30, 40)], Offset(0));
+        assert!(!txn_metadata.on_batch_read(&batch(7, 0, 2)), "committed before");
         assert_eq!(
-            track.note_marker(&batch(7, 5, 1), MarkerKind::Commit),
-            MarkerFate { may_go: false, aborted: None }
+            txn_metadata.on_control_batch_read(&batch(7, 5, 1), MarkerKind::Commit),
+            MarkerDisposition { can_discard: false, aborted: None }
         );
-        assert!(track.note_data(&batch(7, 10, 2)));
-        assert!(!track.note_data(&batch(8, 12, 2)), "of another producer");
-        let fate = track.note_marker(&batch(7, 20, 1), MarkerKind::Abort);
-        assert_eq!(fate, MarkerFate { may_go: false, aborted: Some(aborted(7, 10, 20)) });
-        let empty = track.note_marker(&batch(7, 40, 1), MarkerKind::Abort);
-        assert_eq!(empty, MarkerFate { may_go: true, aborted: None });
-        assert!(!track.note_data(&batch(7, 50, 1)));
-        assert!(track.note_marker(&batch(9, 60, 1), MarkerKind::Commit).may_go);
-        assert!(!track.note_marker(&batch(7, 61, 1), MarkerKind::Commit).may_go);
-        assert!(!track.note_marker(&batch(7, 62, 1), MarkerKind::Other).may_go);
+        assert!(txn_metadata.on_batch_read(&batch(7, 10, 2)));
+        assert!(!txn_metadata.on_batch_read(&batch(8, 12, 2)), "of another producer");
+        let disposition = txn_metadata.on_control_batch_read(&batch(7, 20, 1), MarkerKind::Abort);
+        assert_eq!(disposition, MarkerDisposition { can_discard: false, aborted: Some(aborted(7, 10, 20)) });
+        let empty = txn_metadata.on_control_batch_read(&batch(7, 40, 1), MarkerKind::Abort);
+        assert_eq!(empty, MarkerDisposition { can_discard: true, aborted: None });
+        assert!(!txn_metadata.on_batch_read(&batch(7, 50, 1)));
+        assert!(txn_metadata.on_control_batch_read(&batch(9, 60, 1), MarkerKind::Commit).can_discard);
+        assert!(!txn_metadata.on_control_batch_read(&batch(7, 61, 1), MarkerKind::Commit).can_discard);
+        assert!(!txn_metadata.on_control_batch_read(&batch(7, 62, 1), MarkerKind::Other).can_discard);
     }
 
     #[test]
     fn a_track_that_begins_late_forgets_what_ended_before() {
-        let mut track = TransactionTrack::new(&[aborted(7, 10, 20)], Offset(25));
-        assert!(!track.note_data(&batch(7, 25, 2)));
-        let mut inside = TransactionTrack::new(&[aborted(7, 10, 30)], Offset(25));
-        assert!(inside.note_data(&batch(7, 25, 2)));
+        let mut txn_metadata = CleanedTransactionMetadata::new(&[aborted(7, 10, 20)], Offset(25));
+        assert!(!txn_metadata.on_batch_read(&batch(7, 25, 2)));
+        let mut inside = CleanedTransactionMetadata::new(&[aborted(7, 10, 30)], Offset(25));
+        assert!(inside.on_batch_read(&batch(7, 25, 2)));
     }
 }

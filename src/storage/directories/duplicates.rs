@@ -39,7 +39,7 @@ pub(super) fn resolve(
     let (partition, served) = (kept.partition(), kept.folder().display());
     if is_redundant {
         warn!(%partition, "{} is deleted: {served} has all of its records", spare.folder().display());
-        spare.put_away_for_delete(unique, now_ms)?;
+        spare.rename_for_delete(unique, now_ms)?;
     } else {
         let stray = spare.put_away_as_stray(unique)?;
         error!(
@@ -86,7 +86,7 @@ impl<'a> Segments<'a> {
             let (offset, batch) = match wanted.next() {
                 Ok(Some(next)) => next,
                 Ok(None) => return true,
-                Err(Unreadable) => return false,
+                Err(ReadFailed) => return false,
             };
             loop {
                 match own.next() {
@@ -104,7 +104,7 @@ impl<'a> Segments<'a> {
 }
 
 /// A file cannot be read, or has bytes that are no batch.
-struct Unreadable;
+struct ReadFailed;
 
 /// The batches of a log, across its segments.
 struct Batches<'a> {
@@ -116,20 +116,20 @@ struct Batches<'a> {
 
 impl Batches<'_> {
     /// The next batch with its base offset.
-    fn next(&mut self) -> Result<Option<(Offset, &[u8])>, Unreadable> {
+    fn next(&mut self) -> Result<Option<(Offset, &[u8])>, ReadFailed> {
         loop {
             if let Some(scan) = &mut self.scan {
-                if let Some(batch) = scan.next().map_err(|_| Unreadable)? {
-                    let offset = batch.frame().map_err(|_| Unreadable)?.base_offset;
+                if let Some(batch) = scan.next().map_err(|_| ReadFailed)? {
+                    let offset = batch.frame().map_err(|_| ReadFailed)?.base_offset;
                     batch.bytes.clone_into(&mut self.batch);
                     return Ok(Some((offset, &self.batch)));
                 }
                 if scan.bytes_left() > 0 {
-                    return Err(Unreadable);
+                    return Err(ReadFailed);
                 }
             }
             let Some((_, file)) = self.files.next() else { return Ok(None) };
-            self.scan = Some(BatchScan::open(self.disk, file, 0, u64::MAX).map_err(|_| Unreadable)?);
+            self.scan = Some(BatchScan::open(self.disk, file, 0, u64::MAX).map_err(|_| ReadFailed)?);
         }
     }
 }

@@ -159,7 +159,7 @@ impl LogDirectories {
                 node_id: Some(node_id),
                 directory_id: Some(directory.id().unwrap_or_else(&mut new_directory_id)),
             };
-            directory.take_clean_mark()?;
+            directory.remove_clean_shutdown_file()?;
             if directory.meta().as_ref() != Some(&complete) {
                 directory.write_meta(complete)?;
             }
@@ -194,7 +194,7 @@ impl LogDirectories {
         &self,
         now_ms: i64,
         assigned: impl Fn(&TopicPartition) -> (Option<Uuid>, Option<Uuid>),
-        draw_id: &mut dyn FnMut() -> Uuid,
+        new_id: &mut dyn FnMut() -> Uuid,
     ) -> Result<Vec<PlannedLog>, StorageError> {
         let mut planned: Vec<PlannedLog> = Vec::new();
         for directory in &self.directories {
@@ -211,17 +211,17 @@ impl LogDirectories {
                 None => kept.push(log),
                 // Of two unfinished copies either will do.
                 Some(first) if first.is_future() => {
-                    log.put_away_for_delete(draw_id(), now_ms)?;
+                    log.rename_for_delete(new_id(), now_ms)?;
                     kept.push(first);
                 }
                 Some(first) => {
                     let (topic_id, directory) = assigned(log.partition());
                     let pair = self.by_preference(first, log, directory)?;
-                    kept.push(duplicates::resolve(pair, topic_id, draw_id(), now_ms)?);
+                    kept.push(duplicates::resolve(pair, topic_id, new_id(), now_ms)?);
                 }
             }
         }
-        self.vacate_metadata_dir(kept, draw_id, now_ms)
+        self.vacate_metadata_dir(kept, new_id, now_ms)
     }
 
     /// Two logs of one partition, the one that was served last first.
@@ -253,7 +253,7 @@ impl LogDirectories {
     fn vacate_metadata_dir(
         &self,
         planned: Vec<PlannedLog>,
-        draw_id: &mut dyn FnMut() -> Uuid,
+        new_id: &mut dyn FnMut() -> Uuid,
         now_ms: i64,
     ) -> Result<Vec<PlannedLog>, StorageError> {
         let Some(reserved) = self.metadata_only.as_deref().and_then(|path| self.at(path)) else {
@@ -263,20 +263,20 @@ impl LogDirectories {
             planned.into_iter().partition(|log| self.is_metadata_only(log.directory()));
         for log in misplaced {
             if log.is_future() {
-                log.put_away_for_delete(draw_id(), now_ms)?;
+                log.rename_for_delete(new_id(), now_ms)?;
                 continue;
             }
             let bytes = log.size_bytes()?;
-            let is_short =
+            let lacks_space =
                 |directory: &LogDirectory| !directory.space().is_ok_and(|space| space.usable_bytes > bytes);
-            let target = self.working_log_dirs().min_by_key(|it| (is_short(it), it.partition_count()));
+            let target = self.working_log_dirs().min_by_key(|it| (lacks_space(it), it.partition_count()));
             let target = target.ok_or_else(|| self.no_log_dir())?;
             tracing::warn!(
                 partition = %log.partition(), bytes,
                 "moving the log from {} to {}: metadata.log.dir holds only metadata",
                 reserved.path().display(), target.path().display()
             );
-            planned.push(log.move_to(target, &*self.disk, draw_id())?);
+            planned.push(log.move_to(target, &*self.disk, new_id())?);
         }
         reserved.home().checkpoints.remove(&*reserved.home().disk)?;
         Ok(planned)
@@ -348,7 +348,7 @@ impl LogDirectories {
     /// The last step of a clean stop, after every log was closed and `points` taken: checkpoints and marks.
     /// Returns how many directories are clean.
     pub fn finish_clean(&self, points: &[LogPoint], broker_epoch: i64) -> usize {
-        if self.directories.iter().any(|directory| !directory.home().disk.has_room(0)) {
+        if self.directories.iter().any(|directory| !directory.home().disk.has_space(0)) {
             // Nobody reads any more, and who deletes on a full disk wants room now.
             self.tick(i64::MAX);
         }

@@ -19,14 +19,14 @@ use super::checkpoint::{
 };
 use super::disk::{Disk, DiskLock, DiskSpace, LockError, create_folder_durably, read_small, replace_file};
 use super::error::StorageError;
-use super::guard::{GuardedDisk, Health};
+use super::guard::{DirectoryHealth, GuardedDisk};
 use super::log::{Log, LogHome, folder_name_for_delete, folder_name_for_future, folder_name_for_stray};
 use super::offset_checkpoints::{Checkpoint, LogPoint, OffsetCheckpoints};
 use super::options::LogOptions;
 use super::place::{Suffix, parse_file_name};
 use super::reader::{FolderKind, PartitionFolder};
 use super::recovery::{OpenHints, Recovered};
-use super::room;
+use super::reserved_space;
 
 /// The quorum's own log: opened by the controller, not among the partitions.
 pub const METADATA_TOPIC: &str = "__cluster_metadata";
@@ -63,7 +63,7 @@ pub enum DirectoryError {
 pub struct LogDirectory {
     path: PathBuf,
     home: LogHome,
-    health: Arc<Health>,
+    health: Arc<DirectoryHealth>,
     meta: Mutex<Option<MetaProperties>>,
     clean_broker_epoch: Option<i64>,
     /// Logs that were found and are neither opened nor put away: while there is one, the directory is not
@@ -134,7 +134,7 @@ impl LogDirectory {
 
     /// Whether it still works.
     #[must_use]
-    pub fn health(&self) -> &Health {
+    pub fn health(&self) -> &DirectoryHealth {
         &self.health
     }
 
@@ -153,8 +153,8 @@ impl LogDirectory {
     /// Takes the clean mark away: from here on only a clean stop makes the directory clean. Called before
     /// anything else is written to it; a power cut does not bring the mark back. Sees to it that there is room for
     /// what comes, if there is any.
-    pub fn take_clean_mark(&self) -> Result<(), StorageError> {
-        if !room::settle(&*self.lock, self.space()?) {
+    pub fn remove_clean_shutdown_file(&self) -> Result<(), StorageError> {
+        if !reserved_space::preallocate(&*self.lock, self.space()?) {
             self.remove_deleted()?;
         }
         self.lock.claim();
@@ -208,13 +208,13 @@ impl LogDirectory {
     /// What the checkpoints say of a partition.
     #[must_use]
     pub fn hints(&self, partition: &TopicPartition) -> OpenHints {
-        let said = |kind| self.home.checkpoints.offset(kind, partition);
+        let checkpointed = |kind| self.home.checkpoints.offset(kind, partition);
         OpenHints {
             clean: self.clean_broker_epoch.is_some(),
-            recovery_point: said(Checkpoint::RecoveryPoint).unwrap_or_default(),
-            log_start_offset: said(Checkpoint::LogStartOffset),
-            high_watermark: said(Checkpoint::HighWatermark),
-            cleaner_point: said(Checkpoint::Cleaner),
+            recovery_point: checkpointed(Checkpoint::RecoveryPoint).unwrap_or_default(),
+            log_start_offset: checkpointed(Checkpoint::LogStartOffset),
+            high_watermark: checkpointed(Checkpoint::HighWatermark),
+            cleaner_point: checkpointed(Checkpoint::Cleaner),
             topic_id: None,
         }
     }
@@ -422,18 +422,18 @@ impl PlannedLog {
     }
 
     /// Renames its folder to `…-delete` and has it removed: another log is the partition's.
-    pub fn put_away_for_delete(self, unique: Uuid, now_ms: i64) -> Result<(), StorageError> {
-        let target = self.put_away(&folder_name_for_delete(&self.partition, unique))?;
+    pub fn rename_for_delete(self, unique: Uuid, now_ms: i64) -> Result<(), StorageError> {
+        let target = self.rename_to(&folder_name_for_delete(&self.partition, unique))?;
         self.directory.home.deletions.add_folder(target, now_ms);
         Ok(())
     }
 
     /// Renames its folder to `…-stray`: no topic of this id has that partition here.
     pub fn put_away_as_stray(self, unique: Uuid) -> Result<PathBuf, StorageError> {
-        self.put_away(&folder_name_for_stray(&self.partition, unique))
+        self.rename_to(&folder_name_for_stray(&self.partition, unique))
     }
 
-    fn put_away(&self, name: &str) -> Result<PathBuf, StorageError> {
+    fn rename_to(&self, name: &str) -> Result<PathBuf, StorageError> {
         let target = self.directory.path.join(name);
         let renamed = self.directory.home.disk.rename(&self.folder, &target);
         renamed.map_err(StorageError::io("rename", &self.folder))?;

@@ -50,7 +50,7 @@ pub trait DiskLock: Send + Sync + fmt::Debug {
     fn claim(&self) {}
 
     /// Takes so much room on the disk for the lock's file, beyond its end: it stays as long as it is. 0 gives it back.
-    fn keep_room(&self, _bytes: u64) -> io::Result<()> {
+    fn reserve_space(&self, _bytes: u64) -> io::Result<()> {
         Ok(())
     }
 }
@@ -59,12 +59,12 @@ pub trait DiskLock: Send + Sync + fmt::Debug {
 pub type OnClaim = dyn Fn(&Path) -> Option<Box<dyn Send + Sync>> + Send + Sync;
 
 /// The lock files that are held, each with the owner that new files beside and below it get.
-type Held = Arc<Mutex<Vec<(PathBuf, Option<Owner>)>>>;
+type HeldLocks = Arc<Mutex<Vec<(PathBuf, Option<Owner>)>>>;
 
 /// The locks that were taken through one disk.
 #[derive(Default)]
 pub(super) struct Locks {
-    held: Held,
+    held: HeldLocks,
     on_claim: Option<Arc<OnClaim>>,
 }
 
@@ -76,7 +76,7 @@ impl fmt::Debug for Locks {
 
 impl Locks {
     pub(super) fn observed_by(on_claim: Arc<OnClaim>) -> Self {
-        Self { held: Held::default(), on_claim: Some(on_claim) }
+        Self { held: HeldLocks::default(), on_claim: Some(on_claim) }
     }
 
     pub(super) fn take(&self, path: &Path) -> Result<Box<dyn DiskLock>, LockError> {
@@ -135,7 +135,7 @@ struct RealLock {
     file: fs::File,
     mark: Option<Mark>,
     path: PathBuf,
-    held: Held,
+    held: HeldLocks,
     on_claim: Option<Arc<OnClaim>>,
     /// What that has returned.
     companion: OnceLock<Option<Box<dyn Send + Sync>>>,
@@ -160,7 +160,7 @@ impl DiskLock for RealLock {
         self.companion.get_or_init(|| self.on_claim.as_ref()?(self.path.parent()?));
     }
 
-    fn keep_room(&self, bytes: u64) -> io::Result<()> {
+    fn reserve_space(&self, bytes: u64) -> io::Result<()> {
         if bytes == 0 {
             return self.file.set_len(0);
         }

@@ -106,13 +106,13 @@ pub trait Disk: Send + Sync + fmt::Debug {
     /// Size of the file system that holds `folder`.
     fn space(&self, folder: &Path) -> io::Result<DiskSpace>;
     /// Whether records of so many bytes may be written: some room is kept for the node's own files.
-    fn has_room(&self, _bytes: u64) -> bool {
+    fn has_space(&self, _bytes: u64) -> bool {
         true
     }
     /// What was read and written so far.
     fn stats(&self) -> &DiskStats;
     /// Whether so many files are open that who has used one had better close it.
-    fn is_short_of_files(&self) -> bool {
+    fn is_near_open_files_limit(&self) -> bool {
         false
     }
 }
@@ -376,7 +376,7 @@ impl Disk for RealDisk {
         &self.stats
     }
 
-    fn is_short_of_files(&self) -> bool {
+    fn is_near_open_files_limit(&self) -> bool {
         self.stats.open_files() >= self.files_max
     }
 }

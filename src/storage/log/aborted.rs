@@ -18,7 +18,7 @@ use crate::recovery::visit_batches;
 use crate::transaction_index::AbortedTransaction;
 
 /// How far behind a fetch the markers of its transactions are looked for: the log's lock is held meanwhile.
-const LOOK_AHEAD_BYTES: u64 = 16 << 20;
+const SCAN_AHEAD_BYTES: u64 = 16 << 20;
 
 /// For which offsets the indexes have been confirmed.
 #[derive(Debug, Default)]
@@ -36,7 +36,7 @@ impl AbortChecks {
 }
 
 /// A transaction as the log has it.
-struct Ended {
+struct CompletedTransaction {
     producer: ProducerId,
     /// The first of its batches that was seen.
     offset: Offset,
@@ -66,7 +66,7 @@ impl Log {
     ) -> Result<Vec<AbortedTransaction>, StorageError> {
         let mut found = Vec::new();
         for segment in &self.segments[self.segment_slot(from)..] {
-            let entries = segment.transactions(&self.place)?.entries();
+            let entries = segment.transactions(&self.location)?.entries();
             // Every reader of committed records asks at every fetch: the entries before `from` may be a million.
             let begin = entries.partition_point(|aborted| aborted.last_offset < from);
             for aborted in &entries[begin..] {
@@ -88,7 +88,7 @@ impl Log {
         if from >= to || !self.has_transactions_at(from)? {
             return Ok(());
         }
-        let (ended, settled_to) = self.transactions_from(from, to)?;
+        let (ended, confirmed_to) = self.transactions_from(from, to)?;
         let mut indexed: HashMap<ProducerId, Vec<AbortedTransaction>> = HashMap::new();
         let last = ended.iter().map(|one| one.offset.next()).max().unwrap_or(from);
         for aborted in self.indexed_aborts(from, last)? {
@@ -101,24 +101,28 @@ impl Log {
                 return Err(self.contradiction(transaction).into());
             }
         }
-        self.aborts.confirmed.set((begin, settled_to));
+        self.aborts.confirmed.set((begin, confirmed_to));
         Ok(())
     }
 
     /// Whether a known producer has written a marker, or the batch at `offset` is of a transaction.
     fn has_transactions_at(&self, offset: Offset) -> Result<bool, StorageError> {
-        let first = self.segments[self.segment_slot(offset)].find(&self.place, offset)?;
+        let first = self.segments[self.segment_slot(offset)].find(&self.location, offset)?;
         let is_transactional = first.and_then(|first| first.header).is_some_and(|it| it.is_transactional());
         Ok(is_transactional || self.active_producers().any(|producer| producer.coordinator_epoch >= 0))
     }
 
     /// The transactions that end from `from` on, up to the last that has a batch before `to`; and the offset below
     /// which nothing is left to look for.
-    fn transactions_from(&self, from: Offset, to: Offset) -> Result<(Vec<Ended>, Offset), StorageError> {
+    fn transactions_from(
+        &self,
+        from: Offset,
+        to: Offset,
+    ) -> Result<(Vec<CompletedTransaction>, Offset), StorageError> {
         let (mut open, mut ended, mut spill) = (HashMap::new(), Vec::new(), Vec::new());
         let (mut awaited, mut bytes_ahead, mut next) = (0_usize, 0, from);
         for segment in self.segments[self.segment_slot(from)..].chunks(1) {
-            visit_batches(&self.place, segment, from..self.log_end_offset, |scanner, batch| {
+            visit_batches(&self.location, segment, from..self.log_end_offset, |scanner, batch| {
                 bytes_ahead += if batch.base_offset >= to { batch.size } else { 0 };
                 next = batch.last_offset.next();
                 // Cleaning may leave a bare header of a transaction, without its marker.
@@ -131,7 +135,7 @@ impl Log {
                         awaited -= usize::from(first < to);
                         let marker = BatchRef { header, bytes: scanner.bytes(batch, &mut spill)? };
                         if marker.check_crc().is_ok() {
-                            ended.push(Ended {
+                            ended.push(CompletedTransaction {
                                 producer,
                                 offset: first,
                                 marker: offset,
@@ -140,24 +144,25 @@ impl Log {
                         }
                     }
                 }
-                Ok(next < to || (awaited > 0 && bytes_ahead < LOOK_AHEAD_BYTES))
+                Ok(next < to || (awaited > 0 && bytes_ahead < SCAN_AHEAD_BYTES))
             })?;
-            if next >= to && (awaited == 0 || bytes_ahead >= LOOK_AHEAD_BYTES) {
+            if next >= to && (awaited == 0 || bytes_ahead >= SCAN_AHEAD_BYTES) {
                 break;
             }
         }
-        let unsettled = open.into_values().min().filter(|_| awaited == 0);
-        Ok((ended, unsettled.unwrap_or(next).max(to)))
+        let first_open = open.into_values().min().filter(|_| awaited == 0);
+        Ok((ended, first_open.unwrap_or(next).max(to)))
     }
 
-    fn contradiction(&self, transaction: &Ended) -> Damage {
-        let Ended { producer, offset, marker, is_aborted } = *transaction;
+    fn contradiction(&self, transaction: &CompletedTransaction) -> Damage {
+        let CompletedTransaction { producer, offset, marker, is_aborted } = *transaction;
         let (fate, entry) =
             if is_aborted { ("aborted", "lacks it") } else { ("committed", "has it as aborted") };
         let why = format!(
             "the transaction of producer {producer} at offset {offset} was {fate} at offset {marker}, but the index {entry}"
         );
-        let file = self.place.file(self.segments[self.segment_slot(marker)].base, Suffix::TransactionIndex);
-        Damage::new(DamageKind::Corrupt, &self.place.folder, offset..offset, why).in_file(file)
+        let file =
+            self.location.file(self.segments[self.segment_slot(marker)].base, Suffix::TransactionIndex);
+        Damage::new(DamageKind::Corrupt, &self.location.folder, offset..offset, why).in_file(file)
     }
 }

@@ -13,7 +13,7 @@ use klamm_types::{LeaderEpoch, Offset};
 use super::Log;
 use crate::error::{AppendError, StorageError};
 use crate::producer_state::{AppendOrigin, Marker};
-use crate::segment::{BatchMark, RollParams, Segment};
+use crate::segment::{BatchIndexInfo, RollParams, Segment};
 
 /// The bytes of a batch that a leader writes itself: base offset, length, leader epoch.
 const PATCHED_SIZE: usize = 16;
@@ -42,19 +42,19 @@ pub struct Appended {
 }
 
 /// One batch of an append, its header as it stands in the log.
-struct Incoming<'a> {
+struct PendingBatch<'a> {
     header: BatchHeader,
     marker: Option<Marker>,
     bytes: &'a [u8],
 }
 
-impl Incoming<'_> {
+impl PendingBatch<'_> {
     fn log_append_time_ms(&self) -> Option<i64> {
         (self.header.timestamp_type() == TimestampType::LogAppendTime).then_some(self.header.max_timestamp_ms)
     }
 
-    fn mark(&self) -> BatchMark {
-        BatchMark {
+    fn mark(&self) -> BatchIndexInfo {
+        BatchIndexInfo {
             size: self.bytes.len() as u64,
             last_offset: self.header.last_offset(),
             max_timestamp_ms: self.header.max_timestamp_ms,
@@ -83,12 +83,12 @@ impl Log {
                 if origin == AppendOrigin::Client
                     && let Some(duplicate) = self.producers.duplicate(&batch.header)
                 {
-                    return Ok(self.repeated(&batch.header, duplicate));
+                    return Ok(self.duplicate_result(&batch.header, duplicate));
                 }
                 match self.producers.check(&batch.header, batch.marker.as_ref(), origin) {
                     Err(gap @ AppendError::OutOfOrderSequence { .. }) => {
-                        let duplicate = self.recalled(&batch.header)?.ok_or(gap)?;
-                        return Ok(self.repeated(&batch.header, duplicate));
+                        let duplicate = self.find_duplicate_in_log(&batch.header)?.ok_or(gap)?;
+                        return Ok(self.duplicate_result(&batch.header, duplicate));
                     }
                     checked => checked?,
                 }
@@ -97,11 +97,11 @@ impl Log {
             next = batch.header.next_offset();
         }
         let is_record = matches!(origin, AppendOrigin::Client | AppendOrigin::Coordinator);
-        if is_record && !self.place.disk.has_room(bytes.len() as u64) {
+        if is_record && !self.location.disk.has_space(bytes.len() as u64) {
             return Err(AppendError::NoRoom);
         }
         self.assign_epoch_start(epoch, self.log_end_offset);
-        let rolled = self.roll_for(&incoming, now_ms)?;
+        let rolled = self.maybe_roll(&incoming, now_ms)?;
         self.write_as_leader(&incoming, rolled, now_ms)
     }
 
@@ -118,8 +118,8 @@ impl Log {
         let Some(params) = self.roll_params(&incoming, now_ms) else { return Ok(None) };
         let active = &self.segments[self.segments.len() - 1];
         if active.size == 0
-            || active.should_roll(&self.place, &params)?
-            || !self.place.disk.has_room(params.batch_bytes)
+            || active.should_roll(&self.location, &params)?
+            || !self.location.disk.has_space(params.batch_bytes)
         {
             return Ok(None);
         }
@@ -136,8 +136,12 @@ impl Log {
     }
 
     /// The batches with their offsets, if the first is due and each continues the one before.
-    fn joinable<'a>(&self, batches: &'a [Cow<'_, [u8]>], epoch: LeaderEpoch) -> Option<Vec<Incoming<'a>>> {
-        let mut incoming: Vec<Incoming<'a>> = Vec::with_capacity(batches.len());
+    fn joinable<'a>(
+        &self,
+        batches: &'a [Cow<'_, [u8]>],
+        epoch: LeaderEpoch,
+    ) -> Option<Vec<PendingBatch<'a>>> {
+        let mut incoming: Vec<PendingBatch<'a>> = Vec::with_capacity(batches.len());
         for bytes in batches {
             let mut header = BatchHeader::parse(bytes).ok().filter(|it| it.size() == bytes.len())?;
             let before = incoming.last().map(|batch| &batch.header);
@@ -158,14 +162,14 @@ impl Log {
             }
             header.base_offset = before.map_or(self.log_end_offset, BatchHeader::next_offset);
             header.leader_epoch = epoch;
-            incoming.push(Incoming { header, marker: None, bytes });
+            incoming.push(PendingBatch { header, marker: None, bytes });
         }
         Some(incoming)
     }
 
     fn write_as_leader(
         &mut self,
-        incoming: &[Incoming<'_>],
+        incoming: &[PendingBatch<'_>],
         rolled: bool,
         now_ms: i64,
     ) -> Result<Appended, AppendError> {
@@ -198,13 +202,13 @@ impl Log {
         leader_epoch: LeaderEpoch,
         now_ms: i64,
     ) -> Result<Appended, AppendError> {
-        let incoming = self.check_replicated(bytes, leader_epoch)?;
+        let incoming = self.validate_replicated(bytes, leader_epoch)?;
         let mut appended = self.nothing_appended();
         let mut rest = &incoming[..];
         while !rest.is_empty() {
             let (chunk, after) = rest.split_at(self.chunk_len(rest));
-            self.note_epochs(chunk);
-            let rolled = self.roll_for(chunk, now_ms)?;
+            self.assign_epochs(chunk);
+            let rolled = self.maybe_roll(chunk, now_ms)?;
             let mut pieces: Vec<IoSlice<'_>> = chunk.iter().map(|batch| IoSlice::new(batch.bytes)).collect();
             let written = self.write(&mut pieces, chunk, rolled, now_ms)?;
             let is_first = appended.size == 0;
@@ -219,11 +223,11 @@ impl Log {
         Ok(appended)
     }
 
-    fn check_replicated<'a>(
+    fn validate_replicated<'a>(
         &self,
         bytes: &'a [u8],
         leader_epoch: LeaderEpoch,
-    ) -> Result<Vec<Incoming<'a>>, AppendError> {
+    ) -> Result<Vec<PendingBatch<'a>>, AppendError> {
         let mut incoming = Vec::new();
         let mut expected = self.log_end_offset;
         let mut position = 0;
@@ -243,7 +247,7 @@ impl Log {
             }
             expected = batch.header.next_offset();
             position += batch.bytes.len();
-            incoming.push(Incoming {
+            incoming.push(PendingBatch {
                 header: batch.header,
                 marker: Marker::read(&batch),
                 bytes: batch.bytes,
@@ -254,7 +258,7 @@ impl Log {
 
     /// How many of the batches can stand in one segment together: offsets within 2^31 (KAFKA-5413), and no more
     /// bytes than a segment holds.
-    fn chunk_len(&self, batches: &[Incoming<'_>]) -> usize {
+    fn chunk_len(&self, batches: &[PendingBatch<'_>]) -> usize {
         let Some(first) = batches.first() else { return 0 };
         let mut size = 0;
         let fits = batches.iter().take_while(|batch| {
@@ -265,14 +269,15 @@ impl Log {
         fits.count().max(1)
     }
 
-    fn note_epochs(&mut self, batches: &[Incoming<'_>]) {
-        for Incoming { header, .. } in batches {
-            self.has_fresh_epoch |= self.epochs.assign_if_younger(header.leader_epoch, header.base_offset);
+    fn assign_epochs(&mut self, batches: &[PendingBatch<'_>]) {
+        for PendingBatch { header, .. } in batches {
+            self.has_unwritten_epoch |=
+                self.epochs.assign_if_younger(header.leader_epoch, header.base_offset);
         }
     }
 
     /// What decides whether these batches need a new segment; `None` of no batch.
-    fn roll_params(&self, incoming: &[Incoming<'_>], now_ms: i64) -> Option<RollParams> {
+    fn roll_params(&self, incoming: &[PendingBatch<'_>], now_ms: i64) -> Option<RollParams> {
         Some(RollParams {
             segment_bytes: self.options.segment_bytes,
             segment_ms: self.options.segment_ms,
@@ -284,12 +289,12 @@ impl Log {
     }
 
     /// Begins a new segment where these batches need one.
-    fn roll_for(&mut self, incoming: &[Incoming<'_>], now_ms: i64) -> Result<bool, StorageError> {
+    fn maybe_roll(&mut self, incoming: &[PendingBatch<'_>], now_ms: i64) -> Result<bool, StorageError> {
         let Some((first, params)) = incoming.first().zip(self.roll_params(incoming, now_ms)) else {
             return Ok(false);
         };
         let slot = self.segments.len() - 1;
-        if !self.segments[slot].should_roll(&self.place, &params)? {
+        if !self.segments[slot].should_roll(&self.location, &params)? {
             return Ok(false);
         }
         // Without a hole between the two, so that recovery takes no hole for what it is not.
@@ -313,29 +318,29 @@ impl Log {
         let base = offset.max(self.log_end_offset);
         let slot = self.segments.len() - 1;
         // A segment's name is on the disk before the next one's may be: what a power cut leaves has its beginning.
-        if self.may_return() {
+        if self.has_unsynced_dir_changes() {
             self.sync_folder()?;
         }
-        self.segments[slot].seal(&self.place)?;
+        self.segments[slot].seal(&self.location)?;
         if self.flushed_offset >= self.log_end_offset {
             // Recovery may begin at the new segment, and no flush of batches comes by here again.
             let mut files = Vec::with_capacity(4);
-            self.segments[slot].files_to_sync(&self.place, true, &mut files)?;
+            self.segments[slot].files_to_sync(&self.location, true, &mut files)?;
             for file in files {
-                file.sync().map_err(StorageError::io("sync a file of", &self.place.folder))?;
+                file.sync().map_err(StorageError::io("sync a file of", &self.location.folder))?;
             }
         } else {
             self.unsynced_indexes.push(self.segments[slot].base);
-            self.owes_flush = true;
+            self.needs_flush = true;
         }
-        self.place.segment_index_bytes = self.options.segment_index_bytes;
-        let jitter_ms = self.options.draw_jitter_ms();
+        self.location.segment_index_bytes = self.options.segment_index_bytes;
+        let jitter_ms = self.options.random_jitter_ms();
         let preallocated_len = self.options.preallocate.then_some(self.options.segment_bytes);
-        self.segments.push(Segment::create(&self.place, base, jitter_ms, preallocated_len, now_ms)?);
-        self.names_made += 1;
-        self.is_touched = true;
+        self.segments.push(Segment::create(&self.location, base, jitter_ms, preallocated_len, now_ms)?);
+        self.dir_changes += 1;
+        self.is_modified = true;
         self.producers.set_end_offset(base);
-        let snapshot = self.producers.take_snapshot(&self.place)?;
+        let snapshot = self.producers.take_snapshot(&self.location)?;
         self.unsynced_snapshots.extend(snapshot);
         Ok(())
     }
@@ -344,7 +349,7 @@ impl Log {
     fn write(
         &mut self,
         pieces: &mut [IoSlice<'_>],
-        incoming: &[Incoming<'_>],
+        incoming: &[PendingBatch<'_>],
         rolled: bool,
         now_ms: i64,
     ) -> Result<Appended, AppendError> {
@@ -353,27 +358,27 @@ impl Log {
         };
         let slot = self.segments.len() - 1;
         let one;
-        let many: Vec<BatchMark>;
+        let many: Vec<BatchIndexInfo>;
         let marks = if incoming.len() == 1 {
             one = [first.mark()];
             &one[..]
         } else {
-            many = incoming.iter().map(Incoming::mark).collect();
+            many = incoming.iter().map(PendingBatch::mark).collect();
             &many[..]
         };
-        self.segments[slot].append(&self.place, pieces, marks, now_ms)?;
-        self.is_touched = true;
-        self.has_unstored_epochs |= std::mem::take(&mut self.has_fresh_epoch);
+        self.segments[slot].append(&self.location, pieces, marks, now_ms)?;
+        self.is_modified = true;
+        self.has_unstored_epochs |= std::mem::take(&mut self.has_unwritten_epoch);
         self.log_end_offset = last.header.next_offset();
-        for Incoming { header, marker, .. } in incoming {
-            if let Some(aborted) = self.producers.note(header, marker.as_ref()) {
-                self.segments[slot].note_aborted(&self.place, aborted)?;
+        for PendingBatch { header, marker, .. } in incoming {
+            if let Some(aborted) = self.producers.update(header, marker.as_ref()) {
+                self.segments[slot].append_aborted_transaction(&self.location, aborted)?;
             }
         }
         self.unflushed_since_ms.get_or_insert(now_ms);
         self.spare_files();
         let must_flush = self.is_flush_due_by_count();
-        self.owes_flush |= must_flush;
+        self.needs_flush |= must_flush;
         Ok(Appended {
             base_offset: first.header.base_offset,
             last_offset: last.header.last_offset(),
@@ -399,11 +404,15 @@ impl Log {
         }
     }
 
-    fn repeated(&mut self, header: &BatchHeader, first: crate::producer_state::Duplicate) -> Appended {
+    fn duplicate_result(
+        &mut self,
+        header: &BatchHeader,
+        first: crate::producer_state::Duplicate,
+    ) -> Appended {
         let is_log_append_time = header.timestamp_type() == TimestampType::LogAppendTime;
         // The first one may not have been flushed yet; the repeat is no sooner acknowledged.
         let unflushed = first.last_offset.next() > self.flushed_offset && self.options.flush_messages <= 1;
-        self.owes_flush |= unflushed;
+        self.needs_flush |= unflushed;
         Appended {
             base_offset: first.base_offset,
             last_offset: first.last_offset,
@@ -415,14 +424,18 @@ impl Log {
     }
 }
 
-fn parse_all(bytes: &[u8]) -> Result<Vec<Incoming<'_>>, AppendError> {
+fn parse_all(bytes: &[u8]) -> Result<Vec<PendingBatch<'_>>, AppendError> {
     let mut incoming = Vec::with_capacity(1);
     let mut position = 0;
     while position < bytes.len() {
         let batch =
             BatchRef::first(&bytes[position..]).map_err(|source| AppendError::Batch { position, source })?;
         position += batch.bytes.len();
-        incoming.push(Incoming { header: batch.header, marker: Marker::read(&batch), bytes: batch.bytes });
+        incoming.push(PendingBatch {
+            header: batch.header,
+            marker: Marker::read(&batch),
+            bytes: batch.bytes,
+        });
     }
     Ok(incoming)
 }

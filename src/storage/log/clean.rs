@@ -10,7 +10,7 @@ use super::Log;
 use crate::cleaner::{CompactionRules, LastRecord};
 use crate::disk::Access;
 use crate::error::StorageError;
-use crate::place::{Place, Suffix};
+use crate::place::{LogLocation, Suffix};
 use crate::segment::Segment;
 use crate::transaction_index::AbortedTransaction;
 
@@ -58,7 +58,7 @@ pub(crate) struct SourceSegment {
 /// What a round of cleaning works on, as it was at its begin.
 #[derive(Debug)]
 pub(crate) struct CleaningSource {
-    pub(crate) place: Place,
+    pub(crate) location: LogLocation,
     pub(crate) segments: Vec<SourceSegment>,
     pub(crate) aborted: Vec<AbortedTransaction>,
     pub(crate) last_records: BTreeMap<ProducerId, LastRecord>,
@@ -122,9 +122,9 @@ impl Log {
             &self.segments[self.segment_slot(first_dirty)..active.max(self.segment_slot(first_dirty))];
         let mut uncleanable = self.last_stable_offset().min(self.segments[active].base);
         if rules.min_compaction_lag_ms > 0 {
-            let youngest_ms = now_ms.saturating_sub(rules.min_compaction_lag_ms);
+            let newest_ms = now_ms.saturating_sub(rules.min_compaction_lag_ms);
             for segment in dirty {
-                if segment.largest_or_modified_ms(&self.place)? > youngest_ms {
+                if segment.largest_or_modified_ms(&self.location)? > newest_ms {
                     uncleanable = uncleanable.min(segment.base);
                     break;
                 }
@@ -149,7 +149,7 @@ impl Log {
             return Ok(false);
         }
         for segment in dirty {
-            let first_ms = segment.first_timestamp_ms(&self.place)?;
+            let first_ms = segment.first_timestamp_ms(&self.location)?;
             if first_ms > 0 && first_ms < now_ms.saturating_sub(lag_ms.max(0)) {
                 return Ok(true);
             }
@@ -173,13 +173,13 @@ impl Log {
         let last_records = self.active_producers().filter_map(|producer| {
             let data_offset = producer.last_data_offset;
             // What it wrote last lies behind this round: nothing here is kept for it.
-            let is_behind = data_offset.is_some_and(|offset| offset >= upper);
+            let is_after_range = data_offset.is_some_and(|offset| offset >= upper);
             let last = LastRecord { data_offset, epoch: producer.epoch };
-            (!is_behind).then_some((producer.producer_id, last))
+            (!is_after_range).then_some((producer.producer_id, last))
         });
         let abort = Arc::new(AtomicBool::new(false));
         let source = CleaningSource {
-            place: self.place.clone(),
+            location: self.location.clone(),
             segments: segments.collect(),
             aborted: self.indexed_aborts(self.first_segment_base_offset(), upper)?,
             last_records: last_records.collect(),
@@ -190,7 +190,7 @@ impl Log {
     }
 
     /// Whether these segments are still in the log as they were.
-    pub(crate) fn still_holds(&self, segments: &[SourceSegment]) -> bool {
+    pub(crate) fn contains_unchanged(&self, segments: &[SourceSegment]) -> bool {
         let Some(first) = segments.first() else { return true };
         let slot = self.segments.partition_point(|segment| segment.base < first.base);
         let here = self.segments[slot..].iter().take(segments.len());
@@ -205,29 +205,29 @@ impl Log {
         has_transactions: bool,
         now_ms: i64,
     ) -> Result<(Segment, Option<Arc<dyn crate::disk::DiskFile>>), StorageError> {
-        let place = self.place.cleaned();
-        let segment = Segment::create(&place, base, 0, None, now_ms)?;
+        let location = self.location.cleaned();
+        let segment = Segment::create(&location, base, 0, None, now_ms)?;
         // Opened now: later the folder may have another name.
-        segment.offset_index(&place)?;
-        segment.time_index(&place)?;
-        segment.log_file(&place)?;
-        let path = place.file(base, Suffix::TransactionIndex);
-        let open = || place.disk.open(&path, Access::Replace).map_err(StorageError::io("create", &path));
+        segment.offset_index(&location)?;
+        segment.time_index(&location)?;
+        segment.log_file(&location)?;
+        let path = location.file(base, Suffix::TransactionIndex);
+        let open = || location.disk.open(&path, Access::Replace).map_err(StorageError::io("create", &path));
         let transactions = has_transactions.then(open).transpose()?;
         Ok((segment, transactions))
     }
 
     /// Removes the `.cleaned` files of a segment.
     pub(crate) fn remove_cleaned(&self, base: Offset) -> Result<(), StorageError> {
-        let place = self.place.cleaned();
+        let location = self.location.cleaned();
         for suffix in WITHOUT_SNAPSHOT {
-            let path = place.file(base, suffix);
-            place.disk.remove_file(&path).map_err(StorageError::io("remove", &path))?;
+            let path = location.file(base, suffix);
+            location.disk.remove_file(&path).map_err(StorageError::io("remove", &path))?;
         }
         Ok(())
     }
 
-    /// Puts cleaned segments in the place of `old` ones, which [`Self::still_holds`].
+    /// Puts cleaned segments in the place of `old` ones, which [`Self::contains_unchanged`].
     ///
     /// The names change in an order that a power cut may end anywhere: while a `.cleaned` file is left nothing
     /// has happened, then the `.swap` files are the truth, until the old ones are gone for certain and the new
@@ -241,24 +241,24 @@ impl Log {
         let Some(first) = old.first() else { return Ok(()) };
         for replacement in new.iter().rev() {
             if !replacement.has_transactions {
-                let path = self.place.cleaned().file(replacement.base, Suffix::TransactionIndex);
-                self.place.disk.remove_file(&path).map_err(StorageError::io("remove", &path))?;
+                let path = self.location.cleaned().file(replacement.base, Suffix::TransactionIndex);
+                self.location.disk.remove_file(&path).map_err(StorageError::io("remove", &path))?;
             }
-            self.rename_all(replacement, &self.place.cleaned(), &self.place.swap())?;
+            self.rename_all(replacement, &self.location.cleaned(), &self.location.swap())?;
         }
         self.sync_folder()?;
         let due_ms = now_ms.saturating_add(self.options.file_delete_delay_ms);
         for segment in old {
             if new.iter().any(|replacement| replacement.base == segment.base) {
-                self.deletions.add_files(&self.place, segment.base, &WITHOUT_SNAPSHOT, due_ms)?;
+                self.deletions.add_files(&self.location, segment.base, &WITHOUT_SNAPSHOT, due_ms)?;
             } else {
                 self.producers.release_snapshot(segment.base);
-                self.deletions.add_segment(&self.place, segment.base, due_ms)?;
+                self.deletions.add_segment(&self.location, segment.base, due_ms)?;
             }
         }
         self.sync_folder()?;
         for replacement in new {
-            self.rename_all(replacement, &self.place.swap(), &self.place)?;
+            self.rename_all(replacement, &self.location.swap(), &self.location)?;
         }
         let slot = self.segments.partition_point(|segment| segment.base < first.base);
         let segments = new.iter().map(|one| {
@@ -266,15 +266,20 @@ impl Log {
             if one.has_transactions { segment } else { segment.without_transactions() }
         });
         self.segments.splice(slot..slot + old.len(), segments);
-        self.names_made += 1;
+        self.dir_changes += 1;
         Ok(())
     }
 
-    fn rename_all(&self, replacement: &Replacement, from: &Place, to: &Place) -> Result<(), StorageError> {
+    fn rename_all(
+        &self,
+        replacement: &Replacement,
+        from: &LogLocation,
+        to: &LogLocation,
+    ) -> Result<(), StorageError> {
         for suffix in replacement.suffixes() {
             let path = from.file(replacement.base, suffix);
             let target = to.file(replacement.base, suffix);
-            self.place.disk.rename(&path, &target).map_err(StorageError::io("rename", &path))?;
+            self.location.disk.rename(&path, &target).map_err(StorageError::io("rename", &path))?;
         }
         Ok(())
     }

@@ -15,7 +15,7 @@ use crate::disk::{Access, DiskFile};
 use crate::error::StorageError;
 use crate::leader_epochs::LeaderEpochs;
 use crate::offset_checkpoints::Generation;
-use crate::place::{Place, Suffix};
+use crate::place::{LogLocation, Suffix};
 
 /// What a flush has to sync. Holds open files, no lock. At most one ticket of a log is on its way at a time, and
 /// none while the log's folder is renamed: it stores the epochs by their path.
@@ -29,14 +29,14 @@ pub struct FlushTicket {
     indexes: Vec<Offset>,
     /// Stored before anything counts as flushed: what lies below the recovery point is not read again.
     epochs: Option<LeaderEpochs>,
-    names_made: u64,
+    dir_changes: u64,
     /// Files were made in the folder: it is synced, too.
-    has_new_names: bool,
+    needs_dir_sync: bool,
     /// The folder itself is new: the log directory is synced, too.
-    has_new_folder: bool,
+    needs_parent_sync: bool,
     /// `partition.metadata` is among the files.
     has_topic_id: bool,
-    place: Place,
+    location: LogLocation,
 }
 
 impl FlushTicket {
@@ -51,19 +51,19 @@ impl FlushTicket {
     /// # Errors
     /// The directory is offline then; a sync that failed is never tried again.
     pub fn sync(&self) -> Result<(), StorageError> {
-        let folder = &self.place.folder;
+        let folder = &self.location.folder;
         for file in &self.files {
             file.sync().map_err(StorageError::io("sync a file of", folder))?;
         }
-        if let Some(directory) = folder.parent().filter(|_| self.has_new_folder) {
-            self.place.disk.sync_dir(directory).map_err(StorageError::io("sync", directory))?;
+        if let Some(directory) = folder.parent().filter(|_| self.needs_parent_sync) {
+            self.location.disk.sync_dir(directory).map_err(StorageError::io("sync", directory))?;
         }
         if let Some(epochs) = &self.epochs {
             // This syncs the folder, too.
-            return epochs.store(&self.place);
+            return epochs.store(&self.location);
         }
-        if self.has_new_names {
-            self.place.disk.sync_dir(folder).map_err(StorageError::io("sync", folder))?;
+        if self.needs_dir_sync {
+            self.location.disk.sync_dir(folder).map_err(StorageError::io("sync", folder))?;
         }
         Ok(())
     }
@@ -72,14 +72,14 @@ impl FlushTicket {
 impl Log {
     /// What is to be synced so that all that is in the log now survives; `None` where it does already.
     pub fn flush_ticket(&mut self) -> Result<Option<FlushTicket>, StorageError> {
-        self.owes_flush = false;
+        self.needs_flush = false;
         let is_flushed = self.flushed_offset >= self.log_end_offset;
-        let has_new_names = self.names_made > self.names_synced;
-        let is_settled = !self.has_unstored_epochs
+        let needs_dir_sync = self.dir_changes > self.dir_changes_synced;
+        let is_metadata_synced = !self.has_unstored_epochs
             && !self.has_unsynced_topic_id
             && self.unsynced_snapshots.is_empty()
             && self.unsynced_indexes.is_empty();
-        if is_flushed && !has_new_names && is_settled {
+        if is_flushed && !needs_dir_sync && is_metadata_synced {
             return Ok(None);
         }
         let mut files = Vec::with_capacity(1);
@@ -87,21 +87,22 @@ impl Log {
         for (slot, segment) in self.segments.iter().enumerate() {
             let with_indexes = self.unsynced_indexes.contains(&segment.base);
             if with_indexes || (!is_flushed && slot >= first_unflushed) {
-                segment.files_to_sync(&self.place, with_indexes, &mut files)?;
+                segment.files_to_sync(&self.location, with_indexes, &mut files)?;
             }
         }
         for offset in &self.unsynced_snapshots {
-            let path = self.place.file(*offset, Suffix::Snapshot);
+            let path = self.location.file(*offset, Suffix::Snapshot);
             // Truncation and retention may have removed it again.
             if self.producers.snapshots().contains(offset) {
                 files.push(
-                    self.place.disk.open(&path, Access::Read).map_err(StorageError::io("open", &path))?,
+                    self.location.disk.open(&path, Access::Read).map_err(StorageError::io("open", &path))?,
                 );
             }
         }
         if self.has_unsynced_topic_id {
-            let path = self.place.named(PARTITION_METADATA_FILE);
-            files.push(self.place.disk.open(&path, Access::Read).map_err(StorageError::io("open", &path))?);
+            let path = self.location.named(PARTITION_METADATA_FILE);
+            files
+                .push(self.location.disk.open(&path, Access::Read).map_err(StorageError::io("open", &path))?);
         }
         Ok(Some(FlushTicket {
             up_to: self.log_end_offset,
@@ -109,21 +110,21 @@ impl Log {
             files,
             snapshots: self.unsynced_snapshots.clone(),
             indexes: self.unsynced_indexes.clone(),
-            names_made: self.names_made,
-            has_new_names,
+            dir_changes: self.dir_changes,
+            needs_dir_sync,
             // A log without a batch is made again where its folder is missing.
-            has_new_folder: !self.is_folder_synced && !is_flushed,
+            needs_parent_sync: !self.is_dir_synced && !is_flushed,
             has_topic_id: self.has_unsynced_topic_id,
             epochs: self.has_unstored_epochs.then(|| self.epochs.clone()),
-            place: self.place.clone(),
+            location: self.location.clone(),
         }))
     }
 
     /// Makes the names in the folder survive.
     pub(super) fn sync_folder(&mut self) -> Result<(), StorageError> {
-        let folder = &self.place.folder;
-        self.place.disk.sync_dir(folder).map_err(StorageError::io("sync", folder))?;
-        self.names_synced = self.names_made;
+        let folder = &self.location.folder;
+        self.location.disk.sync_dir(folder).map_err(StorageError::io("sync", folder))?;
+        self.dir_changes_synced = self.dir_changes;
         Ok(())
     }
 
@@ -136,8 +137,8 @@ impl Log {
             self.has_unstored_epochs = false;
         }
         self.has_unsynced_topic_id &= !ticket.has_topic_id;
-        self.is_folder_synced |= ticket.has_new_folder;
-        self.names_synced = self.names_synced.max(ticket.names_made);
+        self.is_dir_synced |= ticket.needs_parent_sync;
+        self.dir_changes_synced = self.dir_changes_synced.max(ticket.dir_changes);
         self.unsynced_snapshots.retain(|offset| !ticket.snapshots.contains(offset));
         self.unsynced_indexes.retain(|base| !ticket.indexes.contains(base));
         self.flushed_offset = self.flushed_offset.max(ticket.up_to);
@@ -149,8 +150,8 @@ impl Log {
     /// Whether the log has to be flushed soon, and its owner has not been told so before: a segment was closed, or
     /// `flush.messages` is reached. Until then the recovery point stands still, and acknowledgements wait.
     #[must_use]
-    pub fn take_owed_flush(&mut self) -> bool {
-        std::mem::take(&mut self.owes_flush)
+    pub fn take_flush_request(&mut self) -> bool {
+        std::mem::take(&mut self.needs_flush)
     }
 
     pub(super) fn is_flush_due_by_count(&self) -> bool {

@@ -17,8 +17,8 @@ use crate::error::StorageError;
 use crate::leader_epochs::LeaderEpochs;
 use crate::offset_checkpoints::{Checkpoint, Generation, OffsetCheckpoints};
 use crate::options::LogOptions;
-use crate::place::Place;
-use crate::producer_state::ProducerStates;
+use crate::place::LogLocation;
+use crate::producer_state::ProducerStateManager;
 use crate::recovery::{self, OpenHints, Recovered};
 use crate::segment::Segment;
 
@@ -67,12 +67,12 @@ impl Log {
         log_missing_folder(home, folder, &partition);
         home.checkpoints.forget(&**disk, slice::from_ref(&partition))?;
         disk.create_folder(folder).map_err(StorageError::io("create", folder))?;
-        let place = Place::new(Arc::clone(disk), folder, &options);
+        let location = LogLocation::new(Arc::clone(disk), folder, &options);
         let preallocated_len = options.preallocate.then_some(options.segment_bytes);
-        let jitter_ms = options.draw_jitter_ms();
-        let segment = Segment::create(&place, Offset::ZERO, jitter_ms, preallocated_len, now_ms)?;
+        let jitter_ms = options.random_jitter_ms();
+        let segment = Segment::create(&location, Offset::ZERO, jitter_ms, preallocated_len, now_ms)?;
         let mut log = Self {
-            place,
+            location,
             partition,
             topic_id: None,
             options,
@@ -82,22 +82,22 @@ impl Log {
             high_watermark: Offset::ZERO,
             log_end_offset: Offset::ZERO,
             flushed_offset: Offset::ZERO,
-            producers: ProducerStates::default(),
+            producers: ProducerStateManager::default(),
             epochs: LeaderEpochs::default(),
             has_unstored_epochs: false,
-            has_fresh_epoch: false,
+            has_unwritten_epoch: false,
             deletions: Arc::clone(&home.deletions),
             checkpoints: Arc::clone(&home.checkpoints),
             generation: Generation::default(),
-            names_made: 1,
-            names_synced: 0,
-            is_folder_synced: false,
+            dir_changes: 1,
+            dir_changes_synced: 0,
+            is_dir_synced: false,
             unsynced_snapshots: Vec::new(),
             unsynced_indexes: Vec::new(),
             has_unsynced_topic_id: false,
             unflushed_since_ms: None,
-            owes_flush: false,
-            is_touched: true,
+            needs_flush: false,
+            is_modified: true,
             aborts: AbortChecks::default(),
             cleaner_point: None,
             cleaning: Weak::new(),
@@ -123,13 +123,13 @@ impl Log {
         hints: OpenHints,
         now_ms: i64,
     ) -> Result<(Self, Recovered), StorageError> {
-        let place = Place::new(Arc::clone(&home.disk), folder, &options);
-        let loaded = recovery::load(&place, &home.deletions, &options, &hints, now_ms)?;
+        let location = LogLocation::new(Arc::clone(&home.disk), folder, &options);
+        let loaded = recovery::load(&location, &home.deletions, &options, &hints, now_ms)?;
         // Segments that were closed before the last stop, and not synced.
-        let owes_flush =
+        let needs_flush =
             loaded.segments.iter().rev().skip(1).any(|it| loaded.unsynced_indexes.contains(&it.base));
         let mut log = Self {
-            place,
+            location,
             partition,
             topic_id: loaded.topic_id,
             options,
@@ -142,21 +142,21 @@ impl Log {
             producers: loaded.producers,
             epochs: loaded.epochs,
             has_unstored_epochs: false,
-            has_fresh_epoch: false,
+            has_unwritten_epoch: false,
             deletions: Arc::clone(&home.deletions),
             checkpoints: Arc::clone(&home.checkpoints),
             generation: Generation::default(),
             // A log that nobody wrote to, or that was mended, has names that were never synced.
-            names_made: 1,
-            names_synced: 0,
-            is_folder_synced: hints.clean,
+            dir_changes: 1,
+            dir_changes_synced: 0,
+            is_dir_synced: hints.clean,
             unsynced_snapshots: loaded.unsynced_snapshots,
             unsynced_indexes: loaded.unsynced_indexes,
             // The first flush has synced it.
             has_unsynced_topic_id: loaded.topic_id.is_some() && hints.recovery_point == Offset::ZERO,
             unflushed_since_ms: None,
-            owes_flush,
-            is_touched: false,
+            needs_flush,
+            is_modified: false,
             aborts: AbortChecks::below(loaded.log_end_offset),
             cleaner_point: None,
             cleaning: Weak::new(),
@@ -166,7 +166,7 @@ impl Log {
         }
         if log.log_end_offset < hints.recovery_point {
             // Something was damaged that had been synced. What is appended now has not been.
-            log.checkpoints.lower(&*log.place.disk, &log.partition, log.log_end_offset)?;
+            log.checkpoints.lower(&*log.location.disk, &log.partition, log.log_end_offset)?;
         }
         log.advance_high_watermark(hints.high_watermark.unwrap_or(log.log_start_offset));
         if log.options.flush_messages <= 1 {
@@ -184,7 +184,7 @@ impl Log {
 
     /// Closes the files of this log where too many are open; they are opened again at their next use.
     pub fn spare_files(&mut self) {
-        if self.place.disk.is_short_of_files() {
+        if self.location.disk.is_near_open_files_limit() {
             self.close_files();
         }
     }
@@ -197,7 +197,7 @@ impl Log {
         match self.topic_id {
             Some(there) if there == topic_id => return Ok(()),
             Some(there) => {
-                let folder = self.place.folder.display();
+                let folder = self.location.folder.display();
                 return Err(StorageError::Refused(format!(
                     "{folder} belongs to topic id {there}, not {topic_id}"
                 )));
@@ -205,13 +205,14 @@ impl Log {
             None => {}
         }
         // Synced with the first flush: a file that a power cut tore is taken as missing, and written again.
-        let path = self.place.named(PARTITION_METADATA_FILE);
+        let path = self.location.named(PARTITION_METADATA_FILE);
         let bytes = render_partition_metadata(topic_id);
-        let file = self.place.disk.open(&path, Access::Replace).map_err(StorageError::io("open", &path))?;
+        let file =
+            self.location.disk.open(&path, Access::Replace).map_err(StorageError::io("open", &path))?;
         file.write_at(&mut [IoSlice::new(&bytes)], 0).map_err(StorageError::io("write", &path))?;
         self.topic_id = Some(topic_id);
         self.has_unsynced_topic_id = true;
-        self.names_made += 1;
+        self.dir_changes += 1;
         Ok(())
     }
 
@@ -222,16 +223,16 @@ impl Log {
     /// The disk failed: the directory must not be marked clean.
     pub fn close_clean(&mut self) -> Result<(), StorageError> {
         self.abort_cleaning();
-        if self.is_touched {
+        if self.is_modified {
             let slot = self.segments.len() - 1;
-            self.segments[slot].finish(&self.place)?;
+            self.segments[slot].finish(&self.location)?;
             self.unsynced_indexes.push(self.segments[slot].base);
-            self.is_touched = false;
+            self.is_modified = false;
         }
-        let snapshot = self.producers.take_snapshot(&self.place)?;
+        let snapshot = self.producers.take_snapshot(&self.location)?;
         if snapshot.is_some() {
             self.unsynced_snapshots.extend(snapshot);
-            self.names_made += 1;
+            self.dir_changes += 1;
         }
         if self.log_end_offset == Offset::ZERO && self.generation.is_first() {
             // Nothing was ever written: what a power cut takes of it is made again at the next start.
@@ -253,9 +254,9 @@ impl Log {
     pub(super) fn rename_folder(&mut self, name: &str) -> Result<PathBuf, StorageError> {
         self.abort_cleaning();
         let target = self.directory().join(name);
-        let from = self.place.folder.clone();
-        self.place.disk.rename(&from, &target).map_err(StorageError::io("rename", &from))?;
-        self.place.folder.clone_from(&target);
+        let from = self.location.folder.clone();
+        self.location.disk.rename(&from, &target).map_err(StorageError::io("rename", &from))?;
+        self.location.folder.clone_from(&target);
         Ok(target)
     }
 }
@@ -263,8 +264,8 @@ impl Log {
 /// Says so where a log is created in the place of one that had records. What the checkpoints say of a deleted topic is
 /// taken back before its name is used again.
 fn log_missing_folder(home: &LogHome, folder: &Path, partition: &TopicPartition) {
-    let said = |kind| home.checkpoints.offset(kind, partition).unwrap_or_default();
-    let lost = said(Checkpoint::LogStartOffset)..said(Checkpoint::RecoveryPoint);
+    let checkpointed = |kind| home.checkpoints.offset(kind, partition).unwrap_or_default();
+    let lost = checkpointed(Checkpoint::LogStartOffset)..checkpointed(Checkpoint::RecoveryPoint);
     if !lost.is_empty() && folder.ends_with(partition.to_string()) {
         let why = "the partition's directory is missing and was replaced by an empty log";
         tracing::error!("{}", Damage::new(DamageKind::Missing, folder, lost, why));

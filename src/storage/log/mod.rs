@@ -17,8 +17,8 @@ mod append;
 mod clean;
 mod flush;
 mod lifecycle;
+mod producer_history;
 mod read;
-mod recall;
 mod relocate;
 mod retention;
 mod truncate;
@@ -35,7 +35,7 @@ pub use flush::FlushTicket;
 use klamm_types::{LeaderEpoch, Offset, TopicPartition, Uuid};
 pub use lifecycle::{LogHome, folder_name_for_delete, folder_name_for_stray};
 pub use read::{ReadSlice, ReadStart};
-pub use relocate::{Extract, folder_name_for_future};
+pub use relocate::{CopyChunk, folder_name_for_future};
 pub use retention::Deleted;
 
 use super::deletions::DeletionQueue;
@@ -44,13 +44,13 @@ use super::error::StorageError;
 use super::leader_epochs::{EpochEnd, LeaderEpochs};
 use super::offset_checkpoints::{Generation, OffsetCheckpoints};
 use super::options::LogOptions;
-use super::place::Place;
-use super::producer_state::{ActiveProducer, ProducerStates};
+use super::place::LogLocation;
+use super::producer_state::{ActiveProducer, ProducerStateManager};
 use super::segment::Segment;
 
 #[derive(Debug)]
 pub struct Log {
-    place: Place,
+    location: LogLocation,
     partition: TopicPartition,
     topic_id: Option<Uuid>,
     options: LogOptions,
@@ -61,31 +61,31 @@ pub struct Log {
     high_watermark: Offset,
     log_end_offset: Offset,
     flushed_offset: Offset,
-    producers: ProducerStates,
+    producers: ProducerStateManager,
     epochs: LeaderEpochs,
     /// The next flush writes them. Until then they can be read from the batches behind the recovery point.
     has_unstored_epochs: bool,
     /// A leader took office and has not written yet.
-    has_fresh_epoch: bool,
+    has_unwritten_epoch: bool,
     deletions: Arc<DeletionQueue>,
     checkpoints: Arc<OffsetCheckpoints>,
     /// Ends with each cut: a flush that began before one proves nothing about what came after.
     generation: Generation,
     /// Counts the files made in the folder, and how many of them a sync of the folder has covered.
-    names_made: u64,
-    names_synced: u64,
+    dir_changes: u64,
+    dir_changes_synced: u64,
     /// The folder's own name survives a power cut.
-    is_folder_synced: bool,
+    is_dir_synced: bool,
     unsynced_snapshots: Vec<Offset>,
     /// Bases of the segments whose indexes the next flush syncs, too: those that were closed or made again.
     unsynced_indexes: Vec<Offset>,
     has_unsynced_topic_id: bool,
     /// When the oldest batch that is not flushed was appended.
     unflushed_since_ms: Option<i64>,
-    /// See [`Log::take_owed_flush`].
-    owes_flush: bool,
+    /// See [`Log::take_flush_request`].
+    needs_flush: bool,
     /// The active segment was written to since it was opened.
-    is_touched: bool,
+    is_modified: bool,
     aborts: aborted::AbortChecks,
     /// Everything below is clean.
     cleaner_point: Option<Offset>,
@@ -109,14 +109,14 @@ impl Log {
     /// The folder.
     #[must_use]
     pub fn folder(&self) -> &Path {
-        &self.place.folder
+        &self.location.folder
     }
 
     /// The log directory that holds the folder.
     #[must_use]
     pub fn directory(&self) -> Arc<PathBuf> {
         let shared = self.checkpoints.directory();
-        match self.place.folder.parent() {
+        match self.location.folder.parent() {
             Some(parent) if parent != shared.as_path() => Arc::new(parent.to_owned()),
             _ => Arc::clone(shared),
         }
@@ -125,7 +125,7 @@ impl Log {
     /// The disk it is on.
     #[must_use]
     pub fn disk(&self) -> &Arc<dyn Disk> {
-        &self.place.disk
+        &self.location.disk
     }
 
     /// The settings in force.
@@ -137,8 +137,8 @@ impl Log {
     /// Changes the settings; see [`LogOptions`] for what acts when.
     pub fn set_options(&mut self, options: LogOptions) {
         self.options = options;
-        self.owes_flush |= self.is_flush_due_by_count();
-        self.place.index_interval_bytes = options.index_interval_bytes;
+        self.needs_flush |= self.is_flush_due_by_count();
+        self.location.index_interval_bytes = options.index_interval_bytes;
     }
 
     /// The first offset that a reader may ask for. Grows by retention and DeleteRecords.
@@ -232,12 +232,12 @@ impl Log {
     /// disk with the flush of its first batch; until then a restart loses nothing that matters, for the next
     /// leader's epoch begins at the same offset.
     pub fn assign_epoch_start(&mut self, epoch: LeaderEpoch, start: Offset) {
-        self.has_fresh_epoch |= self.epochs.assign(epoch, start);
+        self.has_unwritten_epoch |= self.epochs.assign(epoch, start);
     }
 
     fn store_epochs(&mut self) -> Result<(), StorageError> {
         if self.has_unstored_epochs {
-            self.epochs.store(&self.place)?;
+            self.epochs.store(&self.location)?;
             self.has_unstored_epochs = false;
         }
         Ok(())
@@ -275,8 +275,8 @@ impl Log {
     }
 
     /// Whether files that were renamed or removed may have their names again after a power cut.
-    pub(super) fn may_return(&self) -> bool {
-        self.names_made > self.names_synced
+    pub(super) fn has_unsynced_dir_changes(&self) -> bool {
+        self.dir_changes > self.dir_changes_synced
     }
 
     /// The slot of the segment that holds `offset`, or of the first.

@@ -11,7 +11,7 @@ use super::Log;
 use crate::damage::{Damage, DamageKind};
 use crate::disk::Region;
 use crate::error::{ReadError, StorageError};
-use crate::scan::Scanned;
+use crate::scan::ScannedBatch;
 use crate::segment::{ColdSeek, TimestampOffset};
 
 /// Whole batches of one segment; the last one may be cut off by `max_bytes`.
@@ -32,7 +32,7 @@ pub struct ReadSlice {
 pub struct ReadStart {
     offset: Offset,
     /// The first batch, where it has been found in the offset's own segment already.
-    first: Option<Scanned>,
+    first: Option<ScannedBatch>,
 }
 
 impl From<Offset> for ReadStart {
@@ -54,7 +54,7 @@ impl Log {
         if !(self.local_log_start_offset()..upper.min(self.log_end_offset)).contains(&from) {
             return Ok(Ok(from.into()));
         }
-        let found = self.segments[self.segment_slot(from)].find_cached(&self.place, from)?;
+        let found = self.segments[self.segment_slot(from)].find_cached(&self.location, from)?;
         Ok(found.map(|first| ReadStart { offset: from, first }))
     }
 
@@ -96,7 +96,7 @@ impl Log {
         }
         for slot in self.segment_slot(from)..self.segments.len() {
             let segment = &self.segments[slot];
-            let found = if known.is_some() { known.take() } else { segment.find(&self.place, from)? };
+            let found = if known.is_some() { known.take() } else { segment.find(&self.location, from)? };
             // Behind the last batch of a segment, the first of the next one is meant.
             let Some(first) = found else { continue };
             if first.base_offset > from && first.header.is_some() {
@@ -113,16 +113,16 @@ impl Log {
             let limit = if upper >= segment_end {
                 segment.size
             } else {
-                segment.find(&self.place, upper)?.map_or(segment.size, |beyond| beyond.position)
+                segment.find(&self.location, upper)?.map_or(segment.size, |beyond| beyond.position)
             };
             let allowed = first.position + (wanted as u64).min(limit - first.position);
             let (end, upper_bound) = if allowed < limit {
-                segment.end_of_read(&self.place, &first, allowed)?
+                segment.end_of_read(&self.location, &first, allowed)?
             } else {
                 (allowed, None)
             };
             return Ok(Some(ReadSlice {
-                region: segment.region(&self.place, first.position, (end - first.position) as usize)?,
+                region: segment.region(&self.location, first.position, (end - first.position) as usize)?,
                 first_batch_offset: Some(first.base_offset),
                 upper_bound: upper_bound.map_or(segment_end.min(upper), |bound| bound.min(upper)),
                 left_out: (allowed - end) as usize,
@@ -137,7 +137,7 @@ impl Log {
         let is_compacted = self.options.compact || self.cleaner_point.is_some();
         if !is_compacted && !self.segments[slot].has_logged_gap.replace(true) {
             let why = "a reader skips a gap in a log that was never compacted";
-            tracing::error!("{}", Damage::new(DamageKind::Missing, &self.place.folder, gap, why));
+            tracing::error!("{}", Damage::new(DamageKind::Missing, &self.location.folder, gap, why));
         }
     }
 
@@ -145,10 +145,10 @@ impl Log {
     /// reader may see.
     pub fn offset_for_timestamp(&self, timestamp_ms: i64) -> Result<Option<TimestampOffset>, StorageError> {
         for segment in &self.segments[self.segment_slot(self.log_start_offset)..] {
-            if segment.size == 0 || segment.largest(&self.place)?.timestamp_ms < timestamp_ms {
+            if segment.size == 0 || segment.largest(&self.location)?.timestamp_ms < timestamp_ms {
                 continue;
             }
-            let found = segment.find_timestamp(&self.place, timestamp_ms, self.log_start_offset)?;
+            let found = segment.find_timestamp(&self.location, timestamp_ms, self.log_start_offset)?;
             if found.is_some() {
                 return Ok(found);
             }
@@ -158,15 +158,15 @@ impl Log {
 
     /// The first record that holds the log's largest timestamp.
     pub fn max_timestamp(&self) -> Result<Option<TimestampOffset>, StorageError> {
-        let mut youngest = None;
+        let mut newest = None;
         for segment in self.segments.iter().filter(|segment| segment.size > 0) {
-            let largest = segment.largest(&self.place)?.timestamp_ms;
-            if largest >= 0 && youngest.is_none_or(|(timestamp_ms, _)| timestamp_ms < largest) {
-                youngest = Some((largest, segment));
+            let largest = segment.largest(&self.location)?.timestamp_ms;
+            if largest >= 0 && newest.is_none_or(|(timestamp_ms, _)| timestamp_ms < largest) {
+                newest = Some((largest, segment));
             }
         }
-        match youngest {
-            Some((_, segment)) => segment.find_largest(&self.place),
+        match newest {
+            Some((_, segment)) => segment.find_largest(&self.location),
             None => Ok(None),
         }
     }

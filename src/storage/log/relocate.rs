@@ -2,7 +2,7 @@
 //! `…-future`, that is filled from the first one and then takes its place.
 //!
 //! The future log is written like a follower's. It is complete once it ends where the current one ends; then
-//! [`Log::take_over`] gives it what batches alone do not tell, and [`Log::become_current`] its name. Until that
+//! [`Log::adopt_state`] gives it what batches alone do not tell, and [`Log::become_current`] its name. Until that
 //! rename the current log is the partition; from then on the future one is, whatever happens to the other.
 
 use std::path::{Path, PathBuf};
@@ -26,7 +26,7 @@ pub fn folder_name_for_future(partition: &TopicPartition, unique: Uuid) -> Optio
 
 /// Whole batches of the current log, to be appended to the future one.
 #[derive(Debug)]
-pub struct Extract {
+pub struct CopyChunk {
     bytes: bytes::Bytes,
     /// Where the first batch begins, or where the current log ends.
     from: Offset,
@@ -38,7 +38,7 @@ pub struct Extract {
 
 impl Log {
     /// The batches that a future log which ends at `from` lacks, about `max_bytes` of them and at least one.
-    pub fn extract(&self, from: Offset, max_bytes: usize) -> Result<Extract, StorageError> {
+    pub fn copy_chunk(&self, from: Offset, max_bytes: usize) -> Result<CopyChunk, StorageError> {
         let (start, end) = (self.local_log_start_offset, self.log_end_offset);
         // What lies before was deleted meanwhile, or was cut off: the future log follows.
         let from = from.max(start).min(end);
@@ -46,14 +46,15 @@ impl Log {
             Ok(slice) => slice,
             Err(ReadError::Storage(error)) => return Err(error),
             Err(error @ (ReadError::OutOfRange { .. } | ReadError::NotLocal { .. })) => {
-                return Err(StorageError::corrupt(&self.place.folder, error.to_string()));
+                return Err(StorageError::corrupt(&self.location.folder, error.to_string()));
             }
         };
         if slice.region.is_empty() {
-            return Ok(Extract { bytes: bytes::Bytes::new(), from: end, start, end });
+            return Ok(CopyChunk { bytes: bytes::Bytes::new(), from: end, start, end });
         }
-        let bytes = slice.region.read().map_err(StorageError::io("read a segment of", &self.place.folder))?;
-        Ok(Extract { bytes, from: slice.first_batch_offset.unwrap_or(from), start, end })
+        let bytes =
+            slice.region.read().map_err(StorageError::io("read a segment of", &self.location.folder))?;
+        Ok(CopyChunk { bytes, from: slice.first_batch_offset.unwrap_or(from), start, end })
     }
 
     /// Appends what was extracted from the current log; returns how many bytes that were, and how many offsets
@@ -61,26 +62,30 @@ impl Log {
     ///
     /// # Errors
     /// The disk failed, or a batch of the current log is damaged: it is not copied.
-    pub fn append_extract(&mut self, extract: &Extract, now_ms: i64) -> Result<(usize, i64), StorageError> {
+    pub fn append_copy_chunk(
+        &mut self,
+        copy_chunk: &CopyChunk,
+        now_ms: i64,
+    ) -> Result<(usize, i64), StorageError> {
         // Offsets may be missing between two batches; what was deleted before it was copied makes a new begin.
-        let is_cut_off = self.log_end_offset < extract.start;
-        let is_unwritten = self.size_bytes() == 0 && self.log_end_offset < extract.from;
+        let is_cut_off = self.log_end_offset < copy_chunk.start;
+        let is_unwritten = self.size_bytes() == 0 && self.log_end_offset < copy_chunk.from;
         if is_cut_off || is_unwritten {
-            self.truncate_fully_and_start_at(extract.from, now_ms)?;
-        } else if self.log_end_offset > extract.end {
-            self.truncate_to(extract.end, now_ms)?;
+            self.truncate_fully_and_start_at(copy_chunk.from, now_ms)?;
+        } else if self.log_end_offset > copy_chunk.end {
+            self.truncate_to(copy_chunk.end, now_ms)?;
         }
-        let appended = match self.append_as_follower(&extract.bytes, ANY_EPOCH, now_ms) {
+        let appended = match self.append_as_follower(&copy_chunk.bytes, ANY_EPOCH, now_ms) {
             Ok(appended) => appended,
             Err(AppendError::Storage(error)) => return Err(error),
-            Err(error) => return Err(StorageError::corrupt(&self.place.folder, error.to_string())),
+            Err(error) => return Err(StorageError::corrupt(&self.location.folder, error.to_string())),
         };
-        Ok((appended.size, (extract.end - self.log_end_offset).max(0)))
+        Ok((appended.size, (copy_chunk.end - self.log_end_offset).max(0)))
     }
 
     /// What the current log knows beyond its batches: producers whose batches are deleted, epochs that wrote
     /// nothing, where it begins, how far it is committed and clean. It is not cleaned while it moves.
-    pub fn take_over(&mut self, current: &Self) -> Result<(), StorageError> {
+    pub fn adopt_state(&mut self, current: &Self) -> Result<(), StorageError> {
         assert!(
             self.log_end_offset == current.log_end_offset,
             "a future log is complete before it takes over"
@@ -90,7 +95,7 @@ impl Log {
         self.cleaner_point = current.cleaner_point;
         self.producers.adopt(&current.producers);
         self.epochs.clone_from(&current.epochs);
-        (self.has_unstored_epochs, self.has_fresh_epoch) = (true, current.has_fresh_epoch);
+        (self.has_unstored_epochs, self.has_unwritten_epoch) = (true, current.has_unwritten_epoch);
         self.flush()
     }
 
@@ -101,8 +106,8 @@ impl Log {
     pub fn become_current(&mut self) -> Result<PathBuf, StorageError> {
         let folder = self.rename_folder(&self.partition.to_string())?;
         let directory = folder.parent().unwrap_or(Path::new(""));
-        self.place.disk.sync_dir(directory).map_err(StorageError::io("sync", directory))?;
-        self.is_folder_synced = true;
+        self.location.disk.sync_dir(directory).map_err(StorageError::io("sync", directory))?;
+        self.is_dir_synced = true;
         Ok(folder)
     }
 }

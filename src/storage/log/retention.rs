@@ -36,7 +36,8 @@ impl Log {
         }
         let mut due = self.count_below_log_start();
         if self.options.delete_old_segments {
-            due = due.max(self.count_too_old(now_ms)?).max(self.count_over_size());
+            due =
+                due.max(self.count_retention_ms_breached(now_ms)?).max(self.count_retention_size_breached());
         }
         if due == self.segments.len() {
             self.roll_at(self.log_end_offset, now_ms)?;
@@ -108,13 +109,13 @@ impl Log {
         self.count_while(|_, next| next.is_some_and(|next| next.base <= self.log_start_offset))
     }
 
-    fn count_too_old(&self, now_ms: i64) -> Result<usize, StorageError> {
+    fn count_retention_ms_breached(&self, now_ms: i64) -> Result<usize, StorageError> {
         if self.options.retention_ms < 0 {
             return Ok(0);
         }
         let mut failure = None;
-        let count = self.count_while(|segment, _| match self.is_too_old(segment, now_ms) {
-            Ok(is_too_old) => is_too_old,
+        let count = self.count_while(|segment, _| match self.is_expired(segment, now_ms) {
+            Ok(is_expired) => is_expired,
             Err(error) => {
                 failure = Some(error);
                 false
@@ -124,13 +125,13 @@ impl Log {
     }
 
     /// The time index decides, and the last batch has to agree: a damaged index must not delete young records.
-    fn is_too_old(&self, segment: &Segment, now_ms: i64) -> Result<bool, StorageError> {
+    fn is_expired(&self, segment: &Segment, now_ms: i64) -> Result<bool, StorageError> {
         let is_old = |timestamp_ms: i64| now_ms.saturating_sub(timestamp_ms) > self.options.retention_ms;
-        Ok(is_old(segment.largest_or_modified_ms(&self.place)?)
-            && segment.last_batch(&self.place)?.is_none_or(|last| is_old(last.max_timestamp_ms)))
+        Ok(is_old(segment.largest_or_modified_ms(&self.location)?)
+            && segment.last_batch(&self.location)?.is_none_or(|last| is_old(last.max_timestamp_ms)))
     }
 
-    fn count_over_size(&self) -> usize {
+    fn count_retention_size_breached(&self) -> usize {
         let Ok(retention_bytes) = u64::try_from(self.options.retention_bytes) else { return 0 };
         let Some(mut surplus) = self.size_bytes().checked_sub(retention_bytes) else { return 0 };
         self.count_while(|segment, _| match surplus.checked_sub(segment.size) {
@@ -145,11 +146,11 @@ impl Log {
     /// Takes segments out of the log, and their files under `.deleted` names.
     pub(super) fn remove_segments(&mut self, slots: Range<usize>, now_ms: i64) -> Result<(), StorageError> {
         let removed: Vec<Segment> = self.segments.drain(slots).collect();
-        self.names_made += u64::from(!removed.is_empty());
+        self.dir_changes += u64::from(!removed.is_empty());
         let due_ms = now_ms.saturating_add(self.options.file_delete_delay_ms);
         for segment in removed {
             self.producers.release_snapshot(segment.base);
-            self.deletions.add_segment(&self.place, segment.base, due_ms)?;
+            self.deletions.add_segment(&self.location, segment.base, due_ms)?;
         }
         Ok(())
     }

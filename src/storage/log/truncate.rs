@@ -13,20 +13,20 @@ use crate::error::StorageError;
 impl Log {
     /// Where the log ends once it is cut at `offset`: before a batch that holds `offset` and begins before it. A
     /// log that ended inside a batch would have a hole there, which the next recovery takes for a loss.
-    pub fn end_cut_at(&self, offset: Offset) -> Result<Offset, StorageError> {
+    pub fn truncation_offset(&self, offset: Offset) -> Result<Offset, StorageError> {
         if offset >= self.log_end_offset || offset < self.first_segment_base_offset() {
             return Ok(offset);
         }
-        let holder = self.segments[self.segment_slot(offset)].find(&self.place, offset)?;
+        let holder = self.segments[self.segment_slot(offset)].find(&self.location, offset)?;
         Ok(holder.map_or(offset, |batch| batch.base_offset.min(offset)))
     }
 
     /// Removes everything from `offset` on; a batch that holds `offset` goes whole, and the log ends where it
-    /// began ([`Log::end_cut_at`]). `true` where anything went. The removed segments keep their files under
+    /// began ([`Log::truncation_offset`]). `true` where anything went. The removed segments keep their files under
     /// `.deleted` names for `file.delete.delay.ms`.
     pub fn truncate_to(&mut self, offset: Offset, now_ms: i64) -> Result<bool, StorageError> {
         assert!(offset.0 >= 0, "offsets are not negative");
-        let offset = self.end_cut_at(offset)?;
+        let offset = self.truncation_offset(offset)?;
         if offset >= self.log_end_offset {
             // Nothing is there to remove, but an epoch may have been noted that the leader does not know.
             self.has_unstored_epochs |= self.epochs.truncate_from_end(offset);
@@ -38,16 +38,16 @@ impl Log {
             return Ok(true);
         }
         self.generation.advance();
-        self.checkpoints.lower(&*self.place.disk, &self.partition, offset)?;
+        self.checkpoints.lower(&*self.location.disk, &self.partition, offset)?;
         self.abort_cleaning();
         self.cleaner_point = self.cleaner_point.map(|point| point.min(offset));
         // Snapshots go, too.
-        self.names_made += 1;
+        self.dir_changes += 1;
         let slot = self.segment_slot(offset);
         self.remove_segments(slot + 1..self.segments.len(), now_ms)?;
-        self.segments[slot].truncate_to(&self.place, offset, now_ms)?;
-        self.is_touched = true;
-        self.end_at(offset);
+        self.segments[slot].truncate_to(&self.location, offset, now_ms)?;
+        self.is_modified = true;
+        self.set_end_offset(offset);
         self.has_unstored_epochs |= self.epochs.truncate_from_end(offset);
         self.store_epochs()?;
         self.log_start_offset = self.log_start_offset.min(offset);
@@ -59,18 +59,18 @@ impl Log {
     /// Removes everything; the next batch gets `offset`.
     pub fn truncate_fully_and_start_at(&mut self, offset: Offset, now_ms: i64) -> Result<(), StorageError> {
         self.generation.advance();
-        self.checkpoints.forget(&*self.place.disk, slice::from_ref(&self.partition))?;
+        self.checkpoints.forget(&*self.location.disk, slice::from_ref(&self.partition))?;
         self.abort_cleaning();
         self.cleaner_point = None;
         self.remove_segments(0..self.segments.len(), now_ms)?;
         self.segments.clear();
-        let jitter_ms = self.options.draw_jitter_ms();
-        let segment = crate::segment::Segment::create(&self.place, offset, jitter_ms, None, now_ms)?;
+        let jitter_ms = self.options.random_jitter_ms();
+        let segment = crate::segment::Segment::create(&self.location, offset, jitter_ms, None, now_ms)?;
         self.segments.push(segment);
-        self.names_made += 1;
+        self.dir_changes += 1;
         self.has_unstored_epochs |= self.epochs.clear();
         self.store_epochs()?;
-        self.producers.reset(&self.place, offset)?;
+        self.producers.reset(&self.location, offset)?;
         self.unsynced_snapshots.clear();
         self.log_end_offset = offset;
         self.log_start_offset = offset;
@@ -78,11 +78,11 @@ impl Log {
         self.high_watermark = offset;
         self.flushed_offset = offset;
         self.unflushed_since_ms = None;
-        self.is_touched = true;
+        self.is_modified = true;
         Ok(())
     }
 
-    fn end_at(&mut self, offset: Offset) {
+    fn set_end_offset(&mut self, offset: Offset) {
         self.log_end_offset = offset;
         self.high_watermark = self.high_watermark.min(offset);
         self.flushed_offset = self.flushed_offset.min(offset);
@@ -92,17 +92,22 @@ impl Log {
     /// (Redpanda #5355).
     fn reload_producers(&mut self, now_ms: i64) -> Result<(), StorageError> {
         let range = (self.log_start_offset, self.log_end_offset);
-        self.producers.reload(&self.place, range, now_ms, self.options.producer_id_expiration_ms)?;
-        crate::recovery::settle_transactions(
-            &self.place,
+        self.producers.reload(&self.location, range, now_ms, self.options.producer_id_expiration_ms)?;
+        crate::recovery::close_stale_transactions(
+            &self.location,
             &self.segments,
             self.log_start_offset,
             &mut self.producers,
         )?;
         let slot = self.segment_slot(self.producers.end_offset());
-        crate::recovery::replay_producers(&self.place, &self.segments[slot..], range, &mut self.producers)?;
+        crate::recovery::replay_producers(
+            &self.location,
+            &self.segments[slot..],
+            range,
+            &mut self.producers,
+        )?;
         self.producers.high_watermark_advanced(self.high_watermark);
-        let snapshot = self.producers.take_snapshot(&self.place)?;
+        let snapshot = self.producers.take_snapshot(&self.location)?;
         self.unsynced_snapshots.extend(snapshot);
         Ok(())
     }

@@ -266,7 +266,7 @@ mod tests {
     fn guards_move_to_another_directory_with_their_log() {
         let (mut ground, mut future) = (Ground::new(false), Ground::new(false));
         let guard = ground.begin(0, 0).unwrap();
-        future.log.take_over(&ground.log).unwrap();
+        future.log.adopt_state(&ground.log).unwrap();
         future.append(0, 0, guard).unwrap();
     }
 

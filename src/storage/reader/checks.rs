@@ -18,7 +18,7 @@ use crate::checkpoint::{CLEANER_OFFSET_FILE, LOG_START_OFFSET_FILE, RECOVERY_POI
 use crate::damage::{Damage, DamageKind, has_entries};
 use crate::error::StorageError;
 use crate::place::{CLEANED_SUFFIX, SWAP_SUFFIX, Suffix, file_name, parse_file_name};
-use crate::scan::{LOOKUP_WINDOW, ScanError, Scanner, WALK_WINDOW, intact_behind};
+use crate::scan::{LOOKUP_WINDOW, SCAN_WINDOW, ScanError, Scanner, next_intact_batch};
 use crate::verify::Compaction;
 
 /// How far behind bad bytes at a segment's end an intact batch is looked for. What lies further away has an index
@@ -27,7 +27,7 @@ const TAIL_SEARCH_BYTES: u64 = 16 << 20;
 
 /// How a segment, or the log, ends.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct End {
+pub(super) struct SegmentEnd {
     pub(super) segment: SegmentFile,
     /// The offset behind the last whole batch.
     pub(super) next: Offset,
@@ -46,7 +46,7 @@ impl LogReader {
         let mut cursor = self.cursor(from);
         for pair in self.segments()?.windows(2).filter(|pair| pair[1].base > from) {
             cursor.seek(self.segment_end(pair[0])?.next.max(from));
-            while cursor.read_intact(WALK_WINDOW, pair[1].base, |damage| found.push(damage))?.is_some() {}
+            while cursor.read_intact(SCAN_WINDOW, pair[1].base, |damage| found.push(damage))?.is_some() {}
         }
         found.extend(self.damage_at_end()?);
         // A gap that spans an empty segment is met from both sides of it.
@@ -59,21 +59,21 @@ impl LogReader {
     /// them. Reads every one of them.
     pub fn damage_before_recovery(&self, from: Offset) -> Result<Vec<Damage>, StorageError> {
         let mut found = Vec::new();
-        let Some((directory, partition)) = &self.home else { return Ok(found) };
+        let Some((directory, partition)) = &self.log_dir else { return Ok(found) };
         if directory.is_in_use()? {
             return Ok(found);
         }
         // Every start checks the last batch, synced or not.
         let last_synced = directory.recovery_point(partition).unwrap_or_default() + -1;
         let mut cursor = self.cursor(from.max(last_synced).max(self.log_start_offset()?));
-        while cursor.read_intact(WALK_WINDOW, Offset(i64::MAX), |damage| found.push(damage))?.is_some() {}
+        while cursor.read_intact(SCAN_WINDOW, Offset(i64::MAX), |damage| found.push(damage))?.is_some() {}
         found.retain(|damage| damage.kind == DamageKind::Corrupt);
         Ok(found)
     }
 
     /// Whether the log begins elsewhere than retention and DeleteRecords have left it.
     pub fn damage_at_start(&self) -> Result<Option<Damage>, StorageError> {
-        let Some((directory, partition)) = self.home.as_ref().filter(|_| !self.is_tiered) else {
+        let Some((directory, partition)) = self.log_dir.as_ref().filter(|_| !self.is_tiered) else {
             return Ok(None);
         };
         let Some(first) = self.segments()?.first().map(|first| first.base) else { return Ok(None) };
@@ -117,8 +117,8 @@ impl LogReader {
     }
 
     /// A last segment that is gone or empty after an unclean stop, when no checkpoint says how far it reached.
-    fn lost_last_segment(&self, end: Option<&End>) -> Result<Option<Damage>, StorageError> {
-        let Some((directory, _)) = &self.home else { return Ok(None) };
+    fn lost_last_segment(&self, end: Option<&SegmentEnd>) -> Result<Option<Damage>, StorageError> {
+        let Some((directory, _)) = &self.log_dir else { return Ok(None) };
         let next = end.map_or(self.start, |end| end.next.max(self.start));
         let last = self.files(Suffix::TimeIndex)?.into_iter().max();
         let Some(base) = last.filter(|base| *base >= next || end.is_none()) else { return Ok(None) };
@@ -129,7 +129,7 @@ impl LogReader {
                 (DamageKind::Possible, "is empty, but its index has entries")
             }
             // A segment is created before its indexes get entries. A follower removes its files one by one.
-            _ if was_written && self.is_alone => {
+            _ if was_written && self.is_single_node => {
                 (DamageKind::Missing, "is missing, but its index has entries")
             }
             _ => (DamageKind::Possible, "is missing, but its indexes are not"),
@@ -142,8 +142,8 @@ impl LogReader {
     }
 
     /// What the recovery point, the producer snapshots and the last bytes say of `end`.
-    fn early_end(&self, end: Option<&End>) -> Result<Option<Damage>, StorageError> {
-        let Some((directory, partition)) = &self.home else { return Ok(None) };
+    fn early_end(&self, end: Option<&SegmentEnd>) -> Result<Option<Damage>, StorageError> {
+        let Some((directory, partition)) = &self.log_dir else { return Ok(None) };
         let next = end.map_or(self.start, |end| end.next.max(self.start));
         let torn = end.and_then(|end| end.torn.as_ref());
         let snapshot = self.files(Suffix::Snapshot)?.into_iter().max().unwrap_or_default();
@@ -165,7 +165,7 @@ impl LogReader {
         let (kind, lost) = match torn {
             _ if next < synced_to => (DamageKind::Missing, next..synced_to),
             Some(_) if is_clean => (DamageKind::Missing, next..next),
-            None if is_clean && point > Offset::ZERO => return self.damage_behind(point),
+            None if is_clean && point > Offset::ZERO => return self.damage_after(point),
             _ if is_in_use => return Ok(None),
             None if next >= snapshot => return Ok(None),
             _ => (DamageKind::Possible, next..snapshot),
@@ -173,11 +173,13 @@ impl LogReader {
         Ok(Some(self.describe_end(end, kind, lost)))
     }
 
-    fn describe_end(&self, end: Option<&End>, kind: DamageKind, lost: Range<Offset>) -> Damage {
+    fn describe_end(&self, end: Option<&SegmentEnd>, kind: DamageKind, lost: Range<Offset>) -> Damage {
         let cause = if kind == DamageKind::Possible { " after an unclean shutdown" } else { "" };
         let ends = format!("the log ends at offset {}{cause}", lost.start);
         let damage = |why: String| Damage::new(kind, &self.folder, lost, why);
-        let Some(End { segment, torn, .. }) = end else { return damage("it has no segment".to_owned()) };
+        let Some(SegmentEnd { segment, torn, .. }) = end else {
+            return damage("it has no segment".to_owned());
+        };
         let file = self.path(segment.base, Suffix::Log);
         match torn {
             Some((position, why)) => {
@@ -192,15 +194,15 @@ impl LogReader {
     }
 
     /// A log that is longer than a clean stop left it may have a damaged offset in its last batch.
-    fn damage_behind(&self, point: Offset) -> Result<Option<Damage>, StorageError> {
+    fn damage_after(&self, point: Offset) -> Result<Option<Damage>, StorageError> {
         let mut found = None;
         self.cursor(point + -1).read_intact(1, point.next(), |damage| found = Some(damage))?;
         Ok(found)
     }
 
     /// `None` without a segment. A file whose name is too large does not hide the segment that should be the last.
-    pub(super) fn end(&self) -> Result<Option<End>, StorageError> {
-        let mut found: Option<End> = None;
+    pub(super) fn end(&self) -> Result<Option<SegmentEnd>, StorageError> {
+        let mut found: Option<SegmentEnd> = None;
         for segment in self.segments()?.into_iter().rev() {
             let end = self.segment_end(segment)?;
             let is_misnamed = end.is_misnamed;
@@ -213,8 +215,8 @@ impl LogReader {
     }
 
     /// Reads the headers from the last index entry on.
-    fn segment_end(&self, segment: SegmentFile) -> Result<End, StorageError> {
-        let mut end = End { segment, next: segment.base, torn: None, is_misnamed: false };
+    fn segment_end(&self, segment: SegmentFile) -> Result<SegmentEnd, StorageError> {
+        let mut end = SegmentEnd { segment, next: segment.base, torn: None, is_misnamed: false };
         let Some(file) = self.open(segment.base, Suffix::Log)? else { return Ok(end) };
         let read = |error| self.read_error(segment.base, error);
         let position = self.position_at_or_before(&segment, &*file, Offset(i64::MAX))?;
@@ -232,9 +234,9 @@ impl LogReader {
                     // A record that is being written may have a batch in its value.
                     let reach = if self.is_in_use()? { 0 } else { TAIL_SEARCH_BYTES };
                     let behind = position..segment.bytes.min(position + reach);
-                    match intact_behind(&file, behind, end.next, None).map_err(read)? {
+                    match next_intact_batch(&file, behind, end.next, None).map_err(read)? {
                         Some((position, _)) => scanner.jump(position),
-                        None => return Ok(End { torn: Some((position, why)), ..end }),
+                        None => return Ok(SegmentEnd { torn: Some((position, why)), ..end }),
                     }
                 }
             }
@@ -253,7 +255,7 @@ impl LogReader {
         let Some(before) = logs.iter().copied().filter(|base| *base <= gap.start).max() else {
             return Ok(None);
         };
-        if self.home.is_none() || is_cleaning_among(&names) {
+        if self.log_dir.is_none() || is_cleaning_among(&names) {
             return Ok(None);
         }
         let damage = |kind, base, why: &str| {
@@ -289,7 +291,7 @@ impl LogReader {
         before: Offset,
         gap: &Range<Offset>,
     ) -> Result<Option<DamageKind>, StorageError> {
-        let Some((directory, partition)) = self.home.as_ref().filter(|_| self.is_alone) else {
+        let Some((directory, partition)) = self.log_dir.as_ref().filter(|_| self.is_single_node) else {
             return Ok(None);
         };
         if directory.is_in_use()? {
@@ -313,7 +315,7 @@ impl LogReader {
     /// Whether a segment has gaps, or batches that a cleaner has written.
     fn shows_cleaning(&self, segment: &SegmentFile) -> Result<bool, StorageError> {
         let Some(file) = self.open(segment.base, Suffix::Log)? else { return Ok(true) };
-        let (mut window, mut next) = (vec![0; WALK_WINDOW], segment.base);
+        let (mut window, mut next) = (vec![0; SCAN_WINDOW], segment.base);
         let mut scanner = Scanner::new(&*file, 0, segment.bytes, &mut window);
         while let Ok(Some(batch)) = scanner.next() {
             if batch.base_offset > next || batch.header.as_ref().is_some_and(Compaction::shows_in) {
@@ -331,7 +333,7 @@ impl LogReader {
 
     /// Whether the cleaner has been here, whatever the topic's settings say: a broker's default is in no directory.
     pub(super) fn was_compacted(&self) -> Result<bool, StorageError> {
-        let Some((directory, partition)) = &self.home else { return Ok(true) };
+        let Some((directory, partition)) = &self.log_dir else { return Ok(true) };
         if self.policy == CleanupPolicy::Compact || self.is_being_cleaned()? {
             return Ok(true);
         }
@@ -343,7 +345,7 @@ impl LogReader {
     }
 
     fn is_in_use(&self) -> Result<bool, StorageError> {
-        self.home.as_ref().map_or(Ok(false), |(directory, _)| directory.is_in_use())
+        self.log_dir.as_ref().map_or(Ok(false), |(directory, _)| directory.is_in_use())
     }
 
     /// The offsets in the names of the files with a suffix.

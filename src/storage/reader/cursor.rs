@@ -9,19 +9,19 @@ use std::sync::Arc;
 use bytes::Bytes;
 use klamm_types::Offset;
 
-use super::walk::{Found, Place, Wanted};
+use super::segment_read::{ReadRequest, ReadResult, SegmentPosition};
 use super::{CleanupPolicy, LogReader, SegmentFile};
 use crate::damage::{Damage, DamageKind};
 use crate::error::StorageError;
 use crate::place::Suffix;
-use crate::scan::{Scanned, intact_behind};
+use crate::scan::{ScannedBatch, next_intact_batch};
 
 /// Reads a log's batches in order; at the end it can be asked again, for what has been appended since.
 #[derive(Debug)]
 pub struct LogCursor {
     log: LogReader,
     next: Offset,
-    at: Option<Place>,
+    at: Option<SegmentPosition>,
     /// As they were listed last: a listing for each segment would cost the square of their number.
     segments: Vec<SegmentFile>,
     /// Whether the log is known to be compacted.
@@ -31,7 +31,7 @@ pub struct LogCursor {
 /// At which offset the files were opened anew, because a segment ended early, and because it had bad bytes. A writer may
 /// have replaced or completed them meanwhile; what is found twice is there.
 #[derive(Default)]
-struct SecondLooks {
+struct Rechecks {
     at_end: Option<Offset>,
     at_bad_bytes: Option<Offset>,
 }
@@ -59,24 +59,25 @@ impl LogCursor {
     /// # Errors
     /// What the system says, or [`StorageError::Damaged`]: the next read goes on behind the damage.
     pub fn read(&mut self, max_bytes: usize, before: Offset) -> Result<Option<Bytes>, StorageError> {
-        let mut looks = SecondLooks::default();
+        let mut rechecks = Rechecks::default();
         while self.next < before {
             if self.at.is_none() {
                 self.find()?;
             }
-            let Some(place) = &mut self.at else { return Ok(None) };
-            let wanted = Wanted { offsets: self.next..before, max_bytes, skips_gaps: self.is_compacted };
-            let found = place.read(&wanted);
-            let goes_on = match found.map_err(|error| self.log.read_error(place.base, error))? {
-                Found::Batches { bytes, next } => {
+            let Some(current) = &mut self.at else { return Ok(None) };
+            let request =
+                ReadRequest { offsets: self.next..before, max_bytes, skips_gaps: self.is_compacted };
+            let found = current.read(&request);
+            let continues = match found.map_err(|error| self.log.read_error(current.base, error))? {
+                ReadResult::Batches { bytes, next } => {
                     self.next = next;
                     return Ok(Some(bytes));
                 }
-                Found::End => self.leave_segment(&mut looks)?,
-                Found::Gap(batch) => self.cross_gap(&batch, &mut looks)?,
-                Found::BadBytes { kind, why } => self.pass_bad_bytes(kind, why, &mut looks)?,
+                ReadResult::End => self.leave_segment(&mut rechecks)?,
+                ReadResult::Gap(batch) => self.cross_gap(&batch, &mut rechecks)?,
+                ReadResult::BadBytes { kind, why } => self.skip_bad_bytes(kind, why, &mut rechecks)?,
             };
-            if !goes_on {
+            if !continues {
                 break;
             }
         }
@@ -110,14 +111,14 @@ impl LogCursor {
             let Some(segment) = self.segments.get(slot).copied() else { return Ok(()) };
             if let Some(file) = self.log.open(segment.base, Suffix::Log)? {
                 let position = self.log.position_at_or_before(&segment, &*file, self.next)?;
-                self.at = Some(Place::new(segment.base, file, position, self.next));
+                self.at = Some(SegmentPosition::new(segment.base, file, position, self.next));
                 return Ok(());
             }
             is_stale = true;
         }
     }
 
-    fn look_again(&mut self) {
+    fn reopen(&mut self) {
         self.segments.clear();
         self.at = None;
     }
@@ -132,19 +133,19 @@ impl LogCursor {
 
     fn enter(&mut self, base: Offset) -> Result<(), StorageError> {
         match self.log.open(base, Suffix::Log)? {
-            Some(file) => self.at = Some(Place::new(base, file, 0, self.next)),
-            None => self.look_again(),
+            Some(file) => self.at = Some(SegmentPosition::new(base, file, 0, self.next)),
+            None => self.reopen(),
         }
         Ok(())
     }
 
     /// Goes from the end of a segment to the next; `false` where there is none.
-    fn leave_segment(&mut self, looks: &mut SecondLooks) -> Result<bool, StorageError> {
-        let Some(Place { base, position, .. }) = self.at else { return Ok(true) };
+    fn leave_segment(&mut self, rechecks: &mut Rechecks) -> Result<bool, StorageError> {
+        let Some(SegmentPosition { base, position, .. }) = self.at else { return Ok(true) };
         match self.following(base)? {
-            Some(following) if following.base > self.next && looks.at_end != Some(self.next) => {
-                looks.at_end = Some(self.next);
-                self.look_again();
+            Some(following) if following.base > self.next && rechecks.at_end != Some(self.next) => {
+                rechecks.at_end = Some(self.next);
+                self.reopen();
             }
             Some(following) => self.enter(following.base)?,
             None if position == 0 && base > self.next => self.skip_to(base)?,
@@ -154,11 +155,11 @@ impl LogCursor {
     }
 
     /// Goes on with a batch that begins behind the next offset, unless it is its base offset that is wrong.
-    fn cross_gap(&mut self, batch: &Scanned, looks: &mut SecondLooks) -> Result<bool, StorageError> {
-        let Some(place) = &self.at else { return Ok(true) };
-        let base = place.base;
+    fn cross_gap(&mut self, batch: &ScannedBatch, rechecks: &mut Rechecks) -> Result<bool, StorageError> {
+        let Some(current) = &self.at else { return Ok(true) };
+        let base = current.base;
         let successor =
-            place.base_offset_at(batch.end()).map_err(|error| self.log.read_error(base, error))?;
+            current.base_offset_at(batch.end()).map_err(|error| self.log.read_error(base, error))?;
         let mut is_misplaced = successor.is_some_and(|next| self.next < next && next <= batch.last_offset);
         if successor.is_none() || batch.position == 0 {
             let overlaps = self.following(base)?.is_some_and(|next| next.base <= batch.last_offset);
@@ -166,7 +167,7 @@ impl LogCursor {
         }
         if is_misplaced {
             let why = format!("the batch's base offset {} is out of order", batch.base_offset);
-            return self.pass_bad_bytes(DamageKind::Corrupt, why, looks);
+            return self.skip_bad_bytes(DamageKind::Corrupt, why, rechecks);
         }
         self.skip_to(batch.base_offset).map(|()| true)
     }
@@ -174,7 +175,7 @@ impl LogCursor {
     /// Leaves out the offsets before `offset`, which no file has.
     fn skip_to(&mut self, offset: Offset) -> Result<(), StorageError> {
         let gap = std::mem::replace(&mut self.next, offset)..offset;
-        let Some(Place { base, position, .. }) = self.at else { return Ok(()) };
+        let Some(SegmentPosition { base, position, .. }) = self.at else { return Ok(()) };
         self.is_compacted = self.is_compacted || self.log.was_compacted()?;
         let damage = match position {
             0 => self.log.gap_between_segments(gap, self.is_compacted)?,
@@ -191,30 +192,30 @@ impl LogCursor {
 
     /// Goes on at the next intact batch; `false` where the bytes are the end of the log: a batch that is being
     /// written, or one that [`LogReader::damage_at_end`] tells of.
-    fn pass_bad_bytes(
+    fn skip_bad_bytes(
         &mut self,
         kind: DamageKind,
         why: String,
-        looks: &mut SecondLooks,
+        rechecks: &mut Rechecks,
     ) -> Result<bool, StorageError> {
-        let Some(place) = &self.at else { return Ok(true) };
+        let Some(current) = &self.at else { return Ok(true) };
         let (base, position, floor, file) =
-            (place.base, place.position, place.floor, Arc::clone(&place.file));
+            (current.base, current.position, current.floor, Arc::clone(&current.file));
         let following = self.following(base)?.map(|following| following.base);
         let end = following.map_or_else(|| self.log.log_end_offset(), Ok)?;
         if following.is_none() && end <= self.next {
             return Ok(false);
         }
-        if looks.at_bad_bytes.replace(self.next) != Some(self.next) {
-            self.look_again();
+        if rechecks.at_bad_bytes.replace(self.next) != Some(self.next) {
+            self.reopen();
             return Ok(true);
         }
-        let intact = file.len().and_then(|len| intact_behind(&file, position..len, floor, following));
+        let intact = file.len().and_then(|len| next_intact_batch(&file, position..len, floor, following));
         let intact = intact.map_err(|error| self.log.read_error(base, error))?;
         let lost = self.next..intact.map_or(end, |(_, offset)| offset);
         self.next = self.next.max(lost.end);
         match (intact, following) {
-            (Some((position, _)), _) => self.at = Some(Place { base, file, position, floor }),
+            (Some((position, _)), _) => self.at = Some(SegmentPosition { base, file, position, floor }),
             (None, Some(following)) => self.enter(following)?,
             (None, None) => self.at = None,
         }

@@ -9,7 +9,7 @@ use crate::damage::DamageKind;
 use crate::disk::DiskFile;
 use crate::error::StorageError;
 use crate::place::Suffix;
-use crate::scan::{ScanError, Scanned, Scanner, WALK_WINDOW};
+use crate::scan::{SCAN_WINDOW, ScanError, ScannedBatch, Scanner};
 use crate::segment::{TimestampOffset, record_in};
 use crate::time_index::TimeEntry;
 
@@ -37,7 +37,7 @@ impl LogReader {
 
     /// The first record that holds the largest timestamp.
     pub fn max_timestamp(&self) -> Result<Option<TimestampOffset>, StorageError> {
-        let mut largest: Option<(Scanned, Vec<u8>)> = None;
+        let mut largest: Option<(ScannedBatch, Vec<u8>)> = None;
         self.visit_by_time(
             |_| true,
             |batch, bytes| {
@@ -57,7 +57,7 @@ impl LogReader {
     fn visit_by_time(
         &self,
         is_early: impl Fn(i64) -> bool,
-        mut visit: impl FnMut(&Scanned, &[u8]) -> bool,
+        mut visit: impl FnMut(&ScannedBatch, &[u8]) -> bool,
     ) -> Result<(), StorageError> {
         let (start, segments) = (self.log_start_offset()?, self.segments()?);
         let mut cursor = self.cursor(start);
@@ -67,13 +67,13 @@ impl LogReader {
             let entry = entry.filter(|entry| entry.offset < end && is_confirmed(entry, &mut cursor));
             cursor.seek(entry.map_or(segment.base, |entry| entry.offset).max(start));
             loop {
-                let bytes = match cursor.read(WALK_WINDOW, end) {
+                let bytes = match cursor.read(SCAN_WINDOW, end) {
                     Ok(Some(bytes)) => bytes,
                     Ok(None) => break,
                     Err(StorageError::Damaged(damage)) if damage.kind != DamageKind::Corrupt => continue,
                     Err(error) => return Err(error),
                 };
-                if !Scanned::all_in(&bytes).all(|(batch, bytes)| visit(&batch, bytes)) {
+                if !ScannedBatch::all_in(&bytes).all(|(batch, bytes)| visit(&batch, bytes)) {
                     return Ok(());
                 }
             }
@@ -156,7 +156,7 @@ impl LogReader {
 fn is_confirmed(entry: &TimeEntry, cursor: &mut LogCursor) -> bool {
     cursor.seek(entry.offset);
     let bytes = cursor.read(1, entry.offset.next()).ok().flatten().unwrap_or_default();
-    Scanned::all_in(&bytes).next().is_some_and(|(batch, _)| batch.max_timestamp_ms == entry.timestamp_ms)
+    ScannedBatch::all_in(&bytes).next().is_some_and(|(batch, _)| batch.max_timestamp_ms == entry.timestamp_ms)
 }
 
 fn u32_at(bytes: &[u8], at: usize) -> u32 {

@@ -10,7 +10,7 @@
 mod checks;
 mod cursor;
 mod indexes;
-mod walk;
+mod segment_read;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -173,7 +173,7 @@ impl DirectoryReader {
         }
         Ok(Some(LogReader {
             start: self.checkpoint(LOG_START_OFFSET_FILE)?.get(partition).copied().unwrap_or_default(),
-            home: Some((self.clone(), partition.clone())),
+            log_dir: Some((self.clone(), partition.clone())),
             ..LogReader::in_folder(Arc::clone(&self.disk), &folder)
         }))
     }
@@ -217,12 +217,12 @@ pub struct LogReader {
     /// As the checkpoint says; 0 where it says nothing.
     start: Offset,
     /// Whose checkpoints say what it should have. Of a folder that stands alone nothing is expected.
-    home: Option<(DirectoryReader, TopicPartition)>,
+    log_dir: Option<(DirectoryReader, TopicPartition)>,
     policy: CleanupPolicy,
     /// Its first records may be in remote storage.
     is_tiered: bool,
     /// Its node is the only broker: no other cleaner than its own has left gaps in it.
-    is_alone: bool,
+    is_single_node: bool,
 }
 
 impl LogReader {
@@ -230,7 +230,15 @@ impl LogReader {
     #[must_use]
     pub fn in_folder(disk: Arc<dyn Disk>, folder: &Path) -> Self {
         let (folder, policy) = (folder.to_owned(), CleanupPolicy::Unknown);
-        Self { disk, folder, start: Offset::ZERO, home: None, policy, is_tiered: false, is_alone: false }
+        Self {
+            disk,
+            folder,
+            start: Offset::ZERO,
+            log_dir: None,
+            policy,
+            is_tiered: false,
+            is_single_node: false,
+        }
     }
 
     /// The same, of a topic with these settings: they say which records may be absent.
@@ -241,8 +249,8 @@ impl LogReader {
 
     /// The same, of a node that is the only broker of its cluster, or not.
     #[must_use]
-    pub fn on_lone_node(self, is_alone: bool) -> Self {
-        Self { is_alone, ..self }
+    pub fn on_lone_node(self, is_single_node: bool) -> Self {
+        Self { is_single_node, ..self }
     }
 
     /// Where it is.

@@ -10,9 +10,11 @@ use crate::checkpoint::{LEADER_EPOCH_FILE, PARTITION_METADATA_FILE};
 use crate::damage::has_entries;
 use crate::disk::Access;
 use crate::error::StorageError;
-use crate::kept::put_aside;
-use crate::place::{CLEANED_SUFFIX, DELETED_SUFFIX, Place, SWAP_SUFFIX, Suffix, file_name, parse_file_name};
-use crate::scan::{LOOKUP_WINDOW, Scanner, WALK_WINDOW};
+use crate::kept::rename_to_kept;
+use crate::place::{
+    CLEANED_SUFFIX, DELETED_SUFFIX, LogLocation, SWAP_SUFFIX, Suffix, file_name, parse_file_name,
+};
+use crate::scan::{LOOKUP_WINDOW, SCAN_WINDOW, Scanner};
 use crate::segment::Segment;
 
 /// The files of a folder that count.
@@ -32,12 +34,12 @@ pub(super) struct Files {
 }
 
 /// Lists the folder once, removes what is left over, and swaps in what the cleaner had finished.
-pub(super) fn list_files(place: &Place) -> Result<Files, StorageError> {
-    let folder = &place.folder;
-    let entries = place.disk.list(folder).map_err(StorageError::io("list", folder))?;
+pub(super) fn list_files(location: &LogLocation) -> Result<Files, StorageError> {
+    let folder = &location.folder;
+    let entries = location.disk.list(folder).map_err(StorageError::io("list", folder))?;
     let remove = |name: &str| {
-        let path = place.named(name);
-        place.disk.remove_file(&path).map_err(StorageError::io("remove", &path))
+        let path = location.named(name);
+        location.disk.remove_file(&path).map_err(StorageError::io("remove", &path))
     };
     let mut swaps: BTreeMap<Offset, Vec<String>> = BTreeMap::new();
     let mut cleaned_from: Option<Offset> = None;
@@ -66,10 +68,10 @@ pub(super) fn list_files(place: &Place) -> Result<Files, StorageError> {
     let mut files = Files::default();
     names.iter().for_each(|name| files.add(name));
     if !swaps.is_empty() {
-        swap_in(place, &swaps, &mut files)?;
+        swap_in(location, &swaps, &mut files)?;
     }
-    correct_names(place, &mut files)?;
-    files.lost_last = lost_last(place, &files)?;
+    correct_names(location, &mut files)?;
+    files.lost_last = lost_last(location, &files)?;
     let orphans = [
         (Suffix::OffsetIndex, &mut files.offset_indexes),
         (Suffix::TimeIndex, &mut files.time_indexes),
@@ -85,26 +87,26 @@ pub(super) fn list_files(place: &Place) -> Result<Files, StorageError> {
     Ok(files)
 }
 
-fn lost_last(place: &Place, files: &Files) -> Result<Option<Offset>, StorageError> {
+fn lost_last(location: &LogLocation, files: &Files) -> Result<Option<Offset>, StorageError> {
     let last = files.time_indexes.last().filter(|base| files.logs.last() <= Some(*base));
     let Some(&base) = last else { return Ok(None) };
-    let path = place.file(base, Suffix::Log);
-    let stat = place.disk.stat(&path).map_err(StorageError::io("stat", &path))?;
+    let path = location.file(base, Suffix::Log);
+    let stat = location.disk.stat(&path).map_err(StorageError::io("stat", &path))?;
     let is_lost = match stat {
         Some(stat) if stat.len > 0 => false,
         None if files.logs.is_empty() => true,
-        _ => has_entries(&*place.disk, &place.file(base, Suffix::TimeIndex)),
+        _ => has_entries(&*location.disk, &location.file(base, Suffix::TimeIndex)),
     };
     Ok(is_lost.then_some(base))
 }
 
 /// Takes back what a person has done to the names of segments, which shows by a `.log` without its index. A renamed one
 /// gets its name again, a copy is set aside: under a wrong name, reads would miss records and aborted transactions.
-fn correct_names(place: &Place, files: &mut Files) -> Result<(), StorageError> {
+fn correct_names(location: &LogLocation, files: &mut Files) -> Result<(), StorageError> {
     let unindexed: Vec<Offset> = files.logs.difference(&files.offset_indexes).copied().collect();
     for base in unindexed {
-        let path = place.file(base, Suffix::Log);
-        let Some(first) = first_offset(place, &path).map_err(StorageError::io("read", &path))? else {
+        let path = location.file(base, Suffix::Log);
+        let Some(first) = first_offset(location, &path).map_err(StorageError::io("read", &path))? else {
             continue;
         };
         // Cleaning leaves a segment whose first batch comes after its name.
@@ -112,11 +114,11 @@ fn correct_names(place: &Place, files: &mut Files) -> Result<(), StorageError> {
             continue;
         }
         let renamed = if files.logs.contains(&first) {
-            put_aside(&*place.disk, &path).map(Option::unwrap_or_default)
+            rename_to_kept(&*location.disk, &path).map(Option::unwrap_or_default)
         } else {
             files.logs.insert(first);
-            let right = place.file(first, Suffix::Log);
-            place.disk.rename(&path, &right).map(|()| right)
+            let right = location.file(first, Suffix::Log);
+            location.disk.rename(&path, &right).map(|()| right)
         };
         let renamed = renamed.map_err(StorageError::io("rename", &path))?;
         files.logs.remove(&base);
@@ -130,8 +132,8 @@ fn correct_names(place: &Place, files: &mut Files) -> Result<(), StorageError> {
 }
 
 /// The base offset of a file's first batch, where that is intact.
-fn first_offset(place: &Place, path: &Path) -> io::Result<Option<Offset>> {
-    let file = place.disk.open(path, Access::Read)?;
+fn first_offset(location: &LogLocation, path: &Path) -> io::Result<Option<Offset>> {
+    let file = location.disk.open(path, Access::Read)?;
     let (mut window, mut spill) = ([0; LOOKUP_WINDOW], Vec::new());
     let mut scanner = Scanner::new(&*file, 0, file.len()?, &mut window);
     let Some(first) = scanner.next().ok().flatten().filter(|first| first.header.is_some()) else {
@@ -166,27 +168,27 @@ impl Files {
 
 /// A `.log.swap` is complete: the segments it covers go, then it gets its name.
 fn swap_in(
-    place: &Place,
+    location: &LogLocation,
     swaps: &BTreeMap<Offset, Vec<String>>,
     files: &mut Files,
 ) -> Result<(), StorageError> {
     for (base, names) in swaps {
         let log = names.iter().find(|name| parse_swap(name).is_some_and(|(_, suffix)| suffix == Suffix::Log));
         if let Some(log) = log {
-            let end = end_of_swap(place, &place.named(log), *base)?;
+            let end = end_of_swap(location, &location.named(log), *base)?;
             let covered: Vec<Offset> = files.logs.range(*base..end.max(base.next())).copied().collect();
             for covered in covered {
                 files.logs.remove(&covered);
                 for suffix in Suffix::ALL.into_iter().filter(|suffix| *suffix != Suffix::Snapshot) {
-                    let path = place.file(covered, suffix);
-                    place.disk.remove_file(&path).map_err(StorageError::io("remove", &path))?;
+                    let path = location.file(covered, suffix);
+                    location.disk.remove_file(&path).map_err(StorageError::io("remove", &path))?;
                 }
             }
         }
         for name in names {
             let Some((base, suffix)) = parse_swap(name) else { continue };
-            let (from, to) = (place.named(name), place.file(base, suffix));
-            place.disk.rename(&from, &to).map_err(StorageError::io("rename", &from))?;
+            let (from, to) = (location.named(name), location.file(base, suffix));
+            location.disk.rename(&from, &to).map_err(StorageError::io("rename", &from))?;
             files.of(suffix).insert(base);
         }
     }
@@ -197,10 +199,10 @@ fn parse_swap(name: &str) -> Option<(Offset, Suffix)> {
     name.strip_suffix(SWAP_SUFFIX).and_then(parse_file_name)
 }
 
-fn end_of_swap(place: &Place, path: &Path, base: Offset) -> Result<Offset, StorageError> {
-    let file = place.disk.open(path, Access::Read).map_err(StorageError::io("open", path))?;
+fn end_of_swap(location: &LogLocation, path: &Path, base: Offset) -> Result<Offset, StorageError> {
+    let file = location.disk.open(path, Access::Read).map_err(StorageError::io("open", path))?;
     let len = file.len().map_err(StorageError::io("stat", path))?;
-    let mut window = vec![0; WALK_WINDOW];
+    let mut window = vec![0; SCAN_WINDOW];
     let mut scanner = Scanner::new(&*file, 0, len, &mut window);
     let mut end = base;
     while let Some(scanned) = scanner.next().map_err(|error| error.at(path))? {
@@ -209,11 +211,11 @@ fn end_of_swap(place: &Place, path: &Path, base: Offset) -> Result<Offset, Stora
     Ok(end)
 }
 
-pub(super) fn list_segments(place: &Place, files: &Files) -> Result<Vec<Segment>, StorageError> {
+pub(super) fn list_segments(location: &LogLocation, files: &Files) -> Result<Vec<Segment>, StorageError> {
     let mut segments = Vec::with_capacity(files.logs.len());
     for &base in &files.logs {
-        let path = place.file(base, Suffix::Log);
-        let stat = place.disk.stat(&path).map_err(StorageError::io("stat", &path))?;
+        let path = location.file(base, Suffix::Log);
+        let stat = location.disk.stat(&path).map_err(StorageError::io("stat", &path))?;
         let Some(stat) = stat else { continue };
         let is_last = files.logs.last() == Some(&base);
         let segment = Segment::existing(base, stat.len, !is_last, stat.modified_ms);

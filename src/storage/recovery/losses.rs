@@ -7,8 +7,8 @@ use klamm_record::BATCH_HEADER_SIZE;
 use klamm_types::{LeaderEpoch, Offset};
 
 use super::files::Files;
-use super::{Loaded, Opening};
-use crate::damage::{Damage, DamageKind, offsets_are};
+use super::{LoadedLog, LogLoader};
+use crate::damage::{Damage, DamageKind, describe_offsets};
 use crate::disk::replace_file;
 use crate::error::StorageError;
 use crate::fillers::fillers;
@@ -16,12 +16,12 @@ use crate::place::Suffix;
 use crate::segment::Segment;
 
 /// Segments that are gone or empty, as far as names and sizes tell. A reader that comes by finds the other gaps.
-pub(super) fn log_missing_segments(opening: &Opening<'_>, loaded: &Loaded, files: &Files) {
-    let Opening { place, options, hints, .. } = opening;
+pub(super) fn log_missing_segments(loader: &LogLoader<'_>, loaded: &LoadedLog, files: &Files) {
+    let LogLoader { location, options, hints, .. } = loader;
     let log = |base, lost: Range<Offset>, why: &str| {
-        if !lost.is_empty() && lost.end <= opening.synced_to() {
-            let damage = Damage::new(DamageKind::Missing, &place.folder, lost, why);
-            tracing::error!("{}", damage.in_file(place.file(base, Suffix::Log)));
+        if !lost.is_empty() && lost.end <= loader.synced_to() {
+            let damage = Damage::new(DamageKind::Missing, &location.folder, lost, why);
+            tracing::error!("{}", damage.in_file(location.file(base, Suffix::Log)));
         }
     };
     // The metadata log has no checkpoints, and snapshots stand for what it lacks.
@@ -49,9 +49,9 @@ pub(super) fn log_missing_segments(opening: &Opening<'_>, loaded: &Loaded, files
 }
 
 /// A log that ends before what was synced of it, or before its newest producer snapshot.
-pub(super) fn log_missing_end(opening: &Opening<'_>, loaded: &Loaded, files: &Files) {
-    let Opening { place, hints, .. } = opening;
-    let (folder, end) = (place.folder.display(), loaded.log_end_offset);
+pub(super) fn log_missing_end(loader: &LogLoader<'_>, loaded: &LoadedLog, files: &Files) {
+    let LogLoader { location, hints, .. } = loader;
+    let (folder, end) = (location.folder.display(), loaded.log_end_offset);
     let snapshot = files.snapshots.last().copied().unwrap_or_default();
     let lost = end..if hints.clean { hints.recovery_point.max(snapshot) } else { hints.recovery_point };
     if lost.is_empty() {
@@ -59,39 +59,42 @@ pub(super) fn log_missing_end(opening: &Opening<'_>, loaded: &Loaded, files: &Fi
             tracing::warn!(
                 "{}: the segment is missing or empty, but its indexes remain: the records from offset {base} on are \
                 missing, and new records get their offsets",
-                place.file(base, Suffix::Log).display()
+                location.file(base, Suffix::Log).display()
             );
         } else if end < snapshot && loaded.recovered.fault.is_none() {
-            tracing::warn!("{folder}: {} missing from the end of the log", offsets_are(&(end..snapshot)));
+            tracing::warn!(
+                "{folder}: {} missing from the end of the log",
+                describe_offsets(&(end..snapshot))
+            );
         }
         return;
     }
-    let remedy = if opening.options.is_replicated {
+    let remedy = if loader.options.is_replicated {
         "They are fetched again if another replica is the leader"
-    } else if skips_lost_offsets(opening, loaded) && has_torn_tail(loaded) {
+    } else if skips_lost_offsets(loader, loaded) && has_torn_tail(loaded) {
         "The torn batch is truncated, and new records get later offsets; only a backup has these records"
-    } else if skips_lost_offsets(opening, loaded) {
+    } else if skips_lost_offsets(loader, loaded) {
         "New records get later offsets. Restore the directory from a backup, or accept the loss with 'klamm verify --repair'"
     } else {
         "New records get these offsets: restore the directory from a backup, or reset the groups that had read further"
     };
     tracing::error!(
         "{folder}: {} missing from the end of the log, and had been synced. {remedy}",
-        offsets_are(&lost)
+        describe_offsets(&lost)
     );
 }
 
 /// Whether the log is to continue behind offsets that it had synced and has lost.
-fn skips_lost_offsets(opening: &Opening<'_>, loaded: &Loaded) -> bool {
-    let (hints, end) = (opening.hints, loaded.log_end_offset);
+fn skips_lost_offsets(loader: &LogLoader<'_>, loaded: &LoadedLog) -> bool {
+    let (hints, end) = (loader.hints, loaded.log_end_offset);
     // Where the other checkpoint agrees with the log, it is the recovery point that is wrong.
     let is_contradicted = hints.clean && hints.high_watermark == Some(end);
     let is_plausible = !is_contradicted && hints.recovery_point < Offset(i64::MAX / 2);
-    end.max(loaded.log_start_offset) < hints.recovery_point && is_plausible && opening.is_sole_log()
+    end.max(loaded.log_start_offset) < hints.recovery_point && is_plausible && loader.is_sole_log()
 }
 
 /// Whether the last segment ended within a batch, which recovery has cut off.
-fn has_torn_tail(loaded: &Loaded) -> bool {
+fn has_torn_tail(loaded: &LoadedLog) -> bool {
     loaded.recovered.bytes_cut > 0 && loaded.recovered.segments_dropped == 0
 }
 
@@ -101,48 +104,54 @@ fn has_torn_tail(loaded: &Loaded) -> bool {
 ///
 /// A torn tail is recovery's to repair, so there the empty batch covers the lost offsets and the log is whole again. A
 /// segment that is gone may come back, and its gap stays visible.
-pub(super) fn continue_behind_loss(opening: &Opening<'_>, loaded: &mut Loaded) -> Result<(), StorageError> {
-    if !skips_lost_offsets(opening, loaded) {
+pub(super) fn roll_past_lost_offsets(
+    loader: &LogLoader<'_>,
+    loaded: &mut LoadedLog,
+) -> Result<(), StorageError> {
+    if !skips_lost_offsets(loader, loaded) {
         return Ok(());
     }
-    let (place, synced) = (opening.place, opening.hints.recovery_point);
+    let (location, synced) = (loader.location, loader.hints.recovery_point);
     let (base, last_offset) =
         if has_torn_tail(loaded) { (loaded.log_end_offset, synced + -1) } else { (synced, synced) };
     // The new segment takes the place of one that the cut has left empty.
     loaded.segments.pop_if(|last| last.base == base);
     if let Some(last) = loaded.segments.last_mut() {
         // No recovery comes by here again.
-        last.seal(place)?;
+        last.seal(location)?;
         let mut files = Vec::new();
-        last.files_to_sync(place, true, &mut files)?;
+        last.files_to_sync(location, true, &mut files)?;
         let synced = files.iter().try_for_each(|file| file.sync());
-        synced.map_err(StorageError::io("sync a file of", &place.folder))?;
+        synced.map_err(StorageError::io("sync a file of", &location.folder))?;
     }
     let (path, bytes) =
-        (place.file(base, Suffix::Log), fillers(base, last_offset, loaded.epochs.entries()).concat());
-    replace_file(&*place.disk, &path, &bytes).map_err(StorageError::io("create", &path))?;
+        (location.file(base, Suffix::Log), fillers(base, last_offset, loaded.epochs.entries()).concat());
+    replace_file(&*location.disk, &path, &bytes).map_err(StorageError::io("create", &path))?;
     let slot = loaded.segments.len();
-    loaded.segments.push(Segment::existing(base, bytes.len() as u64, false, opening.now_ms));
-    let mut youngest = LeaderEpoch::UNKNOWN;
-    opening.check_segment(loaded, slot, &mut youngest).map(drop)
+    loaded.segments.push(Segment::existing(base, bytes.len() as u64, false, loader.now_ms));
+    let mut newest = LeaderEpoch::UNKNOWN;
+    loader.recover_segment(loaded, slot, &mut newest).map(drop)
 }
 
 /// Takes last segments out of the log whose batches all lie below their names: copies, or renamed files. New records
 /// would be written where no reader looks for them.
-pub(super) fn set_aside_misnamed(opening: &Opening<'_>, loaded: &mut Loaded) -> Result<(), StorageError> {
+pub(super) fn remove_misnamed_segments(
+    loader: &LogLoader<'_>,
+    loaded: &mut LoadedLog,
+) -> Result<(), StorageError> {
     while let [_, .., last] = &loaded.segments[..]
-        && last.base > opening.hints.recovery_point
-        && opening.hints.clean
-        && is_misnamed(opening, last)?
+        && last.base > loader.hints.recovery_point
+        && loader.hints.clean
+        && is_misnamed(loader, last)?
     {
-        opening.set_aside(last, "its offsets are below its name")?;
-        opening.drop_segments(loaded, loaded.segments.len() - 1)?;
-        opening.reopen_last(loaded);
+        loader.save_segment(last, "its offsets are below its name")?;
+        loader.drop_segments(loaded, loaded.segments.len() - 1)?;
+        loader.reopen_last(loaded);
     }
     Ok(())
 }
 
-fn is_misnamed(opening: &Opening<'_>, segment: &Segment) -> Result<bool, StorageError> {
-    let first = segment.scan(opening.place, 0, &mut [0; BATCH_HEADER_SIZE])?.next();
+fn is_misnamed(loader: &LogLoader<'_>, segment: &Segment) -> Result<bool, StorageError> {
+    let first = segment.scan(loader.location, 0, &mut [0; BATCH_HEADER_SIZE])?.next();
     Ok(first.is_ok_and(|first| first.is_some_and(|first| first.last_offset < segment.base)))
 }

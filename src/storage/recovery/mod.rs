@@ -28,18 +28,18 @@ use klamm_record::BatchRef;
 use klamm_types::{LeaderEpoch, Offset, Uuid};
 
 use super::checkpoint::{LOG_START_OFFSET_FILE, PARTITION_METADATA_FILE, parse_partition_metadata};
-use super::damage::offsets_are;
+use super::damage::describe_offsets;
 use super::deletions::DeletionQueue;
 use super::disk::read_small;
 use super::error::StorageError;
-use super::kept::put_aside;
+use super::kept::rename_to_kept;
 use super::leader_epochs::LeaderEpochs;
 use super::options::LogOptions;
-use super::place::{Place, Suffix};
-use super::producer_state::{Marker, ProducerStates};
+use super::place::{LogLocation, Suffix};
+use super::producer_state::{Marker, ProducerStateManager};
 use super::reader::{FolderKind, PartitionFolder};
-use super::scan::{LOOKUP_WINDOW, Scanned, Scanner, WALK_WINDOW};
-use super::segment::{Rules, Segment};
+use super::scan::{LOOKUP_WINDOW, SCAN_WINDOW, ScannedBatch, Scanner};
+use super::segment::{RecoveryRules, Segment};
 use crate::METADATA_TOPIC;
 
 /// What the log directory's checkpoints say of a log that is opened.
@@ -75,13 +75,13 @@ pub struct Recovered {
 }
 
 /// The parts of an opened log.
-pub(super) struct Loaded {
+pub(super) struct LoadedLog {
     pub(super) topic_id: Option<Uuid>,
     pub(super) segments: Vec<Segment>,
     pub(super) log_start_offset: Offset,
     pub(super) log_end_offset: Offset,
     pub(super) flushed_offset: Offset,
-    pub(super) producers: ProducerStates,
+    pub(super) producers: ProducerStateManager,
     pub(super) epochs: LeaderEpochs,
     pub(super) unsynced_snapshots: Vec<Offset>,
     /// Segments whose indexes were made again.
@@ -90,73 +90,73 @@ pub(super) struct Loaded {
 }
 
 pub(super) fn load(
-    place: &Place,
+    location: &LogLocation,
     deletions: &DeletionQueue,
     options: &LogOptions,
     hints: &OpenHints,
     now_ms: i64,
-) -> Result<Loaded, StorageError> {
-    let files = list_files(place)?;
+) -> Result<LoadedLog, StorageError> {
+    let files = list_files(location)?;
     let topic_id = match hints.topic_id {
-        None if files.has_metadata => read_topic_id(place)?,
+        None if files.has_metadata => read_topic_id(location)?,
         known => known,
     };
-    let mut segments = list_segments(place, &files)?;
+    let mut segments = list_segments(location, &files)?;
     let first_base = segments.first().map_or(Offset::ZERO, |segment| segment.base);
     let log_start_offset = first_base.max(hints.log_start_offset.unwrap_or_default());
     if segments.is_empty() {
-        segments.push(Segment::create(place, log_start_offset, 0, None, now_ms)?);
+        segments.push(Segment::create(location, log_start_offset, 0, None, now_ms)?);
     }
     let (epochs, is_readable) =
-        if files.has_epochs { LeaderEpochs::load(place)? } else { (LeaderEpochs::default(), true) };
+        if files.has_epochs { LeaderEpochs::load(location)? } else { (LeaderEpochs::default(), true) };
     // A clean stop leaves an epoch with every log that has a batch.
     let are_lost = epochs.entries().is_empty() && hints.clean && hints.recovery_point > log_start_offset;
     let epochs_are_whole = is_readable && !are_lost;
-    let mut loaded = Loaded {
+    let mut loaded = LoadedLog {
         topic_id,
         segments,
         log_start_offset,
         log_end_offset: log_start_offset,
         flushed_offset: log_start_offset,
-        producers: ProducerStates::new(files.snapshots.clone()),
+        producers: ProducerStateManager::new(files.snapshots.clone()),
         epochs: epochs.clone(),
         unsynced_snapshots: Vec::new(),
         unsynced_indexes: Vec::new(),
         recovered: Recovered::default(),
     };
-    let opening = Opening { place, deletions, options, hints, now_ms };
-    losses::log_missing_segments(&opening, &loaded, &files);
-    let unreadable = loaded.segments.iter().find(|segment| segment.transactions(place).is_err());
+    let loader = LogLoader { location, deletions, options, hints, now_ms };
+    losses::log_missing_segments(&loader, &loaded, &files);
+    let unreadable = loaded.segments.iter().find(|segment| segment.transactions(location).is_err());
     // Leader epochs and aborted transactions stand in the batches too.
     let rebuild_from =
         if epochs_are_whole { unreadable.map(|segment| segment.base) } else { Some(Offset::ZERO) };
-    match opening.end_after_clean_stop(&loaded.segments, &files)?.filter(|_| rebuild_from.is_none()) {
+    match loader.end_after_clean_stop(&loaded.segments, &files)?.filter(|_| rebuild_from.is_none()) {
         Some(end) => {
-            opening.take_over(&mut loaded, end)?;
-            losses::log_missing_end(&opening, &loaded, &files);
+            loader.load_clean(&mut loaded, end)?;
+            losses::log_missing_end(&loader, &loaded, &files);
         }
-        None => opening.check(&mut loaded, &files, rebuild_from)?,
+        None => loader.recover_log(&mut loaded, &files, rebuild_from)?,
     }
     loaded.epochs.truncate_from_start(loaded.log_start_offset);
     if loaded.epochs != epochs || !epochs_are_whole {
-        loaded.epochs.store(place)?;
+        loaded.epochs.store(location)?;
     }
     if let Some(active) = loaded.segments.last_mut() {
-        active.set_jitter_ms(options.draw_jitter_ms());
+        active.set_jitter_ms(options.random_jitter_ms());
     }
     Ok(loaded)
 }
 
 /// What opening a log has to go by.
-struct Opening<'a> {
-    place: &'a Place,
+struct LogLoader<'a> {
+    location: &'a LogLocation,
     deletions: &'a DeletionQueue,
     options: &'a LogOptions,
     hints: &'a OpenHints,
     now_ms: i64,
 }
 
-impl Opening<'_> {
+impl LogLoader<'_> {
     /// The log's end after a clean stop; `None` after any other, and where the last segment does not end as that
     /// stop left it.
     fn end_after_clean_stop(
@@ -169,18 +169,18 @@ impl Opening<'_> {
         if active.size == 0 {
             return Ok(Some(active.base).filter(|end| *end >= point));
         }
-        let Some(last) = active.last_batch(self.place)? else { return Ok(None) };
+        let Some(last) = active.last_batch(self.location)? else { return Ok(None) };
         let end = last.last_offset.next();
         if end < point || (end > point && files.snapshots.contains(&point)) {
             return Ok(None);
         }
         // Every start opens every log: a large batch is read only where its file has changed since the stop.
-        let snapshot = self.place.file(end, Suffix::Snapshot);
+        let snapshot = self.location.file(end, Suffix::Snapshot);
         let is_checked = last.size <= LOOKUP_WINDOW as u64 || {
-            let stopped = self.place.disk.stat(&snapshot).map_err(StorageError::io("stat", &snapshot))?;
+            let stopped = self.location.disk.stat(&snapshot).map_err(StorageError::io("stat", &snapshot))?;
             stopped.is_none_or(|stopped| stopped.modified_ms < active.modified_ms())
         };
-        Ok((!is_checked || active.is_intact(self.place, &last)?).then_some(end))
+        Ok((!is_checked || active.is_intact(self.location, &last)?).then_some(end))
     }
 
     /// Below it everything was on the disk: no crash explains damage there.
@@ -194,73 +194,78 @@ impl Opening<'_> {
         let is_partition = |folder: PartitionFolder| {
             folder.kind == FolderKind::Current && folder.partition.topic.as_str() != METADATA_TOPIC
         };
-        !self.options.is_replicated && PartitionFolder::parse(&self.place.folder).is_some_and(is_partition)
+        !self.options.is_replicated && PartitionFolder::parse(&self.location.folder).is_some_and(is_partition)
     }
 
     /// After a clean stop everything is as it should be; producer state comes from the snapshot.
-    fn take_over(&self, loaded: &mut Loaded, end: Offset) -> Result<(), StorageError> {
+    fn load_clean(&self, loaded: &mut LoadedLog, end: Offset) -> Result<(), StorageError> {
         self.load_producers(loaded, (loaded.log_start_offset, end))?;
         loaded.log_end_offset = end;
         loaded.flushed_offset = end;
-        self.settle_snapshots(loaded)?;
+        self.prune_snapshots(loaded)?;
         loaded.epochs.truncate_from_end(end.next());
-        find_first_epochs(self.place, &loaded.segments, loaded.log_start_offset, &mut loaded.epochs)?;
-        self.begin_anew_if_lost(loaded)
+        find_first_epochs(self.location, &loaded.segments, loaded.log_start_offset, &mut loaded.epochs)?;
+        self.reset_if_end_below_start(loaded)
     }
 
     /// After any other stop: checks the segments from the recovery point's on, or from that of
     /// `rebuild_from`, and ends the log at the first bad batch.
-    fn check(
+    fn recover_log(
         &self,
-        loaded: &mut Loaded,
+        loaded: &mut LoadedLog,
         files: &Files,
         rebuild_from: Option<Offset>,
     ) -> Result<(), StorageError> {
-        losses::set_aside_misnamed(self, loaded)?;
+        losses::remove_misnamed_segments(self, loaded)?;
         let from = rebuild_from.map_or(self.hints.recovery_point, |from| from.min(self.hints.recovery_point));
         let first = loaded.segments.partition_point(|segment| segment.base <= from).saturating_sub(1);
         let base = loaded.segments[first].base;
         self.load_producers(loaded, (loaded.log_start_offset.min(base), base))?;
-        settle_transactions(self.place, &loaded.segments, loaded.log_start_offset, &mut loaded.producers)?;
+        close_stale_transactions(
+            self.location,
+            &loaded.segments,
+            loaded.log_start_offset,
+            &mut loaded.producers,
+        )?;
         let last = loaded.segments.len() - 1;
-        let mut youngest = LeaderEpoch::UNKNOWN;
+        let mut newest = LeaderEpoch::UNKNOWN;
         for slot in first..=last {
-            let misplaced = if slot > first { self.misplaced(loaded, slot) } else { None };
-            let (fault, kept) = match misplaced {
+            let discontinuity = if slot > first { self.discontinuity(loaded, slot) } else { None };
+            let (fault, kept) = match discontinuity {
                 Some(fault) => (Some(fault), slot),
-                None => (self.check_segment(loaded, slot, &mut youngest)?, slot + 1),
+                None => (self.recover_segment(loaded, slot, &mut newest)?, slot + 1),
             };
             if let Some(fault) = fault {
-                let (folder, end) = (self.place.folder.display(), loaded.log_end_offset);
+                let (folder, end) = (self.location.folder.display(), loaded.log_end_offset);
                 tracing::warn!(directory = %folder, %end, fault, "the log was truncated after its last valid batch");
                 loaded.recovered.fault = Some(fault);
                 loaded.recovered.segments_dropped = last + 1 - kept;
-                self.keep_segments(&loaded.segments[kept..])?;
+                self.save_segments(&loaded.segments[kept..])?;
                 self.drop_segments(loaded, kept)?;
                 self.reopen_last(loaded);
                 break;
             }
             if slot < last {
-                loaded.segments[slot].seal(self.place)?;
+                loaded.segments[slot].seal(self.location)?;
             }
         }
         losses::log_missing_end(self, loaded, files);
-        losses::continue_behind_loss(self, loaded)?;
+        losses::roll_past_lost_offsets(self, loaded)?;
         loaded.flushed_offset = self.hints.recovery_point.min(loaded.log_end_offset);
-        self.settle_snapshots(loaded)?;
+        self.prune_snapshots(loaded)?;
         // An epoch that began at the end and wrote nothing yet is kept.
         loaded.epochs.truncate_from_end(loaded.log_end_offset.next());
-        find_first_epochs(self.place, &loaded.segments, loaded.log_start_offset, &mut loaded.epochs)?;
-        self.begin_anew_if_lost(loaded)
+        find_first_epochs(self.location, &loaded.segments, loaded.log_start_offset, &mut loaded.epochs)?;
+        self.reset_if_end_below_start(loaded)
     }
 
     /// Why a segment cannot follow the one before it. Where nothing was promised to be on the disk, the end of
     /// the one before may be lost, and one that was removed may be back.
-    fn misplaced(&self, loaded: &Loaded, slot: usize) -> Option<String> {
+    fn discontinuity(&self, loaded: &LoadedLog, slot: usize) -> Option<String> {
         let (base, end) = (loaded.segments[slot].base, loaded.log_end_offset);
         // Behind a segment that has the offsets of another, the log goes on.
-        let is_spared = base < self.synced_to() && !self.options.is_replicated;
-        if base < end && !is_spared {
+        let is_tolerated = base < self.synced_to() && !self.options.is_replicated;
+        if base < end && !is_tolerated {
             return Some(format!(
                 "the segment at {base} begins before {end}, the end of the previous segment"
             ));
@@ -275,21 +280,22 @@ impl Opening<'_> {
     }
 
     /// The last segment takes batches, even if it was sealed before what came behind it was dropped.
-    fn reopen_last(&self, loaded: &mut Loaded) {
+    fn reopen_last(&self, loaded: &mut LoadedLog) {
         if let Some(active) = loaded.segments.last_mut() {
             active.unseal();
         }
     }
 
-    fn check_segment(
+    fn recover_segment(
         &self,
-        loaded: &mut Loaded,
+        loaded: &mut LoadedLog,
         slot: usize,
-        youngest: &mut LeaderEpoch,
+        newest: &mut LeaderEpoch,
     ) -> Result<Option<String>, StorageError> {
-        let Loaded { segments, producers, epochs, unsynced_snapshots, unsynced_indexes, recovered, .. } =
-            loaded;
-        let rules = Rules {
+        let LoadedLog {
+            segments, producers, epochs, unsynced_snapshots, unsynced_indexes, recovered, ..
+        } = loaded;
+        let rules = RecoveryRules {
             synced_to: self.synced_to(),
             end: segments.get(slot + 1).map(|next| next.base),
             clean_end: self.hints.clean.then_some(self.hints.recovery_point),
@@ -299,20 +305,20 @@ impl Opening<'_> {
         let segment = &mut segments[slot];
         recovered.bytes_checked += segment.size;
         producers.set_end_offset(segment.base.max(producers.end_offset()));
-        unsynced_snapshots.extend(producers.take_snapshot(self.place)?);
+        unsynced_snapshots.extend(producers.take_snapshot(self.location)?);
         unsynced_indexes.push(segment.base);
-        let found = segment.recover(self.place, &rules, |batch| {
+        let found = segment.recover(self.location, &rules, |batch| {
             let epoch = batch.header.leader_epoch;
-            if epoch < *youngest && epoch >= LeaderEpoch(0) {
-                if !rules.spares(batch.header.next_offset()) {
-                    return Err(format!("a batch of leader epoch {epoch} follows one of {youngest}"));
+            if epoch < *newest && epoch >= LeaderEpoch(0) {
+                if !rules.continues_at(batch.header.next_offset()) {
+                    return Err(format!("a batch of leader epoch {epoch} follows one of {newest}"));
                 }
                 // It was synced, so that the epoch before it is damaged: that field stands outside the checksum.
-                *youngest = epoch;
+                *newest = epoch;
             }
-            *youngest = epoch.max(*youngest);
+            *newest = epoch.max(*newest);
             epochs.assign_if_younger(epoch, batch.header.base_offset);
-            Ok(producers.note(&batch.header, Marker::read(batch).as_ref()))
+            Ok(producers.update(&batch.header, Marker::read(batch).as_ref()))
         })?;
         recovered.segments_checked += 1;
         recovered.bytes_cut += found.bytes_cut;
@@ -320,20 +326,20 @@ impl Opening<'_> {
         Ok(found.fault)
     }
 
-    fn load_producers(&self, loaded: &mut Loaded, range: (Offset, Offset)) -> Result<(), StorageError> {
+    fn load_producers(&self, loaded: &mut LoadedLog, range: (Offset, Offset)) -> Result<(), StorageError> {
         let expiration_ms = self.options.producer_id_expiration_ms;
-        loaded.producers.reload(self.place, range, self.now_ms, expiration_ms)?;
+        loaded.producers.reload(self.location, range, self.now_ms, expiration_ms)?;
         let from = loaded.producers.end_offset();
         if from >= range.1 {
             return Ok(());
         }
         let slot = loaded.segments.partition_point(|segment| segment.base <= from).saturating_sub(1);
-        replay_producers(self.place, &loaded.segments[slot..], range, &mut loaded.producers)
+        replay_producers(self.location, &loaded.segments[slot..], range, &mut loaded.producers)
     }
 
     /// Keeps the snapshots that belong to a segment, and the newest; takes one at the end.
-    fn settle_snapshots(&self, loaded: &mut Loaded) -> Result<(), StorageError> {
-        let Loaded { segments, producers, unsynced_snapshots, log_end_offset, .. } = loaded;
+    fn prune_snapshots(&self, loaded: &mut LoadedLog) -> Result<(), StorageError> {
+        let LoadedLog { segments, producers, unsynced_snapshots, log_end_offset, .. } = loaded;
         let is_base = |offset: &Offset| segments.binary_search_by_key(offset, |one| one.base).is_ok();
         let newest = producers.snapshots().last().copied();
         let is_stray =
@@ -341,41 +347,41 @@ impl Opening<'_> {
         let strays: Vec<Offset> = producers.snapshots().iter().copied().filter(is_stray).collect();
         for offset in strays {
             producers.release_snapshot(offset);
-            let path = self.place.file(offset, Suffix::Snapshot);
-            self.place.disk.remove_file(&path).map_err(StorageError::io("remove", &path))?;
+            let path = self.location.file(offset, Suffix::Snapshot);
+            self.location.disk.remove_file(&path).map_err(StorageError::io("remove", &path))?;
         }
-        unsynced_snapshots.extend(producers.take_snapshot(self.place)?);
+        unsynced_snapshots.extend(producers.take_snapshot(self.location)?);
         unsynced_snapshots.retain(|offset| producers.snapshots().contains(offset));
         Ok(())
     }
 
     /// What a crash has lost may reach below what DeleteRecords had removed: the log then begins anew at its
     /// start.
-    fn begin_anew_if_lost(&self, loaded: &mut Loaded) -> Result<(), StorageError> {
+    fn reset_if_end_below_start(&self, loaded: &mut LoadedLog) -> Result<(), StorageError> {
         let start = loaded.log_start_offset;
         if loaded.log_end_offset >= start {
             return Ok(());
         }
         loaded.recovered.segments_dropped += loaded.segments.len();
         self.drop_segments(loaded, 0)?;
-        loaded.segments.push(Segment::create(self.place, start, 0, None, self.now_ms)?);
+        loaded.segments.push(Segment::create(self.location, start, 0, None, self.now_ms)?);
         loaded.unsynced_snapshots.clear();
         loaded.log_end_offset = start;
         loaded.flushed_offset = start;
-        loaded.producers.reset(self.place, start)
+        loaded.producers.reset(self.location, start)
     }
 
     /// Keeps the batches of an only copy's segments that are about to be dropped.
-    fn keep_segments(&self, segments: &[Segment]) -> Result<(), StorageError> {
+    fn save_segments(&self, segments: &[Segment]) -> Result<(), StorageError> {
         for segment in segments.iter().filter(|segment| segment.size > 0 && !self.options.is_replicated) {
-            self.set_aside(segment, "it comes after the end of the recovered log")?;
+            self.save_segment(segment, "it comes after the end of the recovered log")?;
         }
         Ok(())
     }
 
-    fn set_aside(&self, segment: &Segment, why: &str) -> Result<(), StorageError> {
-        let path = self.place.file(segment.base, Suffix::Log);
-        let kept = put_aside(&*self.place.disk, &path).map_err(StorageError::io("rename", &path))?;
+    fn save_segment(&self, segment: &Segment, why: &str) -> Result<(), StorageError> {
+        let path = self.location.file(segment.base, Suffix::Log);
+        let kept = rename_to_kept(&*self.location.disk, &path).map_err(StorageError::io("rename", &path))?;
         let kept = kept.as_ref().unwrap_or(&path).display();
         tracing::error!(
             "{}: {why}. It is renamed to {kept}, which 'klamm dump-segment' reads",
@@ -385,23 +391,23 @@ impl Opening<'_> {
     }
 
     /// Takes the segments from `slot` on out of the log.
-    fn drop_segments(&self, loaded: &mut Loaded, slot: usize) -> Result<(), StorageError> {
+    fn drop_segments(&self, loaded: &mut LoadedLog, slot: usize) -> Result<(), StorageError> {
         let due_ms = self.now_ms.saturating_add(self.options.file_delete_delay_ms);
         for segment in loaded.segments.drain(slot..) {
-            self.deletions.add_segment(self.place, segment.base, due_ms)?;
+            self.deletions.add_segment(self.location, segment.base, due_ms)?;
         }
         Ok(())
     }
 }
 
-fn read_topic_id(place: &Place) -> Result<Option<Uuid>, StorageError> {
-    let path = place.named(PARTITION_METADATA_FILE);
-    let bytes = read_small(&*place.disk, &path).map_err(StorageError::io("read", &path))?;
+fn read_topic_id(location: &LogLocation) -> Result<Option<Uuid>, StorageError> {
+    let path = location.named(PARTITION_METADATA_FILE);
+    let bytes = read_small(&*location.disk, &path).map_err(StorageError::io("read", &path))?;
     match parse_partition_metadata(&bytes.unwrap_or_default()) {
         Ok(topic_id) => Ok(Some(topic_id)),
         Err(error) => {
             tracing::warn!(path = %path.display(), %error, "partition.metadata is malformed and ignored");
-            let removed = place.disk.remove_file(&path);
+            let removed = location.disk.remove_file(&path);
             removed.map_err(StorageError::io("remove", &path))?;
             Ok(None)
         }
@@ -411,15 +417,15 @@ fn read_topic_id(place: &Place) -> Result<Option<Uuid>, StorageError> {
 /// Closes the transactions that are open only in the snapshot the producers were read from: where no batch of one is left
 /// between the log's start and the snapshot, it has ended, and cleaning may have taken the marker that lay behind.
 /// Cleaning keeps a marker for as long as a batch of its transaction is left.
-pub(super) fn settle_transactions(
-    place: &Place,
+pub(super) fn close_stale_transactions(
+    location: &LogLocation,
     segments: &[Segment],
     log_start_offset: Offset,
-    producers: &mut ProducerStates,
+    producers: &mut ProducerStateManager,
 ) -> Result<(), StorageError> {
     let Some((first, mut unseen)) = producers.ongoing() else { return Ok(()) };
     let (from, end) = (first.max(log_start_offset), producers.end_offset());
-    visit_batches(place, segments, from..end, |_, scanned| {
+    visit_batches(location, segments, from..end, |_, scanned| {
         if let Some(header) = scanned.header.filter(|header| header.is_transactional())
             && !header.is_control()
         {
@@ -434,14 +440,14 @@ pub(super) fn settle_transactions(
 /// Finds the epochs of what lies before the first that is known. Records were deleted, and the checkpoint that says where
 /// the log begins since was lost: they are back, and what was known of their epochs is gone.
 fn find_first_epochs(
-    place: &Place,
+    location: &LogLocation,
     segments: &[Segment],
     log_start_offset: Offset,
     epochs: &mut LeaderEpochs,
 ) -> Result<(), StorageError> {
     let Some(&(known, end)) = epochs.entries().first() else { return Ok(()) };
     let mut earlier = LeaderEpochs::default();
-    visit_batches(place, segments, log_start_offset..end, |_, scanned| {
+    visit_batches(location, segments, log_start_offset..end, |_, scanned| {
         // Batches from before there were epochs have none.
         let epoch = scanned.header.map_or(LeaderEpoch::UNKNOWN, |header| header.leader_epoch);
         let is_known = (LeaderEpoch(0)..=known).contains(&epoch);
@@ -454,8 +460,8 @@ fn find_first_epochs(
         tracing::warn!(
             "{}: {} before the first leader epoch. They were probably deleted, and are readable again because \
             {LOG_START_OFFSET_FILE} has lost that: 'klamm offsets trim' deletes them",
-            place.folder.display(),
-            offsets_are(&(log_start_offset..end))
+            location.folder.display(),
+            describe_offsets(&(log_start_offset..end))
         );
     }
     epochs.prepend(earlier);
@@ -465,10 +471,10 @@ fn find_first_epochs(
 /// Shows `visit` the headers of all batches that have an offset in `range`. It leaves the rest of a segment out with
 /// `false`.
 pub(super) fn visit_batches(
-    place: &Place,
+    location: &LogLocation,
     segments: &[Segment],
     range: Range<Offset>,
-    mut visit: impl FnMut(&mut Scanner<'_>, &Scanned) -> io::Result<bool>,
+    mut visit: impl FnMut(&mut Scanner<'_>, &ScannedBatch) -> io::Result<bool>,
 ) -> Result<(), StorageError> {
     if range.is_empty() {
         return Ok(());
@@ -476,11 +482,11 @@ pub(super) fn visit_batches(
     let mut window = Vec::new();
     let first = segments.partition_point(|segment| segment.base <= range.start).saturating_sub(1);
     for segment in segments[first..].iter().filter(|segment| segment.size > 0 && segment.base < range.end) {
-        let path = place.file(segment.base, Suffix::Log);
-        window.resize(WALK_WINDOW, 0);
+        let path = location.file(segment.base, Suffix::Log);
+        window.resize(SCAN_WINDOW, 0);
         let mut scanner =
-            segment.scan(place, segment.confirmed_position(place, range.start)?, &mut window)?;
-        while let Some(scanned) = segment.next_whole(place, &mut scanner, segment.base)? {
+            segment.scan(location, segment.confirmed_position(location, range.start)?, &mut window)?;
+        while let Some(scanned) = segment.next_valid(location, &mut scanner, segment.base)? {
             if scanned.last_offset < range.start {
                 continue;
             }
@@ -496,14 +502,14 @@ pub(super) fn visit_batches(
 
 /// Reads the batches between what `producers` know and `range.1`, and takes over what they say of producers.
 pub(super) fn replay_producers(
-    place: &Place,
+    location: &LogLocation,
     segments: &[Segment],
     (start, end): (Offset, Offset),
-    producers: &mut ProducerStates,
+    producers: &mut ProducerStateManager,
 ) -> Result<(), StorageError> {
     let from = producers.end_offset().max(start);
     let mut spill = Vec::new();
-    visit_batches(place, segments, from..end, |scanner, scanned| {
+    visit_batches(location, segments, from..end, |scanner, scanned| {
         let Some(header) = scanned.header.filter(|header| header.has_producer()) else { return Ok(true) };
         let marker = if header.is_control() {
             let bytes = scanner.bytes(scanned, &mut spill)?;
@@ -512,7 +518,7 @@ pub(super) fn replay_producers(
             None
         };
         // The segment's own `.txnindex` holds what was aborted.
-        producers.note(&header, marker.as_ref());
+        producers.update(&header, marker.as_ref());
         Ok(true)
     })?;
     producers.set_end_offset(end);

@@ -5,30 +5,33 @@ use klamm_types::{LeaderEpoch, Offset};
 
 use super::{Segment, TimestampOffset};
 use crate::error::StorageError;
-use crate::place::{Place, Suffix};
-use crate::scan::{LOOKUP_WINDOW, Scanned};
+use crate::place::{LogLocation, Suffix};
+use crate::scan::{LOOKUP_WINDOW, ScannedBatch};
 
 impl Segment {
     /// The first record at or behind `from` that is no older than `timestamp_ms`.
     pub(crate) fn find_timestamp(
         &self,
-        place: &Place,
+        location: &LogLocation,
         timestamp_ms: i64,
         from: Offset,
     ) -> Result<Option<TimestampOffset>, StorageError> {
-        let time_path = place.file(self.base, Suffix::TimeIndex);
+        let time_path = location.file(self.base, Suffix::TimeIndex);
         let hint =
-            self.time_index(place)?.lookup(timestamp_ms).map_err(StorageError::io("read", &time_path))?;
+            self.time_index(location)?.lookup(timestamp_ms).map_err(StorageError::io("read", &time_path))?;
         let found = |record: &TimestampOffset| record.timestamp_ms >= timestamp_ms && record.offset >= from;
-        self.find_record(place, hint.max(from), |batch| batch.max_timestamp_ms >= timestamp_ms, found)
+        self.find_record(location, hint.max(from), |batch| batch.max_timestamp_ms >= timestamp_ms, found)
     }
 
     /// The first record that holds the segment's largest timestamp.
-    pub(crate) fn find_largest(&self, place: &Place) -> Result<Option<TimestampOffset>, StorageError> {
-        let largest = self.largest(place)?;
+    pub(crate) fn find_largest(
+        &self,
+        location: &LogLocation,
+    ) -> Result<Option<TimestampOffset>, StorageError> {
+        let largest = self.largest(location)?;
         let is_largest = |record: &TimestampOffset| record.timestamp_ms == largest.timestamp_ms;
         self.find_record(
-            place,
+            location,
             largest.offset,
             |batch| batch.max_timestamp_ms == largest.timestamp_ms,
             is_largest,
@@ -38,19 +41,19 @@ impl Segment {
     /// Looks into the batches that `may_hold` it, from the one that holds `from` on, for a record.
     fn find_record(
         &self,
-        place: &Place,
+        location: &LogLocation,
         from: Offset,
-        may_hold: impl Fn(&Scanned) -> bool,
+        may_hold: impl Fn(&ScannedBatch) -> bool,
         is_it: impl Fn(&TimestampOffset) -> bool,
     ) -> Result<Option<TimestampOffset>, StorageError> {
         if self.size == 0 {
             return Ok(None);
         }
-        let path = place.file(self.base, Suffix::Log);
-        let position = self.confirmed_position(place, from)?;
+        let path = location.file(self.base, Suffix::Log);
+        let position = self.confirmed_position(location, from)?;
         let mut window = vec![0; LOOKUP_WINDOW];
         let mut spill = Vec::new();
-        let mut scanner = self.scan(place, position, &mut window)?;
+        let mut scanner = self.scan(location, position, &mut window)?;
         while let Some(scanned) = scanner.next().map_err(|error| error.at(&path))? {
             if scanned.last_offset < from || !may_hold(&scanned) {
                 continue;
@@ -67,7 +70,7 @@ impl Segment {
 /// The first record of a batch that `is_it`; for a batch of an old magic, the batch itself.
 pub(crate) fn record_in(
     bytes: &[u8],
-    scanned: &Scanned,
+    scanned: &ScannedBatch,
     is_it: &impl Fn(&TimestampOffset) -> bool,
 ) -> Option<TimestampOffset> {
     let Some(header) = scanned.header else {

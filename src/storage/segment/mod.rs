@@ -19,20 +19,20 @@ use std::sync::Arc;
 use klamm_record::NO_TIMESTAMP;
 use klamm_types::{LeaderEpoch, Offset};
 pub(crate) use lookup::record_in;
-pub(crate) use recover::Rules;
+pub(crate) use recover::RecoveryRules;
 pub use seek::ColdSeek;
 
 use super::disk::{Access, DiskFile, Region};
 use super::error::StorageError;
 use super::offset_index::OffsetIndex;
-use super::place::{Place, Suffix};
-use super::scan::{LOOKUP_WINDOW, ScanError, Scanned, Scanner, intact_behind};
+use super::place::{LogLocation, Suffix};
+use super::scan::{LOOKUP_WINDOW, ScanError, ScannedBatch, Scanner, next_intact_batch};
 use super::time_index::{TimeEntry, TimeIndex};
 use super::transaction_index::{AbortedTransaction, TransactionIndex};
 
 /// What an index needs to know of a batch that is appended.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct BatchMark {
+pub(super) struct BatchIndexInfo {
     pub(super) size: u64,
     pub(super) last_offset: Offset,
     pub(super) max_timestamp_ms: i64,
@@ -87,21 +87,21 @@ pub(super) struct Segment {
 impl Segment {
     /// An empty segment, its files made and its indexes preallocated. Whatever had these names is replaced.
     pub(super) fn create(
-        place: &Place,
+        location: &LogLocation,
         base: Offset,
         jitter_ms: i64,
         preallocated_len: Option<u64>,
         now_ms: i64,
     ) -> Result<Self, StorageError> {
         let make = |suffix, len| {
-            let path = place.file(base, suffix);
-            let made = place.disk.open(&path, Access::Replace).and_then(|file| match len {
+            let path = location.file(base, suffix);
+            let made = location.disk.open(&path, Access::Replace).and_then(|file| match len {
                 0 => Ok(()),
                 len => file.set_len(len),
             });
             made.map_err(StorageError::io("create", &path))
         };
-        let whole = |entry_size: usize| place.segment_index_bytes / entry_size as u64 * entry_size as u64;
+        let whole = |entry_size: usize| location.segment_index_bytes / entry_size as u64 * entry_size as u64;
         make(Suffix::OffsetIndex, whole(super::offset_index::ENTRY_SIZE))?;
         make(Suffix::TimeIndex, whole(super::time_index::ENTRY_SIZE))?;
         make(Suffix::Log, preallocated_len.unwrap_or(0))?;
@@ -148,42 +148,42 @@ impl Segment {
         if self.sealed { Access::Read } else { Access::Write }
     }
 
-    pub(super) fn log_file(&self, place: &Place) -> Result<&Arc<dyn DiskFile>, StorageError> {
+    pub(super) fn log_file(&self, location: &LogLocation) -> Result<&Arc<dyn DiskFile>, StorageError> {
         if let Some(file) = self.log.get() {
             return Ok(file);
         }
-        let path = place.file(self.base, Suffix::Log);
-        let file = place.disk.open(&path, self.access()).map_err(StorageError::io("open", &path))?;
+        let path = location.file(self.base, Suffix::Log);
+        let file = location.disk.open(&path, self.access()).map_err(StorageError::io("open", &path))?;
         Ok(self.log.get_or_init(|| file))
     }
 
-    pub(super) fn offset_index(&self, place: &Place) -> Result<&OffsetIndex, StorageError> {
+    pub(super) fn offset_index(&self, location: &LogLocation) -> Result<&OffsetIndex, StorageError> {
         if self.offset_index.get().is_none() {
-            let path = place.file(self.base, Suffix::OffsetIndex);
-            let loaded = match place.disk.open(&path, self.access()) {
+            let path = location.file(self.base, Suffix::OffsetIndex);
+            let loaded = match location.disk.open(&path, self.access()) {
                 Ok(file) => OffsetIndex::load(self.base, file, self.sealed, self.size)
-                    .map(|index| index.filter(|index| !self.lacks_entries(place, index.entries()))),
+                    .map(|index| index.filter(|index| !self.lacks_entries(location, index.entries()))),
                 Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
                 Err(error) => Err(error),
             };
             match loaded.map_err(StorageError::io("open", &path))? {
                 Some(index) => drop(self.offset_index.set(index)),
-                None => self.rebuild_indexes(place)?,
+                None => self.rebuild_indexes(location)?,
             }
         }
-        let path = || place.file(self.base, Suffix::OffsetIndex);
+        let path = || location.file(self.base, Suffix::OffsetIndex);
         self.offset_index.get().ok_or_else(|| StorageError::corrupt(&path(), "cannot rebuild the index"))
     }
 
     /// Whether an offset index without entries cannot be right for so many bytes.
-    fn lacks_entries(&self, place: &Place, entries: u32) -> bool {
-        entries == 0 && self.size > place.index_interval_bytes.saturating_mul(2)
+    fn lacks_entries(&self, location: &LogLocation, entries: u32) -> bool {
+        entries == 0 && self.size > location.index_interval_bytes.saturating_mul(2)
     }
 
-    pub(super) fn time_index(&self, place: &Place) -> Result<&TimeIndex, StorageError> {
+    pub(super) fn time_index(&self, location: &LogLocation) -> Result<&TimeIndex, StorageError> {
         if self.time_index.get().is_none() {
-            let path = place.file(self.base, Suffix::TimeIndex);
-            let loaded = match place.disk.open(&path, self.access()) {
+            let path = location.file(self.base, Suffix::TimeIndex);
+            let loaded = match location.disk.open(&path, self.access()) {
                 // A segment that was left has a closing entry, and one without a batch has none.
                 Ok(file) => TimeIndex::load(self.base, file, self.sealed)
                     .map(|index| index.filter(|index| (self.size == 0) == (index.entries() == 0))),
@@ -192,19 +192,19 @@ impl Segment {
             };
             match loaded.map_err(StorageError::io("open", &path))? {
                 Some(index) => drop(self.time_index.set(index)),
-                None => self.rebuild_indexes(place)?,
+                None => self.rebuild_indexes(location)?,
             }
         }
-        let path = || place.file(self.base, Suffix::TimeIndex);
+        let path = || location.file(self.base, Suffix::TimeIndex);
         self.time_index.get().ok_or_else(|| StorageError::corrupt(&path(), "cannot rebuild the index"))
     }
 
-    pub(super) fn transactions(&self, place: &Place) -> Result<&TransactionIndex, StorageError> {
+    pub(super) fn transactions(&self, location: &LogLocation) -> Result<&TransactionIndex, StorageError> {
         if let Some(index) = self.transactions.get() {
             return Ok(index);
         }
-        let path = place.file(self.base, Suffix::TransactionIndex);
-        let index = TransactionIndex::load(place, self.base)
+        let path = location.file(self.base, Suffix::TransactionIndex);
+        let index = TransactionIndex::load(location, self.base)
             .map_err(StorageError::io("read", &path))?
             .ok_or_else(|| StorageError::corrupt(&path, "not a transaction index"))?;
         Ok(self.transactions.get_or_init(|| index))
@@ -212,25 +212,25 @@ impl Segment {
 
     /// The largest timestamp, and the last offset of the batch that holds it. Asked of every log now and then by
     /// retention: where the time index is not in use, it is not kept open for this.
-    pub(super) fn largest(&self, place: &Place) -> Result<TimeEntry, StorageError> {
+    pub(super) fn largest(&self, location: &LogLocation) -> Result<TimeEntry, StorageError> {
         if let Some(largest) = self.largest.get() {
             return Ok(largest);
         }
-        let path = place.file(self.base, Suffix::TimeIndex);
+        let path = location.file(self.base, Suffix::TimeIndex);
         let peeked = match self.time_index.get() {
             Some(_) => None,
-            None => self.peek_largest(place, &path)?,
+            None => self.peek_largest(location, &path)?,
         };
         let largest = match peeked {
             Some(largest) => largest,
-            None => self.time_index(place)?.last().map_err(StorageError::io("read", &path))?,
+            None => self.time_index(location)?.last().map_err(StorageError::io("read", &path))?,
         };
         self.largest.set(Some(largest));
         Ok(largest)
     }
 
-    fn peek_largest(&self, place: &Place, path: &Path) -> Result<Option<TimeEntry>, StorageError> {
-        match place.disk.open(path, Access::Read) {
+    fn peek_largest(&self, location: &LogLocation, path: &Path) -> Result<Option<TimeEntry>, StorageError> {
+        match location.disk.open(path, Access::Read) {
             Ok(file) => TimeIndex::last_in(self.base, &*file).map_err(StorageError::io("read", path)),
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(StorageError::io("open", path)(error)),
@@ -238,8 +238,8 @@ impl Segment {
     }
 
     /// The largest timestamp; where no batch has one, when the file was last written.
-    pub(super) fn largest_or_modified_ms(&self, place: &Place) -> Result<i64, StorageError> {
-        let largest = self.largest(place)?.timestamp_ms;
+    pub(super) fn largest_or_modified_ms(&self, location: &LogLocation) -> Result<i64, StorageError> {
+        let largest = self.largest(location)?.timestamp_ms;
         Ok(if largest >= 0 { largest } else { self.modified_ms })
     }
 
@@ -249,12 +249,12 @@ impl Segment {
     }
 
     /// Of the first batch, its largest.
-    pub(super) fn first_timestamp_ms(&self, place: &Place) -> Result<i64, StorageError> {
+    pub(super) fn first_timestamp_ms(&self, location: &LogLocation) -> Result<i64, StorageError> {
         if let Some(first) = self.first_timestamp_ms.get() {
             return Ok(first);
         }
         let mut window = [0; LOOKUP_WINDOW];
-        let first = self.scan(place, 0, &mut window)?.next().ok().flatten();
+        let first = self.scan(location, 0, &mut window)?.next().ok().flatten();
         let first = first.map_or(NO_TIMESTAMP, |scanned| scanned.max_timestamp_ms);
         self.first_timestamp_ms.set(Some(first));
         Ok(first)
@@ -266,19 +266,23 @@ impl Segment {
     }
 
     /// Whether the batches must go to a new segment.
-    pub(super) fn should_roll(&self, place: &Place, params: &RollParams) -> Result<bool, StorageError> {
+    pub(super) fn should_roll(
+        &self,
+        location: &LogLocation,
+        params: &RollParams,
+    ) -> Result<bool, StorageError> {
         if self.size == 0 {
             return Ok(!self.can_hold(params.last_offset));
         }
         if self.size + params.batch_bytes > params.segment_bytes || !self.can_hold(params.last_offset) {
             return Ok(true);
         }
-        let is_full = self.offset_index(place)?.is_full(place.segment_index_bytes)
-            || self.time_index(place)?.is_full(place.segment_index_bytes);
+        let is_full = self.offset_index(location)?.is_full(location.segment_index_bytes)
+            || self.time_index(location)?.is_full(location.segment_index_bytes);
         if is_full {
             return Ok(true);
         }
-        let first = self.first_timestamp_ms(place)?;
+        let first = self.first_timestamp_ms(location)?;
         let waited = if first >= 0 {
             params.max_timestamp_ms.saturating_sub(first)
         } else {
@@ -290,18 +294,18 @@ impl Segment {
     /// Writes batches at the end, in one call, and what the indexes need of them.
     pub(super) fn append(
         &mut self,
-        place: &Place,
+        location: &LogLocation,
         pieces: &mut [IoSlice<'_>],
-        marks: &[BatchMark],
+        marks: &[BatchIndexInfo],
         now_ms: i64,
     ) -> Result<(), StorageError> {
         assert!(!self.sealed, "cannot append to a sealed segment");
         // Everything that may fail to open does so before a byte is written.
-        self.offset_index(place)?;
-        self.time_index(place)?;
-        let mut largest = self.largest(place)?;
-        let path = || place.file(self.base, Suffix::Log);
-        let file = self.log_file(place)?;
+        self.offset_index(location)?;
+        self.time_index(location)?;
+        let mut largest = self.largest(location)?;
+        let path = || location.file(self.base, Suffix::Log);
+        let file = self.log_file(location)?;
         file.write_at(pieces, self.size).map_err(|error| StorageError::io("write", &path())(error))?;
         let (Some(offsets), Some(times)) = (self.offset_index.get_mut(), self.time_index.get_mut()) else {
             unreachable!("both were loaded above");
@@ -313,13 +317,13 @@ impl Segment {
             if mark.max_timestamp_ms > largest.timestamp_ms {
                 largest = TimeEntry { timestamp_ms: mark.max_timestamp_ms, offset: mark.last_offset };
             }
-            if self.bytes_since_index_entry > place.index_interval_bytes {
-                let bytes = place.segment_index_bytes;
+            if self.bytes_since_index_entry > location.index_interval_bytes {
+                let bytes = location.segment_index_bytes;
                 offsets
                     .push(mark.last_offset, self.size, bytes)
-                    .and_then(|()| times.push_if_younger(largest, bytes))
+                    .and_then(|()| times.push_if_newer(largest, bytes))
                     .map_err(|error| {
-                        StorageError::io("write index of", &place.file(self.base, Suffix::Log))(error)
+                        StorageError::io("write index of", &location.file(self.base, Suffix::Log))(error)
                     })?;
                 self.bytes_since_index_entry = 0;
             }
@@ -331,15 +335,15 @@ impl Segment {
         Ok(())
     }
 
-    pub(super) fn note_aborted(
+    pub(super) fn append_aborted_transaction(
         &mut self,
-        place: &Place,
+        location: &LogLocation,
         aborted: AbortedTransaction,
     ) -> Result<(), StorageError> {
-        self.transactions(place)?;
-        let path = place.file(self.base, Suffix::TransactionIndex);
+        self.transactions(location)?;
+        let path = location.file(self.base, Suffix::TransactionIndex);
         match self.transactions.get_mut() {
-            Some(index) => index.push(place, self.base, aborted).map_err(StorageError::io("write", &path)),
+            Some(index) => index.push(location, self.base, aborted).map_err(StorageError::io("write", &path)),
             None => unreachable!("it was loaded above"),
         }
     }
@@ -347,59 +351,68 @@ impl Segment {
     /// A scanner over the batches from `position` on.
     pub(super) fn scan<'a>(
         &'a self,
-        place: &Place,
+        location: &LogLocation,
         position: u64,
         window: &'a mut [u8],
     ) -> Result<Scanner<'a>, StorageError> {
-        Ok(Scanner::new(&**self.log_file(place)?, position, self.size, window))
+        Ok(Scanner::new(&**self.log_file(location)?, position, self.size, window))
     }
 
-    pub(super) fn region(&self, place: &Place, position: u64, len: usize) -> Result<Region, StorageError> {
-        let path = || place.file(self.base, Suffix::Log);
-        let region = self.log_file(place)?.region(position, len);
+    pub(super) fn region(
+        &self,
+        location: &LogLocation,
+        position: u64,
+        len: usize,
+    ) -> Result<Region, StorageError> {
+        let path = || location.file(self.base, Suffix::Log);
+        let region = self.log_file(location)?.region(position, len);
         region.map_err(|error| StorageError::io("read", &path())(error))
     }
 
     /// The last batch, read from the last index entry on. `None` where the file does not end with a whole one that
     /// follows the batch before it.
-    pub(super) fn last_batch(&self, place: &Place) -> Result<Option<Scanned>, StorageError> {
-        let position = self.confirmed_position(place, Offset(i64::MAX))?;
+    pub(super) fn last_batch(&self, location: &LogLocation) -> Result<Option<ScannedBatch>, StorageError> {
+        let position = self.confirmed_position(location, Offset(i64::MAX))?;
         let mut window = [0; LOOKUP_WINDOW];
-        let mut scanner = self.scan(place, position, &mut window)?;
-        let mut last: Option<Scanned> = None;
+        let mut scanner = self.scan(location, position, &mut window)?;
+        let mut last: Option<ScannedBatch> = None;
         loop {
             let floor = last.map_or(self.base, |last| last.last_offset.next());
             match scanner.next() {
                 Ok(None) => return Ok(last),
                 Ok(Some(scanned)) if scanned.base_offset >= floor => last = Some(scanned),
-                Err(ScanError::Io(error)) => return Err(self.read_error(place, error)),
+                Err(ScanError::Io(error)) => return Err(self.read_error(location, error)),
                 Ok(Some(_)) | Err(ScanError::Broken { .. }) => return Ok(None),
             }
         }
     }
 
     /// Whether a batch of this segment has the bytes that its checksum was taken of.
-    pub(super) fn is_intact(&self, place: &Place, batch: &Scanned) -> Result<bool, StorageError> {
+    pub(super) fn is_intact(
+        &self,
+        location: &LogLocation,
+        batch: &ScannedBatch,
+    ) -> Result<bool, StorageError> {
         let mut bytes = vec![0; batch.size as usize];
-        self.log_file(place)?
+        self.log_file(location)?
             .read_at(&mut bytes, batch.position)
-            .map_err(|error| self.read_error(place, error))?;
+            .map_err(|error| self.read_error(location, error))?;
         Ok(batch.check_crc(&bytes).is_ok())
     }
 
     /// The scanner's next entry; behind bytes that are none, the next intact batch with an offset from `floor` on.
-    pub(super) fn next_whole(
+    pub(super) fn next_valid(
         &self,
-        place: &Place,
+        location: &LogLocation,
         scanner: &mut Scanner<'_>,
         floor: Offset,
-    ) -> Result<Option<Scanned>, StorageError> {
+    ) -> Result<Option<ScannedBatch>, StorageError> {
         loop {
             match scanner.next() {
                 Ok(scanned) => return Ok(scanned),
-                Err(ScanError::Io(error)) => return Err(self.read_error(place, error)),
+                Err(ScanError::Io(error)) => return Err(self.read_error(location, error)),
                 Err(ScanError::Broken { position, .. }) => {
-                    match self.intact_behind(place, position, floor)? {
+                    match self.next_intact_batch(location, position, floor)? {
                         Some((position, _)) => scanner.jump(position),
                         None => return Ok(None),
                     }
@@ -409,33 +422,33 @@ impl Segment {
     }
 
     /// The position and base offset of the first intact batch behind bad bytes.
-    fn intact_behind(
+    fn next_intact_batch(
         &self,
-        place: &Place,
+        location: &LogLocation,
         bad: u64,
         floor: Offset,
     ) -> Result<Option<(u64, Offset)>, StorageError> {
-        intact_behind(self.log_file(place)?, bad..self.size, floor, None)
-            .map_err(|error| self.read_error(place, error))
+        next_intact_batch(self.log_file(location)?, bad..self.size, floor, None)
+            .map_err(|error| self.read_error(location, error))
     }
 
-    fn read_error(&self, place: &Place, error: std::io::Error) -> StorageError {
-        StorageError::io("read", &place.file(self.base, Suffix::Log))(error)
+    fn read_error(&self, location: &LogLocation, error: std::io::Error) -> StorageError {
+        StorageError::io("read", &location.file(self.base, Suffix::Log))(error)
     }
 
     /// Removes the batch that holds `offset` and all behind it. The segment takes batches again.
     pub(super) fn truncate_to(
         &mut self,
-        place: &Place,
+        location: &LogLocation,
         offset: Offset,
         now_ms: i64,
     ) -> Result<u64, StorageError> {
-        let cut = self.find(place, offset)?.map_or(self.size, |scanned| scanned.position);
-        self.transactions(place)?;
+        let cut = self.find(location, offset)?.map_or(self.size, |scanned| scanned.position);
+        self.transactions(location)?;
         self.unseal();
-        self.offset_index(place)?;
-        self.time_index(place)?;
-        let path = place.file(self.base, Suffix::Log);
+        self.offset_index(location)?;
+        self.time_index(location)?;
+        let path = location.file(self.base, Suffix::Log);
         let (Some(offsets), Some(times), Some(transactions)) =
             (self.offset_index.get_mut(), self.time_index.get_mut(), self.transactions.get_mut())
         else {
@@ -444,9 +457,9 @@ impl Segment {
         offsets
             .truncate_to(offset)
             .and_then(|()| times.truncate_to(offset))
-            .and_then(|()| transactions.truncate_to(place, self.base, offset))
+            .and_then(|()| transactions.truncate_to(location, self.base, offset))
             .map_err(StorageError::io("truncate index of", &path))?;
-        self.log_file(place)?.set_len(cut).map_err(StorageError::io("truncate", &path))?;
+        self.log_file(location)?.set_len(cut).map_err(StorageError::io("truncate", &path))?;
         let removed = self.size - cut;
         self.size = cut;
         self.bytes_since_index_entry = 0;
@@ -456,7 +469,7 @@ impl Segment {
             self.first_timestamp_ms.set(None);
         }
         self.largest.set(None);
-        let largest = self.largest_after(place, self.largest(place)?)?;
+        let largest = self.largest_after(location, self.largest(location)?)?;
         self.largest.set(Some(largest));
         Ok(removed)
     }
@@ -478,12 +491,12 @@ impl Segment {
     }
 
     /// The largest timestamp behind the time index's last entry, or that entry.
-    fn largest_after(&self, place: &Place, indexed: TimeEntry) -> Result<TimeEntry, StorageError> {
-        let path = place.file(self.base, Suffix::Log);
+    fn largest_after(&self, location: &LogLocation, indexed: TimeEntry) -> Result<TimeEntry, StorageError> {
+        let path = location.file(self.base, Suffix::Log);
         let position =
-            self.offset_index(place)?.lookup(indexed.offset).map_err(StorageError::io("read", &path))?;
+            self.offset_index(location)?.lookup(indexed.offset).map_err(StorageError::io("read", &path))?;
         let mut window = vec![0; LOOKUP_WINDOW];
-        let mut scanner = self.scan(place, position, &mut window)?;
+        let mut scanner = self.scan(location, position, &mut window)?;
         let mut largest = indexed;
         while let Some(scanned) = scanner.next().map_err(|error| error.at(&path))? {
             if scanned.max_timestamp_ms > largest.timestamp_ms {
@@ -494,20 +507,20 @@ impl Segment {
     }
 
     /// Adds the time index's closing entry and cuts all files to their length: what a roll and a clean stop do.
-    pub(super) fn finish(&mut self, place: &Place) -> Result<(), StorageError> {
-        let largest = self.largest(place)?;
-        self.offset_index(place)?;
-        self.time_index(place)?;
-        let path = place.file(self.base, Suffix::Log);
+    pub(super) fn finish(&mut self, location: &LogLocation) -> Result<(), StorageError> {
+        let largest = self.largest(location)?;
+        self.offset_index(location)?;
+        self.time_index(location)?;
+        let path = location.file(self.base, Suffix::Log);
         let (Some(offsets), Some(times)) = (self.offset_index.get_mut(), self.time_index.get_mut()) else {
             unreachable!("both were loaded above");
         };
         times
-            .push_if_younger(largest, place.segment_index_bytes)
-            .and_then(|()| times.cut())
-            .and_then(|()| offsets.cut())
+            .push_if_newer(largest, location.segment_index_bytes)
+            .and_then(|()| times.trim_to_valid_size())
+            .and_then(|()| offsets.trim_to_valid_size())
             .map_err(StorageError::io("finish index of", &path))?;
-        let file = self.log_file(place)?;
+        let file = self.log_file(location)?;
         let len = file.len().map_err(StorageError::io("stat", &path))?;
         if len > self.size {
             file.set_len(self.size).map_err(StorageError::io("truncate", &path))?;
@@ -516,9 +529,9 @@ impl Segment {
     }
 
     /// Finishes the segment and takes no more batches.
-    pub(super) fn seal(&mut self, place: &Place) -> Result<(), StorageError> {
-        self.finish(place)?;
-        let path = place.file(self.base, Suffix::Log);
+    pub(super) fn seal(&mut self, location: &LogLocation) -> Result<(), StorageError> {
+        self.finish(location)?;
+        let path = location.file(self.base, Suffix::Log);
         if let (Some(offsets), Some(times)) = (self.offset_index.get_mut(), self.time_index.get_mut()) {
             offsets.seal().and_then(|()| times.seal()).map_err(StorageError::io("seal index of", &path))?;
         }
@@ -529,17 +542,17 @@ impl Segment {
     /// The files that a flush of this segment syncs: its log, and where asked for its indexes.
     pub(super) fn files_to_sync(
         &self,
-        place: &Place,
+        location: &LogLocation,
         with_indexes: bool,
         out: &mut Vec<Arc<dyn DiskFile>>,
     ) -> Result<(), StorageError> {
-        out.push(Arc::clone(self.log_file(place)?));
+        out.push(Arc::clone(self.log_file(location)?));
         if with_indexes {
-            out.push(Arc::clone(self.offset_index(place)?.file()));
-            out.push(Arc::clone(self.time_index(place)?.file()));
-            if !self.transactions(place)?.entries().is_empty() {
-                let path = place.file(self.base, Suffix::TransactionIndex);
-                out.push(place.disk.open(&path, Access::Read).map_err(StorageError::io("open", &path))?);
+            out.push(Arc::clone(self.offset_index(location)?.file()));
+            out.push(Arc::clone(self.time_index(location)?.file()));
+            if !self.transactions(location)?.entries().is_empty() {
+                let path = location.file(self.base, Suffix::TransactionIndex);
+                out.push(location.disk.open(&path, Access::Read).map_err(StorageError::io("open", &path))?);
             }
         }
         Ok(())

@@ -7,8 +7,8 @@ use super::Segment;
 use crate::disk::Access;
 use crate::error::StorageError;
 use crate::offset_index::OffsetIndex;
-use crate::place::{Place, Suffix};
-use crate::scan::{Scanned, WALK_WINDOW};
+use crate::place::{LogLocation, Suffix};
+use crate::scan::{SCAN_WINDOW, ScannedBatch};
 use crate::time_index::{TimeEntry, TimeIndex};
 
 /// Makes indexes from batches that are in the log, with entries where an append would have put them.
@@ -24,19 +24,19 @@ impl IndexMarks {
 
     pub(super) fn add(
         &mut self,
-        place: &Place,
-        scanned: &Scanned,
+        location: &LogLocation,
+        scanned: &ScannedBatch,
         offsets: &mut OffsetIndex,
         times: &mut TimeIndex,
     ) -> Result<(), StorageError> {
         if scanned.max_timestamp_ms > self.largest.timestamp_ms {
             self.largest = TimeEntry { timestamp_ms: scanned.max_timestamp_ms, offset: scanned.last_offset };
         }
-        if scanned.position - self.last_entry_position > place.index_interval_bytes {
+        if scanned.position - self.last_entry_position > location.index_interval_bytes {
             offsets
                 .push(scanned.last_offset, scanned.position, 0)
-                .and_then(|()| times.push_if_younger(self.largest, 0))
-                .map_err(StorageError::io("write index in", &place.folder))?;
+                .and_then(|()| times.push_if_newer(self.largest, 0))
+                .map_err(StorageError::io("write index in", &location.folder))?;
             self.last_entry_position = scanned.position;
         }
         Ok(())
@@ -44,44 +44,44 @@ impl IndexMarks {
 
     pub(super) fn close(
         &self,
-        place: &Place,
+        location: &LogLocation,
         offsets: &mut OffsetIndex,
         times: &mut TimeIndex,
     ) -> Result<(), StorageError> {
         times
-            .push_if_younger(self.largest, 0)
+            .push_if_newer(self.largest, 0)
             .and_then(|()| times.write_out())
             .and_then(|()| offsets.write_out())
-            .map_err(StorageError::io("write index in", &place.folder))
+            .map_err(StorageError::io("write index in", &location.folder))
     }
 }
 
 impl Segment {
     /// Makes whichever of the two indexes is not loaded again from the headers in the log. Those of a segment that no
     /// recovery will look at again get their names only once they are on disk: half of one may look whole.
-    pub(super) fn rebuild_indexes(&self, place: &Place) -> Result<(), StorageError> {
-        tracing::info!(directory = %place.folder.display(), base = %self.base, "rebuilding the index from the log");
-        let written_at = if self.sealed { place.unfinished() } else { place.clone() };
+    pub(super) fn rebuild_indexes(&self, location: &LogLocation) -> Result<(), StorageError> {
+        tracing::info!(directory = %location.folder.display(), base = %self.base, "rebuilding the index from the log");
+        let written_at = if self.sealed { location.unfinished() } else { location.clone() };
         let (mut offsets, mut times) = self.empty_indexes(&written_at)?;
-        let path = place.file(self.base, Suffix::Log);
-        let mut window = vec![0; WALK_WINDOW];
-        let mut scanner = self.scan(place, 0, &mut window)?;
+        let path = location.file(self.base, Suffix::Log);
+        let mut window = vec![0; SCAN_WINDOW];
+        let mut scanner = self.scan(location, 0, &mut window)?;
         let mut marks = IndexMarks::new(self.base);
         // Damage is reported to whoever reads there; the batches around it stay within reach.
-        while let Some(scanned) = self.next_whole(place, &mut scanner, self.base)? {
+        while let Some(scanned) = self.next_valid(location, &mut scanner, self.base)? {
             if self.can_hold(scanned.last_offset) {
-                marks.add(place, &scanned, &mut offsets, &mut times)?;
+                marks.add(location, &scanned, &mut offsets, &mut times)?;
             }
         }
-        marks.close(place, &mut offsets, &mut times)?;
+        marks.close(location, &mut offsets, &mut times)?;
         if self.sealed {
             let sealed = offsets.seal().and_then(|()| times.seal());
             // No flush comes by here again.
             let synced = sealed.and_then(|()| offsets.file().sync()).and_then(|()| times.file().sync());
             synced.map_err(StorageError::io("write", &path))?;
             for suffix in [Suffix::OffsetIndex, Suffix::TimeIndex] {
-                let (from, to) = (written_at.file(self.base, suffix), place.file(self.base, suffix));
-                place.disk.rename(&from, &to).map_err(StorageError::io("rename", &from))?;
+                let (from, to) = (written_at.file(self.base, suffix), location.file(self.base, suffix));
+                location.disk.rename(&from, &to).map_err(StorageError::io("rename", &from))?;
             }
         }
         // One of them may be in use already; it is as good.
@@ -90,13 +90,16 @@ impl Segment {
         Ok(())
     }
 
-    pub(super) fn empty_indexes(&self, place: &Place) -> Result<(OffsetIndex, TimeIndex), StorageError> {
+    pub(super) fn empty_indexes(
+        &self,
+        location: &LogLocation,
+    ) -> Result<(OffsetIndex, TimeIndex), StorageError> {
         let open = |suffix| {
-            let path = place.file(self.base, suffix);
+            let path = location.file(self.base, suffix);
             // It is cut where it is taken over.
-            place.disk.open(&path, Access::Create).map_err(StorageError::io("create", &path))
+            location.disk.open(&path, Access::Create).map_err(StorageError::io("create", &path))
         };
-        let path = place.file(self.base, Suffix::OffsetIndex);
+        let path = location.file(self.base, Suffix::OffsetIndex);
         let offsets = OffsetIndex::empty(self.base, open(Suffix::OffsetIndex)?);
         let times = TimeIndex::empty(self.base, open(Suffix::TimeIndex)?);
         Ok((

@@ -11,10 +11,10 @@ use super::Segment;
 use super::rebuild::IndexMarks;
 use crate::damage::{Damage, DamageKind};
 use crate::error::StorageError;
-use crate::kept::keep;
+use crate::kept::save_range;
 use crate::offset_index::OffsetIndex;
-use crate::place::{Place, Suffix};
-use crate::scan::{LOOKUP_WINDOW, ScanError, Scanned, Scanner, WALK_WINDOW};
+use crate::place::{LogLocation, Suffix};
+use crate::scan::{LOOKUP_WINDOW, SCAN_WINDOW, ScanError, ScannedBatch, Scanner};
 use crate::time_index::TimeIndex;
 use crate::transaction_index::{AbortedTransaction, TransactionIndex};
 
@@ -25,7 +25,7 @@ const EXAMINED_BYTES_MAX: u64 = 64 << 20;
 
 /// What a check goes by.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Rules {
+pub(crate) struct RecoveryRules {
     /// Below it everything was on the disk.
     pub(crate) synced_to: Offset,
     /// The base of the next segment.
@@ -38,9 +38,9 @@ pub(crate) struct Rules {
     pub(crate) tolerates_gaps: bool,
 }
 
-impl Rules {
+impl RecoveryRules {
     /// Whether the log goes on at `offset` whatever is wrong before it.
-    pub(crate) fn spares(&self, offset: Offset) -> bool {
+    pub(crate) fn continues_at(&self, offset: Offset) -> bool {
         self.is_only_copy && offset <= self.synced_to
     }
 }
@@ -70,9 +70,9 @@ type Accept<'a> = dyn FnMut(&BatchRef<'_>) -> Result<Option<AbortedTransaction>,
 /// The entry with the base offset that it must have had. That stands outside the checksum; but where what comes `after`
 /// begins just where an entry at `expected` would end, no other fits, and no cleaning leaves such a one. Of the last
 /// entry only a clean stop says that: cleaning may have left what looks like a hole before it.
-fn in_its_place(found: Scanned, expected: Offset, after: Option<Offset>) -> Scanned {
-    let placed = found.at(expected);
-    if found.header.is_some() && after == Some(placed.last_offset.next()) { placed } else { found }
+fn with_expected_base_offset(found: ScannedBatch, expected: Offset, after: Option<Offset>) -> ScannedBatch {
+    let corrected = found.at(expected);
+    if found.header.is_some() && after == Some(corrected.last_offset.next()) { corrected } else { found }
 }
 
 impl Segment {
@@ -80,31 +80,31 @@ impl Segment {
     /// `rules` do not spare. `accept` sees each good batch, and refuses it or names the aborted transaction that it ends.
     pub(crate) fn recover(
         &mut self,
-        place: &Place,
-        rules: &Rules,
+        location: &LogLocation,
+        rules: &RecoveryRules,
         mut accept: impl FnMut(&BatchRef<'_>) -> Result<Option<AbortedTransaction>, String>,
     ) -> Result<RecoveredSegment, StorageError> {
-        let transactions = place.file(self.base, Suffix::TransactionIndex);
+        let transactions = location.file(self.base, Suffix::TransactionIndex);
         self.unseal();
         self.first_timestamp_ms = Cell::new(None);
         let marks = IndexMarks::new(self.base);
-        if self.size == 0 && self.has_bare_indexes(place)? {
+        if self.size == 0 && self.has_empty_indexes(location)? {
             // Thousands of partitions may wait for their first batch.
             self.largest = Cell::new(Some(marks.largest));
             return Ok(RecoveredSegment { next_offset: self.base, bytes_cut: 0, fault: None });
         }
-        place.disk.remove_file(&transactions).map_err(StorageError::io("remove", &transactions))?;
-        let (offsets, times) = self.empty_indexes(place)?;
+        location.disk.remove_file(&transactions).map_err(StorageError::io("remove", &transactions))?;
+        let (offsets, times) = self.empty_indexes(location)?;
         let aborted = TransactionIndex::default();
         let mut rebuilt = Rebuilt { offsets, times, aborted, marks, position: 0, next_offset: self.base };
-        let fault = self.check_all(place, rules, &mut rebuilt, &mut accept)?;
+        let fault = self.check_all(location, rules, &mut rebuilt, &mut accept)?;
         let Rebuilt { mut offsets, mut times, aborted, marks, position, next_offset } = rebuilt;
-        marks.close(place, &mut offsets, &mut times)?;
+        marks.close(location, &mut offsets, &mut times)?;
         let bytes_cut = self.size - position;
         if bytes_cut > 0 {
             self.size = position;
-            let path = place.file(self.base, Suffix::Log);
-            self.log_file(place)?.set_len(position).map_err(StorageError::io("truncate", &path))?;
+            let path = location.file(self.base, Suffix::Log);
+            self.log_file(location)?.set_len(position).map_err(StorageError::io("truncate", &path))?;
         }
         self.largest = Cell::new(Some(marks.largest));
         (self.offset_index, self.time_index) = (OnceCell::from(offsets), OnceCell::from(times));
@@ -113,10 +113,10 @@ impl Segment {
     }
 
     /// Whether no index has a byte. A broker that was killed leaves room behind their entries, and a log that was cut entries.
-    fn has_bare_indexes(&self, place: &Place) -> Result<bool, StorageError> {
+    fn has_empty_indexes(&self, location: &LogLocation) -> Result<bool, StorageError> {
         for suffix in [Suffix::OffsetIndex, Suffix::TimeIndex] {
-            let path = place.file(self.base, suffix);
-            let stat = place.disk.stat(&path).map_err(StorageError::io("stat", &path))?;
+            let path = location.file(self.base, suffix);
+            let stat = location.disk.stat(&path).map_err(StorageError::io("stat", &path))?;
             if stat.is_some_and(|stat| stat.len > 0) {
                 return Ok(false);
             }
@@ -127,33 +127,33 @@ impl Segment {
     /// Takes over batches up to where the file is to be cut; returns why it is.
     fn check_all(
         &self,
-        place: &Place,
-        rules: &Rules,
+        location: &LogLocation,
+        rules: &RecoveryRules,
         rebuilt: &mut Rebuilt,
         accept: &mut Accept<'_>,
     ) -> Result<Option<String>, StorageError> {
-        while let Some(why) = self.check_batches(place, rules, rebuilt, accept)? {
+        while let Some(why) = self.check_batches(location, rules, rebuilt, accept)? {
             if !rules.is_only_copy {
                 return Ok(Some(why));
             }
             let (bad, expected) = (rebuilt.position, rebuilt.next_offset);
-            let intact = self.intact_behind(place, bad, expected)?;
+            let intact = self.next_intact_batch(location, bad, expected)?;
             let resume = intact.or(rules.end.map(|end| (self.size, end)));
-            let is_spared = match resume {
-                Some((_, offset)) if rules.spares(offset) => true,
+            let is_tolerated = match resume {
+                Some((_, offset)) if rules.continues_at(offset) => true,
                 Some((end, _)) if rules.tolerates_gaps && rules.end.is_some() => {
-                    self.was_changed(place, bad..end)?
+                    self.was_changed_after_write(location, bad..end)?
                 }
                 _ => false,
             };
-            let Some((position, offset)) = resume.filter(|_| is_spared) else {
+            let Some((position, offset)) = resume.filter(|_| is_tolerated) else {
                 if intact.is_some() || expected < rules.synced_to {
-                    self.keep_from(place, bad)?;
+                    self.save_tail(location, bad)?;
                 }
                 return Ok(Some(why));
             };
-            let damage = Damage::new(DamageKind::Corrupt, &place.folder, expected..offset, why);
-            tracing::error!("{}", damage.in_file(place.file(self.base, Suffix::Log)).at(bad));
+            let damage = Damage::new(DamageKind::Corrupt, &location.folder, expected..offset, why);
+            tracing::error!("{}", damage.in_file(location.file(self.base, Suffix::Log)).at(bad));
             (rebuilt.position, rebuilt.next_offset) = (position, offset.max(expected));
         }
         Ok(None)
@@ -161,15 +161,15 @@ impl Segment {
 
     /// Whether bad bytes were written whole and changed later. A power cut leaves a file that is too short, zeros where
     /// sectors did not reach the disk, or intact batches from before a truncation.
-    fn was_changed(&self, place: &Place, bad: Range<u64>) -> Result<bool, StorageError> {
+    fn was_changed_after_write(&self, location: &LogLocation, bad: Range<u64>) -> Result<bool, StorageError> {
         if bad.end - bad.start > EXAMINED_BYTES_MAX {
             return Ok(false);
         }
         let mut bytes = vec![0; (bad.end - bad.start) as usize];
-        self.log_file(place)?
+        self.log_file(location)?
             .read_at(&mut bytes, bad.start)
-            .map_err(|error| self.read_error(place, error))?;
-        let first = Scanned::all_in(&bytes).next();
+            .map_err(|error| self.read_error(location, error))?;
+        let first = ScannedBatch::all_in(&bytes).next();
         let is_intact = first.is_some_and(|(batch, bytes)| batch.check_crc(bytes).is_ok());
         let is_short = first.is_none() && bad.end == self.size;
         let in_first_sector = (SECTOR_BYTES - bad.start % SECTOR_BYTES) as usize;
@@ -182,18 +182,18 @@ impl Segment {
     }
 
     /// Copies the bytes that are about to be cut off, where the disk has room for that.
-    fn keep_from(&self, place: &Place, position: u64) -> Result<(), StorageError> {
-        let path = place.file(self.base, Suffix::Log);
+    fn save_tail(&self, location: &LogLocation, position: u64) -> Result<(), StorageError> {
+        let path = location.file(self.base, Suffix::Log);
         let cut = format!(
             "{}: the {} bytes from position {position} on are truncated",
             path.display(),
             self.size - position
         );
-        if !place.disk.has_room(self.size - position) {
+        if !location.disk.has_space(self.size - position) {
             tracing::error!("{cut}, and the disk has no space for a copy of them");
             return Ok(());
         }
-        let kept = keep(&*place.disk, &**self.log_file(place)?, &path, position..self.size);
+        let kept = save_range(&*location.disk, &**self.log_file(location)?, &path, position..self.size);
         let kept = kept.map_err(StorageError::io("copy the end of", &path))?;
         tracing::error!("{cut}. They are saved in {}, which 'klamm dump-segment' reads", kept.display());
         Ok(())
@@ -202,16 +202,16 @@ impl Segment {
     /// Takes over batch after batch; returns why the first bad one is bad.
     fn check_batches(
         &self,
-        place: &Place,
-        rules: &Rules,
+        location: &LogLocation,
+        rules: &RecoveryRules,
         rebuilt: &mut Rebuilt,
         accept: &mut Accept<'_>,
     ) -> Result<Option<String>, StorageError> {
-        let read = |error| self.read_error(place, error);
+        let read = |error| self.read_error(location, error);
         // Most logs are small, and zeros cost more than their batches.
-        let window = usize::try_from(self.size).unwrap_or(WALK_WINDOW).clamp(LOOKUP_WINDOW, WALK_WINDOW);
+        let window = usize::try_from(self.size).unwrap_or(SCAN_WINDOW).clamp(LOOKUP_WINDOW, SCAN_WINDOW);
         let (mut window, mut spill) = (vec![0; window], Vec::new());
-        let mut scanner = self.scan(place, rebuilt.position, &mut window)?;
+        let mut scanner = self.scan(location, rebuilt.position, &mut window)?;
         loop {
             let found = match scanner.next() {
                 Ok(Some(found)) => found,
@@ -220,7 +220,7 @@ impl Segment {
                 Err(ScanError::Broken { why, .. }) => return Ok(Some(why)),
             };
             let expected = rebuilt.next_offset;
-            let scanned = placed(&mut scanner, found, expected, rules).map_err(read)?;
+            let scanned = corrected(&mut scanner, found, expected, rules).map_err(read)?;
             if scanned.base_offset < expected || !self.can_hold(scanned.last_offset) {
                 return Ok(Some(format!("offset {} is below {expected}", scanned.base_offset)));
             }
@@ -230,47 +230,47 @@ impl Segment {
                 None => Ok(None),
             });
             match accepted {
-                Ok(aborted) => self.take_over(place, rebuilt, (&scanned, found.base_offset), aborted)?,
+                Ok(aborted) => self.index_batch(location, rebuilt, (&scanned, found.base_offset), aborted)?,
                 Err(why) => return Ok(Some(why)),
             }
         }
     }
 
     /// Indexes a good batch, and corrects its base offset where the file has another.
-    fn take_over(
+    fn index_batch(
         &self,
-        place: &Place,
+        location: &LogLocation,
         rebuilt: &mut Rebuilt,
-        (batch, written): (&Scanned, Offset),
+        (batch, written): (&ScannedBatch, Offset),
         aborted: Option<AbortedTransaction>,
     ) -> Result<(), StorageError> {
-        let path = || place.file(self.base, Suffix::Log);
+        let path = || location.file(self.base, Suffix::Log);
         if let Some(aborted) = aborted {
-            let pushed = rebuilt.aborted.push(place, self.base, aborted);
+            let pushed = rebuilt.aborted.push(location, self.base, aborted);
             pushed.map_err(StorageError::io("write transaction index of", &path()))?;
         }
         if batch.base_offset != written {
             let (is, due) = (written, batch.base_offset);
             tracing::warn!(file = %path().display(), position = batch.position, %is, %due, "the base offset is corrected");
-            let mended =
-                self.log_file(place)?.write_at(&mut [IoSlice::new(&due.0.to_be_bytes())], batch.position);
-            mended.map_err(StorageError::io("write", &path()))?;
+            let result =
+                self.log_file(location)?.write_at(&mut [IoSlice::new(&due.0.to_be_bytes())], batch.position);
+            result.map_err(StorageError::io("write", &path()))?;
         }
-        rebuilt.marks.add(place, batch, &mut rebuilt.offsets, &mut rebuilt.times)?;
+        rebuilt.marks.add(location, batch, &mut rebuilt.offsets, &mut rebuilt.times)?;
         (rebuilt.position, rebuilt.next_offset) = (batch.end(), batch.last_offset.next());
         Ok(())
     }
 }
 
 /// What the scanner has just found, with the base offset that it must have had.
-fn placed(
+fn corrected(
     scanner: &mut Scanner<'_>,
-    found: Scanned,
+    found: ScannedBatch,
     expected: Offset,
-    rules: &Rules,
-) -> std::io::Result<Scanned> {
+    rules: &RecoveryRules,
+) -> std::io::Result<ScannedBatch> {
     if found.base_offset == expected {
         return Ok(found);
     }
-    Ok(in_its_place(found, expected, scanner.next_base_offset()?.or(rules.clean_end)))
+    Ok(with_expected_base_offset(found, expected, scanner.next_base_offset()?.or(rules.clean_end)))
 }

@@ -10,8 +10,8 @@ use crate::damage::{Damage, DamageKind};
 use crate::disk::Access;
 use crate::error::StorageError;
 use crate::offset_index::{OffsetEntry, OffsetIndex};
-use crate::place::{Place, Suffix};
-use crate::scan::{LOOKUP_WINDOW, ScanError, Scanned, Scanner};
+use crate::place::{LogLocation, Suffix};
+use crate::scan::{LOOKUP_WINDOW, ScanError, ScannedBatch, Scanner};
 
 /// A smaller segment has less than a page of index, which is not worth another thread.
 const COLD_INDEX_FROM_BYTES: u64 = 1 << 20;
@@ -19,7 +19,7 @@ const COLD_INDEX_FROM_BYTES: u64 = 1 << 20;
 /// A search for an offset that would wait for the disk. It holds nothing of its log.
 #[derive(Debug)]
 pub struct ColdSeek {
-    place: Place,
+    location: LogLocation,
     base: Offset,
     size: u64,
     offset: Offset,
@@ -34,8 +34,8 @@ impl ColdSeek {
         let _ = self.search();
     }
 
-    fn search(&self) -> Result<Option<Scanned>, ScanError> {
-        let open = |suffix| self.place.disk.open(&self.place.file(self.base, suffix), Access::Read);
+    fn search(&self) -> Result<Option<ScannedBatch>, ScanError> {
+        let open = |suffix| self.location.disk.open(&self.location.file(self.base, suffix), Access::Read);
         let position = match self.position {
             Some(position) => position,
             // Not as a sealed one: a map of a file that is cut meanwhile would end the process.
@@ -53,7 +53,7 @@ fn seek_from_entry(
     scanner: &mut Scanner<'_>,
     position: u64,
     offset: Offset,
-) -> Result<Option<Scanned>, ScanError> {
+) -> Result<Option<ScannedBatch>, ScanError> {
     match scanner.next()? {
         first if position > 0 && first.is_none_or(|first| first.base_offset > offset) => {
             Err(ScanError::Broken { position, why: "the index points past the offset".to_owned() })
@@ -65,49 +65,62 @@ fn seek_from_entry(
 
 impl Segment {
     /// The first batch that ends at or behind `offset`.
-    pub(crate) fn find(&self, place: &Place, offset: Offset) -> Result<Option<Scanned>, StorageError> {
+    pub(crate) fn find(
+        &self,
+        location: &LogLocation,
+        offset: Offset,
+    ) -> Result<Option<ScannedBatch>, StorageError> {
         if self.size == 0 {
             return Ok(None);
         }
-        let position = self.ask_index(place, |index| index.lookup(offset))?;
-        match seek_from_entry(&mut self.scan(place, position, &mut [0; LOOKUP_WINDOW])?, position, offset) {
+        let position = self.with_offset_index(location, |index| index.lookup(offset))?;
+        match seek_from_entry(&mut self.scan(location, position, &mut [0; LOOKUP_WINDOW])?, position, offset)
+        {
             Ok(found) => Ok(found),
-            Err(ScanError::Io(error)) => Err(self.read_error(place, error)),
-            Err(ScanError::Broken { .. }) => self.find_among_damage(place, offset),
+            Err(ScanError::Io(error)) => Err(self.read_error(location, error)),
+            Err(ScanError::Broken { .. }) => self.find_skipping_damage(location, offset),
         }
     }
 
     /// [`Segment::find`] where the index is wrong, or bad bytes lie on the way. It fails only where they hold `offset`.
-    fn find_among_damage(&self, place: &Place, offset: Offset) -> Result<Option<Scanned>, StorageError> {
+    fn find_skipping_damage(
+        &self,
+        location: &LogLocation,
+        offset: Offset,
+    ) -> Result<Option<ScannedBatch>, StorageError> {
         let mut window = [0; LOOKUP_WINDOW];
-        let mut scanner = self.scan(place, self.confirmed_position(place, offset)?, &mut window)?;
+        let mut scanner = self.scan(location, self.confirmed_position(location, offset)?, &mut window)?;
         loop {
             let (position, why) = match scanner.seek(offset) {
                 Ok(found) => return Ok(found),
-                Err(ScanError::Io(error)) => return Err(self.read_error(place, error)),
+                Err(ScanError::Io(error)) => return Err(self.read_error(location, error)),
                 Err(ScanError::Broken { position, why }) => (position, why),
             };
-            match self.intact_behind(place, position, self.base)? {
+            match self.next_intact_batch(location, position, self.base)? {
                 Some((intact, base_offset)) if base_offset <= offset => scanner.jump(intact),
                 intact => {
                     let lost = offset..intact.map_or(offset, |(_, base_offset)| base_offset);
-                    let damage = Damage::new(DamageKind::Corrupt, &place.folder, lost, why);
-                    return Err(damage.in_file(place.file(self.base, Suffix::Log)).at(position).into());
+                    let damage = Damage::new(DamageKind::Corrupt, &location.folder, lost, why);
+                    return Err(damage.in_file(location.file(self.base, Suffix::Log)).at(position).into());
                 }
             }
         }
     }
 
     /// Where the latest index entry points that has a whole batch which begins at or before `offset`; else 0.
-    pub(crate) fn confirmed_position(&self, place: &Place, offset: Offset) -> Result<u64, StorageError> {
-        let mut position = self.ask_index(place, |index| index.lookup(offset))?;
+    pub(crate) fn confirmed_position(
+        &self,
+        location: &LogLocation,
+        offset: Offset,
+    ) -> Result<u64, StorageError> {
+        let mut position = self.with_offset_index(location, |index| index.lookup(offset))?;
         while position > 0 {
-            match self.scan(place, position, &mut [0; BATCH_HEADER_SIZE])?.next() {
+            match self.scan(location, position, &mut [0; BATCH_HEADER_SIZE])?.next() {
                 Ok(Some(batch)) if batch.base_offset <= offset && self.can_hold(batch.base_offset) => break,
-                Err(ScanError::Io(error)) => return Err(self.read_error(place, error)),
+                Err(ScanError::Io(error)) => return Err(self.read_error(location, error)),
                 _ => {}
             }
-            let [before, _] = self.ask_index(place, |index| index.around(position))?;
+            let [before, _] = self.with_offset_index(location, |index| index.around(position))?;
             position = before.map(|entry| entry.position).filter(|before| *before < position).unwrap_or(0);
         }
         Ok(position)
@@ -116,27 +129,36 @@ impl Segment {
     /// [`Segment::find`], as far as the page cache goes.
     pub(crate) fn find_cached(
         &self,
-        place: &Place,
+        location: &LogLocation,
         offset: Offset,
-    ) -> Result<Result<Option<Scanned>, ColdSeek>, StorageError> {
+    ) -> Result<Result<Option<ScannedBatch>, ColdSeek>, StorageError> {
         if self.size == 0 {
             return Ok(Ok(None));
         }
-        let cold =
-            |position| ColdSeek { place: place.clone(), base: self.base, size: self.size, offset, position };
+        let cold = |position| ColdSeek {
+            location: location.clone(),
+            base: self.base,
+            size: self.size,
+            offset,
+            position,
+        };
         let is_in_memory = self.offset_index.get().is_some_and(|index| index.is_in_memory(offset));
         if self.size >= COLD_INDEX_FROM_BYTES && !is_in_memory && !self.is_index_warm.replace(true) {
             return Ok(Err(cold(None)));
         }
-        let position = self.ask_index(place, |index| index.lookup(offset))?;
+        let position = self.with_offset_index(location, |index| index.lookup(offset))?;
         let mut window = [0; LOOKUP_WINDOW];
-        match seek_from_entry(&mut self.scan(place, position, &mut window)?.cached_only(), position, offset) {
+        match seek_from_entry(
+            &mut self.scan(location, position, &mut window)?.cached_only(),
+            position,
+            offset,
+        ) {
             Ok(found) => Ok(Ok(found)),
             Err(ScanError::Io(error)) if error.kind() == io::ErrorKind::WouldBlock => {
                 Ok(Err(cold(Some(position))))
             }
-            Err(ScanError::Io(error)) => Err(self.read_error(place, error)),
-            Err(ScanError::Broken { .. }) => self.find_among_damage(place, offset).map(Ok),
+            Err(ScanError::Io(error)) => Err(self.read_error(location, error)),
+            Err(ScanError::Broken { .. }) => self.find_skipping_damage(location, offset).map(Ok),
         }
     }
 
@@ -144,14 +166,14 @@ impl Segment {
     /// the index tells. It ends before a large batch that `end` would cut: its reader would throw that part away.
     pub(crate) fn end_of_read(
         &self,
-        place: &Place,
-        first: &Scanned,
+        location: &LogLocation,
+        first: &ScannedBatch,
         end: u64,
     ) -> Result<(u64, Option<Offset>), StorageError> {
-        let [before, after] = self.ask_index(place, |index| index.around(end))?;
+        let [before, after] = self.with_offset_index(location, |index| index.around(end))?;
         // Every batch begins within an interval of an entry, so that no more than that of whole batches is left out.
         let is_cut = |entry: &OffsetEntry| {
-            end.saturating_sub(entry.position) > place.index_interval_bytes.saturating_mul(2)
+            end.saturating_sub(entry.position) > location.index_interval_bytes.saturating_mul(2)
                 && after.is_none_or(|after| after.position > end)
         };
         let end =
@@ -160,17 +182,21 @@ impl Segment {
     }
 
     /// An offset that no batch beginning before `position` reaches, as near as the index tells.
-    pub(crate) fn upper_bound(&self, place: &Place, position: u64) -> Result<Option<Offset>, StorageError> {
-        let [_, after] = self.ask_index(place, |index| index.around(position))?;
+    pub(crate) fn upper_bound(
+        &self,
+        location: &LogLocation,
+        position: u64,
+    ) -> Result<Option<Offset>, StorageError> {
+        let [_, after] = self.with_offset_index(location, |index| index.around(position))?;
         Ok(after.map(|entry| entry.offset))
     }
 
-    fn ask_index<T>(
+    fn with_offset_index<T>(
         &self,
-        place: &Place,
-        ask: impl FnOnce(&OffsetIndex) -> io::Result<T>,
+        location: &LogLocation,
+        query: impl FnOnce(&OffsetIndex) -> io::Result<T>,
     ) -> Result<T, StorageError> {
-        ask(self.offset_index(place)?)
-            .map_err(|error| StorageError::io("read", &place.file(self.base, Suffix::OffsetIndex))(error))
+        query(self.offset_index(location)?)
+            .map_err(|error| StorageError::io("read", &location.file(self.base, Suffix::OffsetIndex))(error))
     }
 }

@@ -74,7 +74,7 @@ impl Context {
     }
 
     /// Whether it is the metadata log.
-    pub(super) fn is_quorums(&self) -> bool {
+    pub(super) fn is_metadata_log(&self) -> bool {
         self.partition.as_ref().is_some_and(|partition| partition.topic.as_str() == METADATA_TOPIC)
     }
 
@@ -83,20 +83,20 @@ impl Context {
     }
 
     /// Whether a start takes the segment as it is: all of it was flushed, or the directory was left in order.
-    pub(super) fn is_settled(&self, slot: usize) -> bool {
+    pub(super) fn is_flushed(&self, slot: usize) -> bool {
         let flushed = self.recovery_point.unwrap_or(Offset::ZERO);
         self.state == State::Clean || self.next_base(slot).is_some_and(|next| next <= flushed)
     }
 
     /// How bad it is that something beside the log of a segment says what is not so. Recovery makes it anew where it
     /// reads the log; a copy sees no recovery.
-    pub(super) fn severity_beside(&self, slot: usize) -> Severity {
-        if self.is_settled(slot) || self.state == State::Copy { Severity::Damage } else { Severity::Note }
+    pub(super) fn severity_of_index(&self, slot: usize) -> Severity {
+        if self.is_flushed(slot) || self.state == State::Copy { Severity::Damage } else { Severity::Note }
     }
 
     /// How bad it is that an index was not finished.
-    pub(super) fn severity_of_rest(&self, slot: usize) -> Severity {
-        if self.is_settled(slot) { Severity::Damage } else { Severity::Note }
+    pub(super) fn severity_of_unfinished_index(&self, slot: usize) -> Severity {
+        if self.is_flushed(slot) { Severity::Damage } else { Severity::Note }
     }
 
     /// How bad it is that a file of the folder is not what a broker wrote.

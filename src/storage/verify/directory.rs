@@ -93,7 +93,7 @@ impl Plan {
                 _ if entry.is_folder => {
                     let what = "not a partition's folder";
                     plan.findings
-                        .push(Finding::damage(path, what, Remedy::Nothing).as_bad_as(Severity::Note));
+                        .push(Finding::damage(path, what, Remedy::Nothing).with_severity(Severity::Note));
                 }
                 _ => plan.file(&**disk, &entry.name, &path, facts.state())?,
             }
@@ -144,11 +144,12 @@ impl Plan {
         known: Option<&Known>,
     ) -> io::Result<()> {
         let PartitionFolder { partition, path, kind } = folder;
-        let note = |what: &str, remedy| Finding::damage(&*path, what, remedy).as_bad_as(Severity::Note);
+        let note = |what: &str, remedy| Finding::damage(&*path, what, remedy).with_severity(Severity::Note);
         match kind {
             FolderKind::Deleted => {
                 if facts.state() != State::Running {
-                    self.findings.push(note("a deleted partition's folder, not checked", Remedy::Passes));
+                    self.findings
+                        .push(note("a deleted partition's folder, not checked", Remedy::FixedAtStartup));
                 }
                 return Ok(());
             }
@@ -188,15 +189,15 @@ impl Plan {
             ) => Ok(()),
             _ if name.ends_with(KEPT_SUFFIX) => {
                 let note = Finding::damage(path, "kept by a repair", Remedy::Nothing);
-                self.findings.push(note.as_bad_as(Severity::Note));
+                self.findings.push(note.with_severity(Severity::Note));
                 Ok(())
             }
             _ => {
                 let is_temporary = name.ends_with(".tmp");
                 if !(is_temporary && state == State::Running) {
-                    let remedy = if is_temporary { Remedy::Passes } else { Remedy::Nothing };
+                    let remedy = if is_temporary { Remedy::FixedAtStartup } else { Remedy::Nothing };
                     let what = if is_temporary { "left over" } else { "not a file of Kafka's" };
-                    self.findings.push(Finding::damage(path, what, remedy).as_bad_as(Severity::Note));
+                    self.findings.push(Finding::damage(path, what, remedy).with_severity(Severity::Note));
                 }
                 Ok(())
             }
@@ -215,7 +216,7 @@ impl Plan {
         let mut findings = Findings::default();
         let (Some(facts), Some(partition)) = (&self.facts, &log.partition) else { return findings };
         if log.kind == FolderKind::Current && partition.topic.as_str() != METADATA_TOPIC {
-            Concluding { facts, log, partition, findings: &mut findings }.run(known);
+            CheckpointCheck { facts, log, partition, findings: &mut findings }.run(known);
         }
         findings
     }
@@ -227,7 +228,7 @@ impl Plan {
         if let Some(facts) = self.facts.as_ref().filter(|_| self.is_whole) {
             facts.findings.list().iter().cloned().for_each(|finding| findings.push(finding));
             if facts.state() == State::Clean {
-                self.strangers(facts, known, &mut findings);
+                self.unknown_partitions(facts, known, &mut findings);
                 self.missing(facts, &mut findings);
             }
         }
@@ -251,7 +252,7 @@ impl Plan {
     }
 
     /// Partitions that a checkpoint has, and the directory has not; but for those that it should have.
-    fn strangers(&self, facts: &Facts, known: Option<&Known>, findings: &mut Findings) {
+    fn unknown_partitions(&self, facts: &Facts, known: Option<&Known>, findings: &mut Findings) {
         let files: [(&str, &Offsets); 4] = [
             (RECOVERY_POINT_FILE, &facts.recovery_points),
             (HIGH_WATERMARK_FILE, &facts.high_watermarks),
@@ -271,21 +272,24 @@ impl Plan {
 }
 
 /// One log, held against the checkpoints.
-struct Concluding<'a> {
+struct CheckpointCheck<'a> {
     facts: &'a Facts,
     log: &'a LogOutcome,
     partition: &'a TopicPartition,
     findings: &'a mut Findings,
 }
 
-impl Concluding<'_> {
+impl CheckpointCheck<'_> {
     fn run(mut self, known: Option<&Known>) {
         let Self { facts, log, partition, .. } = self;
         let is_clean = facts.state() == State::Clean;
         let of = |offsets: &Offsets| offsets.as_ref().map(|offsets| offsets.get(partition).copied());
         match of(&facts.recovery_points) {
             Some(Some(point)) if is_clean && point != log.end => {
-                self.odd(RECOVERY_POINT_FILE, &format!("{point}, but the log ends at {}", log.end));
+                self.report_mismatch(
+                    RECOVERY_POINT_FILE,
+                    &format!("{point}, but the log ends at {}", log.end),
+                );
             }
             // What was flushed is gone: no recovery brings it back.
             Some(Some(point)) if point > log.end => {
@@ -294,7 +298,10 @@ impl Concluding<'_> {
                 self.findings.push(Finding::damage(path, what, Remedy::WriteCheckpoint));
             }
             Some(None) if is_clean => {
-                self.odd(RECOVERY_POINT_FILE, &format!("no offset, but the log ends at {}", log.end));
+                self.report_mismatch(
+                    RECOVERY_POINT_FILE,
+                    &format!("no offset, but the log ends at {}", log.end),
+                );
             }
             _ => {}
         }
@@ -309,20 +316,23 @@ impl Concluding<'_> {
             Some(Some(mark))
                 if mark > log.end || mark < log.start || (replicas == Some(1) && mark != log.end) =>
             {
-                self.odd(
+                self.report_mismatch(
                     HIGH_WATERMARK_FILE,
                     &format!("{mark}, but the log has offsets {} to {}", log.start, log.end),
                 );
             }
             Some(None) => {
-                self.odd(HIGH_WATERMARK_FILE, &format!("no offset, but the log ends at {}", log.end));
+                self.report_mismatch(
+                    HIGH_WATERMARK_FILE,
+                    &format!("no offset, but the log ends at {}", log.end),
+                );
             }
             _ => {}
         }
         self.log_start(of(&facts.log_starts).flatten());
         self.latest_epoch(known.map(|known| known.leader_epoch));
         if let Some(cleaned) = of(&facts.cleaned).flatten().filter(|cleaned| *cleaned > log.end) {
-            self.odd(CLEANER_OFFSET_FILE, &format!("{cleaned}, but the log ends at {}", log.end));
+            self.report_mismatch(CLEANER_OFFSET_FILE, &format!("{cleaned}, but the log ends at {}", log.end));
         }
     }
 
@@ -369,13 +379,13 @@ impl Concluding<'_> {
         let first_base = log.first_base.unwrap_or(Offset::ZERO);
         match (listed, log.first_epoch_start) {
             (Some(start), _) if start <= first_base || start > log.end => {
-                self.odd(
+                self.report_mismatch(
                     LOG_START_OFFSET_FILE,
                     &format!("{start}, but the log has offsets {first_base} to {}", log.end),
                 );
             }
             (Some(start), Some(epoch)) if epoch != start => {
-                self.odd(
+                self.report_mismatch(
                     LOG_START_OFFSET_FILE,
                     &format!("{start}, but its first leader epoch begins at {epoch}"),
                 );
@@ -397,10 +407,10 @@ impl Concluding<'_> {
             _ => return,
         };
         let path = self.log.folder.join(LEADER_EPOCH_FILE);
-        self.findings.push(Finding::damage(path, what, Remedy::MakeEpochs).of(start));
+        self.findings.push(Finding::damage(path, what, Remedy::RebuildEpochs).of(start));
     }
 
-    fn odd(&mut self, name: &str, what: &str) {
+    fn report_mismatch(&mut self, name: &str, what: &str) {
         let what = format!("{} is at {what}", self.partition);
         self.findings.push(Finding::damage(self.facts.path().join(name), what, Remedy::WriteCheckpoint));
     }

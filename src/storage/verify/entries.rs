@@ -58,7 +58,7 @@ pub(super) enum Tail {
         bytes: u64,
     },
     /// Zeros, and something behind them.
-    Strange {
+    DataAfterZeros {
         position: u64,
     },
     /// Fewer bytes than an entry takes.
@@ -205,7 +205,7 @@ impl<T: Entry, const N: usize> Entries<T, N> {
                 return Ok(if is_torn {
                     Tail::Torn { bytes: self.len - from }
                 } else {
-                    Tail::Strange { position }
+                    Tail::DataAfterZeros { position }
                 });
             }
             position += filled as u64;

@@ -9,7 +9,7 @@ use klamm_types::{LeaderEpoch, Offset, TopicPartition, Uuid};
 
 use super::context::State;
 use super::finding::{Finding, Findings, Remedy, Severity};
-use super::text::{self, Text};
+use super::text::{self, ParsedFile};
 use crate::checkpoint::{
     CLEAN_SHUTDOWN_FILE, CLEANER_OFFSET_FILE, HIGH_WATERMARK_FILE, LOCK_FILE, LOG_START_OFFSET_FILE,
     META_PROPERTIES_FILE, MetaProperties, RECOVERY_POINT_FILE, render_clean_shutdown,
@@ -210,11 +210,11 @@ impl Facts {
         if bytes.is_empty() && (is_lazy || self.state != State::Clean) {
             return Ok(Some(BTreeMap::new()));
         }
-        let Text { value, fault } = text::offsets(&bytes);
+        let ParsedFile { value, fault } = text::offsets(&bytes);
         if let Some(fault) = fault {
             // No recovery can tell which records were deleted.
             let severity = if name == LOG_START_OFFSET_FILE { Severity::Damage } else { self.severity() };
-            self.findings.push(Finding::damage(path, fault, Remedy::WriteCheckpoint).as_bad_as(severity));
+            self.findings.push(Finding::damage(path, fault, Remedy::WriteCheckpoint).with_severity(severity));
         }
         Ok(value)
     }
@@ -230,7 +230,7 @@ impl Facts {
             return Ok(());
         };
         self.files += 1;
-        let Text { value, fault } = text::meta_properties(&bytes);
+        let ParsedFile { value, fault } = text::meta_properties(&bytes);
         let damage = |what: String| Finding::damage(&*path, what, properties_remedy(&bytes, known));
         if let Some(fault) = fault {
             self.findings.push(damage(fault));
@@ -270,7 +270,7 @@ impl Facts {
             }
             _ => return Ok(()),
         };
-        self.findings.push(Finding::damage(path, what, remedy).as_bad_as(self.severity()));
+        self.findings.push(Finding::damage(path, what, remedy).with_severity(self.severity()));
         Ok(())
     }
 
@@ -280,7 +280,8 @@ impl Facts {
         self.files += 1;
         if stat.len > 0 {
             let what = format!("it has {} bytes, and should be empty", stat.len);
-            self.findings.push(Finding::damage(path, what, Remedy::Passes).as_bad_as(self.severity()));
+            self.findings
+                .push(Finding::damage(path, what, Remedy::FixedAtStartup).with_severity(self.severity()));
         }
         Ok(())
     }
@@ -288,7 +289,7 @@ impl Facts {
 
 /// What `meta.properties` should say: from those of its lines that are whole, and from the broker's registration.
 pub(super) fn properties_remedy(bytes: &[u8], known: Option<&Known>) -> Remedy {
-    const BY_HAND: &str = "write version=1, cluster.id, node.id and directory.id by hand; another directory of this \
+    const MANUAL_FIX: &str = "write version=1, cluster.id, node.id and directory.id by hand; another directory of this \
                            broker has the first three, the broker's registration in the metadata log the last";
     let text = String::from_utf8_lossy(bytes);
     let value = |key: &str| {
@@ -311,7 +312,7 @@ pub(super) fn properties_remedy(bytes: &[u8], known: Option<&Known>) -> Remedy {
             directory_id: Some(of_line.filter(|id| registered.contains(id)).or(alone)?),
         })
     };
-    find().map_or(Remedy::Person(BY_HAND), |properties| Remedy::WriteProperties(Box::new(properties)))
+    find().map_or(Remedy::Person(MANUAL_FIX), |properties| Remedy::WriteProperties(Box::new(properties)))
 }
 
 /// How a log directory was left, at this moment.
@@ -323,8 +324,9 @@ pub fn state_of(disk: &dyn Disk, path: &Path) -> io::Result<State> {
     if exists(CLEAN_SHUTDOWN_FILE)? {
         return Ok(State::Clean);
     }
-    let is_brokers = exists(META_PROPERTIES_FILE)? || exists(RECOVERY_POINT_FILE)? || exists(LOCK_FILE)?;
-    Ok(if is_brokers { State::Unclean } else { State::Copy })
+    let is_broker_directory =
+        exists(META_PROPERTIES_FILE)? || exists(RECOVERY_POINT_FILE)? || exists(LOCK_FILE)?;
+    Ok(if is_broker_directory { State::Unclean } else { State::Copy })
 }
 
 /// A small file; one that is far too large is an error, not memory.

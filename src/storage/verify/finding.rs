@@ -35,18 +35,18 @@ impl Severity {
 pub enum Remedy {
     Nothing,
     /// Recovery would cut off sound batches here: that is for a person to decide.
-    LeftAlone,
+    NeedsOperator,
     /// Something else in the folder is for a person to decide, and the folder is left alone as a whole.
-    LeftWithFolder,
+    DirectorySkipped,
     /// There is nothing to do: it goes by itself.
-    Passes,
+    FixedAtStartup,
     /// Nothing is wrong: it is where nothing here looks.
     Unread,
     /// The log ends here: what follows is no batch.
-    Cut,
+    Truncate,
     /// Sound batches follow the bad bytes, which recovery would cut off too. The bytes up to `end` go; the
     /// offsets that they held, `first` to `last`, get an empty batch.
-    TakeOut {
+    RemoveRange {
         /// Where the next sound batch begins, or the file ends.
         end: u64,
         /// The first offset that is lost.
@@ -67,9 +67,9 @@ pub enum Remedy {
     /// Both neighbours and the checkpoint say what the epoch was.
     SetLeaderEpoch(LeaderEpoch),
     /// The index follows from the log.
-    MakeIndex,
+    RebuildIndex,
     /// Leader epochs follow from the batches.
-    MakeEpochs,
+    RebuildEpochs,
     /// Producers are read from the log.
     DropSnapshot,
     /// The checkpoint follows from the logs.
@@ -79,13 +79,13 @@ pub enum Remedy {
     /// The directory says what its mark should say.
     WriteMark(i64),
     /// The file is put aside: nobody needs it, for the reason given.
-    PutAside(&'static str),
+    RenameToKept(&'static str),
     /// What is left of the file and the metadata log say whose directory it is.
     WriteProperties(Box<MetaProperties>),
     /// Nothing here: this is what a person can do.
     Person(&'static str),
     /// Decisions of the metadata log that no snapshot holds.
-    LostDecisions {
+    LostMetadata {
         /// The first offset that is lost.
         first: Offset,
         last: Offset,
@@ -110,15 +110,19 @@ impl Remedy {
     pub fn mends(&self) -> bool {
         let is_left = matches!(
             self,
-            Self::Nothing | Self::LeftAlone | Self::LeftWithFolder | Self::Passes | Self::Unread
+            Self::Nothing
+                | Self::NeedsOperator
+                | Self::DirectorySkipped
+                | Self::FixedAtStartup
+                | Self::Unread
         );
-        !is_left && !matches!(self, Self::Person(_) | Self::LostDecisions { .. } | Self::BrokenLink)
+        !is_left && !matches!(self, Self::Person(_) | Self::LostMetadata { .. } | Self::BrokenLink)
     }
 
     /// Whether its folder is left alone as a whole: recovery would cut off what a person has to decide on.
     #[must_use]
-    pub(super) fn leaves_folder(&self) -> bool {
-        matches!(self, Self::LeftAlone | Self::LostDecisions { .. } | Self::BrokenLink)
+    pub(super) fn blocks_repair(&self) -> bool {
+        matches!(self, Self::NeedsOperator | Self::LostMetadata { .. } | Self::BrokenLink)
     }
 }
 
@@ -126,18 +130,18 @@ impl fmt::Display for Remedy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Nothing => f.write_str("--repair cannot fix it"),
-            Self::LeftAlone => f.write_str("recovery would truncate the log here; --repair does not change it"),
-            Self::LeftWithFolder => f.write_str(
+            Self::NeedsOperator => f.write_str("recovery would truncate the log here; --repair does not change it"),
+            Self::DirectorySkipped => f.write_str(
                 "--repair does not change this folder, because recovery would delete intact records too; restore it \
                 from a backup or another replica",
             ),
-            Self::Passes => f.write_str("the next start fixes it"),
+            Self::FixedAtStartup => f.write_str("the next start fixes it"),
             Self::Unread => f.write_str("it was not read"),
-            Self::Cut => f.write_str("recovery truncates the log here"),
-            Self::TakeOut { end, first, last } if last < first => {
+            Self::Truncate => f.write_str("recovery truncates the log here"),
+            Self::RemoveRange { end, first, last } if last < first => {
                 write!(f, "recovery would truncate the log here; --repair removes the bytes up to {end}")
             }
-            Self::TakeOut { end, first, last } => write!(
+            Self::RemoveRange { end, first, last } => write!(
                 f,
                 "recovery would truncate the log here; --repair removes the bytes up to {end}, losing offsets \
                 {first} to {last}"
@@ -150,19 +154,19 @@ impl fmt::Display for Remedy {
             ),
             Self::SetBaseOffset(offset) => write!(f, "--repair sets it to {offset}"),
             Self::SetLeaderEpoch(epoch) => write!(f, "--repair sets it to {epoch}"),
-            Self::MakeIndex => f.write_str("recovery and --repair rebuild it from the log"),
-            Self::MakeEpochs => f.write_str("--repair rebuilds it from the batches"),
+            Self::RebuildIndex => f.write_str("recovery and --repair rebuild it from the log"),
+            Self::RebuildEpochs => f.write_str("--repair rebuilds it from the batches"),
             Self::DropSnapshot => f.write_str("recovery and --repair rebuild it from the log"),
             Self::WriteCheckpoint => f.write_str("--repair rewrites it"),
             Self::WriteTopicId(id) => write!(f, "--repair writes {id}, the topic's id in the metadata log"),
             Self::WriteMark(epoch) => write!(f, "--repair writes broker epoch {epoch}"),
-            Self::PutAside(why) => write!(f, "--repair renames it: {why}"),
+            Self::RenameToKept(why) => write!(f, "--repair renames it: {why}"),
             Self::WriteProperties(properties) => {
                 let text = String::from_utf8_lossy(&properties.render()).trim_end().replace('\n', " ");
                 write!(f, "--repair writes {text}")
             }
             Self::Person(advice) => write!(f, "--repair cannot fix it: {advice}"),
-            Self::LostDecisions { first, last } => write!(
+            Self::LostMetadata { first, last } => write!(
                 f,
                 "--repair cannot fix it: what the cluster decided at offsets {first} to {last} is lost, no snapshot \
                 holds it, and recovery would cut off all that came later too; put this folder of a backup or of \
@@ -199,12 +203,12 @@ impl Finding {
     /// No file, where one belongs.
     pub(super) fn no_file(path: PathBuf, is_folder: bool) -> Self {
         let what = if is_folder { "a folder where a file is expected" } else { "not a regular file" };
-        Self::damage(path, what, Remedy::PutAside("no broker can read it"))
+        Self::damage(path, what, Remedy::RenameToKept("no broker can read it"))
     }
 
     /// The same, as bad as `severity`.
     #[must_use]
-    pub fn as_bad_as(mut self, severity: Severity) -> Self {
+    pub fn with_severity(mut self, severity: Severity) -> Self {
         self.severity = severity;
         self
     }

@@ -13,9 +13,9 @@ use super::context::{Context, SegmentFiles, State};
 use super::entries::OffsetEntries;
 use super::facts::{Facts, Known, read_bounded};
 use super::finding::{Finding, Findings, Remedy, Severity};
-use super::fold::Fold;
+use super::merge::Merger;
 use super::quorum::{self, MetadataSnapshots};
-use super::text::{self, Text};
+use super::text::{self, ParsedFile};
 use super::unit::{Counts, Tools, Unit, UnitReport, read_unit};
 use crate::METADATA_TOPIC;
 use crate::checkpoint::{LEADER_EPOCH_FILE, PARTITION_METADATA_FILE};
@@ -44,7 +44,7 @@ pub struct LogCheck {
     findings: Findings,
     /// Of the metadata log alone.
     metadata: Option<MetadataSnapshots>,
-    fold: Mutex<Fold>,
+    merge: Mutex<Merger>,
 }
 
 /// What became of one log.
@@ -84,19 +84,19 @@ impl LogOutcome {
 
     /// Recovery would forget what only other files say: offsets that a start would begin anew behind, and the epochs
     /// of records in remote storage, which Kafka then deletes.
-    pub(super) fn is_left_alone(&self) -> bool {
+    pub(super) fn is_unrepairable(&self) -> bool {
         self.ends_before_its_start() || self.is_tiered
     }
 
     /// Where a repair leaves the folder alone as a whole, no finding in it says that it would be mended.
     pub fn leave_with_folder(&self, findings: &mut Findings) {
-        let is_left = findings.list().iter().any(|finding| finding.remedy.leaves_folder());
-        if !is_left && !self.is_left_alone() {
+        let is_left = findings.list().iter().any(|finding| finding.remedy.blocks_repair());
+        if !is_left && !self.is_unrepairable() {
             return;
         }
         let of_folder = |finding: &&mut Finding| finding.file.parent() == Some(&*self.folder);
         for finding in findings.list_mut().iter_mut().filter(of_folder).filter(|one| one.remedy.mends()) {
-            finding.remedy = Remedy::LeftWithFolder;
+            finding.remedy = Remedy::DirectorySkipped;
         }
     }
 }
@@ -166,7 +166,7 @@ impl LogCheck {
         check_snapshots(&context, &mut findings)?;
         check_orphans(&context, &names, &mut findings);
         check_topic_id(&context, topic.map(|topic| topic.id), &mut findings)?;
-        let is_quorum = context.is_quorums();
+        let is_quorum = context.is_metadata_log();
         let mut files = names.files;
         if is_quorum {
             let node_id = facts.and_then(|facts| facts.meta.as_ref()?.node_id);
@@ -184,14 +184,14 @@ impl LogCheck {
         // Kafka lists the start of a tiered log always, and that of others only where no segment begins there.
         let is_unknown = known.is_none_or(|known| known.is_unreadable);
         let is_clean = state == State::Clean;
-        let is_tiereds = |start| start < first_base || start == first_base && is_clean;
-        let is_listed = is_unknown && listed_start.is_some_and(is_tiereds);
+        let suggests_tiering = |start| start < first_base || start == first_base && is_clean;
+        let is_listed = is_unknown && listed_start.is_some_and(suggests_tiering);
         let is_tiered = is_listed || topic.is_some_and(|topic| topic.is_tiered);
         if is_tiered && first_base > listed_start.unwrap_or_default() {
             let what = format!("the records before offset {first_base} are in remote storage");
-            findings.push(Finding::damage(folder, what, Remedy::Unread).as_bad_as(Severity::Note));
+            findings.push(Finding::damage(folder, what, Remedy::Unread).with_severity(Severity::Note));
         }
-        Ok(Self { context, kind, is_tiered, units, files, findings, metadata, fold: Mutex::default() })
+        Ok(Self { context, kind, is_tiered, units, files, findings, metadata, merge: Mutex::default() })
     }
 
     /// How many units there are.
@@ -216,27 +216,27 @@ impl LogCheck {
     /// reports.
     #[must_use]
     pub fn joined(&self) -> usize {
-        self.fold.lock().next_unit
+        self.merge.lock().next_unit
     }
 
     /// Reads a unit. Any thread may read any unit, each once.
-    pub fn read(&self, unit: usize, tools: &mut Tools, progress: &(dyn Fn(u64) + Sync)) -> io::Result<()> {
-        let read = read_unit(&self.context, &self.units[unit], tools, progress);
+    pub fn read(&self, unit: usize, buffers: &mut Tools, progress: &(dyn Fn(u64) + Sync)) -> io::Result<()> {
+        let read = read_unit(&self.context, &self.units[unit], buffers, progress);
         // What cannot be read must not hold up those that come behind it.
         let (report, failed) = match read {
             Ok(report) => (report, Ok(())),
             Err(error) => (UnitReport::gone(&self.units[unit]), Err(error)),
         };
-        failed.and(self.fold.lock().take(&self.context, &self.units, unit, report, tools))
+        failed.and(self.merge.lock().take(&self.context, &self.units, unit, report, buffers))
     }
 
     /// What the log came to, once all units were read.
     #[must_use]
     pub fn finish(self) -> LogOutcome {
-        let Self { context, kind, is_tiered, files, mut findings, metadata, fold, .. } = self;
-        let folded = fold.into_inner().finish(&context);
-        findings.append(folded.findings);
-        let end = folded.end.unwrap_or(context.log_start);
+        let Self { context, kind, is_tiered, files, mut findings, metadata, merge, .. } = self;
+        let merged = merge.into_inner().finish(&context);
+        findings.append(merged.findings);
+        let end = merged.end.unwrap_or(context.log_start);
         match metadata {
             Some(snapshots) => {
                 snapshots.conclude(context.segments.first().map(|first| first.base), end, &mut findings);
@@ -253,7 +253,7 @@ impl LogCheck {
             end,
             first_epoch_start: context.epochs.as_ref().and_then(|epochs| Some(epochs.first()?.1)),
             latest_epoch: context.epochs.as_ref().and_then(|epochs| epochs.last()).copied(),
-            counts: folded.counts,
+            counts: merged.counts,
             folder: context.folder,
             partition: context.partition,
             kind,
@@ -273,7 +273,7 @@ impl Names {
                 findings.push(Finding::no_file(path, entry.is_folder));
             } else if entry.is_folder {
                 let what = "an unexpected folder";
-                findings.push(Finding::damage(path, what, Remedy::Nothing).as_bad_as(Severity::Note));
+                findings.push(Finding::damage(path, what, Remedy::Nothing).with_severity(Severity::Note));
             } else if let Some((base, suffix)) = parse_file_name(&entry.name) {
                 match suffix {
                     Suffix::Log => match disk.stat(&path)? {
@@ -292,7 +292,7 @@ impl Names {
                     _ => names.indexes.push((base, suffix)),
                 }
             } else {
-                names.odd(&entry.name, path, state, findings);
+                names.classify_other(&entry.name, path, state, findings);
             }
         }
         names.segments.sort_by_key(|segment| segment.base);
@@ -300,8 +300,9 @@ impl Names {
         Ok(names)
     }
 
-    fn odd(&mut self, name: &str, path: PathBuf, state: State, findings: &mut Findings) {
-        let note = |what: &str, remedy| Finding::damage(path.clone(), what, remedy).as_bad_as(Severity::Note);
+    fn classify_other(&mut self, name: &str, path: PathBuf, state: State, findings: &mut Findings) {
+        let note =
+            |what: &str, remedy| Finding::damage(path.clone(), what, remedy).with_severity(Severity::Note);
         if let Some(Content::MetadataSnapshot(offset, epoch)) = Content::of(name) {
             self.metadata_snapshots.push((offset, epoch, path));
         } else if matches!(name, LEADER_EPOCH_FILE | PARTITION_METADATA_FILE | quorum::STATE_FILE) {
@@ -309,11 +310,11 @@ impl Names {
         } else if name.ends_with(CLEANED_SUFFIX) || name.ends_with(SWAP_SUFFIX) {
             self.has_cleaned = true;
             if state != State::Running {
-                findings.push(note("left over from a cleaning", Remedy::Passes));
+                findings.push(note("left over from a cleaning", Remedy::FixedAtStartup));
             }
         } else if name.ends_with(DELETED_SUFFIX) || name.ends_with(".tmp") || name.ends_with(".part") {
             if state != State::Running {
-                findings.push(note("left over from a deletion", Remedy::Passes));
+                findings.push(note("left over from a deletion", Remedy::FixedAtStartup));
             }
         } else if name.ends_with(KEPT_SUFFIX) {
             findings.push(note("kept by a repair", Remedy::Nothing));
@@ -332,10 +333,11 @@ fn read_epochs(context: &Context, findings: &mut Findings) -> io::Result<Option<
     let Some(bytes) = read_bounded(&*context.disk, &path)?.filter(|bytes| !bytes.is_empty()) else {
         return Ok(None);
     };
-    let Text { value, fault } = text::epochs(&bytes);
+    let ParsedFile { value, fault } = text::epochs(&bytes);
     if let Some(fault) = fault {
-        findings
-            .push(Finding::damage(path, fault, Remedy::MakeEpochs).as_bad_as(context.severity_of_files()));
+        findings.push(
+            Finding::damage(path, fault, Remedy::RebuildEpochs).with_severity(context.severity_of_files()),
+        );
     }
     Ok(value)
 }
@@ -347,7 +349,7 @@ fn check_snapshots(context: &Context, findings: &mut Findings) -> io::Result<()>
         let Some(bytes) = read_bounded(&*context.disk, &path)? else { continue };
         if let Err(why) = producer_snapshot::parse(&bytes) {
             let finding = Finding::damage(path, why, Remedy::DropSnapshot).of(offset);
-            findings.push(finding.as_bad_as(context.severity_of_files()));
+            findings.push(finding.with_severity(context.severity_of_files()));
         }
     }
     Ok(())
@@ -361,7 +363,7 @@ fn check_last_snapshot(context: &Context, end: Offset, findings: &mut Findings) 
         let what = "the producer snapshot at the end of the log is missing";
         let path = context.path(end, Suffix::Snapshot);
         // Of a log whose end is damaged, more is said already.
-        if !findings.list().iter().any(|finding| matches!(finding.remedy, Remedy::Cut)) {
+        if !findings.list().iter().any(|finding| matches!(finding.remedy, Remedy::Truncate)) {
             findings.push(Finding::damage(path, what, Remedy::DropSnapshot).of(end));
         }
     }
@@ -380,9 +382,9 @@ fn check_orphans(context: &Context, names: &Names, findings: &mut Findings) {
         let finding = Finding::damage(
             context.path(base, suffix),
             "an index without its log",
-            Remedy::PutAside("its log is missing"),
+            Remedy::RenameToKept("its log is missing"),
         );
-        findings.push(finding.as_bad_as(context.severity_of_files()));
+        findings.push(finding.with_severity(context.severity_of_files()));
         missing.insert(base);
     }
     for base in missing {
@@ -390,7 +392,7 @@ fn check_orphans(context: &Context, names: &Names, findings: &mut Findings) {
         let was_flushed =
             base >= context.log_start && context.recovery_point.is_some_and(|point| point > base);
         // Nor does a crash leave a metadata log without any segment.
-        let is_all = context.is_quorums() && context.segments.is_empty();
+        let is_all = context.is_metadata_log() && context.segments.is_empty();
         // A segment is created before its indexes get entries.
         let was_written = base >= context.log_start
             && context.is_only_copy
@@ -400,7 +402,7 @@ fn check_orphans(context: &Context, names: &Names, findings: &mut Findings) {
             if was_flushed || is_all || was_written { Severity::Damage } else { context.severity_of_files() };
         let path = context.path(base, Suffix::Log);
         let finding = Finding::damage(path, "it is missing, but its indexes are not", Remedy::Person(ADVICE));
-        findings.push(finding.of(base).as_bad_as(severity));
+        findings.push(finding.of(base).with_severity(severity));
     }
 }
 
@@ -414,13 +416,13 @@ fn check_topic_id(context: &Context, known: Option<Uuid>, findings: &mut Finding
     let Some(bytes) = read_bounded(&*context.disk, &path)? else {
         let has_batches = context.segments.iter().any(|segment| segment.bytes > 0);
         if due.is_some() && has_batches {
-            findings.push(Finding::damage(path, "the topic's id is missing", remedy).as_bad_as(severity));
+            findings.push(Finding::damage(path, "the topic's id is missing", remedy).with_severity(severity));
         }
         return Ok(());
     };
-    let Text { value, fault } = text::topic_id(&bytes);
+    let ParsedFile { value, fault } = text::topic_id(&bytes);
     if let Some(fault) = fault {
-        findings.push(Finding::damage(&*path, fault, remedy.clone()).as_bad_as(severity));
+        findings.push(Finding::damage(&*path, fault, remedy.clone()).with_severity(severity));
     }
     if let (Some(found), Some(due)) = (value, due)
         && found != due

@@ -15,15 +15,16 @@
 //! What cannot be seen: a base offset that was changed in a log that was compacted, if the order of offsets is kept; and
 //! whole entries that an index lacks (when one is due depends on settings of the time): look-ups read further.
 
-mod beside;
 mod compaction;
 mod context;
+mod cross_check;
 mod directory;
 mod entries;
 mod facts;
 mod finding;
-mod fold;
+mod index_check;
 mod log;
+mod merge;
 mod order;
 mod producers;
 mod quorum;
@@ -31,13 +32,13 @@ mod regular;
 mod repair;
 mod resync;
 mod text;
-mod together;
 mod transactions;
 mod unit;
 mod window;
 
 pub use compaction::Compaction;
 pub use context::State;
+pub use cross_check::{Node, Surveyed};
 pub use directory::{Plan, folder_of, is_log_directory};
 pub use facts::{Facts, Known, KnownBroker, KnownPartition, KnownQuorum, KnownTopic, state_of};
 pub use finding::{FINDINGS_MAX, Finding, Findings, Remedy, Severity};
@@ -46,5 +47,4 @@ pub use producers::read_marker;
 pub use regular::RegularFiles;
 pub use repair::{Done, mend_checkpoints, mend_folder, mend_own};
 pub(crate) use resync::next_intact;
-pub use together::{Node, Surveyed};
 pub use unit::{Counts, Tools};

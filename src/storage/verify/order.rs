@@ -53,28 +53,28 @@ impl Order {
 
     /// Takes the next batch. What is said may be about the one before it.
     pub(super) fn batch(&mut self, position: u64, base: Offset, last: Offset) -> Option<(u64, Misplaced)> {
-        let said = self.settle(Some(base));
+        let verdict = self.resolve_suspect(Some(base));
         if base == self.next {
             self.next = last.next();
         } else {
             self.suspect = Some(Suspect { position, base, last, expected: self.next });
         }
-        said
+        verdict
     }
 
     /// Takes note that the bytes up to the batch at `base` are lost and were reported.
     pub(super) fn skip_to(&mut self, base: Offset) -> Option<(u64, Misplaced)> {
-        let said = self.settle(Some(base));
+        let verdict = self.resolve_suspect(Some(base));
         self.next = base;
-        said
+        verdict
     }
 
     /// No batch follows; `next` is where the next segment begins, or where the log should end.
     pub(super) fn end(&mut self, next: Option<Offset>) -> Option<(u64, Misplaced)> {
-        self.settle(next)
+        self.resolve_suspect(next)
     }
 
-    fn settle(&mut self, following: Option<Offset>) -> Option<(u64, Misplaced)> {
+    fn resolve_suspect(&mut self, following: Option<Offset>) -> Option<(u64, Misplaced)> {
         let suspect = self.suspect.take()?;
         let Suspect { position, base, last, expected } = suspect;
         let shifted = suspect.shifted_end();
@@ -109,13 +109,13 @@ mod tests {
     /// Batches of `(base, last)`, from 0 on; the log should end at `end`.
     fn judge(batches: &[(i64, i64)], end: Option<i64>) -> Vec<(u64, Misplaced)> {
         let mut order = Order::new(Offset(0));
-        let mut said: Vec<_> = batches
+        let mut verdict: Vec<_> = batches
             .iter()
             .enumerate()
             .filter_map(|(index, &(base, last))| order.batch(index as u64, Offset(base), Offset(last)))
             .collect();
-        said.extend(order.end(end.map(Offset)));
-        said
+        verdict.extend(order.end(end.map(Offset)));
+        verdict
     }
 
     fn wrong(base: i64, due: i64) -> Misplaced {
@@ -126,16 +126,16 @@ mod tests {
     fn any_flipped_bit_of_a_base_offset_is_blamed_on_its_own_batch() {
         let sound = [(0, 9), (10, 10), (11, 30), (31, 31)];
         assert_eq!(judge(&sound, Some(32)), []);
-        for place in 0..sound.len() {
+        for location in 0..sound.len() {
             for bit in 0..62 {
                 let mut batches = sound;
-                let (base, last) = batches[place];
+                let (base, last) = batches[location];
                 let flipped = base ^ (1 << bit);
-                batches[place] = (flipped, flipped + (last - base));
+                batches[location] = (flipped, flipped + (last - base));
                 assert_eq!(
                     judge(&batches, Some(32)),
-                    [(place as u64, wrong(flipped, base))],
-                    "{place} {bit}"
+                    [(location as u64, wrong(flipped, base))],
+                    "{location} {bit}"
                 );
             }
         }

@@ -1,7 +1,7 @@
 //! Producers across a whole log: sequences, epochs, transactions.
 //!
 //! Units of a log are read side by side, so that a unit writes down, in few words, what its batches say of producers
-//! ([`Trail`]); a log's trails are then followed in order ([`Producers`]). A trail grows with producers and
+//! ([`ProducerEvents`]); a log's trails are then followed in order ([`Producers`]). A trail grows with producers and
 //! transactions, not with batches: batches that continue each other are one run.
 
 use std::collections::{BTreeMap, HashMap};
@@ -61,19 +61,19 @@ pub(super) enum Event {
 
 /// One unit's events.
 #[derive(Debug, Default)]
-pub(super) struct Trail {
+pub(super) struct ProducerEvents {
     events: Vec<Event>,
-    producers: HashMap<ProducerId, Walking>,
+    producers: HashMap<ProducerId, ProducerCursor>,
     last: Option<(ProducerId, usize)>,
 }
 
 #[derive(Debug, Default, Clone, Copy)]
-struct Walking {
+struct ProducerCursor {
     run: Option<usize>,
     is_open: bool,
 }
 
-impl Trail {
+impl ProducerEvents {
     /// Takes a batch that is sound.
     #[inline]
     pub(super) fn batch(&mut self, position: u64, batch: &BatchRef<'_>, scratch: &mut Scratch) {
@@ -98,7 +98,7 @@ impl Trail {
     fn continues(&mut self, run: usize, batch: &BatchRef<'_>) -> bool {
         let header = &batch.header;
         let is_open = !header.is_transactional()
-            || self.producers.get(&header.producer_id).is_some_and(|walking| walking.is_open);
+            || self.producers.get(&header.producer_id).is_some_and(|cursor| cursor.is_open);
         let Some(Event::Run(run)) = self.events.get_mut(run).filter(|_| is_open) else { return false };
         let is_next = run.epoch == header.producer_epoch
             && header.base_sequence == advance_sequence(run.last_sequence, 1)
@@ -114,14 +114,14 @@ impl Trail {
     fn data(&mut self, position: u64, batch: &BatchRef<'_>) {
         let header = &batch.header;
         let id = header.producer_id;
-        let mut walking = self.producers.get(&id).copied().unwrap_or_default();
-        if header.is_transactional() && !walking.is_open {
+        let mut cursor = self.producers.get(&id).copied().unwrap_or_default();
+        if header.is_transactional() && !cursor.is_open {
             let (offset, has_records) = (header.base_offset, header.record_count > 0);
             self.events.push(Event::Open { producer_id: id, offset, has_records });
-            walking.is_open = true;
-            self.producers.insert(id, walking);
+            cursor.is_open = true;
+            self.producers.insert(id, cursor);
         }
-        if let Some(run) = walking.run
+        if let Some(run) = cursor.run
             && self.continues(run, batch)
         {
             self.last = Some((id, run));
@@ -139,14 +139,14 @@ impl Trail {
             first_timestamp_ms: header.base_timestamp_ms,
             last_timestamp_ms: header.max_timestamp_ms,
         }));
-        self.producers.insert(id, Walking { run: Some(run), ..walking });
+        self.producers.insert(id, ProducerCursor { run: Some(run), ..cursor });
         self.last = Some((id, run));
     }
 
     fn control(&mut self, position: u64, batch: &BatchRef<'_>, scratch: &mut Scratch) {
         let Some(is_abort) = read_marker(batch, scratch) else { return };
         let header = &batch.header;
-        self.producers.insert(header.producer_id, Walking::default());
+        self.producers.insert(header.producer_id, ProducerCursor::default());
         self.last = None;
         self.events.push(Event::End(End {
             producer_id: header.producer_id,
@@ -161,7 +161,7 @@ impl Trail {
     /// The next batch begins at or behind `offset`, for which there is a producer snapshot.
     pub(super) fn snapshot(&mut self, offset: Offset) {
         self.events.push(Event::Snapshot(offset));
-        self.producers.values_mut().for_each(|walking| walking.run = None);
+        self.producers.values_mut().for_each(|cursor| cursor.run = None);
         self.last = None;
     }
 
@@ -184,7 +184,7 @@ pub fn read_marker(batch: &BatchRef<'_>, scratch: &mut Scratch) -> Option<bool> 
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Known {
+struct ProducerEntry {
     epoch: ProducerEpoch,
     last_sequence: i32,
     last_offset: Offset,
@@ -210,7 +210,7 @@ pub(super) struct Aborted {
 
 /// What is odd about a producer.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct OddProducer {
+pub(super) struct ProducerAnomaly {
     pub(super) position: u64,
     pub(super) offset: Offset,
     pub(super) what: String,
@@ -219,7 +219,7 @@ pub(super) struct OddProducer {
 /// Producers as the log shows them, batch after batch.
 #[derive(Debug, Default)]
 pub(super) struct Producers {
-    known: HashMap<ProducerId, Known>,
+    known: HashMap<ProducerId, ProducerEntry>,
     open: BTreeMap<Offset, ProducerId>,
     has_forgotten: bool,
 }
@@ -230,7 +230,7 @@ impl Producers {
         for entry in entries {
             self.known.insert(
                 entry.producer_id,
-                Known {
+                ProducerEntry {
                     epoch: entry.epoch,
                     last_sequence: entry.last_sequence,
                     last_offset: entry.last_offset,
@@ -247,14 +247,14 @@ impl Producers {
     }
 
     /// Follows a run; what is odd about its beginning.
-    pub(super) fn run(&mut self, run: &Run) -> Option<OddProducer> {
+    pub(super) fn run(&mut self, run: &Run) -> Option<ProducerAnomaly> {
         let known = self.known.get(&run.producer_id).copied();
-        let odd = known.and_then(|known| odd_beginning(&known, run));
+        let anomaly = known.and_then(|known| sequence_anomaly(&known, run));
         let open_since = known.and_then(|known| known.open_since);
         let has_records = known.is_some_and(|known| known.has_records);
         self.insert(
             run.producer_id,
-            Known {
+            ProducerEntry {
                 epoch: run.epoch,
                 last_sequence: run.last_sequence,
                 last_offset: run.last_offset,
@@ -264,12 +264,12 @@ impl Producers {
                 was_seen: true,
             },
         );
-        odd.map(|what| OddProducer { position: run.position, offset: run.first_offset, what })
+        anomaly.map(|what| ProducerAnomaly { position: run.position, offset: run.first_offset, what })
     }
 
     /// A batch of a transaction came.
     pub(super) fn opened(&mut self, producer_id: ProducerId, offset: Offset, has_records: bool) {
-        let fresh = Known {
+        let fresh = ProducerEntry {
             epoch: ProducerEpoch::NONE,
             last_sequence: NO_SEQUENCE,
             last_offset: Offset::UNKNOWN,
@@ -287,9 +287,9 @@ impl Producers {
     }
 
     /// A marker came; what is odd about it, and the transaction that it aborted.
-    pub(super) fn ended(&mut self, end: &End) -> (Option<OddProducer>, Option<Aborted>) {
+    pub(super) fn ended(&mut self, end: &End) -> (Option<ProducerAnomaly>, Option<Aborted>) {
         let known = self.known.get(&end.producer_id).copied();
-        let odd = known.filter(|known| end.epoch < known.epoch).map(|known| OddProducer {
+        let anomaly = known.filter(|known| end.epoch < known.epoch).map(|known| ProducerAnomaly {
             position: end.position,
             offset: end.offset,
             what: format!(
@@ -303,7 +303,7 @@ impl Producers {
         let kept = known.filter(|known| known.epoch == end.epoch);
         self.insert(
             end.producer_id,
-            Known {
+            ProducerEntry {
                 epoch: end.epoch,
                 last_sequence: kept.map_or(NO_SEQUENCE, |known| known.last_sequence),
                 last_offset: kept.map_or(Offset::UNKNOWN, |known| known.last_offset),
@@ -320,7 +320,7 @@ impl Producers {
             marker: end.offset,
             last_stable_offset: self.open.keys().next().copied().unwrap_or(end.offset.next()),
         };
-        (odd, end.is_abort.then_some(aborted))
+        (anomaly, end.is_abort.then_some(aborted))
     }
 
     /// How a snapshot that was taken here differs from what the log says.
@@ -334,8 +334,8 @@ impl Producers {
                 });
             };
             let found = (known.epoch, known.last_sequence, known.last_offset, known.open_since);
-            let said = (entry.epoch, entry.last_sequence, entry.last_offset, entry.transaction_first_offset);
-            (found != said).then(|| {
+            let snapshot_state = (entry.epoch, entry.last_sequence, entry.last_offset, entry.transaction_first_offset);
+            (found != snapshot_state).then(|| {
                 format!(
                     "producer {} is at epoch {}, sequence {}, offset {} in the log, at {}, {}, {} in the snapshot",
                     entry.producer_id, known.epoch, known.last_sequence, known.last_offset,
@@ -345,7 +345,7 @@ impl Producers {
         })
     }
 
-    fn insert(&mut self, id: ProducerId, known: Known) {
+    fn insert(&mut self, id: ProducerId, known: ProducerEntry) {
         if self.known.len() >= PRODUCERS_MAX && !self.known.contains_key(&id) {
             self.forget_old();
         }
@@ -364,7 +364,7 @@ impl Producers {
 }
 
 /// What is odd about a run that begins after what is known.
-fn odd_beginning(known: &Known, run: &Run) -> Option<String> {
+fn sequence_anomaly(known: &ProducerEntry, run: &Run) -> Option<String> {
     let id = run.producer_id;
     if run.epoch < known.epoch {
         return Some(format!("producer {id} has epoch {} after epoch {}", run.epoch, known.epoch));

@@ -34,9 +34,9 @@ pub(super) fn check_state(
     let Some(bytes) = read_bounded(&*context.disk, &path)? else {
         let was_started = context.segments.iter().any(|segment| segment.bytes > 0);
         if was_started && context.state != State::Copy {
-            let remedy = if needs_none { Remedy::Passes } else { Remedy::Person(VOTE_IS_LOST) };
+            let remedy = if needs_none { Remedy::FixedAtStartup } else { Remedy::Person(VOTE_IS_LOST) };
             let severity = if needs_none { Severity::Note } else { Severity::Damage };
-            findings.push(Finding::damage(path, "it is missing", remedy).as_bad_as(severity));
+            findings.push(Finding::damage(path, "it is missing", remedy).with_severity(severity));
         }
         return Ok(0);
     };
@@ -44,8 +44,9 @@ pub(super) fn check_state(
     let unknown = KnownQuorum::default();
     let quorum = known.map_or(&unknown, |known| &known.quorum);
     if let Err(what) = state_fault(&bytes, latest, quorum) {
-        let remedy = if needs_none { Remedy::PutAside(NEEDS_NO_VOTE) } else { Remedy::Person(VOTE_IS_LOST) };
-        findings.push(Finding::damage(path, what, remedy).as_bad_as(context.severity_of_files()));
+        let remedy =
+            if needs_none { Remedy::RenameToKept(NEEDS_NO_VOTE) } else { Remedy::Person(VOTE_IS_LOST) };
+        findings.push(Finding::damage(path, what, remedy).with_severity(context.severity_of_files()));
     }
     Ok(1)
 }
@@ -85,19 +86,19 @@ impl MetadataSnapshots {
         let is_replaced = begins_at(Offset::ZERO) || sound.iter().any(|end| begins_at(*end));
         for (end, mut finding) in damaged {
             finding.remedy = if sound.iter().any(|sound| *sound > end) {
-                Remedy::PutAside(LATER)
+                Remedy::RenameToKept(LATER)
             } else if is_replaced && end <= log_end && log_end > Offset::ZERO {
-                Remedy::PutAside(LOG)
+                Remedy::RenameToKept(LOG)
             } else {
                 Remedy::Person(ALONE)
             };
             findings.push(finding);
         }
         for finding in findings.list_mut() {
-            if let Remedy::TakeOut { first, last, .. } = finding.remedy
+            if let Remedy::RemoveRange { first, last, .. } = finding.remedy
                 && !sound.iter().any(|end| *end > last)
             {
-                finding.remedy = Remedy::LostDecisions { first, last };
+                finding.remedy = Remedy::LostMetadata { first, last };
             }
         }
     }
@@ -115,7 +116,7 @@ pub(super) fn check_bootstrap(disk: &dyn Disk, path: &Path, findings: &mut Findi
             has_begun |= disk.stat(&folder.join(&entry.name))?.is_some_and(|stat| stat.len > 0);
         }
     }
-    finding.remedy = if has_begun { Remedy::PutAside(STARTED) } else { Remedy::Person(NEVER_STARTED) };
+    finding.remedy = if has_begun { Remedy::RenameToKept(STARTED) } else { Remedy::Person(NEVER_STARTED) };
     findings.push(finding);
     Ok(())
 }

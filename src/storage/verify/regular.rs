@@ -75,7 +75,7 @@ impl Disk for RegularFiles {
         self.0.stats()
     }
 
-    fn is_short_of_files(&self) -> bool {
-        self.0.is_short_of_files()
+    fn is_near_open_files_limit(&self) -> bool {
+        self.0.is_near_open_files_limit()
     }
 }

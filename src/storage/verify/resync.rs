@@ -17,7 +17,7 @@ const MAGIC_BYTE: u8 = 2;
 /// The attribute bits that mean something.
 const KNOWN_ATTRIBUTES: i16 = 0b111_1111;
 
-/// [`next_sound`] for a reader with a buffer of its own: the position, in `bytes` of a file, which begin with the bad ones.
+/// [`find_intact`] for a reader with a buffer of its own: the position, in `bytes` of a file, which begin with the bad ones.
 pub(crate) fn next_intact(
     file: &Arc<dyn DiskFile>,
     bytes: Range<u64>,
@@ -26,19 +26,19 @@ pub(crate) fn next_intact(
 ) -> io::Result<Option<u64>> {
     let mut buffer = Buffer::default();
     let mut window = Window::new(Arc::clone(file), &mut buffer, bytes.end);
-    Ok(next_sound(&mut window, bytes.start, expected, limit)?.map(|(position, _)| position))
+    Ok(find_intact(&mut window, bytes.start, expected, limit)?.map(|(position, _)| position))
 }
 
 /// The first sound batch behind `bad` whose offsets are at least `expected` and below `limit`: its position and base
 /// offset. First where the bad batch's own length leads, then byte by byte.
-pub(super) fn next_sound(
+pub(super) fn find_intact(
     window: &mut Window<'_>,
     bad: u64,
     expected: Option<Offset>,
     limit: Option<Offset>,
 ) -> io::Result<Option<(u64, Offset)>> {
     if let Ok(frame) = BatchFrame::parse(window.bytes(bad, BATCH_HEADER_SIZE)?)
-        && let Some(base) = sound_at(window, bad + frame.size() as u64, expected, limit)?
+        && let Some(base) = intact_at(window, bad + frame.size() as u64, expected, limit)?
     {
         return Ok(Some((bad + frame.size() as u64, base)));
     }
@@ -52,7 +52,7 @@ pub(super) fn next_sound(
             None => position += held.len() as u64,
             Some(at) => {
                 position += at as u64;
-                if let Some(base) = sound_at(window, position, expected, limit)? {
+                if let Some(base) = intact_at(window, position, expected, limit)? {
                     return Ok(Some((position, base)));
                 }
                 position += 1;
@@ -63,7 +63,7 @@ pub(super) fn next_sound(
 }
 
 /// The base offset of the sound batch at `position`, if there is one.
-fn sound_at(
+fn intact_at(
     window: &mut Window<'_>,
     position: u64,
     expected: Option<Offset>,
@@ -79,9 +79,9 @@ fn sound_at(
         let crc = window.crc(position + 21, size as u64 - 21)?;
         return Ok((crc == Some(header.crc)).then_some(header.base_offset));
     }
-    let is_sound =
+    let is_intact =
         BatchRef::first(window.bytes(position, size)?).is_ok_and(|batch| batch.check_crc().is_ok());
-    Ok(is_sound.then_some(header.base_offset))
+    Ok(is_intact.then_some(header.base_offset))
 }
 
 fn is_plausible(header: &BatchHeader, expected: Option<Offset>, limit: Option<Offset>) -> bool {

@@ -12,14 +12,14 @@ use crate::checkpoint::{
 
 /// A text file that was read, and what is odd about it.
 #[derive(Debug)]
-pub(super) struct Text<T> {
+pub(super) struct ParsedFile<T> {
     /// What a broker would read; `None` where it would refuse the file.
     pub(super) value: Option<T>,
     /// Why it is not what a broker writes.
     pub(super) fault: Option<String>,
 }
 
-impl<T> Text<T> {
+impl<T> ParsedFile<T> {
     /// Reads as a broker does, then to the letter.
     fn read(lenient: Result<T, CheckpointError>, strict: impl FnOnce() -> Result<(), String>) -> Self {
         match lenient {
@@ -30,21 +30,21 @@ impl<T> Text<T> {
 }
 
 /// `leader-epoch-checkpoint`: epochs and offsets grow.
-pub(super) fn epochs(bytes: &[u8]) -> Text<Vec<(LeaderEpoch, Offset)>> {
-    let mut text = Text::read(parse_epochs(bytes), || {
+pub(super) fn epochs(bytes: &[u8]) -> ParsedFile<Vec<(LeaderEpoch, Offset)>> {
+    let mut text = ParsedFile::read(parse_epochs(bytes), || {
         lines(bytes, |words| matches!(words, [epoch, start] if is_number(epoch) && is_number(start)))
     });
     let grows = |pair: &[(LeaderEpoch, Offset)]| pair[0].0 < pair[1].0 && pair[0].1 <= pair[1].1;
     if text.value.as_ref().is_some_and(|entries| !entries.windows(2).all(grows)) {
-        text = Text { value: None, fault: Some("its epochs do not grow".to_owned()) };
+        text = ParsedFile { value: None, fault: Some("its epochs do not grow".to_owned()) };
     }
     text
 }
 
 /// One of the four offset checkpoints. Kafka makes the files before it has anything to write there.
-pub(super) fn offsets(bytes: &[u8]) -> Text<BTreeMap<TopicPartition, Offset>> {
+pub(super) fn offsets(bytes: &[u8]) -> ParsedFile<BTreeMap<TopicPartition, Offset>> {
     if bytes.is_empty() {
-        return Text { value: Some(BTreeMap::new()), fault: None };
+        return ParsedFile { value: Some(BTreeMap::new()), fault: None };
     }
     let is_entry = |words: &[&str]| match words {
         [topic, partition, offset] => {
@@ -52,7 +52,7 @@ pub(super) fn offsets(bytes: &[u8]) -> Text<BTreeMap<TopicPartition, Offset>> {
         }
         _ => false,
     };
-    let mut text = Text::read(parse_offsets(bytes), || lines(bytes, is_entry));
+    let mut text = ParsedFile::read(parse_offsets(bytes), || lines(bytes, is_entry));
     if let (Some(value), None) = (&text.value, &text.fault) {
         let entries = bytes.iter().filter(|byte| **byte == b'\n').count().saturating_sub(2);
         if entries != value.len() {
@@ -65,17 +65,17 @@ pub(super) fn offsets(bytes: &[u8]) -> Text<BTreeMap<TopicPartition, Offset>> {
 }
 
 /// `partition.metadata`.
-pub(super) fn topic_id(bytes: &[u8]) -> Text<Uuid> {
+pub(super) fn topic_id(bytes: &[u8]) -> ParsedFile<Uuid> {
     let value = parse_partition_metadata(bytes);
     let is_exact = value.as_ref().is_ok_and(|id| render_partition_metadata(*id) == bytes);
-    Text::read(value, || {
+    ParsedFile::read(value, || {
         if is_exact { Ok(()) } else { Err("its format is not what a broker writes".to_owned()) }
     })
 }
 
 /// `meta.properties`: comments and keys of others are passed over.
-pub(super) fn meta_properties(bytes: &[u8]) -> Text<MetaProperties> {
-    Text::read(MetaProperties::parse(bytes), || {
+pub(super) fn meta_properties(bytes: &[u8]) -> ParsedFile<MetaProperties> {
+    ParsedFile::read(MetaProperties::parse(bytes), || {
         let text = std::str::from_utf8(bytes).map_err(|error| error.to_string())?;
         if !text.ends_with('\n') {
             return Err("its last line has no line feed".to_owned());
@@ -132,8 +132,11 @@ mod tests {
 
     /// Every single bit flipped, every byte doubled or left out: what is still read as the same value without a
     /// complaint.
-    fn unseen<T: PartialEq + std::fmt::Debug>(sound: &[u8], read: impl Fn(&[u8]) -> Text<T>) -> Vec<String> {
-        let Text { value: Some(value), fault: None } = read(sound) else {
+    fn unseen<T: PartialEq + std::fmt::Debug>(
+        sound: &[u8],
+        read: impl Fn(&[u8]) -> ParsedFile<T>,
+    ) -> Vec<String> {
+        let ParsedFile { value: Some(value), fault: None } = read(sound) else {
             panic!("the sound text is refused")
         };
         let mut changed: Vec<Vec<u8>> = Vec::new();

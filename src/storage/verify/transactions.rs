@@ -17,7 +17,7 @@ const PIECE_ENTRIES: usize = 120;
 
 /// What was found at a marker.
 #[derive(Debug, Default)]
-pub(super) struct Said {
+pub(super) struct MarkerFindings {
     pub(super) findings: Vec<Finding>,
     pub(super) unless_cleaned: Vec<Finding>,
 }
@@ -44,21 +44,21 @@ impl Transactions {
             Err(error) => return Err(error),
         };
         let len = file.as_ref().map_or(Ok(0), |file| file.len())?;
-        let severity = context.severity_beside(slot);
+        let severity = context.severity_of_index(slot);
         Ok(Some(Self { path, severity, file, len, position: 0, piece: Vec::new(), piece_at: 0 }))
     }
 
     /// A marker that aborts came by.
-    pub(super) fn aborted(&mut self, aborted: &Aborted, is_certain: bool) -> io::Result<Said> {
-        let mut said = Said::default();
+    pub(super) fn aborted(&mut self, aborted: &Aborted, is_certain: bool) -> io::Result<MarkerFindings> {
+        let mut result = MarkerFindings::default();
         loop {
-            let Some(entry) = self.peek(&mut said.findings)? else {
-                self.missing(aborted, is_certain, &mut said);
-                return Ok(said);
+            let Some(entry) = self.peek(&mut result.findings)? else {
+                self.missing(aborted, is_certain, &mut result);
+                return Ok(result);
             };
             if entry.last_offset > aborted.marker {
-                self.missing(aborted, is_certain, &mut said);
-                return Ok(said);
+                self.missing(aborted, is_certain, &mut result);
+                return Ok(result);
             }
             let position = self.position;
             self.position += ENTRY_SIZE as u64;
@@ -67,22 +67,22 @@ impl Transactions {
                     "an entry has a marker at {}, where the log has no abort marker",
                     entry.last_offset
                 );
-                said.findings.push(self.finding(what).at(position).of(entry.last_offset));
+                result.findings.push(self.finding(what).at(position).of(entry.last_offset));
                 continue;
             }
-            self.compare(&entry, aborted, position, is_certain, &mut said);
-            return Ok(said);
+            self.compare(&entry, aborted, position, is_certain, &mut result);
+            return Ok(result);
         }
     }
 
     /// No entry is for this marker.
-    fn missing(&self, aborted: &Aborted, is_certain: bool, said: &mut Said) {
+    fn missing(&self, aborted: &Aborted, is_certain: bool, result: &mut MarkerFindings) {
         if aborted.first_offset.is_none() || !is_certain {
             return;
         }
         let what = format!("the transaction aborted at {} is not in it", aborted.marker);
         let finding = self.finding(what).of(aborted.marker);
-        let list = if aborted.has_records { &mut said.findings } else { &mut said.unless_cleaned };
+        let list = if aborted.has_records { &mut result.findings } else { &mut result.unless_cleaned };
         list.push(finding);
     }
 
@@ -92,17 +92,18 @@ impl Transactions {
         aborted: &Aborted,
         position: u64,
         is_certain: bool,
-        said: &mut Said,
+        result: &mut MarkerFindings,
     ) {
         let finding = |what: String| self.finding(what).at(position).of(aborted.marker);
         if entry.producer_id != aborted.producer_id {
-            let (says, has) = (entry.producer_id, aborted.producer_id);
-            said.findings.push(finding(format!("an entry has producer {says}, its marker has {has}")));
+            let (listed, has) = (entry.producer_id, aborted.producer_id);
+            result.findings.push(finding(format!("an entry has producer {listed}, its marker has {has}")));
         } else if entry.first_offset > entry.last_offset
             || entry.last_stable_offset > entry.last_offset.next()
         {
             let (first, stable) = (entry.first_offset, entry.last_stable_offset);
-            said.findings
+            result
+                .findings
                 .push(finding(format!("an entry has first offset {first} and last stable offset {stable}")));
         } else if aborted.first_offset.is_some_and(|first| first < entry.first_offset) {
             // Cleaning takes records away, and adds none.
@@ -110,11 +111,11 @@ impl Transactions {
                 "an entry has first offset {}, but the transaction has an earlier batch",
                 entry.first_offset
             );
-            said.findings.push(finding(what));
+            result.findings.push(finding(what));
         } else if is_certain {
             let has = (aborted.first_offset, aborted.last_stable_offset);
-            let says = (Some(entry.first_offset), entry.last_stable_offset);
-            if says != has {
+            let listed = (Some(entry.first_offset), entry.last_stable_offset);
+            if listed != has {
                 let what = format!(
                     "an entry has first offset {} and last stable offset {}, the log {} and {}",
                     entry.first_offset,
@@ -122,7 +123,7 @@ impl Transactions {
                     aborted.first_offset.map_or_else(|| "none".to_owned(), |first| first.to_string()),
                     aborted.last_stable_offset
                 );
-                said.unless_cleaned.push(finding(what));
+                result.unless_cleaned.push(finding(what));
             }
         }
     }
@@ -145,7 +146,7 @@ impl Transactions {
     }
 
     fn finding(&self, what: String) -> Finding {
-        Finding::damage(&*self.path, what, Remedy::MakeIndex).as_bad_as(self.severity)
+        Finding::damage(&*self.path, what, Remedy::RebuildIndex).with_severity(self.severity)
     }
 
     /// The next entry. What is none ends the file.

@@ -1,7 +1,7 @@
 //! One unit of work: a segment, or a piece of a large one, read once from front to back, with the indexes beside it.
 //!
 //! Units know nothing of each other. Where one begins is taken from the index; if that was wrong, the unit before it
-//! ends elsewhere, and the fold ([`super::fold`]) reads the rest of the segment again.
+//! ends elsewhere, and the fold ([`super::merge`]) reads the rest of the segment again.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -13,13 +13,13 @@ use klamm_record::{
 };
 use klamm_types::{LeaderEpoch, Offset};
 
-use super::beside::{Beside, BesideReport};
 use super::compaction::Compaction;
 use super::context::{Context, State};
 use super::finding::{Finding, Findings, Remedy};
+use super::index_check::{IndexCheck, IndexReport};
 use super::order::{Misplaced, Order};
-use super::producers::{Event, Trail};
-use super::resync::next_sound;
+use super::producers::{Event, ProducerEvents};
+use super::resync::find_intact;
 use super::window::{Buffer, TRUSTED_SIZE_MAX, Window};
 use crate::disk::{Access, DiskFile};
 use crate::place::Suffix;
@@ -135,7 +135,7 @@ pub(super) struct UnitReport {
     pub(super) is_damaged: bool,
     pub(super) epochs: EpochTally,
     pub(super) events: Vec<Event>,
-    pub(super) beside: BesideReport,
+    pub(super) index_check: IndexReport,
     pub(super) max_timestamp_ms: i64,
     pub(super) counts: Counts,
 }
@@ -151,7 +151,7 @@ impl UnitReport {
 pub(super) fn read_unit(
     context: &Context,
     unit: &Unit,
-    tools: &mut Tools,
+    buffers: &mut Tools,
     progress: &(dyn Fn(u64) + Sync),
 ) -> io::Result<UnitReport> {
     let base = context.segments[unit.slot].base;
@@ -163,11 +163,11 @@ pub(super) fn read_unit(
         }
         Err(error) => return Err(error),
     };
-    Reader::new(context, unit, path, file, tools)?.run(progress)
+    Reader::new(context, unit, path, file, buffers)?.run(progress)
 }
 
 /// What stands at a position of a log.
-enum Found {
+enum ScanResult {
     /// A batch that was looked at, and the number of its bytes.
     Batch { size: u64 },
     /// Nothing that is sound.
@@ -181,8 +181,8 @@ struct Reader<'a> {
     window: Window<'a>,
     scratch: &'a mut Scratch,
     order: Order,
-    beside: Beside,
-    trail: Trail,
+    index_check: IndexCheck,
+    producer_events: ProducerEvents,
     /// Producer snapshots that are still to come by.
     snapshots: &'a [Offset],
     report: UnitReport,
@@ -194,15 +194,15 @@ impl<'a> Reader<'a> {
         unit: &'a Unit,
         path: PathBuf,
         file: Arc<dyn DiskFile>,
-        tools: &'a mut Tools,
+        buffers: &'a mut Tools,
     ) -> io::Result<Self> {
-        let Tools { buffer, scratch } = tools;
+        let Tools { buffer, scratch } = buffers;
         let base = context.segments[unit.slot].base;
         let mut window = Window::new(file, buffer, unit.file_end);
         let expected = expected_at(base, unit, &mut window)?;
-        let mut beside = Beside::open(context, unit)?;
+        let mut index_check = IndexCheck::open(context, unit)?;
         if unit.skips_entries {
-            beside.skip(unit.start, Some(expected))?;
+            index_check.skip(unit.start, Some(expected))?;
         }
         let ahead = context.snapshots.partition_point(|offset| *offset <= expected);
         let report = UnitReport { expected, max_timestamp_ms: i64::MIN, ..UnitReport::default() };
@@ -215,8 +215,8 @@ impl<'a> Reader<'a> {
             window,
             scratch,
             order,
-            beside,
-            trail: Trail::default(),
+            index_check,
+            producer_events: ProducerEvents::default(),
             snapshots,
             report,
         })
@@ -236,48 +236,48 @@ fn expected_at(base: Offset, unit: &Unit, window: &mut Window<'_>) -> io::Result
 impl Reader<'_> {
     fn run(mut self, progress: &(dyn Fn(u64) + Sync)) -> io::Result<UnitReport> {
         let mut position = self.unit.start;
-        let mut told = position;
+        let mut reported = position;
         while position < self.unit.end {
-            position = match self.look(position)? {
-                Found::Batch { size } => position + size,
-                Found::Bad(why) => self.skip_bad(position, &why)?,
+            position = match self.scan_at(position)? {
+                ScanResult::Batch { size } => position + size,
+                ScanResult::Bad(why) => self.skip_bad(position, &why)?,
             };
-            if position - told >= PROGRESS_BYTES {
-                progress(position - told);
-                told = position;
+            if position - reported >= PROGRESS_BYTES {
+                progress(position - reported);
+                reported = position;
             }
         }
-        progress(position - told);
+        progress(position - reported);
         self.finish(position)
     }
 
     /// Looks at what begins at `position`, and notes it where it is a batch.
-    fn look(&mut self, position: u64) -> io::Result<Found> {
+    fn scan_at(&mut self, position: u64) -> io::Result<ScanResult> {
         let left = self.window.end() - position;
         let head = self.window.bytes(position, BATCH_HEADER_SIZE)?;
         if head.len() < FRAME_SIZE {
-            return Ok(Found::Bad(format!("{} bytes are too few for a batch", head.len())));
+            return Ok(ScanResult::Bad(format!("{} bytes are too few for a batch", head.len())));
         }
         let frame = match BatchFrame::parse(head) {
             Ok(frame) => frame,
-            Err(error) => return Ok(Found::Bad(error.to_string())),
+            Err(error) => return Ok(ScanResult::Bad(error.to_string())),
         };
         let size = frame.size();
         if size as u64 > left {
-            return Ok(Found::Bad(format!("the batch has {size} bytes, only {left} are left")));
+            return Ok(ScanResult::Bad(format!("the batch has {size} bytes, only {left} are left")));
         }
         if size > TRUSTED_SIZE_MAX
-            && let Some(why) = self.distrust(position, size)?
+            && let Some(why) = self.check_large_batch(position, size)?
         {
-            return Ok(Found::Bad(why));
+            return Ok(ScanResult::Bad(why));
         }
         let fault =
             if frame.magic == MAGIC { self.batch(position, size)? } else { self.legacy(position, size)? };
-        Ok(fault.map_or(Found::Batch { size: size as u64 }, Found::Bad))
+        Ok(fault.map_or(ScanResult::Batch { size: size as u64 }, ScanResult::Bad))
     }
 
     /// Why a batch of this size is not taken into memory.
-    fn distrust(&mut self, position: u64, size: usize) -> io::Result<Option<String>> {
+    fn check_large_batch(&mut self, position: u64, size: usize) -> io::Result<Option<String>> {
         let Ok(header) = BatchHeader::parse(self.window.bytes(position, BATCH_HEADER_SIZE)?) else {
             return Ok(Some(format!("a message of {size} bytes")));
         };
@@ -288,7 +288,18 @@ impl Reader<'_> {
     }
 
     fn batch(&mut self, position: u64, size: usize) -> io::Result<Option<String>> {
-        let Self { window, scratch, report, beside, trail, order, snapshots, context, path, .. } = self;
+        let Self {
+            window,
+            scratch,
+            report,
+            index_check,
+            producer_events,
+            order,
+            snapshots,
+            context,
+            path,
+            ..
+        } = self;
         let bytes = window.bytes(position, size)?;
         let batch = match BatchRef::first(bytes) {
             Ok(batch) => batch,
@@ -306,11 +317,11 @@ impl Reader<'_> {
             Err(fault) => return Ok(Some(fault.to_string())),
         };
         while let Some(snapshot) = snapshots.first().filter(|snapshot| **snapshot <= header.base_offset) {
-            trail.snapshot(*snapshot);
+            producer_events.snapshot(*snapshot);
             *snapshots = &snapshots[1..];
         }
         let last = header.last_offset();
-        let said = order.batch(position, header.base_offset, last);
+        let verdict = order.batch(position, header.base_offset, last);
         report.counts.batches += 1;
         report.counts.records += u64::try_from(header.record_count).unwrap_or(0);
         report.is_compacted |= i64::from(header.record_count) <= i64::from(header.last_offset_delta)
@@ -318,18 +329,18 @@ impl Reader<'_> {
         report.has_traces |= Compaction::shows_in(header);
         report.max_timestamp_ms = report.max_timestamp_ms.max(header.max_timestamp_ms);
         report.epochs.add(context, position, header);
-        trail.batch(position, &batch, scratch);
-        beside.batch(position, header.base_offset, last, header.max_timestamp_ms, Some(&batch))?;
+        producer_events.batch(position, &batch, scratch);
+        index_check.batch(position, header.base_offset, last, header.max_timestamp_ms, Some(&batch))?;
         if let Some(fault) = broken {
             let finding = broken_records(path, &fault);
             report.findings.push(finding.at(position).of(header.base_offset));
         }
-        self.misplaced(said);
+        self.misplaced(verdict);
         Ok(None)
     }
 
     fn legacy(&mut self, position: u64, size: usize) -> io::Result<Option<String>> {
-        let Self { window, scratch, report, beside, order, .. } = self;
+        let Self { window, scratch, report, index_check, order, .. } = self;
         let bytes = window.bytes(position, size)?;
         let message = match LegacyMessage::first(bytes) {
             Ok(message) if message.is_valid() => message,
@@ -342,12 +353,12 @@ impl Reader<'_> {
         }
         // A compressed set has the offset of its last message; where it begins is inside.
         let base = if message.offset >= order.next() { order.next() } else { message.offset };
-        let said = order.batch(position, base, message.offset);
+        let verdict = order.batch(position, base, message.offset);
         report.counts.batches += 1;
         report.counts.records += records;
         report.max_timestamp_ms = report.max_timestamp_ms.max(message.timestamp_ms);
-        beside.batch(position, base, message.offset, message.timestamp_ms, None)?;
-        self.misplaced(said);
+        index_check.batch(position, base, message.offset, message.timestamp_ms, None)?;
+        self.misplaced(verdict);
         Ok(None)
     }
 
@@ -357,13 +368,13 @@ impl Reader<'_> {
         let limit = self.context.next_base(self.unit.slot);
         let file_end = self.window.end();
         self.report.is_damaged = true;
-        let (end, resumes) = match next_sound(&mut self.window, position, Some(first), limit)? {
+        let (end, resumes) = match find_intact(&mut self.window, position, Some(first), limit)? {
             Some((end, base)) => (end, Some(base)),
             None => (file_end, limit),
         };
-        let said = resumes.and_then(|base| self.order.skip_to(base));
-        self.misplaced(said);
-        self.beside.skip(end, resumes)?;
+        let verdict = resumes.and_then(|base| self.order.skip_to(base));
+        self.misplaced(verdict);
+        self.index_check.skip(end, resumes)?;
         let damage = |what, remedy| Finding::damage(&*self.path, what, remedy).at(position).of(first);
         let count = end - position;
         let finding = match resumes {
@@ -371,13 +382,13 @@ impl Reader<'_> {
                 let last = base + -1;
                 damage(
                     format!("{why}: {count} bytes are not a valid batch"),
-                    Remedy::TakeOut { end, first, last },
+                    Remedy::RemoveRange { end, first, last },
                 )
             }
             None if self.is_being_written()? => return Ok(end),
             None => {
                 let what = format!("{why}: {count} bytes follow the last complete batch");
-                damage(what, Remedy::Cut).as_bad_as(self.context.severity_of_tail())
+                damage(what, Remedy::Truncate).with_severity(self.context.severity_of_tail())
             }
         };
         self.report.findings.push(finding);
@@ -389,8 +400,8 @@ impl Reader<'_> {
         Ok(self.context.state == State::Running && self.window.file_len()? > self.window.end())
     }
 
-    fn misplaced(&mut self, said: Option<(u64, Misplaced)>) {
-        let Some((position, misplaced)) = said else { return };
+    fn misplaced(&mut self, verdict: Option<(u64, Misplaced)>) {
+        let Some((position, misplaced)) = verdict else { return };
         let damage = |what, remedy| Finding::damage(&*self.path, what, remedy).at(position);
         let finding = match misplaced {
             Misplaced::Gap { from, to } => {
@@ -408,7 +419,7 @@ impl Reader<'_> {
                     "its base offset is {base}, which does not fit between the batches around it; it must be \
                     {expected} or more"
                 );
-                damage(what, Remedy::LeftAlone).of(base)
+                damage(what, Remedy::NeedsOperator).of(base)
             }
         };
         self.report.findings.push(finding);
@@ -425,25 +436,25 @@ impl Reader<'_> {
             (true, None) if self.context.state == State::Clean => self.context.recovery_point,
             (true, None) => None,
         };
-        let said = self.order.end(following);
-        self.misplaced(said);
+        let verdict = self.order.end(following);
+        self.misplaced(verdict);
         if is_at_end {
             while let Some(snapshot) =
                 self.snapshots.first().filter(|snapshot| **snapshot <= self.order.next())
             {
-                self.trail.snapshot(*snapshot);
+                self.producer_events.snapshot(*snapshot);
                 self.snapshots = &self.snapshots[1..];
             }
         }
         let is_growing = self.context.state == State::Running;
         let mut report = self.report;
-        report.beside = self.beside.finish(is_at_end, is_growing)?;
-        report.findings.append(std::mem::take(&mut report.beside.findings));
+        report.index_check = self.index_check.finish(is_at_end, is_growing)?;
+        report.findings.append(std::mem::take(&mut report.index_check.findings));
         report.stopped_at = position;
         report.next = self.order.next();
         report.counts.bytes = position.saturating_sub(self.unit.start);
-        report.counts.index_entries = report.beside.entries;
-        report.events = self.trail.into_events();
+        report.counts.index_entries = report.index_check.entries;
+        report.events = self.producer_events.into_events();
         Ok(report)
     }
 }

@@ -169,7 +169,7 @@ impl Contents {
             Survival::Names => Image { len: self.live.len, ..self.cut_durable() },
             Survival::Everything | Survival::Contents => self.live.clone(),
             Survival::Torn(_) => self.torn(random),
-            Survival::Seeded(_) => self.drawn(random),
+            Survival::Seeded(_) => self.randomized(random),
         };
         Self { live: image.clone(), durable: image, ..Self::default() }
     }
@@ -210,7 +210,7 @@ impl Contents {
     }
 
     /// Any version of each sector, and any length that the file has had since the last sync.
-    fn drawn(&self, random: &mut Random) -> Image {
+    fn randomized(&self, random: &mut Random) -> Image {
         let mut image = self.durable.clone();
         let by_page = random.one_in(2);
         let mut fate = (u64::MAX, random.next());
@@ -226,8 +226,8 @@ impl Contents {
             }
         }
         let lens = self.unsynced_lens.len() as u64;
-        if let Some(drawn) = random.below(lens + 2).checked_sub(1) {
-            image.len = self.unsynced_lens.get(drawn as usize).copied().unwrap_or(self.live.len);
+        if let Some(randomized) = random.below(lens + 2).checked_sub(1) {
+            image.len = self.unsynced_lens.get(randomized as usize).copied().unwrap_or(self.live.len);
         }
         image.cut(image.len);
         image
@@ -269,8 +269,8 @@ mod tests {
             contents.sync();
             contents.write(&[2; 1_024], 512);
             contents.write(&[3; 1_024], 1_024);
-            let drawn = contents.survive(Survival::Seeded(seed), &mut random);
-            let sectors: Vec<u8> = bytes(&drawn).chunks(512).map(|sector| sector[0]).collect();
+            let randomized = contents.survive(Survival::Seeded(seed), &mut random);
+            let sectors: Vec<u8> = bytes(&randomized).chunks(512).map(|sector| sector[0]).collect();
             assert_eq!((sectors[0], sectors.len()), (1, 4));
             assert!([1, 2].contains(&sectors[1]) && [1, 3].contains(&sectors[3]), "{sectors:?}");
         }

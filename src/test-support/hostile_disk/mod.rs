@@ -108,7 +108,7 @@ struct State {
 
 impl fmt::Debug for HostileDisk {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "HostileDisk after {} changes", self.changes())
+        write!(f, "FaultyDisk after {} changes", self.changes())
     }
 }
 
@@ -244,7 +244,7 @@ impl HostileDisk {
 
 impl State {
     /// One call that only reads. What is to go wrong with it.
-    fn look(&mut self, what: &str, path: &Path) -> io::Result<Option<Failure>> {
+    fn read_call(&mut self, what: &str, path: &Path) -> io::Result<Option<Failure>> {
         self.calls += 1;
         if let Some((at, failure)) = self.failing
             && at == self.calls
@@ -300,7 +300,7 @@ impl State {
     fn open(&mut self, path: &Path, access: Access, now_ms: i64) -> io::Result<NodeId> {
         match (self.tree.find(path)?, access) {
             (None, Access::Read | Access::Write) => {
-                self.look("open", path)?;
+                self.read_call("open", path)?;
                 Err(errno(libc::ENOENT))
             }
             (None, Access::Create | Access::Replace) => {
@@ -313,7 +313,7 @@ impl State {
                 })
             }
             (Some(id), _) => {
-                self.look("open", path)?;
+                self.read_call("open", path)?;
                 self.tree.file(id)?;
                 Ok(id)
             }
@@ -332,7 +332,7 @@ impl State {
         self.change_names("remove", path, |tree| tree.unlink(path))
     }
 
-    fn write(&mut self, file: &HostileFile, bytes: &[u8], position: u64, now_ms: i64) -> io::Result<()> {
+    fn write(&mut self, file: &FaultyFile, bytes: &[u8], position: u64, now_ms: i64) -> io::Result<()> {
         if let Err(number) = self.change("write", &file.path) {
             let done = self.random.below(bytes.len() as u64 + 1) as usize;
             self.tree.file_mut(file.id)?.contents.write(&bytes[..done], position);
@@ -345,7 +345,7 @@ impl State {
         Ok(())
     }
 
-    fn sync(&mut self, file: &HostileFile) -> io::Result<()> {
+    fn sync(&mut self, file: &FaultyFile) -> io::Result<()> {
         self.syncs += 1;
         if let Err(number) = self.change("sync", &file.path) {
             self.tree.file_mut(file.id)?.contents.forget_unsynced();
@@ -373,7 +373,7 @@ impl Disk for HostileDisk {
         let id = self.state.lock().open(path, access, self.now_ms.load(Ordering::Relaxed))?;
         let kind = FileKind::of(path);
         self.stats.of(kind).opens.fetch_add(1, Ordering::Relaxed);
-        Ok(Arc::new(HostileFile {
+        Ok(Arc::new(FaultyFile {
             id,
             kind,
             path: path.to_owned(),
@@ -385,14 +385,14 @@ impl Disk for HostileDisk {
 
     fn list(&self, folder: &Path) -> io::Result<Vec<DirectoryEntry>> {
         let mut state = self.state.lock();
-        state.look("list", folder)?;
+        state.read_call("list", folder)?;
         let names = state.tree.list(folder)?;
         Ok(names.into_iter().map(|(name, is_folder)| DirectoryEntry { name, is_folder }).collect())
     }
 
     fn stat(&self, path: &Path) -> io::Result<Option<FileStat>> {
         let mut state = self.state.lock();
-        state.look("stat", path)?;
+        state.read_call("stat", path)?;
         let Some(id) = state.tree.find(path)? else { return Ok(None) };
         Ok(Some(match state.tree.file(id) {
             Ok(file) => FileStat { len: file.contents.len(), modified_ms: file.modified_ms },
@@ -422,7 +422,7 @@ impl Disk for HostileDisk {
         let mut state = self.state.lock();
         match state.tree.find(path)? {
             Some(_) => state.change_names("remove", path, |tree| tree.unlink(path)),
-            None => state.look("remove", path).map(drop),
+            None => state.read_call("remove", path).map(drop),
         }
     }
 
@@ -430,7 +430,7 @@ impl Disk for HostileDisk {
         let mut state = self.state.lock();
         match state.tree.find(path)? {
             Some(_) => state.remove_folder(path),
-            None => state.look("remove", path).map(drop),
+            None => state.read_call("remove", path).map(drop),
         }
     }
 
@@ -446,12 +446,12 @@ impl Disk for HostileDisk {
             return Err(LockError::Held { path: path.to_owned(), holder: None });
         }
         state.locked.push(id);
-        Ok(Box::new(HostileLock { id, state: Arc::clone(&self.state) }))
+        Ok(Box::new(FaultyLock { id, state: Arc::clone(&self.state) }))
     }
 
     fn space(&self, folder: &Path) -> io::Result<DiskSpace> {
         let mut state = self.state.lock();
-        state.look("statvfs", folder)?;
+        state.read_call("statvfs", folder)?;
         Ok(state.space)
     }
 
@@ -460,26 +460,26 @@ impl Disk for HostileDisk {
     }
 }
 
-struct HostileLock {
+struct FaultyLock {
     id: NodeId,
     state: Arc<Mutex<State>>,
 }
 
-impl fmt::Debug for HostileLock {
+impl fmt::Debug for FaultyLock {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "HostileLock({})", self.id)
+        write!(f, "FaultyLock({})", self.id)
     }
 }
 
-impl Drop for HostileLock {
+impl Drop for FaultyLock {
     fn drop(&mut self) {
         self.state.lock().locked.retain(|id| *id != self.id);
     }
 }
 
-impl DiskLock for HostileLock {}
+impl DiskLock for FaultyLock {}
 
-struct HostileFile {
+struct FaultyFile {
     id: NodeId,
     kind: FileKind,
     path: PathBuf,
@@ -488,16 +488,16 @@ struct HostileFile {
     now_ms: Arc<AtomicI64>,
 }
 
-impl fmt::Debug for HostileFile {
+impl fmt::Debug for FaultyFile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "HostileFile({})", self.path.display())
+        write!(f, "FaultyFile({})", self.path.display())
     }
 }
 
-impl HostileFile {
+impl FaultyFile {
     fn read(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         let mut state = self.state.lock();
-        let wanted = match state.look("read", &self.path)? {
+        let wanted = match state.read_call("read", &self.path)? {
             // One byte at least: nothing is the file's end.
             Some(_) => (state.random.below(buffer.len() as u64) as usize).max(1).min(buffer.len()),
             None => buffer.len(),
@@ -516,10 +516,10 @@ impl HostileFile {
     }
 }
 
-impl DiskFile for HostileFile {
+impl DiskFile for FaultyFile {
     fn len(&self) -> io::Result<u64> {
         let mut state = self.state.lock();
-        state.look("stat", &self.path)?;
+        state.read_call("stat", &self.path)?;
         Ok(state.tree.file(self.id)?.contents.len())
     }
 

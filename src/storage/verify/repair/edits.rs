@@ -9,7 +9,7 @@ use klamm_types::{LeaderEpoch, Offset};
 use super::Done;
 use crate::disk::{Access, Disk, DiskFile, replace_file};
 use crate::fillers::fillers;
-use crate::kept::{copy, keep, suffixed};
+use crate::kept::{copy, save_range, suffixed};
 use crate::place::{Suffix, file_name};
 use crate::verify::finding::{Finding, Remedy};
 
@@ -26,7 +26,7 @@ struct Hole {
 }
 
 /// Mends one `.log` as its findings say. `epochs` are those that the log's checkpoint lists.
-pub(super) fn mend_log(
+pub(super) fn repair_log(
     disk: &dyn Disk,
     path: &Path,
     findings: &[&Finding],
@@ -46,8 +46,10 @@ pub(super) fn mend_log(
                 file.write_at(&mut [IoSlice::new(&epoch.0.to_be_bytes())], position + LEADER_EPOCH_AT)?;
                 done.push(Done::new(path, format!("position {position}: leader epoch set to {epoch}")));
             }
-            Remedy::TakeOut { end, first, last } => holes.push(Hole { start: position, end, first, last }),
-            Remedy::Cut => {
+            Remedy::RemoveRange { end, first, last } => {
+                holes.push(Hole { start: position, end, first, last })
+            }
+            Remedy::Truncate => {
                 let (first, last) = (Offset::ZERO, Offset::UNKNOWN);
                 holes.push(Hole { start: position, end: file.len()?, first, last });
             }
@@ -59,14 +61,14 @@ pub(super) fn mend_log(
     }
     holes.sort_by_key(|hole| hole.start);
     for hole in &holes {
-        let kept = keep(disk, &*file, path, hole.start..hole.end)?;
+        let kept = save_range(disk, &*file, path, hole.start..hole.end)?;
         let count = hole.end - hole.start;
-        let place = if hole.last < hole.first {
+        let filler_note = if hole.last < hole.first {
             String::new()
         } else {
             format!("; an empty batch holds offsets {} to {}", hole.first, hole.last)
         };
-        let what = format!("position {}: {count} bytes moved to {}{place}", hole.start, kept.display());
+        let what = format!("position {}: {count} bytes moved to {}{filler_note}", hole.start, kept.display());
         done.push(Done::new(path, what));
     }
     match holes.as_slice() {

@@ -33,7 +33,7 @@ use crate::checkpoint::{
 };
 use crate::disk::{Disk, read_small, replace_file};
 use crate::error::StorageError;
-use crate::kept::{KEPT_SUFFIX, put_aside, suffixed};
+use crate::kept::{KEPT_SUFFIX, rename_to_kept, suffixed};
 use crate::log::{Log, LogHome};
 use crate::options::LogOptions;
 use crate::reader::{FolderKind, PartitionFolder};
@@ -65,10 +65,10 @@ pub fn mend_folder(
     let Some(PartitionFolder { partition, .. }) = PartitionFolder::parse(folder) else {
         return Ok(Vec::new());
     };
-    if findings.iter().any(|finding| finding.remedy.leaves_folder()) || log.is_left_alone() {
+    if findings.iter().any(|finding| finding.remedy.blocks_repair()) || log.is_unrepairable() {
         return Ok(Vec::new());
     }
-    let done = mend_files(&**disk, folder, findings);
+    let done = repair_files(&**disk, folder, findings);
     let mut done = done.map_err(StorageError::io("repair", folder))?;
     let hints = OpenHints {
         clean: false,
@@ -97,7 +97,7 @@ pub fn mend_folder(
 }
 
 /// Mends the `.log` files, puts away what is wrong beside them, and fills the gaps that are left.
-fn mend_files(disk: &dyn Disk, folder: &Path, findings: &[&Finding]) -> io::Result<Vec<Done>> {
+fn repair_files(disk: &dyn Disk, folder: &Path, findings: &[&Finding]) -> io::Result<Vec<Done>> {
     let (gaps, findings): (Vec<&Finding>, Vec<&Finding>) =
         findings.iter().partition(|finding| matches!(finding.remedy, Remedy::Fill { .. }));
     let epochs = read_small(disk, &folder.join(LEADER_EPOCH_FILE))?.unwrap_or_default();
@@ -111,9 +111,9 @@ fn mend_files(disk: &dyn Disk, folder: &Path, findings: &[&Finding]) -> io::Resu
     }
     let mut done = Vec::new();
     for (path, findings) in logs {
-        done.extend(edits::mend_log(disk, path, &findings, &epochs)?);
+        done.extend(edits::repair_log(disk, path, &findings, &epochs)?);
     }
-    done.extend(put_away(disk, &findings)?);
+    done.extend(replace_small_files(disk, &findings)?);
     for gap in gaps {
         if let Remedy::Fill { first, last } = gap.remedy {
             done.extend(edits::fill(disk, folder, (first, last), &epochs)?);
@@ -126,38 +126,38 @@ fn mend_files(disk: &dyn Disk, folder: &Path, findings: &[&Finding]) -> io::Resu
 pub fn mend_own(disk: &dyn Disk, directory: &Path, findings: &[Finding]) -> Result<Vec<Done>, StorageError> {
     let is_own = |finding: &&Finding| {
         finding.file.parent() == Some(directory)
-            && matches!(finding.remedy, Remedy::PutAside(_) | Remedy::WriteProperties(_))
+            && matches!(finding.remedy, Remedy::RenameToKept(_) | Remedy::WriteProperties(_))
     };
     let findings: Vec<&Finding> = findings.iter().filter(is_own).collect();
-    put_away(disk, &findings).map_err(StorageError::io("repair", directory))
+    replace_small_files(disk, &findings).map_err(StorageError::io("repair", directory))
 }
 
 /// Puts away the small files that are wrong; recovery makes them anew, but for the topic's id.
-fn put_away(disk: &dyn Disk, findings: &[&Finding]) -> io::Result<Vec<Done>> {
+fn replace_small_files(disk: &dyn Disk, findings: &[&Finding]) -> io::Result<Vec<Done>> {
     let mut done = Vec::new();
     let mut seen = BTreeSet::new();
     for finding in findings.iter().filter(|finding| seen.insert(&finding.file)) {
         let path = &finding.file;
         match &finding.remedy {
-            Remedy::MakeEpochs | Remedy::DropSnapshot => {
-                let what = match put_aside(disk, path)? {
+            Remedy::RebuildEpochs | Remedy::DropSnapshot => {
+                let what = match rename_to_kept(disk, path)? {
                     Some(kept) => format!("rebuilt from the log; the old one is {}", kept.display()),
                     None => "rebuilt from the log".to_owned(),
                 };
                 done.push(Done::new(&**path, what));
             }
-            Remedy::PutAside(_) => {
-                if let Some(kept) = put_aside(disk, path)? {
+            Remedy::RenameToKept(_) => {
+                if let Some(kept) = rename_to_kept(disk, path)? {
                     done.push(Done::new(&**path, format!("moved to {}", kept.display())));
                 }
             }
             Remedy::WriteProperties(properties) => {
-                put_aside(disk, path)?;
+                rename_to_kept(disk, path)?;
                 replace_file(disk, path, &properties.render())?;
                 done.push(Done::new(&**path, "rewritten from the metadata log"));
             }
             Remedy::WriteTopicId(id) => {
-                put_aside(disk, path)?;
+                rename_to_kept(disk, path)?;
                 replace_file(disk, path, &render_partition_metadata(*id))?;
                 done.push(Done::new(&**path, format!("topic id {id} written")));
             }
@@ -168,14 +168,14 @@ fn put_away(disk: &dyn Disk, findings: &[&Finding]) -> io::Result<Vec<Done>> {
 }
 
 /// Writes those of the directory's checkpoints anew that `findings` name, or that say something else of the logs in
-/// `mended`. Logs of a directory that was clean, and those just mended, are flushed up to their ends.
+/// `repaired`. Logs of a directory that was clean, and those just mended, are flushed up to their ends.
 pub fn mend_checkpoints(
     disk: &dyn Disk,
     facts: &Facts,
     was_clean: bool,
     findings: &[Finding],
     logs: &[LogOutcome],
-    mended: &BTreeSet<PathBuf>,
+    repaired: &BTreeSet<PathBuf>,
     known: Option<&Known>,
 ) -> Result<Vec<Done>, StorageError> {
     let current: Vec<(&TopicPartition, &LogOutcome)> = logs
@@ -185,7 +185,7 @@ pub fn mend_checkpoints(
         .filter(|(partition, _)| partition.topic.as_str() != METADATA_TOPIC)
         .collect();
     type Entry<'a> = &'a dyn Fn(&TopicPartition, &LogOutcome, Option<Offset>) -> Option<Offset>;
-    let is_flushed = |log: &LogOutcome| was_clean || mended.contains(&log.folder);
+    let is_flushed = |log: &LogOutcome| was_clean || repaired.contains(&log.folder);
     let recovery_point = |_: &TopicPartition, log: &LogOutcome, old: Option<Offset>| {
         if is_flushed(log) { Some(log.end) } else { old.map(|old| old.min(log.end)) }
     };
@@ -231,7 +231,7 @@ pub fn mend_checkpoints(
         let is_same = fresh.len() == old.len()
             && fresh.iter().all(|(partition, offset)| old.get(partition) == Some(offset));
         let is_named = findings.iter().any(|one| one.file == path && one.remedy == Remedy::WriteCheckpoint);
-        if is_named || (!is_same && !mended.is_empty()) {
+        if is_named || (!is_same && !repaired.is_empty()) {
             let mut what = "rewritten".to_owned();
             if let Some(bytes) = read_small(disk, &path).map_err(StorageError::io("read", &path))? {
                 let kept = suffixed(&path, KEPT_SUFFIX);

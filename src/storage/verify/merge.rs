@@ -17,16 +17,16 @@ use crate::place::Suffix;
 use crate::producer_snapshot;
 
 #[derive(Debug, Default)]
-pub(super) struct Fold {
+pub(super) struct Merger {
     /// The unit that is joined next; those behind it wait here.
     pub(super) next_unit: usize,
     waiting: BTreeMap<usize, UnitReport>,
-    joined: Joined,
+    joined: MergeState,
 }
 
 /// What is known of the log so far.
 #[derive(Debug, Default)]
-struct Joined {
+struct MergeState {
     /// Where the last unit ended, in its segment, and the offset behind it.
     slot: usize,
     stopped_at: u64,
@@ -61,13 +61,13 @@ struct SegmentTimes {
 
 /// What a whole log came to.
 #[derive(Debug, Default)]
-pub(super) struct Folded {
+pub(super) struct MergedLog {
     pub(super) findings: Findings,
     pub(super) end: Option<Offset>,
     pub(super) counts: Counts,
 }
 
-impl Fold {
+impl Merger {
     /// Takes a unit's report, and joins it and those behind it as far as they are there. Reads again what a unit
     /// began at the wrong place.
     pub(super) fn take(
@@ -76,13 +76,13 @@ impl Fold {
         units: &[Unit],
         index: usize,
         report: UnitReport,
-        tools: &mut Tools,
+        buffers: &mut Tools,
     ) -> io::Result<()> {
         self.waiting.insert(index, report);
         while let Some(report) = self.waiting.remove(&self.next_unit) {
             let unit = &units[self.next_unit];
             self.next_unit += 1;
-            let report = self.joined.placed(context, unit, report, tools)?;
+            let report = self.joined.placed(context, unit, report, buffers)?;
             if let Some(report) = report {
                 self.joined.join(context, unit, report)?;
             }
@@ -91,19 +91,19 @@ impl Fold {
     }
 
     /// The log is over.
-    pub(super) fn finish(&mut self, context: &Context) -> Folded {
+    pub(super) fn finish(&mut self, context: &Context) -> MergedLog {
         std::mem::take(&mut self.joined).finish(context)
     }
 }
 
-impl Joined {
+impl MergeState {
     /// The report, if its unit began where the one before it ended; else that of the unit read anew from there.
     fn placed(
         &mut self,
         context: &Context,
         unit: &Unit,
         report: UnitReport,
-        tools: &mut Tools,
+        buffers: &mut Tools,
     ) -> io::Result<Option<UnitReport>> {
         if unit.is_first() || report.is_gone || (self.slot == unit.slot && self.stopped_at == unit.start) {
             return Ok(Some(report));
@@ -117,7 +117,7 @@ impl Joined {
             skips_entries: self.segment.is_damaged,
             ..unit.clone()
         };
-        read_unit(context, &again, tools, &|_| {}).map(Some)
+        read_unit(context, &again, buffers, &|_| {}).map(Some)
     }
 
     fn join(&mut self, context: &Context, unit: &Unit, mut report: UnitReport) -> io::Result<()> {
@@ -193,7 +193,7 @@ impl Joined {
                 next + -1
             );
             self.findings
-                .push(Finding::damage(path, what, Remedy::LeftAlone).at(unit.start).of(report.expected));
+                .push(Finding::damage(path, what, Remedy::NeedsOperator).at(unit.start).of(report.expected));
         }
     }
 
@@ -235,29 +235,29 @@ impl Joined {
 
     fn join_times(&mut self, context: &Context, unit: &Unit, report: &mut UnitReport) {
         let path = context.path(context.segments[unit.slot].base, Suffix::TimeIndex);
-        let severity = context.severity_beside(unit.slot);
-        let mut odd = |what: &str| {
-            self.findings.push(Finding::damage(&*path, what, Remedy::MakeIndex).as_bad_as(severity));
+        let severity = context.severity_of_index(unit.slot);
+        let mut anomaly = |what: &str| {
+            self.findings.push(Finding::damage(&*path, what, Remedy::RebuildIndex).with_severity(severity));
         };
-        if let Some((from, to)) = report.beside.time_slots {
+        if let Some((from, to)) = report.index_check.time_slots {
             if !unit.is_first()
                 && self.segment.has_index
                 && !self.segment.is_damaged
                 && from != self.segment.next_slot
             {
-                odd("its entries are out of order");
+                anomaly("its entries are out of order");
             }
             self.segment.next_slot = to;
             self.segment.has_index = true;
         }
-        if let (Some(first), Some(largest)) = (report.beside.first_time, self.segment.largest_ms)
+        if let (Some(first), Some(largest)) = (report.index_check.first_time, self.segment.largest_ms)
             && first.timestamp_ms <= largest
             && !self.segment.is_damaged
         {
-            odd("an entry has a timestamp that an earlier one reached already");
+            anomaly("an entry has a timestamp that an earlier one reached already");
         }
-        self.segment.last = report.beside.last_time.or(self.segment.last);
-        self.segment.is_unclosed |= report.beside.is_unclosed;
+        self.segment.last = report.index_check.last_time.or(self.segment.last);
+        self.segment.is_unclosed |= report.index_check.is_unclosed;
         let unit_largest = Some(report.max_timestamp_ms).filter(|largest| *largest > i64::MIN);
         self.segment.largest_ms = self.segment.largest_ms.max(unit_largest);
         self.join_grouped(context, unit, report);
@@ -266,17 +266,17 @@ impl Joined {
     /// Followers of before Kafka 4.1 wrote one entry an append, for the last offset of all its batches: look-ups work
     /// with it. One such entry alone is a damaged one.
     fn join_grouped(&mut self, context: &Context, unit: &Unit, report: &mut UnitReport) {
-        let Some(first) = report.beside.first_grouped.take() else { return };
-        if report.beside.grouped == 1 {
+        let Some(first) = report.index_check.first_grouped.take() else { return };
+        if report.index_check.grouped == 1 {
             self.findings.push(first);
             return;
         }
         let path = context.path(context.segments[unit.slot].base, Suffix::OffsetIndex);
         let what = format!(
             "{} entries stand for appends of several batches, as followers before Kafka 4.1 wrote them: look-ups work",
-            report.beside.grouped
+            report.index_check.grouped
         );
-        self.findings.push(Finding::damage(path, what, Remedy::Passes).as_bad_as(Severity::Note));
+        self.findings.push(Finding::damage(path, what, Remedy::FixedAtStartup).with_severity(Severity::Note));
     }
 
     fn follow(&mut self, context: &Context, unit: &Unit, events: Vec<Event>) -> io::Result<()> {
@@ -285,9 +285,9 @@ impl Joined {
             match event {
                 Event::Run(run) => {
                     // Behind bytes that are lost, sequences are as well.
-                    if let Some(odd) = self.producers.run(&run).filter(|_| !self.is_damaged) {
-                        let finding = Finding::damage(&*path, odd.what, Remedy::Nothing);
-                        self.unless_cleaned.push(finding.at(odd.position).of(odd.offset));
+                    if let Some(anomaly) = self.producers.run(&run).filter(|_| !self.is_damaged) {
+                        let finding = Finding::damage(&*path, anomaly.what, Remedy::Nothing);
+                        self.unless_cleaned.push(finding.at(anomaly.position).of(anomaly.offset));
                     }
                 }
                 Event::Open { producer_id, offset, has_records } => {
@@ -301,16 +301,16 @@ impl Joined {
     }
 
     fn ended(&mut self, path: &std::path::Path, end: &End) -> io::Result<()> {
-        let (odd, aborted) = self.producers.ended(end);
-        if let Some(odd) = odd {
-            let finding = Finding::damage(path, odd.what, Remedy::Nothing);
-            self.unless_cleaned.push(finding.at(odd.position).of(odd.offset));
+        let (anomaly, aborted) = self.producers.ended(end);
+        if let Some(anomaly) = anomaly {
+            let finding = Finding::damage(path, anomaly.what, Remedy::Nothing);
+            self.unless_cleaned.push(finding.at(anomaly.position).of(anomaly.offset));
         }
         let (Some(aborted), Some(transactions)) = (aborted, &mut self.transactions) else { return Ok(()) };
         let is_certain = self.is_complete && !self.is_damaged;
-        let said = transactions.aborted(&aborted, is_certain)?;
-        said.findings.into_iter().for_each(|finding| self.findings.push(finding));
-        said.unless_cleaned.into_iter().for_each(|finding| self.unless_cleaned.push(finding));
+        let reported = transactions.aborted(&aborted, is_certain)?;
+        reported.findings.into_iter().for_each(|finding| self.findings.push(finding));
+        reported.unless_cleaned.into_iter().for_each(|finding| self.unless_cleaned.push(finding));
         Ok(())
     }
 
@@ -328,7 +328,7 @@ impl Joined {
         let first_base = context.segments.first().map_or(Offset::ZERO, |first| first.base);
         if let Some(what) = self.producers.compare(&entries, first_base) {
             let finding = Finding::damage(path, what, Remedy::DropSnapshot);
-            self.unless_cleaned.push(finding.of(offset).as_bad_as(context.severity_of_files()));
+            self.unless_cleaned.push(finding.of(offset).with_severity(context.severity_of_files()));
         }
         Ok(())
     }
@@ -337,16 +337,16 @@ impl Joined {
         let base = context.segments[unit.slot].base;
         let times = &self.segment;
         let is_closed = times.has_index && !times.is_unclosed;
-        let is_judged = is_closed && !times.is_damaged && context.is_settled(unit.slot);
+        let is_judged = is_closed && !times.is_damaged && context.is_flushed(unit.slot);
         if let Some(largest) = times.largest_ms.filter(|largest| *largest > 0 && is_judged) {
             let last = times.last.map(|last| last.timestamp_ms);
             if last != Some(largest) {
-                let said = last.map_or_else(|| "nothing".to_owned(), |last| last.to_string());
+                let reported = last.map_or_else(|| "nothing".to_owned(), |last| last.to_string());
                 let what = format!(
-                    "its last entry has timestamp {said}, the largest timestamp of the log is {largest}"
+                    "its last entry has timestamp {reported}, the largest timestamp of the log is {largest}"
                 );
                 let path = context.path(base, Suffix::TimeIndex);
-                self.findings.push(Finding::damage(path, what, Remedy::MakeIndex));
+                self.findings.push(Finding::damage(path, what, Remedy::RebuildIndex));
             }
         }
         if let Some(mut transactions) = self.transactions.take() {
@@ -358,7 +358,7 @@ impl Joined {
         Ok(())
     }
 
-    fn finish(mut self, context: &Context) -> Folded {
+    fn finish(mut self, context: &Context) -> MergedLog {
         if !self.is_cleaned && !context.is_compacted {
             self.findings.append(std::mem::take(&mut self.unless_cleaned));
         }
@@ -373,7 +373,7 @@ impl Joined {
             }
         }
         self.judge_epochs(context);
-        Folded { findings: self.findings, end: self.next, counts: self.counts }
+        MergedLog { findings: self.findings, end: self.next, counts: self.counts }
     }
 
     fn judge_epochs(&mut self, context: &Context) {
@@ -386,14 +386,14 @@ impl Joined {
         let is_blamed = epochs.wrong > 0 && epochs.blamed.len() as u64 == epochs.wrong;
         if let Some(WrongEpoch { position, offset, found, .. }) = epochs.went_back.filter(|_| !is_blamed) {
             let what = format!("its leader epoch is {found}, an earlier batch has a newer one");
-            let finding = Finding::damage(log_of(offset), what, Remedy::LeftAlone);
+            let finding = Finding::damage(log_of(offset), what, Remedy::NeedsOperator);
             self.findings.push(finding.at(position).of(offset));
         }
         let Some(first) = epochs.first_wrong else {
             let lacks = context.is_whole && context.state == State::Clean && context.epochs.is_none();
             if lacks && epochs.first.is_some_and(|first| first > LeaderEpoch::UNKNOWN) {
                 let what = "it is empty, but the batches have epochs";
-                self.findings.push(Finding::damage(checkpoint, what, Remedy::MakeEpochs));
+                self.findings.push(Finding::damage(checkpoint, what, Remedy::RebuildEpochs));
             }
             return;
         };
@@ -408,12 +408,12 @@ impl Joined {
             }
             return;
         }
-        let said =
+        let reported =
             first.listed.map_or_else(|| "none, or more than one".to_owned(), |listed| listed.to_string());
         let what = format!(
-            "{} batches have other epochs than it lists: the first, at offset {}, has epoch {}, listed is {said}",
+            "{} batches have other epochs than it lists: the first, at offset {}, has epoch {}, listed is {reported}",
             epochs.wrong, first.offset, first.found
         );
-        self.findings.push(Finding::damage(checkpoint, what, Remedy::MakeEpochs).of(first.offset));
+        self.findings.push(Finding::damage(checkpoint, what, Remedy::RebuildEpochs).of(first.offset));
     }
 }

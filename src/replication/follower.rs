@@ -10,7 +10,7 @@ use klamm_types::{BrokerId, LeaderEpoch, Offset};
 use super::divergence::{Resume, resume, truncation_point};
 use super::leader::LogOffsets;
 use super::partition::{Partition, PartitionError};
-use super::role::{Following, Held, Role};
+use super::role::{Following, PartitionState, Role};
 
 /// Where a follower stands: what it asks its leader for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -61,44 +61,44 @@ impl Partition {
     /// Where the follower stands; `None` where this broker does not follow a leader here.
     #[must_use]
     pub fn position(&self) -> Option<Position> {
-        let held = self.lock();
-        let Role::Follower(Following { leader, epoch }) = held.role else { return None };
+        let locked = self.lock();
+        let Role::Follower(Following { leader, epoch }) = locked.role else { return None };
         if leader == BrokerId::NONE || self.check_online().is_err() {
             return None;
         }
         Some(Position {
             leader,
             leader_epoch: epoch,
-            fetch_offset: held.log.log_end_offset(),
-            last_fetched_epoch: held.log.leader_epochs().latest().unwrap_or(LeaderEpoch::UNKNOWN),
-            log_start_offset: held.log.log_start_offset(),
+            fetch_offset: locked.log.log_end_offset(),
+            last_fetched_epoch: locked.log.leader_epochs().latest().unwrap_or(LeaderEpoch::UNKNOWN),
+            log_start_offset: locked.log.log_start_offset(),
         })
     }
 
-    /// Appends what the leader of `asked` sent for it, and follows its high watermark and its log start.
+    /// Appends what the leader of `requested` sent for it, and follows its high watermark and its log start.
     ///
     /// # Errors
     /// A batch is corrupt or does not follow; what stood before it may be in the log.
     pub fn append_fetched(
         &self,
-        asked: &Position,
+        requested: &Position,
         sent: &Sent<'_>,
         now_ms: i64,
     ) -> Result<Taken, PartitionError> {
-        let mut held = self.lock();
-        if !self.is_current(&held, asked) || held.log.log_end_offset() != asked.fetch_offset {
+        let mut locked = self.lock();
+        if !self.is_current(&locked, requested) || locked.log.log_end_offset() != requested.fetch_offset {
             return Ok(Taken::Ignored);
         }
-        let log = &mut held.log;
+        let log = &mut locked.log;
         let before = log.high_watermark();
-        let appended = append(log, sent.bytes, asked.leader_epoch, now_ms);
+        let appended = append(log, sent.bytes, requested.leader_epoch, now_ms);
         // What came before a batch that is refused counts, too.
         log.advance_high_watermark(sent.high_watermark);
         if sent.log_start_offset > log.log_start_offset() {
             log.delete_records_before(sent.log_start_offset.min(log.high_watermark()))?;
         }
         let is_visible = log.high_watermark() > before;
-        drop(held);
+        drop(locked);
         if is_visible {
             self.notify_visible();
         }
@@ -110,15 +110,15 @@ impl Partition {
     /// it ends now.
     pub fn truncate_diverging(
         &self,
-        asked: &Position,
+        requested: &Position,
         leaders: EpochEnd,
         now_ms: i64,
     ) -> Result<Option<Offset>, PartitionError> {
-        let mut held = self.lock();
-        if !self.is_current(&held, asked) {
+        let mut locked = self.lock();
+        if !self.is_current(&locked, requested) {
             return Ok(None);
         }
-        let log = &mut held.log;
+        let log = &mut locked.log;
         let point = truncation_point(leaders, log.epoch_end_offset(leaders.epoch), log.log_end_offset());
         log.truncate_to(point.max(Offset::ZERO), now_ms)?;
         Ok(Some(log.log_end_offset()))
@@ -127,27 +127,27 @@ impl Partition {
     /// Goes on after the leader said that it has no such offset; `offsets` are those of its log.
     pub fn resume_within(
         &self,
-        asked: &Position,
+        requested: &Position,
         offsets: &LogOffsets,
         now_ms: i64,
     ) -> Result<Option<Resume>, PartitionError> {
-        let mut held = self.lock();
-        if !self.is_current(&held, asked) {
+        let mut locked = self.lock();
+        if !self.is_current(&locked, requested) {
             return Ok(None);
         }
-        let resume = resume(offsets.start, offsets.end, held.log.log_end_offset());
+        let resume = resume(offsets.start, offsets.end, locked.log.log_end_offset());
         match resume {
-            Resume::TruncateTo(end) => drop(held.log.truncate_to(end, now_ms)?),
-            Resume::StartAt(start) => held.log.truncate_fully_and_start_at(start, now_ms)?,
+            Resume::TruncateTo(end) => drop(locked.log.truncate_to(end, now_ms)?),
+            Resume::StartAt(start) => locked.log.truncate_fully_and_start_at(start, now_ms)?,
             Resume::GoOn => {}
         }
         Ok(Some(resume))
     }
 
-    fn is_current(&self, held: &Held, asked: &Position) -> bool {
-        let Role::Follower(following) = held.role else { return false };
-        following.epoch == asked.leader_epoch
-            && following.leader == asked.leader
+    fn is_current(&self, locked: &PartitionState, requested: &Position) -> bool {
+        let Role::Follower(following) = locked.role else { return false };
+        following.epoch == requested.leader_epoch
+            && following.leader == requested.leader
             && self.check_online().is_ok()
     }
 }

@@ -12,53 +12,56 @@ use klamm_types::Offset;
 use super::Log;
 use crate::error::StorageError;
 use crate::place::Suffix;
-use crate::producer_state::{BATCHES_MAX, BatchTrace, Duplicate};
-use crate::scan::WALK_WINDOW;
+use crate::producer_state::{BATCHES_MAX, BatchMetadata, Duplicate};
+use crate::scan::SCAN_WINDOW;
 
 /// How far back is looked: several times the five largest batches of one producer, for others write as well.
-const REACH_BYTES: u64 = 16 * 1_024 * 1_024;
+const SCAN_BYTES_MAX: u64 = 16 * 1_024 * 1_024;
 
 impl Log {
     /// The batch that `header` repeats, where what is known of its producer comes from a snapshot and the log knows
     /// more.
-    pub(super) fn recalled(&mut self, header: &BatchHeader) -> Result<Option<Duplicate>, StorageError> {
-        let Some(before) = self.producers.unrecalled_before(header) else { return Ok(None) };
-        let earlier = self.traces_before(before, header)?;
-        self.producers.recall(header.producer_id, earlier);
+    pub(super) fn find_duplicate_in_log(
+        &mut self,
+        header: &BatchHeader,
+    ) -> Result<Option<Duplicate>, StorageError> {
+        let Some(before) = self.producers.unloaded_history_end(header) else { return Ok(None) };
+        let earlier = self.batch_metadata_before(before, header)?;
+        self.producers.restore_batches(header.producer_id, earlier);
         Ok(self.producers.duplicate(header))
     }
 
     /// The producer's last batches in its present epoch before `before`, oldest first.
-    fn traces_before(
+    fn batch_metadata_before(
         &self,
         before: Offset,
         header: &BatchHeader,
-    ) -> Result<VecDeque<BatchTrace>, StorageError> {
+    ) -> Result<VecDeque<BatchMetadata>, StorageError> {
         let mut found = VecDeque::with_capacity(BATCHES_MAX);
-        let mut left = REACH_BYTES;
-        let mut window = vec![0; WALK_WINDOW];
+        let mut left = SCAN_BYTES_MAX;
+        let mut window = vec![0; SCAN_WINDOW];
         for segment in self.segments[..=self.segment_slot(before)].iter().rev() {
-            let end = segment.find(&self.place, before)?.map_or(segment.size, |batch| batch.position);
+            let end = segment.find(&self.location, before)?.map_or(segment.size, |batch| batch.position);
             let from = match end.checked_sub(left).filter(|&skipped| skipped > 0) {
                 None => Some(0),
-                Some(skipped) => match segment.upper_bound(&self.place, skipped)? {
-                    Some(offset) => segment.find(&self.place, offset)?.map(|batch| batch.position),
+                Some(skipped) => match segment.upper_bound(&self.location, skipped)? {
+                    Some(offset) => segment.find(&self.location, offset)?.map(|batch| batch.position),
                     None => None,
                 },
             };
             let Some(from) = from else { break };
             let mut traces = VecDeque::with_capacity(BATCHES_MAX);
-            let path = self.place.file(segment.base, Suffix::Log);
-            let mut scanner = segment.scan(&self.place, from, &mut window)?;
+            let path = self.location.file(segment.base, Suffix::Log);
+            let mut scanner = segment.scan(&self.location, from, &mut window)?;
             while let Some(scanned) = scanner.next().map_err(|error| error.at(&path))? {
                 if scanned.base_offset >= before {
                     break;
                 }
-                if let Some(batch) = scanned.header.filter(|batch| is_of_the_same(batch, header)) {
+                if let Some(batch) = scanned.header.filter(|batch| is_same_producer_epoch(batch, header)) {
                     if traces.len() == BATCHES_MAX {
                         traces.pop_front();
                     }
-                    traces.push_back(BatchTrace::of(&batch));
+                    traces.push_back(BatchMetadata::of(&batch));
                 }
             }
             while let Some(trace) = traces.pop_back().filter(|_| found.len() < BATCHES_MAX) {
@@ -73,7 +76,7 @@ impl Log {
     }
 }
 
-fn is_of_the_same(batch: &BatchHeader, header: &BatchHeader) -> bool {
+fn is_same_producer_epoch(batch: &BatchHeader, header: &BatchHeader) -> bool {
     !batch.is_control()
         && batch.producer_id == header.producer_id
         && batch.producer_epoch == header.producer_epoch

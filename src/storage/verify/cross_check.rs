@@ -22,7 +22,7 @@ use crate::reader::{FolderKind, PartitionFolder};
 
 const ONE_CLUSTER: &str = "all directories of a node have the same cluster.id and node.id: write what is right by \
                            hand; other nodes' meta.properties have the cluster's id too";
-const OWN_ID: &str =
+const UNIQUE_ID: &str =
     "each directory has an id of its own: write by hand the one that its broker is registered with";
 
 /// What a log directory holds, by names.
@@ -95,7 +95,7 @@ impl Surveyed {
     }
 
     /// Whether a broker keeps partitions in it; not a directory that is for the metadata log alone.
-    fn is_brokers(&self) -> bool {
+    fn is_broker_directory(&self) -> bool {
         self.facts.state() == State::Clean
             || self.facts.recovery_points.is_some()
             || self.current().next().is_some()
@@ -206,12 +206,12 @@ impl Node {
     #[must_use]
     pub fn check(&self, known: Option<&Known>) -> Vec<(PathBuf, Finding)> {
         let known = known.filter(|known| !known.is_unreadable);
-        let mut check = Together { node: self, known, findings: Vec::new() };
+        let mut check = CrossCheck { node: self, known, findings: Vec::new() };
         for index in 0..self.members.len() {
-            check.agreement(index);
+            check.check_properties(index);
             check.registration(index);
         }
-        check.twins();
+        check.check_duplicates();
         check.assigned();
         check.absent_directories();
         check.metadata();
@@ -219,24 +219,25 @@ impl Node {
     }
 }
 
-struct Together<'a> {
+struct CrossCheck<'a> {
     node: &'a Node,
     known: Option<&'a Known>,
     findings: Vec<(PathBuf, Finding)>,
 }
 
-impl<'a> Together<'a> {
+impl<'a> CrossCheck<'a> {
     fn push(&mut self, directory: &Surveyed, finding: Finding) {
         self.findings.push((directory.path().to_owned(), finding));
     }
 
     /// Holds a directory's properties against those before it.
-    fn agreement(&mut self, index: usize) {
+    fn check_properties(&mut self, index: usize) {
         let Some((one, before)) = self.node.members[..=index].split_last() else { return };
         let Some(first) = before.first() else { return };
         // Without a metadata log among them, nobody knows that they belong together.
         let severity = if self.node.has_metadata { Severity::Damage } else { Severity::Note };
-        let at = |what: String, remedy| Finding::damage(one.properties(), what, remedy).as_bad_as(severity);
+        let at =
+            |what: String, remedy| Finding::damage(one.properties(), what, remedy).with_severity(severity);
         if let (Some(id), Some(due)) = (one.cluster_id(), first.cluster_id())
             && id != due
         {
@@ -259,7 +260,7 @@ impl<'a> Together<'a> {
             let (wrong, right) = if is_ones { (other, one) } else { (one, other) };
             let what = format!("directory.id is {id}, and so is that of {}", right.path().display());
             let remedy = self.write_id(wrong);
-            self.push(wrong, Finding::damage(wrong.properties(), what, remedy).as_bad_as(severity));
+            self.push(wrong, Finding::damage(wrong.properties(), what, remedy).with_severity(severity));
         }
     }
 
@@ -273,7 +274,8 @@ impl<'a> Together<'a> {
     fn registration(&mut self, index: usize) {
         let one = &self.node.members[index];
         let (Some(known), Some(meta)) = (self.known, &one.facts.meta) else { return };
-        let Some(node_id) = meta.node_id.filter(|_| !known.brokers.is_empty() && one.is_brokers()) else {
+        let Some(node_id) = meta.node_id.filter(|_| !known.brokers.is_empty() && one.is_broker_directory())
+        else {
             return;
         };
         let Some(broker) = known.brokers.get(&node_id) else {
@@ -295,7 +297,7 @@ impl<'a> Together<'a> {
             let what = format!(
                 "directory.id is {id}; when broker {node_id} registered last, that directory was not among those it had"
             );
-            Finding::damage(one.properties(), what, Remedy::Passes).as_bad_as(Severity::Note)
+            Finding::damage(one.properties(), what, Remedy::FixedAtStartup).with_severity(Severity::Note)
         } else {
             let what = format!("directory.id is {id}; broker {node_id} is not registered with it");
             Finding::damage(one.properties(), what, self.write_id(one))
@@ -332,12 +334,12 @@ impl<'a> Together<'a> {
             let meta = one.facts.meta.clone().filter(|meta| meta.cluster_id.is_some())?;
             Some(MetaProperties { version: 1, directory_id, ..meta })
         };
-        due().map_or(Remedy::Person(OWN_ID), |properties| Remedy::WriteProperties(Box::new(properties)))
+        due().map_or(Remedy::Person(UNIQUE_ID), |properties| Remedy::WriteProperties(Box::new(properties)))
     }
 
     /// Partitions that are in place in two directories: Kafka's start refuses them, klamm's keeps the one that the
     /// metadata log names. A kill amid a move leaves such.
-    fn twins(&mut self) {
+    fn check_duplicates(&mut self) {
         const ADVICE: &str =
             "Kafka does not start with both: move the one with the lower end out of its directory";
         for (partition, places) in self.node.places() {
@@ -362,7 +364,7 @@ impl<'a> Together<'a> {
                 };
                 let what = format!("the partition has a second folder in {other}{right}");
                 let finding =
-                    Finding::damage(&*folder.path, what, Remedy::Person(ADVICE)).as_bad_as(severity);
+                    Finding::damage(&*folder.path, what, Remedy::Person(ADVICE)).with_severity(severity);
                 self.push(one, finding);
             }
         }
@@ -378,11 +380,11 @@ impl<'a> Together<'a> {
         for (one, missing) in self.node.missing(known) {
             let partition = &missing.partition;
             let topic_id = known.topic(partition).map(|topic| topic.id);
-            let mut put_away = places.get(partition).into_iter().flatten();
-            let put_away = put_away.find(|(one, folder)| {
+            let mut deleted = places.get(partition).into_iter().flatten();
+            let deleted = deleted.find(|(one, folder)| {
                 folder.kind == FolderKind::Deleted && one.topic_ids.get(&folder.path).copied() == topic_id
             });
-            if let Some((directory, folder)) = put_away {
+            if let Some((directory, folder)) = deleted {
                 let what = "the metadata log assigns this partition here, and it has no other folder";
                 self.push(directory, Finding::damage(&*folder.path, what, Remedy::Person(RENAME)));
                 continue;
@@ -402,7 +404,7 @@ impl<'a> Together<'a> {
             let severity = if was_made { Severity::Damage } else { Severity::Note };
             let remedy = Remedy::Person(if is_alone { LOST } else { COPY });
             let path = one.path().join(partition.to_string());
-            self.push(one, Finding::damage(path, what, remedy).as_bad_as(severity));
+            self.push(one, Finding::damage(path, what, remedy).with_severity(severity));
         }
     }
 
@@ -433,7 +435,7 @@ impl<'a> Together<'a> {
                 partitions[0]
             );
             let finding = Finding::damage(first.path(), what, Remedy::Person(ADVICE));
-            self.push(first, finding.as_bad_as(Severity::Note));
+            self.push(first, finding.with_severity(Severity::Note));
         }
     }
 
@@ -448,7 +450,7 @@ impl<'a> Together<'a> {
             }
             let what = "the given directories have no metadata log: missing and misplaced partitions cannot be found";
             let path = one.path().join(format!("{METADATA_TOPIC}-0"));
-            let finding = Finding::damage(path, what, Remedy::Person(ADVICE)).as_bad_as(Severity::Note);
+            let finding = Finding::damage(path, what, Remedy::Person(ADVICE)).with_severity(Severity::Note);
             self.push(one, finding);
         }
     }

@@ -17,7 +17,7 @@ const TIME_ENTRY_SIZE: u64 = 12;
 
 /// What a unit found in the indexes.
 #[derive(Debug, Default)]
-pub(super) struct BesideReport {
+pub(super) struct IndexReport {
     pub(super) findings: Findings,
     pub(super) entries: u64,
     /// Slots of the time index that were looked at.
@@ -49,10 +49,10 @@ impl WrongEntries {
     }
 }
 
-pub(super) struct Beside {
+pub(super) struct IndexCheck {
     severity: Severity,
     /// Of what was not finished.
-    rest_severity: Severity,
+    unfinished_severity: Severity,
     is_first: bool,
     /// Kafka from 4.4 on leaves the last indexes of the metadata log preallocated, also when it stops in order.
     may_end_in_zeros: bool,
@@ -66,16 +66,16 @@ pub(super) struct Beside {
     begins_in_1970: bool,
     wrong_offsets: WrongEntries,
     wrong_times: WrongEntries,
-    report: BesideReport,
+    report: IndexReport,
 }
 
-impl Beside {
+impl IndexCheck {
     pub(super) fn open(context: &Context, unit: &Unit) -> io::Result<Self> {
         let base = context.segments[unit.slot].base;
         let offset_path = context.path(base, Suffix::OffsetIndex);
         let time_path = context.path(base, Suffix::TimeIndex);
-        let severity = context.severity_beside(unit.slot);
-        let rest_severity = context.severity_of_rest(unit.slot);
+        let severity = context.severity_of_index(unit.slot);
+        let unfinished_severity = context.severity_of_unfinished_index(unit.slot);
         let mut offsets = OffsetEntries::open(&*context.disk, &offset_path, base)?;
         let times = TimeEntries::open(&*context.disk, &time_path, base)?;
         if let Some(offsets) = &mut offsets {
@@ -84,20 +84,20 @@ impl Beside {
                 offsets.stop_at(unit.entries.1);
             }
         }
-        let mut report = BesideReport::default();
+        let mut report = IndexReport::default();
         if unit.is_first() && context.is_whole {
             for (path, is_missing) in [(&offset_path, offsets.is_none()), (&time_path, times.is_none())] {
                 if is_missing {
-                    let finding = Finding::damage(path, "the index is missing", Remedy::MakeIndex);
-                    report.findings.push(finding.as_bad_as(rest_severity));
+                    let finding = Finding::damage(path, "the index is missing", Remedy::RebuildIndex);
+                    report.findings.push(finding.with_severity(unfinished_severity));
                 }
             }
         }
         let is_first = unit.is_first();
-        let may_end_in_zeros = context.is_quorums() && context.next_base(unit.slot).is_none();
+        let may_end_in_zeros = context.is_metadata_log() && context.next_base(unit.slot).is_none();
         Ok(Self {
             severity,
-            rest_severity,
+            unfinished_severity,
             is_first,
             may_end_in_zeros,
             offsets,
@@ -150,8 +150,8 @@ impl Beside {
                 let offset = entry.offset;
                 format!("an entry has offset {offset}, the batch at its position {position} ends with {last}")
             };
-            let finding = Finding::damage(&*self.offset_path, what, Remedy::MakeIndex);
-            let finding = finding.as_bad_as(self.severity).at(at).of(entry.offset);
+            let finding = Finding::damage(&*self.offset_path, what, Remedy::RebuildIndex);
+            let finding = finding.with_severity(self.severity).at(at).of(entry.offset);
             if entry.position == position && entry.offset > last {
                 self.report.grouped += 1;
                 self.report.first_grouped.get_or_insert(finding);
@@ -184,24 +184,26 @@ impl Beside {
             let at = times.position();
             times.next();
             self.report.entries += 1;
-            let (said, offset) = (entry.timestamp_ms, entry.offset);
+            let (listed_ms, offset) = (entry.timestamp_ms, entry.offset);
             let before = self.report.last_time.replace(entry);
             self.report.first_time.get_or_insert(entry);
             let what = if is_disordered {
                 format!("an entry has offset {offset}, after that of the next entry")
             } else if offset < base {
                 format!("an entry has offset {offset}, which is the last offset of no batch")
-            } else if said != max_timestamp_ms {
-                format!("an entry has timestamp {said}, its batch has {max_timestamp_ms}")
-            } else if said < self.largest_ms || before.is_some_and(|before| before.timestamp_ms >= said) {
-                format!("an entry has timestamp {said}, which an earlier batch reached already")
-            } else if offset != last && !is_first_with(batch, offset, said) {
+            } else if listed_ms != max_timestamp_ms {
+                format!("an entry has timestamp {listed_ms}, its batch has {max_timestamp_ms}")
+            } else if listed_ms < self.largest_ms
+                || before.is_some_and(|before| before.timestamp_ms >= listed_ms)
+            {
+                format!("an entry has timestamp {listed_ms}, which an earlier batch reached already")
+            } else if offset != last && !is_first_with(batch, offset, listed_ms) {
                 format!("an entry has offset {offset}, its batch ends with {last}")
             } else {
                 continue;
             };
-            let finding = Finding::damage(&*self.time_path, what, Remedy::MakeIndex);
-            self.wrong_times.add(finding.as_bad_as(self.severity).at(at).of(offset));
+            let finding = Finding::damage(&*self.time_path, what, Remedy::RebuildIndex);
+            self.wrong_times.add(finding.with_severity(self.severity).at(at).of(offset));
         }
         Ok(())
     }
@@ -228,7 +230,7 @@ impl Beside {
     }
 
     /// The unit is over, and with `is_at_end` the log: what is left of the indexes leads nowhere.
-    pub(super) fn finish(mut self, is_at_end: bool, is_growing: bool) -> io::Result<BesideReport> {
+    pub(super) fn finish(mut self, is_at_end: bool, is_growing: bool) -> io::Result<IndexReport> {
         if let (Some(times), Some((from, _))) = (&self.times, self.report.time_slots) {
             self.report.time_slots = Some((from, times.slot()));
         }
@@ -239,7 +241,7 @@ impl Beside {
             return Ok(self.report);
         }
         let Self { offset_path, time_path, offsets, times, mut report, .. } = self;
-        let severity = (self.severity, self.rest_severity);
+        let severity = (self.severity, self.unfinished_severity);
         let state = (is_growing, self.may_end_in_zeros);
         if let Some(mut offsets) = offsets {
             left_over(&mut offsets, &offset_path, severity, state, &mut report, |entry| entry.offset)?;
@@ -260,12 +262,12 @@ impl Beside {
 fn left_over<T: Entry, const N: usize>(
     entries: &mut Entries<T, N>,
     path: &Path,
-    (severity, rest_severity): (Severity, Severity),
+    (severity, unfinished_severity): (Severity, Severity),
     (is_growing, may_end_in_zeros): (bool, bool),
-    report: &mut BesideReport,
+    report: &mut IndexReport,
     offset: impl Fn(&T) -> Offset,
 ) -> io::Result<()> {
-    let finding = |what: String| Finding::damage(path, what, Remedy::MakeIndex).as_bad_as(severity);
+    let finding = |what: String| Finding::damage(path, what, Remedy::RebuildIndex).with_severity(severity);
     let (at, mut beyond) = (entries.position(), None);
     while let Some(entry) = entries.peek()? {
         beyond.get_or_insert((offset(&entry), 0)).1 += 1;
@@ -278,7 +280,7 @@ fn left_over<T: Entry, const N: usize>(
             1 => "an entry has a position beyond the end of the log".to_owned(),
             _ => format!("{count} entries have positions beyond the end of the log"),
         };
-        report.findings.push(finding(what).as_bad_as(rest_severity).at(at).of(first));
+        report.findings.push(finding(what).with_severity(unfinished_severity).at(at).of(first));
     }
     let position = entries.position();
     match entries.tail()? {
@@ -286,9 +288,9 @@ fn left_over<T: Entry, const N: usize>(
         Tail::Zeros { .. } if is_growing || may_end_in_zeros => {}
         Tail::Zeros { bytes } => {
             let what = format!("{bytes} zero bytes at the end: it was not truncated to its entries");
-            report.findings.push(finding(what).at(position).as_bad_as(rest_severity));
+            report.findings.push(finding(what).at(position).with_severity(unfinished_severity));
         }
-        Tail::Strange { position } => {
+        Tail::DataAfterZeros { position } => {
             report.findings.push(finding("an entry behind zeros".to_owned()).at(position));
         }
         Tail::Torn { bytes } => {

@@ -10,11 +10,11 @@ use klamm_types::Offset;
 
 use crate::damage::DamageKind;
 use crate::disk::DiskFile;
-use crate::scan::{LOOKUP_WINDOW, Scanned};
+use crate::scan::{LOOKUP_WINDOW, ScannedBatch};
 
 /// A position in a segment.
 #[derive(Debug)]
-pub(super) struct Place {
+pub(super) struct SegmentPosition {
     pub(super) base: Offset,
     pub(super) file: Arc<dyn DiskFile>,
     pub(super) position: u64,
@@ -23,7 +23,7 @@ pub(super) struct Place {
 }
 
 /// What a read is to bring.
-pub(super) struct Wanted {
+pub(super) struct ReadRequest {
     pub(super) offsets: Range<Offset>,
     pub(super) max_bytes: usize,
     /// Whether a run may have gaps in it.
@@ -31,7 +31,7 @@ pub(super) struct Wanted {
 }
 
 /// What stands at a place.
-pub(super) enum Found {
+pub(super) enum ReadResult {
     /// Intact batches, and the offset behind them.
     Batches {
         bytes: Bytes,
@@ -40,7 +40,7 @@ pub(super) enum Found {
     /// The file ends.
     End,
     /// A batch that begins behind the offset that is wanted.
-    Gap(Scanned),
+    Gap(ScannedBatch),
     BadBytes {
         kind: DamageKind,
         why: String,
@@ -53,29 +53,32 @@ enum Stop {
     Short {
         needed: usize,
     },
-    At(Found),
+    At(ReadResult),
 }
 
-impl Place {
+impl SegmentPosition {
     /// `next` is the offset that is due: a file whose name is wrong may still have it.
     pub(super) fn new(base: Offset, file: Arc<dyn DiskFile>, position: u64, next: Offset) -> Self {
         Self { base, file, position, floor: base.min(next) }
     }
 
     /// Passes over the batches before what is wanted, and moves behind those that it finds.
-    pub(super) fn read(&mut self, wanted: &Wanted) -> io::Result<Found> {
-        let mut size = wanted.max_bytes.max(LOOKUP_WINDOW);
+    pub(super) fn read(&mut self, request: &ReadRequest) -> io::Result<ReadResult> {
+        let mut size = request.max_bytes.max(LOOKUP_WINDOW);
         loop {
             let (start, len) = (self.position, self.file.len()?);
-            let asked = size.min(usize::try_from(len.saturating_sub(start)).unwrap_or(usize::MAX));
-            let mut piece = vec![0; asked];
+            let requested = size.min(usize::try_from(len.saturating_sub(start)).unwrap_or(usize::MAX));
+            let mut piece = vec![0; requested];
             let filled = self.file.read_at(&mut piece, start)?;
             piece.truncate(filled);
-            let len = if filled < asked { start + filled as u64 } else { len };
-            let (run, stop) = self.walk(&piece, len, wanted);
+            let len = if filled < requested { start + filled as u64 } else { len };
+            let (run, stop) = self.walk(&piece, len, request);
             match stop {
                 _ if !run.is_empty() => {
-                    return Ok(Found::Batches { bytes: Bytes::from(piece).slice(run), next: self.floor });
+                    return Ok(ReadResult::Batches {
+                        bytes: Bytes::from(piece).slice(run),
+                        next: self.floor,
+                    });
                 }
                 Stop::Short { needed } => size = size.max(needed),
                 Stop::At(found) => return Ok(found),
@@ -84,8 +87,8 @@ impl Place {
     }
 
     /// Walks `piece`, which begins at the position, in a file of `len` bytes; returns where the wanted batches are in it.
-    fn walk(&mut self, piece: &[u8], len: u64, wanted: &Wanted) -> (Range<usize>, Stop) {
-        let (mut run, mut next) = (0..0, wanted.offsets.start);
+    fn walk(&mut self, piece: &[u8], len: u64, request: &ReadRequest) -> (Range<usize>, Stop) {
+        let (mut run, mut next) = (0..0, request.offsets.start);
         loop {
             let rest = &piece[run.end..];
             let batch = match self.batch_in(rest, len) {
@@ -100,11 +103,11 @@ impl Place {
                 let is_gap = batch.header.is_some() && batch.base_offset > next;
                 let is_confirmed =
                     || base_offset_in(&rest[size..]).is_some_and(|after| after > batch.last_offset);
-                if is_gap && (run.is_empty() || !wanted.skips_gaps || !is_confirmed()) {
-                    return (run, Stop::At(Found::Gap(batch)));
+                if is_gap && (run.is_empty() || !request.skips_gaps || !is_confirmed()) {
+                    return (run, Stop::At(ReadResult::Gap(batch)));
                 }
-                if !run.is_empty() && batch.base_offset >= wanted.offsets.end {
-                    return (run, Stop::At(Found::End));
+                if !run.is_empty() && batch.base_offset >= request.offsets.end {
+                    return (run, Stop::At(ReadResult::End));
                 }
                 if let Err(why) = batch.check_crc(&rest[..size]) {
                     return (run, corrupt(why));
@@ -116,18 +119,22 @@ impl Place {
     }
 
     /// The batch at the position, whose bytes `rest` begins with.
-    fn batch_in(&self, rest: &[u8], len: u64) -> Result<Scanned, Stop> {
+    fn batch_in(&self, rest: &[u8], len: u64) -> Result<ScannedBatch, Stop> {
         let left = len.saturating_sub(self.position);
         if left == 0 {
-            return Err(Stop::At(Found::End));
+            return Err(Stop::At(ReadResult::End));
         }
         if rest.len() < BATCH_HEADER_SIZE && (rest.len() as u64) < left {
             return Err(Stop::Short { needed: BATCH_HEADER_SIZE });
         }
-        let batch = Scanned::parse(rest, self.position, left).map_err(|why| {
+        let batch = ScannedBatch::parse(rest, self.position, left).map_err(|why| {
             let is_cut =
                 rest.len() < FRAME_SIZE || BatchFrame::parse(rest).is_ok_and(|it| it.size() as u64 > left);
-            if is_cut { Stop::At(Found::BadBytes { kind: DamageKind::Truncated, why }) } else { corrupt(why) }
+            if is_cut {
+                Stop::At(ReadResult::BadBytes { kind: DamageKind::Truncated, why })
+            } else {
+                corrupt(why)
+            }
         })?;
         if batch.base_offset < self.floor {
             return Err(corrupt(format!(
@@ -154,5 +161,5 @@ fn base_offset_in(bytes: &[u8]) -> Option<Offset> {
 }
 
 fn corrupt(why: String) -> Stop {
-    Stop::At(Found::BadBytes { kind: DamageKind::Corrupt, why })
+    Stop::At(ReadResult::BadBytes { kind: DamageKind::Corrupt, why })
 }

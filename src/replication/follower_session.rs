@@ -8,7 +8,7 @@ use klamm_protocol::messages::fetch_response::{FetchResponse, PartitionData};
 use klamm_protocol::{ErrorCode, Str};
 use klamm_types::{BrokerId, TopicPartition, Uuid};
 
-use super::following::Position;
+use super::follower::Position;
 use super::partition::Partition;
 
 /// From this version on topics are named by id.
@@ -39,13 +39,13 @@ pub fn key_of(partition: &Partition) -> Key {
 
 /// What an answer is about.
 #[derive(Debug)]
-pub enum Answered {
+pub enum SessionResponse {
     /// Each partition that it names, with what was asked of it last.
     Partitions(Vec<(Key, Position, PartitionData)>),
     /// The leader does not know the session: everything is named anew.
     SessionEnded,
     /// The leader refuses the request as a whole.
-    Refused(ErrorCode),
+    Rejected(ErrorCode),
 }
 
 #[derive(Debug, Default)]
@@ -54,7 +54,7 @@ pub struct Session {
     /// 0 asks for a new session.
     epoch: i32,
     /// What the leader knows of each partition of the session.
-    told: HashMap<Key, (Position, TopicPartition)>,
+    sent_positions: HashMap<Key, (Position, TopicPartition)>,
     /// To be named in the next request: new, or moved.
     moved: BTreeSet<Key>,
     /// To be taken out with the next request.
@@ -64,7 +64,7 @@ pub struct Session {
 impl Session {
     /// The connection broke or the session was lost: all that is fetched is named anew.
     pub fn reset(&mut self) {
-        self.moved.extend(self.told.drain().map(|(key, _)| key));
+        self.moved.extend(self.sent_positions.drain().map(|(key, _)| key));
         self.gone.clear();
         (self.id, self.epoch) = (0, 0);
     }
@@ -78,7 +78,7 @@ impl Session {
     /// A partition is not to be fetched any more.
     pub fn forget(&mut self, key: Key) {
         self.moved.remove(&key);
-        if let Some((_, id)) = self.told.remove(&key) {
+        if let Some((_, id)) = self.sent_positions.remove(&key) {
             self.gone.insert(key, id);
         }
     }
@@ -86,7 +86,7 @@ impl Session {
     /// Whether there is nothing to fetch.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.told.is_empty()
+        self.sent_positions.is_empty()
     }
 
     /// The next request. `position` says where a partition stands; one that does not follow `leader` is left out.
@@ -101,15 +101,16 @@ impl Session {
                 self.forget(key);
                 continue;
             };
-            let is_news = self.told.get(&key).is_none_or(|(told, _)| *told != at);
-            if is_news {
+            let has_changed =
+                self.sent_positions.get(&key).is_none_or(|(sent_positions, _)| *sent_positions != at);
+            if has_changed {
                 let topic = topics.entry(key.topic_id).or_insert_with(|| FetchTopic {
                     topic: id.topic.as_str().into(),
                     topic_id: key.topic_id,
                     ..FetchTopic::default()
                 });
-                topic.partitions.push(asking(key.partition, &at));
-                self.told.insert(key, (at, id));
+                topic.partitions.push(fetch_partition(key.partition, &at));
+                self.sent_positions.insert(key, (at, id));
             }
         }
         FetchRequest {
@@ -125,7 +126,7 @@ impl Session {
         let mut topics: BTreeMap<Uuid, ForgottenTopic> = BTreeMap::new();
         for (key, id) in std::mem::take(&mut self.gone) {
             // One that came back meanwhile has just been named.
-            if self.told.contains_key(&key) {
+            if self.sent_positions.contains_key(&key) {
                 continue;
             }
             let topic = topics.entry(key.topic_id).or_insert_with(|| ForgottenTopic {
@@ -139,31 +140,35 @@ impl Session {
     }
 
     /// Takes an answer apart.
-    pub fn answered(&mut self, version: i16, response: FetchResponse) -> Answered {
+    pub fn handle_response(&mut self, version: i16, response: FetchResponse) -> SessionResponse {
         match ErrorCode::from_wire(response.error_code) {
             ErrorCode::None => {}
             ErrorCode::FetchSessionIdNotFound
             | ErrorCode::InvalidFetchSessionEpoch
             | ErrorCode::FetchSessionTopicIdError => {
                 self.reset();
-                return Answered::SessionEnded;
+                return SessionResponse::SessionEnded;
             }
             code => {
                 self.reset();
-                return Answered::Refused(code);
+                return SessionResponse::Rejected(code);
             }
         }
         let by_name: HashMap<Str, Uuid> = match version {
             TOPIC_IDS_FROM.. => HashMap::new(),
-            _ => self.told.iter().map(|(key, (_, id))| (id.topic.as_str().into(), key.topic_id)).collect(),
+            _ => self
+                .sent_positions
+                .iter()
+                .map(|(key, (_, id))| (id.topic.as_str().into(), key.topic_id))
+                .collect(),
         };
-        let mut answers = Vec::new();
+        let mut responses = Vec::new();
         for topic in response.responses {
             let topic_id = by_name.get(&topic.topic).copied().unwrap_or(topic.topic_id);
             for data in topic.partitions {
                 let key = Key { topic_id, partition: data.partition_index };
-                if let Some((asked, _)) = self.told.get(&key) {
-                    answers.push((key, *asked, data));
+                if let Some((requested, _)) = self.sent_positions.get(&key) {
+                    responses.push((key, *requested, data));
                 }
             }
         }
@@ -174,11 +179,11 @@ impl Session {
             self.id = response.session_id;
             self.epoch = if self.epoch == i32::MAX { 1 } else { self.epoch + 1 };
         }
-        Answered::Partitions(answers)
+        SessionResponse::Partitions(responses)
     }
 }
 
-fn asking(partition: i32, at: &Position) -> FetchPartition {
+fn fetch_partition(partition: i32, at: &Position) -> FetchPartition {
     FetchPartition {
         partition,
         current_leader_epoch: at.leader_epoch.0,
@@ -230,9 +235,11 @@ mod tests {
         FetchResponse { session_id, responses: vec![topic], ..FetchResponse::default() }
     }
 
-    fn answered(session: &mut Session, response: FetchResponse) -> Vec<i32> {
-        match session.answered(17, response) {
-            Answered::Partitions(answers) => answers.iter().map(|(key, ..)| key.partition).collect(),
+    fn handle_response(session: &mut Session, response: FetchResponse) -> Vec<i32> {
+        match session.handle_response(17, response) {
+            SessionResponse::Partitions(responses) => {
+                responses.iter().map(|(key, ..)| key.partition).collect()
+            }
             other => panic!("{other:?}"),
         }
     }
@@ -243,7 +250,7 @@ mod tests {
         (0..3).for_each(|partition| session.touch(key(partition)));
         let request = session.request(LEADER, |key| at(key, 5));
         assert_eq!((named(&request), request.session_epoch), (vec![0, 1, 2], 0));
-        assert_eq!(answered(&mut session, answer(&[0, 1, 2], 9)), [0, 1, 2]);
+        assert_eq!(handle_response(&mut session, answer(&[0, 1, 2], 9)), [0, 1, 2]);
         session.touch(key(1));
         session.touch(key(2));
         session.forget(key(0));
@@ -251,7 +258,7 @@ mod tests {
         assert_eq!((request.session_id, request.session_epoch), (9, 1));
         assert_eq!(named(&request), [1], "what did not move is known");
         assert_eq!(request.forgotten_topics_data[0].partitions, [0]);
-        assert_eq!(answered(&mut session, answer(&[0, 2], 9)), [2], "what is gone is nobody's");
+        assert_eq!(handle_response(&mut session, answer(&[0, 2], 9)), [2], "what is gone is nobody's");
     }
 
     #[test]
@@ -259,15 +266,15 @@ mod tests {
         let mut session = Session::default();
         (0..2).for_each(|partition| session.touch(key(partition)));
         session.request(LEADER, |key| at(key, 5));
-        answered(&mut session, answer(&[0], 9));
+        handle_response(&mut session, answer(&[0], 9));
         let lost = FetchResponse {
             error_code: ErrorCode::FetchSessionIdNotFound.code(),
             ..FetchResponse::default()
         };
-        assert!(matches!(session.answered(17, lost), Answered::SessionEnded));
+        assert!(matches!(session.handle_response(17, lost), SessionResponse::SessionEnded));
         let request = session.request(LEADER, |key| at(key, 5));
         assert_eq!((named(&request), request.session_id, request.session_epoch), (vec![0, 1], 0, 0));
-        assert_eq!(answered(&mut session, answer(&[0, 1], 0)), [0, 1]);
+        assert_eq!(handle_response(&mut session, answer(&[0, 1], 0)), [0, 1]);
         assert_eq!(
             named(&session.request(LEADER, |key| at(key, 5))),
             [0, 1],

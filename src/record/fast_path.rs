@@ -10,7 +10,7 @@ const HEAD_SIZE: usize = 9;
 
 /// What was stepped over.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Usual {
+pub(super) struct FastPathRun {
     pub(super) count: i32,
     pub(super) size: usize,
     /// The largest timestamp delta, and the first record that has it.
@@ -20,7 +20,7 @@ pub(super) struct Usual {
 
 /// Steps over at most `count` records.
 #[inline(always)]
-pub(super) fn step_usual(records: &[u8], count: i32) -> Usual {
+pub(super) fn step_fast_path(records: &[u8], count: i32) -> FastPathRun {
     let (mut rest, mut index, mut latest, mut keys) = (records, 0, (0, 0), 0);
     while index < count
         && let Some((after, time, key)) = step_one(rest, index)
@@ -32,7 +32,7 @@ pub(super) fn step_usual(records: &[u8], count: i32) -> Usual {
         (rest, index) = (after, index + 1);
     }
     let latest = (latest.0 as i64 >> 1, latest.1);
-    Usual { count: index, size: records.len() - rest.len(), latest, lacks_key: keys & 1 != 0 }
+    FastPathRun { count: index, size: records.len() - rest.len(), latest, lacks_key: keys & 1 != 0 }
 }
 
 /// What follows the record, its timestamp delta and its key's length. Numbers stay zig-zag: doubled, and odd where negative.
@@ -94,10 +94,10 @@ mod tests {
                 builder.append(index / 50 * 40, key, Some(&vec![0; value]), []);
             }
             let mut records = builder.build().unwrap()[BATCH_HEADER_SIZE..].to_vec();
-            assert_eq!(step_usual(&records, 135).size, records.len());
+            assert_eq!(step_fast_path(&records, 135).size, records.len());
             for (at, bit) in (0..records.len()).flat_map(|at| [0x01, 0x02, 0x80].map(|bit| (at, bit))) {
                 records[at] ^= bit;
-                let Usual { count, size, latest, lacks_key } = step_usual(&records, 133);
+                let FastPathRun { count, size, latest, lacks_key } = step_fast_path(&records, 133);
                 assert_eq!((count, latest, lacks_key), step_slowly(&records[..size]), "byte {at} ^ {bit}");
                 records[at] ^= bit;
             }
