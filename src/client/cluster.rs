@@ -107,11 +107,11 @@ impl Cluster {
             let request = topics.to_request();
             let response = self.retrying(|| async {
                 let answer = self.any(&request).await;
-                let hung_up =
+                let is_disconnected =
                     matches!(answer, Err(ClientError::Connection(ConnectionError::Disconnected { .. })));
                 // Somebody who has never said anything may wait for a login.
-                match hung_up && self.latest().brokers.is_empty() {
-                    true => self.wants_login().await.map_or(answer, Err),
+                match is_disconnected && self.latest().brokers.is_empty() {
+                    true => self.authentication_required().await.map_or(answer, Err),
                     false => answer,
                 }
             });
@@ -130,8 +130,8 @@ impl Cluster {
     }
 
     /// That the listener asks for a login, where nobody has given one.
-    async fn wants_login(&self) -> Option<ClientError> {
-        let options = self.inner.options.of_connection();
+    async fn authentication_required(&self) -> Option<ClientError> {
+        let options = self.inner.options.connection_options();
         if options.login.is_some() {
             return None;
         }
@@ -218,13 +218,13 @@ impl Cluster {
         self.forget_topic(partition.topic.as_str());
         let code = ErrorCode::UnknownTopicOrPartition;
         Err(match found {
-            Some(found) => self.why_leaderless(&topic.name, found),
+            Some(found) => self.leaderless_error(&topic.name, found),
             None => BrokerError { code, about: partition.to_string(), message: None }.into(),
         })
     }
 
     /// The error for a partition of `topic` that has no leader.
-    pub(crate) fn why_leaderless(&self, topic: &str, partition: &PartitionMetadata) -> ClientError {
+    pub(crate) fn leaderless_error(&self, topic: &str, partition: &PartitionMetadata) -> ClientError {
         let (name, latest) = (format!("{topic}-{}", partition.partition), self.latest());
         let are_all_offline = partition.replicas.iter().all(|replica| partition.offline.contains(replica));
         // The replicas of a broker that is down count as offline too.
@@ -246,7 +246,7 @@ impl Cluster {
         self.across_takeovers(|| async {
             let connection = self.home().await?;
             let version = connection.version_of::<R>(i16::MAX)?;
-            Ok(connection.start(request, version, self.patience_with_any(R::KEY))?.answer().await?)
+            Ok(connection.start(request, version, self.any_broker_timeout(R::KEY))?.answer().await?)
         })
         .await
     }
@@ -270,16 +270,16 @@ impl Cluster {
     }
 
     /// How long a broker may take that any other one could stand in for.
-    pub(crate) fn patience_with_any(&self, key: ApiKey) -> Duration {
+    pub(crate) fn any_broker_timeout(&self, key: ApiKey) -> Duration {
         let options = &self.inner.options;
-        let is_one_of_many = is_answered_at_once(key) && self.has_others();
+        let is_one_of_many = is_served_by_any_broker(key) && self.has_other_brokers();
         if is_one_of_many { options.patience.min(options.request_timeout) } else { options.request_timeout }
     }
 
     /// What `pending` comes to, an answer that `broker` owes. Where it lets wait for longer than
     /// [`ClientOptions::patience`], the others are asked; one that they have fenced is waited for no longer: it is
     /// stopped or cut off, and may stay silent for a long time yet.
-    pub(crate) async fn answer<T>(
+    pub(crate) async fn await_response<T>(
         &self,
         (broker, connection): (BrokerId, &Connection),
         pending: impl Future<Output = Result<T, ConnectionError>>,
@@ -294,10 +294,10 @@ impl Cluster {
             tokio::select! {
                 biased;
                 answer = &mut pending => return answer,
-                latest = self.metadata(Topics::None), if self.has_others() => {
+                latest = self.metadata(Topics::None), if self.has_other_brokers() => {
                     if latest.is_ok_and(|latest| !latest.brokers.contains_key(&broker)) {
                         connection.close(FENCED);
-                        self.part_with(broker);
+                        self.disconnect(broker);
                     }
                 }
             }
@@ -306,7 +306,7 @@ impl Cluster {
 
     /// Closes every connection to a broker that is silent and fenced: whoever waits on another one, or would ask next, need
     /// not find out by itself.
-    fn part_with(&self, broker: BrokerId) {
+    fn disconnect(&self, broker: BrokerId) {
         let slots = self.inner.slots.lock();
         for slot in slots.iter().filter(|((to, _), _)| *to == broker).map(|(_, slot)| slot) {
             // One that is locked is only being opened.
@@ -319,7 +319,7 @@ impl Cluster {
     }
 
     /// Whether there is more than one broker to ask.
-    fn has_others(&self) -> bool {
+    fn has_other_brokers(&self) -> bool {
         let told = match &self.inner.bootstrap {
             Bootstrap::Addresses(addresses) => addresses.len(),
             Bootstrap::Dial(_) => 1,
@@ -409,11 +409,11 @@ impl Cluster {
     }
 
     fn address_of(&self, broker: BrokerId) -> Option<Address> {
-        self.latest().brokers.get(&broker)?.address.clone().or_else(|| self.stand_in())
+        self.latest().brokers.get(&broker)?.address.clone().or_else(|| self.placeholder_address())
     }
 
     /// The broker of a log directory has no address, and needs none.
-    fn stand_in(&self) -> Option<Address> {
+    fn placeholder_address(&self) -> Option<Address> {
         matches!(self.inner.bootstrap, Bootstrap::Dial(_)).then(|| Address::Unix("in-process".into()))
     }
 
@@ -435,7 +435,7 @@ impl Cluster {
                 // The last attempt begins when the time is up: a broker that came meanwhile is still met.
                 let until = deadline.max(self.clock().elapsed() + LAST_ATTEMPT);
                 let mut candidates = self.candidates();
-                let mut is_hopeless = !candidates.is_empty();
+                let mut is_permanent = !candidates.is_empty();
                 // Who failed last is asked last.
                 if let Some(failed) = home.as_ref().map(|connection| connection.peer().to_owned()) {
                     candidates.sort_by_key(|address| address.to_string() == failed);
@@ -454,14 +454,14 @@ impl Cluster {
                             return Err(error.into());
                         }
                         Err(error) => {
-                            is_hopeless &=
+                            is_permanent &=
                                 matches!(error, ClientError::Connection(ConnectionError::Security { .. }));
                             why = error.to_string();
                             refused = Some(error);
                         }
                     }
                 }
-                if let Some(error) = refused.filter(|_| is_hopeless) {
+                if let Some(error) = refused.filter(|_| is_permanent) {
                     return Err(error);
                 }
                 failures += 1;
@@ -481,7 +481,7 @@ impl Cluster {
     fn candidates(&self) -> Vec<Address> {
         let mut candidates = match &self.inner.bootstrap {
             Bootstrap::Addresses(addresses) => addresses.clone(),
-            Bootstrap::Dial(_) => self.stand_in().into_iter().collect(),
+            Bootstrap::Dial(_) => self.placeholder_address().into_iter().collect(),
         };
         let learned = self.latest();
         for address in learned.brokers.values().filter_map(|broker| broker.address.as_ref()) {
@@ -502,14 +502,14 @@ impl Cluster {
             Bootstrap::Dial(dial) => Target::Dial(dial.as_ref()),
             Bootstrap::Addresses(_) => Target::Address(address),
         };
-        let options = self.inner.options.of_connection();
+        let options = self.inner.options.connection_options();
         self.across_takeovers(|| async { Ok(Connection::connect_until(&target, &options, deadline).await?) })
             .await
     }
 }
 
 /// Questions that any broker answers from its memory, and that do no harm when they are asked twice.
-fn is_answered_at_once(key: ApiKey) -> bool {
+fn is_served_by_any_broker(key: ApiKey) -> bool {
     matches!(key, ApiKey::Metadata | ApiKey::FindCoordinator | ApiKey::InitProducerId)
 }
 
@@ -587,7 +587,7 @@ mod tests {
         let connection = cluster.connection(BrokerId(1), Lane::Produce).await.unwrap();
         let other = cluster.connection(BrokerId(1), Lane::Requests).await.unwrap();
         let pending = connection.start(&ProduceRequest::default(), 9, Duration::from_secs(600)).unwrap();
-        let answer = cluster.answer((BrokerId(1), &connection), pending.answer()).await;
+        let answer = cluster.await_response((BrokerId(1), &connection), pending.answer()).await;
         assert!(matches!(&answer, Err(ConnectionError::Disconnected { .. })), "{answer:?}");
         assert!(connection.broken().is_some() && other.broken().is_some());
         assert_eq!(cluster.latest().brokers.len(), 1);

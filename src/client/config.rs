@@ -9,12 +9,12 @@ use klamm_config::properties::shortened;
 use klamm_record::{Codec, Compression};
 use thiserror::Error;
 
-use crate::login::{LOGIN, LoginOptions};
 use crate::membership::Assignor;
 use crate::options::{Backoff, ClientOptions};
 use crate::partitioner::Partitioner;
 use crate::properties::{PROPERTIES, Property};
-use crate::security::{SECURITY, SecurityOptions};
+use crate::sasl::{SASL_PROPERTIES, SaslOptions};
+use crate::security::{SECURITY_PROPERTIES, SecurityOptions};
 
 /// Everything that `-X` can set.
 #[derive(Debug, Clone, Default)]
@@ -30,7 +30,7 @@ pub struct ClientConfig {
     /// What the properties for security say; [`ClientConfig::secure`] makes something of them.
     pub(crate) security: SecurityOptions,
     /// The same of those for logins.
-    pub(crate) login: LoginOptions,
+    pub(crate) login: SaslOptions,
     /// The names of properties that were set and mean something to members of groups alone.
     pub only_in_groups: Vec<String>,
 }
@@ -325,8 +325,8 @@ impl ClientConfig {
                 self.only_in_groups.push(name.to_owned());
                 set(self, value.trim()).map(|()| None).map_err(wrong)
             }
-            Some(Property::Nothing(why)) => Ok(Some(format!("{name} has no effect: {why}"))),
-            Some(Property::Refused(why)) => Err(wrong((*why).to_owned())),
+            Some(Property::Ignored(why)) => Ok(Some(format!("{name} has no effect: {why}"))),
+            Some(Property::Unsupported(why)) => Err(wrong((*why).to_owned())),
             None => Err(ConfigError::Unknown { name: shortened(name).into_owned(), nearest: nearest(name) }),
         }
     }
@@ -345,7 +345,7 @@ fn suggestion(nearest: Option<&str>) -> String {
 }
 
 fn all_properties() -> impl Iterator<Item = &'static (&'static [&'static str], Property)> {
-    PROPERTIES.iter().chain(SECURITY).chain(LOGIN)
+    PROPERTIES.iter().chain(SECURITY_PROPERTIES).chain(SASL_PROPERTIES)
 }
 
 /// Whether a property's value is not to be repeated.

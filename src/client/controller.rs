@@ -21,15 +21,15 @@ use crate::error::{BrokerError, ClientError};
 use crate::metadata::Topics;
 
 /// An answer of the controller's.
-pub trait Decision {
+pub trait ControllerResponse {
     /// The code of the whole, or of what was asked for first: who is not the controller says so of everything.
     fn code(&self) -> i16;
 }
 
 /// One row an answer: where its code stands.
-macro_rules! decisions {
+macro_rules! controller_responses {
     ($($answer:ident: $code:expr,)*) => {
-        $(impl Decision for $answer {
+        $(impl ControllerResponse for $answer {
             fn code(&self) -> i16 {
                 let code: fn(&Self) -> i16 = $code;
                 code(self)
@@ -38,7 +38,7 @@ macro_rules! decisions {
     };
 }
 
-decisions! {
+controller_responses! {
     AddRaftVoterResponse: |answer| answer.error_code,
     AlterClientQuotasResponse: |answer| answer.entries.first().map_or(0, |one| one.error_code),
     AlterPartitionReassignmentsResponse: |answer| answer.error_code,
@@ -62,19 +62,19 @@ impl Cluster {
     pub async fn controller<R>(&self, request: &R) -> Result<R::Response, ClientError>
     where
         R: Request + Clone,
-        R::Response: Decision,
+        R::Response: ControllerResponse,
     {
-        self.controller_in(|_| request.clone()).await
+        self.controller_versioned(|_| request.clone()).await
     }
 
     /// As [`Cluster::controller`], with a request that is put in other words in other versions.
-    pub(crate) async fn controller_in<R>(
+    pub(crate) async fn controller_versioned<R>(
         &self,
         request: impl Fn(i16) -> R,
     ) -> Result<R::Response, ClientError>
     where
         R: Request,
-        R::Response: Decision,
+        R::Response: ControllerResponse,
     {
         let has_failed = AtomicBool::new(false);
         self.retrying(|| async {

@@ -93,7 +93,7 @@ impl Coordinator {
             true => FindCoordinatorRequest { coordinator_keys: vec![key], key_type, ..Default::default() },
             false => FindCoordinatorRequest { key, key_type, ..Default::default() },
         };
-        let timeout = self.cluster.patience_with_any(FindCoordinatorRequest::KEY);
+        let timeout = self.cluster.any_broker_timeout(FindCoordinatorRequest::KEY);
         let response = connection.start(&request, version, timeout)?.answer().await?;
         let (code, message, node) = match response.coordinators.first() {
             Some(found) => (found.error_code, found.error_message.as_deref(), found.node_id),
@@ -123,7 +123,7 @@ impl Coordinator {
         })
     }
 
-    /// What the coordinator answers at the other end of `connection`; see [`Cluster::answer`].
+    /// What the coordinator answers at the other end of `connection`; see [`Cluster::await_response`].
     pub(crate) async fn answer<R: Request>(
         &self,
         connection: &Connection,
@@ -131,7 +131,7 @@ impl Coordinator {
     ) -> Result<R::Response, ClientError> {
         let known = *self.known.lock();
         Ok(match known {
-            Some(broker) => self.cluster.answer((broker, connection), pending.answer()).await?,
+            Some(broker) => self.cluster.await_response((broker, connection), pending.answer()).await?,
             None => pending.answer().await?,
         })
     }
@@ -150,7 +150,7 @@ impl Coordinator {
         let deadline = options.clock.elapsed() + options.api_timeout;
         let (mut failures, mut completing) = (0, 0);
         loop {
-            let outcome = self.ask_once(&request, version_max, &code).await;
+            let outcome = self.call_once(&request, version_max, &code).await;
             let pause = match &outcome {
                 Err(ClientError::NoBroker { .. }) => return outcome,
                 Err(error) if error.code() == Some(ErrorCode::ConcurrentTransactions) => {
@@ -171,7 +171,7 @@ impl Coordinator {
         }
     }
 
-    async fn ask_once<R: Request>(
+    async fn call_once<R: Request>(
         &self,
         request: impl Fn(i16) -> R,
         version_max: i16,

@@ -13,9 +13,9 @@
 //! request's, and what a broker claims about sizes is not believed before the bytes are there.
 
 mod address;
-mod approach;
 mod cluster;
 mod config;
+mod connection_check;
 mod consumer;
 mod controller;
 mod coordinator;
@@ -23,27 +23,27 @@ mod error;
 #[cfg(test)]
 mod fake;
 mod lag;
-mod login;
 mod membership;
 mod metadata;
 mod options;
 mod partitioner;
 mod producer;
 mod properties;
+mod sasl;
 mod security;
 mod share;
 mod topic_changes;
 pub mod transaction_versions;
 
 pub use address::Bootstrap;
-pub use approach::{Approach, Arrival, Obstacle, Step, Taken};
 pub use cluster::{Cluster, Lane};
 pub use config::{
     Acks, ClientConfig, ConfigError, ConsumerOptions, GroupOptions, GroupProtocol, IsolationLevel,
     OffsetReset, ProducerOptions,
 };
+pub use connection_check::{Approach, Arrival, Obstacle, Step, Taken};
 pub use consumer::{Assignment, ConsumeError, Consumer, Fetched, Pulled, Reading, in_batches};
-pub use controller::Decision;
+pub use controller::ControllerResponse;
 pub use coordinator::Coordinator;
 pub use error::{BrokerError, ClientError};
 pub use klamm_net::http::{Answered, HttpError, Question, Url};
@@ -53,7 +53,7 @@ pub use klamm_net::outgoing::{
 pub use klamm_net::tls::{BlockingTlsStream, TlsClient};
 pub use lag::{Position, Unread};
 pub use membership::{
-    Assignor, Committed, CommittedOffsets, Coordinated, CoordinatedGroup, Group, Identity, Membership,
+    Assignor, Committed, CommittedOffsets, CoordinatedGroup, CoordinatedGroups, Group, Identity, Membership,
     MembershipError, MembershipEvent, Subscription, read_assignment, read_subscribed_topics,
 };
 pub use metadata::{BrokerMetadata, ClusterMetadata, PartitionMetadata, TopicMetadata, Topics};
@@ -64,6 +64,6 @@ pub use producer::{
     TransactionError,
 };
 pub use share::{
-    Acknowledge, AcquireMode, Acquired, ShareConsumer, ShareEvent, ShareOffset, ShareOffsets, Span,
+    Acknowledge, AcquireMode, Acquired, OffsetRange, ShareConsumer, ShareEvent, ShareOffset, ShareOffsets,
 };
 pub use topic_changes::TopicChange;

@@ -88,7 +88,7 @@ impl ClientOptions {
     }
 
     /// What one of its connections needs to know.
-    pub(crate) fn of_connection(&self) -> ConnectionOptions {
+    pub(crate) fn connection_options(&self) -> ConnectionOptions {
         ConnectionOptions {
             client_id: self.client_id.as_str().into(),
             connect_timeout: self.connect_timeout,

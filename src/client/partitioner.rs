@@ -37,14 +37,14 @@ impl FromStr for Partitioner {
 
 /// Draws partitions for one topic. Not shared: each producer has its own.
 #[derive(Debug)]
-pub(crate) struct Draw {
+pub(crate) struct PartitionChooser {
     partitioner: Partitioner,
     random: Random,
     next: usize,
     sticky: Option<usize>,
 }
 
-impl Draw {
+impl PartitionChooser {
     /// `seed` decides where sticky and random draws begin.
     pub(crate) fn new(partitioner: Partitioner, seed: u64) -> Self {
         let random = Random(seed | 1);
@@ -65,8 +65,8 @@ impl Draw {
             (Partitioner::Murmur2 | Partitioner::Crc32, None) => match self.sticky {
                 Some(sticky) if sticky < count => sticky,
                 _ => {
-                    let drawn = self.random_usable(count, &usable);
-                    *self.sticky.insert(drawn)
+                    let chosen = self.random_usable(count, &usable);
+                    *self.sticky.insert(chosen)
                 }
             },
             (Partitioner::Random, _) => self.random_usable(count, &usable),
@@ -87,14 +87,14 @@ impl Draw {
     /// A batch is full: records without a key move on to another partition.
     pub(crate) fn batch_is_full(&mut self, count: usize, usable: impl Fn(usize) -> bool) {
         let Some(old) = self.sticky else { return };
-        let drawn = self.random_usable(count, &usable);
-        let drawn = if drawn == old { (old + 1) % count } else { drawn };
-        self.sticky = Some(if usable(drawn) { drawn } else { old });
+        let chosen = self.random_usable(count, &usable);
+        let chosen = if chosen == old { (old + 1) % count } else { chosen };
+        self.sticky = Some(if usable(chosen) { chosen } else { old });
     }
 
     fn random_usable(&mut self, count: usize, usable: &impl Fn(usize) -> bool) -> usize {
-        let drawn = self.random.below(count);
-        (drawn..drawn + count).map(|n| n % count).find(|&n| usable(n)).unwrap_or(drawn)
+        let chosen = self.random.below(count);
+        (chosen..chosen + count).map(|n| n % count).find(|&n| usable(n)).unwrap_or(chosen)
     }
 }
 
@@ -167,29 +167,32 @@ mod tests {
 
     #[test]
     fn keys_stay_and_unkeyed_records_stick_until_the_batch_is_full() {
-        let mut draw = Draw::new(Partitioner::Murmur2, 7);
-        assert_eq!(draw.partition(Some(b"21"), 10, |_| true), (-973_932_308i32 & 0x7fff_ffff) as usize % 10);
-        let first = draw.partition(None, 10, |_| true);
-        assert!((0..100).all(|_| draw.partition(None, 10, |_| true) == first));
-        draw.batch_is_full(10, |_| true);
-        assert_ne!(draw.partition(None, 10, |_| true), first);
+        let mut chooser = PartitionChooser::new(Partitioner::Murmur2, 7);
+        assert_eq!(
+            chooser.partition(Some(b"21"), 10, |_| true),
+            (-973_932_308i32 & 0x7fff_ffff) as usize % 10
+        );
+        let first = chooser.partition(None, 10, |_| true);
+        assert!((0..100).all(|_| chooser.partition(None, 10, |_| true) == first));
+        chooser.batch_is_full(10, |_| true);
+        assert_ne!(chooser.partition(None, 10, |_| true), first);
     }
 
     #[test]
     fn round_robin_skips_partitions_without_a_leader() {
-        let mut draw = Draw::new(Partitioner::RoundRobin, 1);
-        let turns: Vec<usize> = (0..6).map(|_| draw.partition(Some(b"k"), 4, |n| n != 1)).collect();
+        let mut chooser = PartitionChooser::new(Partitioner::RoundRobin, 1);
+        let turns: Vec<usize> = (0..6).map(|_| chooser.partition(Some(b"k"), 4, |n| n != 1)).collect();
         assert_eq!(turns, [0, 2, 3, 0, 2, 3]);
-        let none: Vec<usize> = (0..3).map(|_| draw.partition(None, 2, |_| false)).collect();
+        let none: Vec<usize> = (0..3).map(|_| chooser.partition(None, 2, |_| false)).collect();
         assert_eq!(none, [0, 1, 0]);
     }
 
     #[test]
     fn random_draws_reach_every_partition() {
-        let mut draw = Draw::new(Partitioner::Random, 42);
+        let mut chooser = PartitionChooser::new(Partitioner::Random, 42);
         let mut seen = [0; 5];
         for _ in 0..1_000 {
-            seen[draw.partition(None, 5, |_| true)] += 1;
+            seen[chooser.partition(None, 5, |_| true)] += 1;
         }
         assert!(seen.iter().all(|&count| count > 100), "{seen:?}");
     }

@@ -16,18 +16,18 @@ pub(crate) enum Property {
     /// It sets something that only a member of a consumer group has.
     SetsInGroups(fn(&mut ClientConfig, &str) -> Result<(), String>),
     /// It is accepted and does nothing, for this reason.
-    Nothing(&'static str),
+    Ignored(&'static str),
     /// It would change what is promised, and klamm cannot do it.
-    Refused(&'static str),
+    Unsupported(&'static str),
 }
 
-use Property::{Nothing, Refused, Sets, SetsInGroups};
+use Property::{Ignored, Sets, SetsInGroups, Unsupported};
 
 const BY_FLAG: &str = "it is controlled by a command-line flag";
-const IN_ITS_OWN_TIME: &str = "klamm manages this itself";
+const MANAGED_INTERNALLY: &str = "klamm manages this itself";
 const NO_JVM: &str = "it configures Java classes";
-const OWN_TRANSPORT: &str = "the system's socket settings are used";
-const OWN_RUNTIME: &str = "it tunes the internals of another client";
+const SYSTEM_SOCKETS: &str = "the system's socket settings are used";
+const OTHER_CLIENT_INTERNALS: &str = "it tunes the internals of another client";
 const BYTES_BOUND: &str = "klamm limits its buffers in bytes; use buffer.memory";
 
 /// Those without a file of their own: the names that mean the same, Java's first, and the meaning.
@@ -114,10 +114,10 @@ pub(crate) const PROPERTIES: &[(&[&str], Property)] = &[
     (&["auto.offset.reset"], Sets(|c, v| reset(v).map(|r| c.consumer.offset_reset = r))),
     (&["check.crcs"], Sets(|c, v| boolean(v).map(|b| c.consumer.check_crcs = b))),
     (&["client.rack"], Sets(|c, v| set(&mut c.consumer.rack, v))),
-    (&["bootstrap.servers", "metadata.broker.list"], Refused("use -b to name the brokers")),
-    (&["transactional.id"], Refused("use 'klamm produce --transactional-id ID'")),
+    (&["bootstrap.servers", "metadata.broker.list"], Unsupported("use -b to name the brokers")),
+    (&["transactional.id"], Unsupported("use 'klamm produce --transactional-id ID'")),
     (&["transaction.timeout.ms"], Sets(|c, v| millis(v).map(|d| c.producer.transaction_timeout = Some(d)))),
-    (&["transaction.two.phase.commit.enable"], Nothing("klamm commits its transactions itself")),
+    (&["transaction.two.phase.commit.enable"], Ignored("klamm commits its transactions itself")),
     (&["group.protocol"], SetsInGroups(|c, v| protocol(v).map(|p| c.group.protocol = p))),
     (&["group.remote.assignor"], SetsInGroups(|c, v| name(v).map(|n| c.group.remote_assignor = n))),
     (&["group.instance.id"], SetsInGroups(|c, v| name(v).map(|n| c.group.instance_id = n))),
@@ -138,11 +138,11 @@ pub(crate) const PROPERTIES: &[(&[&str], Property)] = &[
             "share.acknowledgement.mode",
             "share.acquire.mode",
         ],
-        Nothing(IN_ITS_OWN_TIME),
+        Ignored(MANAGED_INTERNALLY),
     ),
-    (&["topic.blacklist"], Nothing("use a topic pattern to exclude topics")),
-    (&["enable.partition.eof"], Nothing(BY_FLAG)),
-    (&["max.poll.records", "consume.callback.max.messages"], Nothing(OWN_RUNTIME)),
+    (&["topic.blacklist"], Ignored("use a topic pattern to exclude topics")),
+    (&["enable.partition.eof"], Ignored(BY_FLAG)),
+    (&["max.poll.records", "consume.callback.max.messages"], Ignored(OTHER_CLIENT_INTERNALS)),
     (
         &[
             "key.serializer",
@@ -154,7 +154,7 @@ pub(crate) const PROPERTIES: &[(&[&str], Property)] = &[
             "security.providers",
             "config.providers",
         ],
-        Nothing(NO_JVM),
+        Ignored(NO_JVM),
     ),
     (
         &[
@@ -177,11 +177,11 @@ pub(crate) const PROPERTIES: &[(&[&str], Property)] = &[
             "metadata.recovery.rebootstrap.trigger.ms",
             "metadata.max.idle.ms",
         ],
-        Nothing(OWN_TRANSPORT),
+        Ignored(SYSTEM_SOCKETS),
     ),
     (
         &["queue.buffering.max.messages", "queued.min.messages", "queued.max.messages.kbytes"],
-        Nothing(BYTES_BOUND),
+        Ignored(BYTES_BOUND),
     ),
     (
         &[
@@ -192,7 +192,7 @@ pub(crate) const PROPERTIES: &[(&[&str], Property)] = &[
             "statistics.interval.ms",
             "auto.include.jmx.reporter",
         ],
-        Nothing("klamm's commands do not collect client metrics"),
+        Ignored("klamm's commands do not collect client metrics"),
     ),
     (
         &[
@@ -209,7 +209,7 @@ pub(crate) const PROPERTIES: &[(&[&str], Property)] = &[
             "dr_cb",
             "dr_msg_cb",
         ],
-        Nothing(OWN_RUNTIME),
+        Ignored(OTHER_CLIENT_INTERNALS),
     ),
     (
         &[
@@ -237,7 +237,7 @@ pub(crate) const PROPERTIES: &[(&[&str], Property)] = &[
             "enable.sparse.connections",
             "allow.hostname.override",
         ],
-        Nothing(OWN_RUNTIME),
+        Ignored(OTHER_CLIENT_INTERNALS),
     ),
 ];
 

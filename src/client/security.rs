@@ -9,17 +9,17 @@ use klamm_config::{KeyStore, Password, SecurityProtocol, ServerCheck, Source, Tl
 use klamm_net::tls::TlsClient;
 
 use crate::config::{ClientConfig, ConfigError};
-use crate::properties::Property::{self, Nothing, Refused, Sets};
+use crate::properties::Property::{self, Ignored, Sets, Unsupported};
 use crate::properties::boolean;
 
-const OWN_TLS: &str = "klamm uses its built-in TLS implementation";
+const BUILT_IN_TLS: &str = "klamm uses its built-in TLS implementation";
 
 /// What was set, by Java's names.
 #[derive(Clone, Default)]
 pub(crate) struct SecurityOptions {
     protocol: Option<SecurityProtocol>,
     texts: BTreeMap<&'static str, String>,
-    checks_nothing: bool,
+    skips_verification: bool,
 }
 
 /// Values may be secrets.
@@ -43,7 +43,7 @@ macro_rules! ssl {
 }
 
 /// The names that mean the same, Java's first, and the meaning.
-pub(crate) const SECURITY: &[(&[&str], Property)] = &[
+pub(crate) const SECURITY_PROPERTIES: &[(&[&str], Property)] = &[
     (&["security.protocol"], Sets(|c, v| protocol(v).map(|p| c.security.protocol = Some(p)))),
     (&["ssl.truststore.location", "ssl.ca.location"], ssl!("ssl.truststore.location")),
     (&["ssl.truststore.certificates", "ssl.ca.pem"], ssl!("ssl.truststore.certificates")),
@@ -70,7 +70,7 @@ pub(crate) const SECURITY: &[(&[&str], Property)] = &[
     ),
     (
         &["enable.ssl.certificate.verification"],
-        Sets(|c, v| boolean(v).map(|verifies| c.security.checks_nothing = !verifies)),
+        Sets(|c, v| boolean(v).map(|verifies| c.security.skips_verification = !verifies)),
     ),
     (
         &[
@@ -84,10 +84,10 @@ pub(crate) const SECURITY: &[(&[&str], Property)] = &[
             "ssl.providers",
             "ssl.ca.certificate.stores",
         ],
-        Nothing(OWN_TLS),
+        Ignored(BUILT_IN_TLS),
     ),
-    (&["ssl.engine.factory.class", "ssl.engine.location", "ssl.engine.id"], Refused(OWN_TLS)),
-    (&["ssl.crl.location"], Refused("klamm does not support certificate revocation lists")),
+    (&["ssl.engine.factory.class", "ssl.engine.location", "ssl.engine.id"], Unsupported(BUILT_IN_TLS)),
+    (&["ssl.crl.location"], Unsupported("klamm does not support certificate revocation lists")),
 ];
 
 fn protocol(text: &str) -> Result<SecurityProtocol, String> {
@@ -114,7 +114,7 @@ impl ClientConfig {
         }
         if protocol.has_sasl() {
             self.client.login = Some(Arc::new(self.login.login()?));
-        } else if self.login.names_somebody() {
+        } else if self.login.has_credentials() {
             notes.push(idle("the SASL configuration"));
         }
         Ok(notes)
@@ -149,7 +149,7 @@ impl SecurityOptions {
                 return Err(ConfigError::Conflict(why.to_owned()));
             }
         }
-        if self.checks_nothing {
+        if self.skips_verification {
             settings.server_check = ServerCheck::Nothing;
         }
         Ok(settings)

@@ -10,48 +10,48 @@ use klamm_protocol::{ErrorCode, Request, Str};
 use klamm_types::duration_of_ms;
 
 use crate::cluster::Cluster;
-use crate::controller::Decision;
+use crate::controller::ControllerResponse;
 use crate::error::ClientError;
 
 /// A request that changes topics, each of which is answered by itself.
-pub trait TopicChange: Request<Response: Decision> {
+pub trait TopicChange: Request<Response: ControllerResponse> {
     /// Asks for these topics alone.
-    fn keep(&mut self, names: &[Str]);
+    fn retain_topics(&mut self, names: &[Str]);
 
     /// The topics that are put off.
-    fn put_off(answer: &Self::Response) -> Vec<Str>;
+    fn throttled(response: &Self::Response) -> Vec<Str>;
 
     /// For how long.
-    fn pause(answer: &Self::Response) -> Duration;
+    fn throttle_time(response: &Self::Response) -> Duration;
 
     /// Puts `later` in the place of what was answered about its topics before.
-    fn update(answer: &mut Self::Response, later: Self::Response);
+    fn update(response: &mut Self::Response, later: Self::Response);
 }
 
 /// One row a request: how it keeps the topics of these names, and where its answer has the results.
 macro_rules! topic_changes {
-    ($($request:ty: |$asked:ident, $is_meant:ident| $keep:expr, $results:ident;)*) => {
+    ($($request:ty: |$this:ident, $is_retained:ident| $retain_topics:expr, $results:ident;)*) => {
         $(impl TopicChange for $request {
-            fn keep(&mut self, names: &[Str]) {
-                let $asked = self;
-                let $is_meant = |name: &Str| names.contains(name);
-                $keep;
+            fn retain_topics(&mut self, names: &[Str]) {
+                let $this = self;
+                let $is_retained = |name: &Str| names.contains(name);
+                $retain_topics;
             }
 
-            fn put_off(answer: &Self::Response) -> Vec<Str> {
+            fn throttled(response: &Self::Response) -> Vec<Str> {
                 let code = ErrorCode::ThrottlingQuotaExceeded.code();
-                let put_off = answer.$results.iter().filter(|result| result.error_code == code);
-                put_off.filter_map(|result| Option::<Str>::from(result.name.clone())).collect()
+                let throttled = response.$results.iter().filter(|result| result.error_code == code);
+                throttled.filter_map(|result| Option::<Str>::from(result.name.clone())).collect()
             }
 
-            fn pause(answer: &Self::Response) -> Duration {
-                duration_of_ms(answer.throttle_time_ms)
+            fn throttle_time(response: &Self::Response) -> Duration {
+                duration_of_ms(response.throttle_time_ms)
             }
 
-            fn update(answer: &mut Self::Response, later: Self::Response) {
-                answer.throttle_time_ms = later.throttle_time_ms;
+            fn update(response: &mut Self::Response, later: Self::Response) {
+                response.throttle_time_ms = later.throttle_time_ms;
                 for result in later.$results {
-                    if let Some(before) = answer.$results.iter_mut().find(|before| before.name == result.name) {
+                    if let Some(before) = response.$results.iter_mut().find(|before| before.name == result.name) {
                         *before = result;
                     }
                 }
@@ -61,36 +61,36 @@ macro_rules! topic_changes {
 }
 
 topic_changes! {
-    CreateTopicsRequest: |asked, is_meant| asked.topics.retain(|topic| is_meant(&topic.name)), topics;
-    CreatePartitionsRequest: |asked, is_meant| asked.topics.retain(|topic| is_meant(&topic.name)), results;
-    DeleteTopicsRequest: |asked, is_meant| {
-        asked.topics.retain(|topic| topic.name.as_ref().is_some_and(&is_meant));
-        asked.topic_names.retain(is_meant);
+    CreateTopicsRequest: |this, is_retained| this.topics.retain(|topic| is_retained(&topic.name)), topics;
+    CreatePartitionsRequest: |this, is_retained| this.topics.retain(|topic| is_retained(&topic.name)), results;
+    DeleteTopicsRequest: |this, is_retained| {
+        this.topics.retain(|topic| topic.name.as_ref().is_some_and(&is_retained));
+        this.topic_names.retain(is_retained);
     }, responses;
 }
 
 impl Cluster {
-    /// As [`Cluster::controller_in`], and again for topics that are put off. What is still put off when
+    /// As [`Cluster::controller_versioned`], and again for topics that are put off. What is still put off when
     /// [`crate::ClientOptions::api_timeout`] is up, or would be, is so in the answer.
     pub async fn change_topics<R: TopicChange>(
         &self,
         request: impl Fn(i16) -> R,
     ) -> Result<R::Response, ClientError> {
         let deadline = self.clock().elapsed() + self.options().api_timeout;
-        let mut answer = self.controller_in(&request).await?;
+        let mut response = self.controller_versioned(&request).await?;
         loop {
-            let names = R::put_off(&answer);
-            let pause = R::pause(&answer).max(self.options().backoff.first);
-            if names.is_empty() || self.clock().elapsed() + pause >= deadline {
-                return Ok(answer);
+            let names = R::throttled(&response);
+            let throttle_time = R::throttle_time(&response).max(self.options().backoff.first);
+            if names.is_empty() || self.clock().elapsed() + throttle_time >= deadline {
+                return Ok(response);
             }
-            self.clock().wait(pause).await;
+            self.clock().wait(throttle_time).await;
             let rest = |version| {
                 let mut rest = request(version);
-                rest.keep(&names);
+                rest.retain_topics(&names);
                 rest
             };
-            R::update(&mut answer, self.controller_in(rest).await?);
+            R::update(&mut response, self.controller_versioned(rest).await?);
         }
     }
 }
@@ -134,8 +134,8 @@ mod tests {
         let cluster = Cluster::connect(bootstrap, ClientOptions::default()).await.unwrap();
         let topic = |name: &str| CreatableTopic { name: name.into(), ..Default::default() };
         let request = CreateTopicsRequest { topics: ["a", "b", "c"].map(topic).into(), ..Default::default() };
-        let answer = cluster.change_topics(|_| request.clone()).await.unwrap();
-        let codes = answer.topics.iter().map(|topic| (topic.name.to_string(), topic.error_code)).collect();
+        let response = cluster.change_topics(|_| request.clone()).await.unwrap();
+        let codes = response.topics.iter().map(|topic| (topic.name.to_string(), topic.error_code)).collect();
         let asked_for = asked_for.lock().clone();
         (codes, asked_for)
     }

@@ -9,8 +9,8 @@ use klamm_storage::disk::DiskFile;
 use klamm_storage::inspect::{LogWalk, OffsetIndexFile, RawBatch, Step};
 use klamm_types::Offset;
 
-use crate::dump_segment::coverage::{Coverage, Seen};
-use crate::dump_segment::files::{Dump, Fault, LIMITS};
+use crate::dump_segment::coverage::{Coverage, LogSummary};
+use crate::dump_segment::files::{Dump, DumpError, LIMITS};
 use crate::dump_segment::lines::{BatchLine, Target};
 use crate::dump_segment::restore::Omission;
 
@@ -20,7 +20,7 @@ pub(super) fn log(
     target: &Target,
     following: &[Target],
     coverage: &mut Coverage,
-) -> Result<(), Fault> {
+) -> Result<(), DumpError> {
     let file = target.open(&*dump.disk)?;
     let mut walk = LogWalk::new(
         Arc::clone(&file),
@@ -37,7 +37,7 @@ pub(super) fn log(
         following,
         coverage,
         order: Order::default(),
-        seen: Seen::default(),
+        seen: LogSummary::default(),
         has_repeats: false,
     };
     while let Some(step) = walk.next()? {
@@ -48,7 +48,10 @@ pub(super) fn log(
             }
             Step::Unreadable(bytes) => {
                 if bytes.is_torn() && log.dump.max_bytes.is_none() {
-                    log.dump.lines.trailing(log.dump.output, target, bytes.count).map_err(Fault::Output)?;
+                    log.dump
+                        .lines
+                        .trailing(log.dump.output, target, bytes.count)
+                        .map_err(DumpError::Output)?;
                 }
                 if bytes.is_tail
                     && (file.len()? > bytes.position + bytes.count || log.coverage.is_active(target))
@@ -62,7 +65,7 @@ pub(super) fn log(
         }
     }
     let Log { order, seen, .. } = log;
-    order.tell(target, dump.output);
+    order.report(target, dump.output);
     if seen.has_record_without_key && target.is_renamed && !seen.is_damaged && !order.gaps.is_empty() {
         dump.damage(format_args!(
             "{target}: offsets are missing, and the log cannot have been compacted: it has records without keys"
@@ -93,7 +96,7 @@ struct Log<'a, 'o> {
     following: &'a [Target],
     coverage: &'a Coverage,
     order: Order,
-    seen: Seen,
+    seen: LogSummary,
     /// It has offsets that another log of its folder has too.
     has_repeats: bool,
 }
@@ -109,7 +112,7 @@ impl Log<'_, '_> {
         self.dump.restore.as_mut().map(|restore| restore.count(why, count)).is_some()
     }
 
-    fn entry(&mut self, raw: &RawBatch<'_>, is_intact: bool, scratch: &mut Scratch) -> Result<(), Fault> {
+    fn entry(&mut self, raw: &RawBatch<'_>, is_intact: bool, scratch: &mut Scratch) -> Result<(), DumpError> {
         let position = raw.position;
         let read = match raw.frame() {
             Ok(frame) if frame.magic == MAGIC => raw
@@ -129,12 +132,12 @@ impl Log<'_, '_> {
         &mut self,
         line: &BatchLine<'_>,
         scratch: &mut Scratch,
-    ) -> Result<Result<(), BatchError>, Fault> {
+    ) -> Result<Result<(), BatchError>, DumpError> {
         let BatchLine { position, batch, is_valid } = *line;
-        let is_repeated = is_valid && self.place(position, &batch);
+        let is_repeated = is_valid && self.check_offsets(position, &batch);
         let is_wanted = self.dump.range.may_touch(&batch.header);
         if is_wanted {
-            self.dump.lines.batch(self.dump.output, self.target, line).map_err(Fault::Output)?;
+            self.dump.lines.batch(self.dump.output, self.target, line).map_err(DumpError::Output)?;
         }
         if !is_valid && let Err(error) = batch.check_crc() {
             self.damage(format_args!("position {position}: {error}"));
@@ -175,7 +178,7 @@ impl Log<'_, '_> {
     }
 
     /// Compares the offsets of an intact batch with those before it; true where another log of the folder had them.
-    fn place(&mut self, position: u64, batch: &BatchRef<'_>) -> bool {
+    fn check_offsets(&mut self, position: u64, batch: &BatchRef<'_>) -> bool {
         let base = batch.header.base_offset;
         self.seen.batch(&batch.header);
         if let Some(last) = self.order.batch(batch) {
@@ -193,7 +196,7 @@ impl Log<'_, '_> {
         is_repeated
     }
 
-    fn record(&mut self, line: &BatchLine<'_>, record: &RecordRef<'_>) -> Result<(), Fault> {
+    fn record(&mut self, line: &BatchLine<'_>, record: &RecordRef<'_>) -> Result<(), DumpError> {
         let Self { dump, target, .. } = self;
         let offset = record.offset;
         let decoded = match dump.decoder.as_mut().map(|decoder| decoder.decode(record)).transpose() {
@@ -207,13 +210,13 @@ impl Log<'_, '_> {
         let record = decoded.over(record);
         let topic = target.partition.as_ref().map_or("", |partition| partition.topic.as_str());
         match dump.conditions.as_mut().map_or(Ok(true), |conditions| conditions.holds(topic, &record)) {
-            Ok(true) => dump.lines.record(dump.output, target, line, &record).map_err(Fault::Output)?,
+            Ok(true) => dump.lines.record(dump.output, target, line, &record).map_err(DumpError::Output)?,
             Ok(false) => {}
             Err(error) if error.is_of_record() => {
                 dump.failed(format_args!("{target}: offset {offset}: {error}"));
             }
             Err(error) => {
-                return Err(Fault::Condition(anyhow::anyhow!("{target}: offset {offset}: {error}")));
+                return Err(DumpError::Condition(anyhow::anyhow!("{target}: offset {offset}: {error}")));
             }
         }
         Ok(())
@@ -224,7 +227,7 @@ impl Log<'_, '_> {
         position: u64,
         message: &LegacyMessage<'_>,
         scratch: &mut Scratch,
-    ) -> Result<Result<(), BatchError>, Fault> {
+    ) -> Result<Result<(), BatchError>, DumpError> {
         let is_valid = message.is_valid();
         if is_valid {
             self.seen.legacy(self.target.segment().unwrap_or(message.offset), message.offset);
@@ -235,7 +238,7 @@ impl Log<'_, '_> {
         self.dump
             .lines
             .legacy_batch(self.dump.output, self.target, position, message)
-            .map_err(Fault::Output)?;
+            .map_err(DumpError::Output)?;
         if !is_valid {
             self.damage(format_args!("position {position}: CRC-32 mismatch"));
         }
@@ -248,7 +251,7 @@ impl Log<'_, '_> {
                 printed = self.dump.lines.legacy_record(self.dump.output, self.target, inner);
             }
         });
-        printed.map_err(Fault::Output)?;
+        printed.map_err(DumpError::Output)?;
         Ok(read)
     }
 }
@@ -274,7 +277,7 @@ impl Order {
     }
 
     /// Says where offsets are missing: cleaning leaves such gaps, and so does loss.
-    fn tell(&self, target: &Target, output: &mut Output) {
+    fn report(&self, target: &Target, output: &mut Output) {
         if self.gaps.is_empty() {
             return;
         }

@@ -19,13 +19,13 @@ use klamm_types::{Offset, TopicPartition};
 use crate::dump_segment::lines::Target;
 use crate::dump_segment::runs::Runs;
 use crate::dump_segment::targets::first_intact;
-use crate::verify::known;
+use crate::verify::metadata;
 
 const RESTORE: &str = "restore them from a backup or another replica";
 
 /// What was seen in one log.
 #[derive(Debug, Default)]
-pub(super) struct Seen {
+pub(super) struct LogSummary {
     offsets: Runs,
     shows_compaction: bool,
     /// Compaction leaves no such record.
@@ -33,7 +33,7 @@ pub(super) struct Seen {
     pub(super) is_damaged: bool,
 }
 
-impl Seen {
+impl LogSummary {
     /// Notes an intact batch.
     pub(super) fn batch(&mut self, header: &BatchHeader) {
         self.offsets.add(header.base_offset..header.next_offset());
@@ -48,23 +48,23 @@ impl Seen {
 
 pub(super) struct Coverage {
     disk: Arc<dyn Disk>,
-    folders: BTreeMap<PathBuf, Folder>,
+    folders: BTreeMap<PathBuf, SegmentDirectory>,
 }
 
 /// A folder of segments.
 #[derive(Debug, Default)]
-pub(super) struct Folder {
+pub(super) struct SegmentDirectory {
     /// The base offsets of its logs, dumped or not.
     logs: BTreeSet<Offset>,
     /// The base offsets of its indexes.
     indexes: BTreeSet<Offset>,
     /// Files of other names, which were not dumped.
     others: BTreeSet<PathBuf>,
-    dumped: BTreeMap<Offset, Seen>,
+    dumped: BTreeMap<Offset, LogSummary>,
     offsets: Runs,
 }
 
-impl Folder {
+impl SegmentDirectory {
     fn list(disk: &dyn Disk, path: &Path) -> Self {
         let mut folder = Self::default();
         let entries = disk.list(if path.as_os_str().is_empty() { Path::new(".") } else { path });
@@ -104,7 +104,7 @@ impl Coverage {
         let of_segments = targets.iter().filter(|target| target.segment().is_some()).map(Target::folder);
         let mut folders = BTreeMap::new();
         for path in listed.iter().map(PathBuf::as_path).chain(of_segments) {
-            folders.entry(path.to_owned()).or_insert_with(|| Folder::list(&*disk, path));
+            folders.entry(path.to_owned()).or_insert_with(|| SegmentDirectory::list(&*disk, path));
         }
         for target in targets {
             folders.get_mut(target.folder()).map(|folder| folder.others.remove(&target.path));
@@ -113,7 +113,7 @@ impl Coverage {
     }
 
     /// The folder of a segment that has its own name, and its base offset.
-    pub(super) fn folder_of(&self, target: &Target) -> Option<(&Folder, Offset)> {
+    pub(super) fn folder_of(&self, target: &Target) -> Option<(&SegmentDirectory, Offset)> {
         self.folders.get(target.folder()).zip(target.segment())
     }
 
@@ -133,7 +133,7 @@ impl Coverage {
     }
 
     /// Takes what was seen in a log that was read to its end.
-    pub(super) fn add(&mut self, target: &Target, mut seen: Seen) {
+    pub(super) fn add(&mut self, target: &Target, mut seen: LogSummary) {
         let Some((folder, base)) = self.folders.get_mut(target.folder()).zip(target.segment()) else {
             return;
         };
@@ -187,7 +187,7 @@ impl Directory {
     }
 
     fn known(&self) -> Option<&Known> {
-        let read = || known::read(&self.disk, self.facts.path()).map(|(known, _)| known);
+        let read = || metadata::read(&self.disk, self.facts.path()).map(|(known, _)| known);
         self.known.get_or_init(read).as_ref().filter(|known| !known.is_unreadable)
     }
 
@@ -212,7 +212,7 @@ impl Directory {
 struct Check<'a> {
     disk: &'a Arc<dyn Disk>,
     path: &'a Path,
-    folder: &'a Folder,
+    folder: &'a SegmentDirectory,
     directory: Option<&'a Directory>,
     partition: Option<TopicPartition>,
     wanted: &'a Range<Offset>,
@@ -220,7 +220,7 @@ struct Check<'a> {
 
 impl Check<'_> {
     fn run(&self) -> Vec<Finding> {
-        let (mut findings, mut told) = (Vec::new(), Runs::default());
+        let (mut findings, mut reported) = (Vec::new(), Runs::default());
         let mut missing = self.gaps();
         // In a directory that is in use, the folder's files change while they are read.
         let is_settled = self.folder.is_whole() && self.state() != State::Running;
@@ -228,13 +228,14 @@ impl Check<'_> {
         if is_settled {
             missing.extend(self.ends(start));
         }
-        for (severity, place, offsets) in missing {
+        for (severity, location, offsets) in missing {
             let (first, last) = (offsets.start, offsets.end + -1);
-            findings.push((severity, format!("{place}: offsets {first} to {last} are missing: {RESTORE}")));
-            told.add(offsets);
+            findings
+                .push((severity, format!("{location}: offsets {first} to {last} are missing: {RESTORE}")));
+            reported.add(offsets);
         }
         if is_settled {
-            findings.extend(self.leftovers(start.unwrap_or(Offset::ZERO), &told));
+            findings.extend(self.leftovers(start.unwrap_or(Offset::ZERO), &reported));
             findings.extend(self.indexed_end().filter(|_| findings.is_empty()));
         }
         findings
@@ -305,9 +306,9 @@ impl Check<'_> {
                 return None;
             }
             let next = file_name(next, Suffix::Log);
-            let place =
+            let location =
                 if is_empty { format!("{log} is empty") } else { format!("{log} is followed by {next}") };
-            Some((compaction.judge(gap.end, traces_to)?, place, gap))
+            Some((compaction.judge(gap.end, traces_to)?, location, gap))
         };
         gaps.into_iter().filter_map(judge).collect()
     }
@@ -324,9 +325,9 @@ impl Check<'_> {
         let (Some(directory), Some(partition)) = (self.directory, &self.partition) else { return Vec::new() };
         let (folder, path) = (self.folder, self.path.display());
         let mut missing = Vec::new();
-        let mut add = |severity, place: String, offsets| {
+        let mut add = |severity, location: String, offsets| {
             let gaps = folder.offsets.gaps(self.clipped(offsets));
-            missing.extend(gaps.into_iter().map(|gap| (severity, place.clone(), gap)));
+            missing.extend(gaps.into_iter().map(|gap| (severity, location.clone(), gap)));
         };
         let is_local =
             || directory.known().and_then(|known| known.topic(partition)).is_some_and(|it| !it.is_tiered);
@@ -359,15 +360,16 @@ impl Check<'_> {
     }
 
     /// Indexes without their log, and logs under other names, whose offsets no dumped log had.
-    fn leftovers(&self, start: Offset, told: &Runs) -> Vec<Finding> {
+    fn leftovers(&self, start: Offset, reported: &Runs) -> Vec<Finding> {
         let is_missed = |offset: Offset| {
             offset >= start
                 && self.wanted.contains(&offset)
                 && !self.folder.offsets.contains(&(offset..offset.next()))
         };
         let orphans = self.folder.indexes.difference(&self.folder.logs).copied();
-        let orphans =
-            orphans.filter(|base| is_missed(*base) && !told.contains(&(*base..base.next()))).map(|base| {
+        let orphans = orphans
+            .filter(|base| is_missed(*base) && !reported.contains(&(*base..base.next())))
+            .map(|base| {
                 let log = self.file(base, Suffix::Log);
                 let what = format!(
                     "{} is missing, but its indexes exist: this replica has lost its records; {RESTORE}",

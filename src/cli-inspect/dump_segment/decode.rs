@@ -28,13 +28,13 @@ const GROUP_METADATA_TYPE: i16 = 2;
 
 /// How one key or value is printed.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) enum Shown<'a> {
+pub(super) enum Rendered<'a> {
     Text(Cow<'a, str>),
     /// As Kafka's JSON form.
     Json(Value),
 }
 
-impl Shown<'_> {
+impl Rendered<'_> {
     fn text(text: impl Into<String>) -> Self {
         Self::Text(Cow::Owned(text.into()))
     }
@@ -73,18 +73,18 @@ impl std::str::FromStr for DecoderClass {
 }
 
 impl DecoderClass {
-    fn show(self, bytes: &[u8]) -> Shown<'_> {
+    fn show(self, bytes: &[u8]) -> Rendered<'_> {
         match self {
-            Self::Text => Shown::Text(java_text(bytes)),
+            Self::Text => Rendered::Text(java_text(bytes)),
             Self::Integer => match bytes.try_into() {
-                Ok(four) => Shown::text(i32::from_be_bytes(four).to_string()),
-                Err(_) => Shown::text(format!("not an integer: {}", hex(bytes))),
+                Ok(four) => Rendered::text(i32::from_be_bytes(four).to_string()),
+                Err(_) => Rendered::text(format!("not an integer: {}", hex(bytes))),
             },
             Self::Long => match bytes.try_into() {
-                Ok(eight) => Shown::text(i64::from_be_bytes(eight).to_string()),
-                Err(_) => Shown::text(format!("not a long: {}", hex(bytes))),
+                Ok(eight) => Rendered::text(i64::from_be_bytes(eight).to_string()),
+                Err(_) => Rendered::text(format!("not a long: {}", hex(bytes))),
             },
-            Self::Hex => Shown::text(hex(bytes)),
+            Self::Hex => Rendered::text(hex(bytes)),
         }
     }
 }
@@ -110,7 +110,7 @@ pub(super) enum RecordDecoder {
 }
 
 /// A record's key and value, decoded.
-pub(super) type Decoded<'a> = (Option<Shown<'a>>, Option<Shown<'a>>);
+pub(super) type Decoded<'a> = (Option<Rendered<'a>>, Option<Rendered<'a>>);
 
 impl RecordDecoder {
     /// Whether it does no more than print bytes as text.
@@ -126,7 +126,7 @@ impl RecordDecoder {
         value: Option<&'a [u8]>,
     ) -> Decoded<'a> {
         let said = |error: &dyn std::fmt::Display| {
-            Shown::text(format!("Error at offset {offset}, skipping. {error}"))
+            Rendered::text(format!("Error at offset {offset}, skipping. {error}"))
         };
         match self {
             Self::Plain { key: key_class, value: value_class } => {
@@ -135,21 +135,21 @@ impl RecordDecoder {
             Self::Coordinator { family } => match coordinator_record(family, key, value) {
                 Ok(decoded) => decoded,
                 Err(CoordinatorFault::UnknownType(id)) => (
-                    Some(Shown::text(format!("Unknown record type {id} at offset {offset}, skipping."))),
+                    Some(Rendered::text(format!("Unknown record type {id} at offset {offset}, skipping."))),
                     None,
                 ),
                 Err(CoordinatorFault::Broken(why)) => (Some(said(&why)), None),
             },
             Self::ClusterMetadata => {
                 let shown = metadata_record(value.unwrap_or_default()).map_or_else(
-                    |why| Shown::text(format!("Error at {offset}, skipping. {why}")),
-                    Shown::Json,
+                    |why| Rendered::text(format!("Error at {offset}, skipping. {why}")),
+                    Rendered::Json,
                 );
                 (None, Some(shown))
             }
             Self::RemoteLogMetadata => {
-                let shown =
-                    remote_log_record(value.unwrap_or_default()).map_or_else(|why| said(&why), Shown::Json);
+                let shown = remote_log_record(value.unwrap_or_default())
+                    .map_or_else(|why| said(&why), Rendered::Json);
                 (None, Some(shown))
             }
         }
@@ -177,7 +177,7 @@ fn coordinator_record(
     let data = find(Kind::CoordinatorKey)?.json(&mut rest, 0).map_err(broken)?;
     let key = json!({"type": kind.to_string(), "data": data});
     let Some(value) = value else {
-        return Ok((Some(Shown::Json(key)), Some(Shown::Text(Cow::Borrowed("<DELETE>")))));
+        return Ok((Some(Rendered::Json(key)), Some(Rendered::Text(Cow::Borrowed("<DELETE>")))));
     };
     let (version, mut rest) = leading_i16(value).map_err(broken)?;
     let mut data = find(Kind::CoordinatorValue)?.json(&mut rest, version).map_err(broken)?;
@@ -188,7 +188,7 @@ fn coordinator_record(
         name_status(status);
     }
     let value = json!({"version": version.to_string(), "data": data});
-    Ok((Some(Shown::Json(key)), Some(Shown::Json(value))))
+    Ok((Some(Rendered::Json(key)), Some(Rendered::Json(value))))
 }
 
 /// Kafka's tool has the name of a transaction's state where the record has its number.
@@ -330,8 +330,8 @@ mod tests {
     #[test]
     fn what_cannot_be_decoded_is_said_in_its_place() {
         let group = RecordDecoder::Coordinator { family: "group_records" };
-        let text = |shown: Option<Shown<'_>>| match shown {
-            Some(Shown::Text(text)) => text.into_owned(),
+        let text = |shown: Option<Rendered<'_>>| match shown {
+            Some(Rendered::Text(text)) => text.into_owned(),
             other => format!("{other:?}"),
         };
         let (key, value) = group.decode(Offset(7), Some(&[0, 99]), None);

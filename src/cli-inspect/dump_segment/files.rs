@@ -24,7 +24,7 @@ use crate::dump_segment::json::JsonLines;
 use crate::dump_segment::lines::{Field, Lines, Target};
 use crate::dump_segment::range::Range;
 use crate::dump_segment::restore::Restore;
-use crate::dump_segment::targets::Found;
+use crate::dump_segment::targets::Discovered;
 use crate::dump_segment::text::KafkaLines;
 use crate::dump_segment::{batches, indexes};
 
@@ -70,7 +70,7 @@ pub(super) struct Dump<'o> {
 
 /// How things are printed.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Form {
+pub(super) struct OutputOptions {
     pub(super) json: bool,
     /// Control characters are not escaped on a terminal either.
     pub(super) raw: bool,
@@ -80,7 +80,7 @@ impl<'o> Dump<'o> {
     pub(super) fn new(
         disk: Arc<dyn Disk>,
         options: &KafkaOptions,
-        Form { json, raw }: Form,
+        OutputOptions { json, raw }: OutputOptions,
         range: Range,
         output: &'o mut Output,
     ) -> Self {
@@ -109,7 +109,7 @@ impl<'o> Dump<'o> {
     }
 
     pub(super) fn run(mut self, paths: &[PathBuf]) -> anyhow::Result<Exit> {
-        let found = Found::at(&*self.disk, paths, self.only_batches, self.output);
+        let found = Discovered::at(&*self.disk, paths, self.only_batches, self.output);
         for path in &found.ignored {
             self.output.say(format_args!("Ignoring unknown file {}", path.display()));
         }
@@ -124,9 +124,9 @@ impl<'o> Dump<'o> {
                 false => self.content(target),
             };
             match dumped {
-                Err(Fault::Output(error)) => return Err(error.into()),
-                Err(Fault::Condition(error)) => return Err(error),
-                Err(Fault::File(error)) => self.failed(format_args!("{target}: {error}")),
+                Err(DumpError::Output(error)) => return Err(error.into()),
+                Err(DumpError::Condition(error)) => return Err(error),
+                Err(DumpError::File(error)) => self.failed(format_args!("{target}: {error}")),
                 Ok(()) => {}
             }
         }
@@ -143,7 +143,7 @@ impl<'o> Dump<'o> {
         Ok(if self.is_damaged { Exit::Damage } else { Exit::failed_if(self.has_failed || found.has_failed) })
     }
 
-    fn content(&mut self, target: &Target) -> Result<(), Fault> {
+    fn content(&mut self, target: &Target) -> Result<(), DumpError> {
         match target.content {
             Content::OffsetIndex(base) => indexes::offset_index(self, target, base),
             Content::TimeIndex(base) => indexes::time_index(self, target, base),
@@ -153,7 +153,7 @@ impl<'o> Dump<'o> {
         }
     }
 
-    fn transaction_index(&mut self, target: &Target, base: Offset) -> Result<(), Fault> {
+    fn transaction_index(&mut self, target: &Target, base: Offset) -> Result<(), DumpError> {
         let index = TransactionIndexFile::read(&*self.disk, &target.path, base)?;
         for entry in &index.entries {
             self.print(
@@ -176,7 +176,7 @@ impl<'o> Dump<'o> {
         Ok(())
     }
 
-    fn producer_snapshot(&mut self, target: &Target) -> Result<(), Fault> {
+    fn producer_snapshot(&mut self, target: &Target) -> Result<(), DumpError> {
         let bytes = self.small_bytes(target)?;
         let entries = match producer_snapshot::parse(&bytes) {
             Ok(entries) => entries,
@@ -212,7 +212,7 @@ impl<'o> Dump<'o> {
     }
 
     /// Checkpoints and properties: a line an entry.
-    fn small_file(&mut self, target: &Target) -> Result<(), Fault> {
+    fn small_file(&mut self, target: &Target) -> Result<(), DumpError> {
         let bytes = self.small_bytes(target)?;
         match small_entries(target.content, &bytes) {
             Ok(entries) => {
@@ -227,7 +227,7 @@ impl<'o> Dump<'o> {
         Ok(())
     }
 
-    fn small_bytes(&self, target: &Target) -> Result<Vec<u8>, Fault> {
+    fn small_bytes(&self, target: &Target) -> Result<Vec<u8>, DumpError> {
         let file = target.open(&*self.disk)?;
         let len = file.len()?;
         if len > SMALL_FILE_BYTES_MAX {
@@ -239,8 +239,8 @@ impl<'o> Dump<'o> {
         Ok(bytes)
     }
 
-    pub(super) fn print(&mut self, target: &Target, fields: &[(&str, Field)]) -> Result<(), Fault> {
-        self.lines.entry(self.output, target, fields).map_err(Fault::Output)
+    pub(super) fn print(&mut self, target: &Target, fields: &[(&str, Field)]) -> Result<(), DumpError> {
+        self.lines.entry(self.output, target, fields).map_err(DumpError::Output)
     }
 
     pub(super) fn damage(&mut self, what: fmt::Arguments<'_>) {
@@ -255,7 +255,7 @@ impl<'o> Dump<'o> {
 }
 
 /// Why a file was not dumped to its end.
-pub(super) enum Fault {
+pub(super) enum DumpError {
     /// Stdout takes no more: the command ends.
     Output(io::Error),
     /// `--where` cannot be decided for any record: the command ends.
@@ -264,13 +264,13 @@ pub(super) enum Fault {
     File(io::Error),
 }
 
-impl From<io::Error> for Fault {
+impl From<io::Error> for DumpError {
     fn from(error: io::Error) -> Self {
         Self::File(error)
     }
 }
 
-impl From<io::ErrorKind> for Fault {
+impl From<io::ErrorKind> for DumpError {
     fn from(kind: io::ErrorKind) -> Self {
         Self::File(kind.into())
     }

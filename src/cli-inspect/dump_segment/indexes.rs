@@ -7,16 +7,16 @@ use klamm_storage::inspect::{
 use klamm_storage::place::{Suffix, file_name};
 use klamm_types::Offset;
 
-use crate::dump_segment::files::{Dump, Fault, LIMITS};
+use crate::dump_segment::files::{Dump, DumpError, LIMITS};
 use crate::dump_segment::lines::{Field, Target};
 
 const PASSED: &str = "passed sanity check";
 
 /// An `.index`: each entry must name the last offset of the batch at its position.
-pub(super) fn offset_index(dump: &mut Dump<'_>, target: &Target, base: Offset) -> Result<(), Fault> {
+pub(super) fn offset_index(dump: &mut Dump<'_>, target: &Target, base: Offset) -> Result<(), DumpError> {
     let index = OffsetIndexFile::read(&*dump.disk, &target.path, base)?;
     if index.is_empty() {
-        return dump.lines.remark(dump.output, target, "is empty").map_err(Fault::Output);
+        return dump.lines.remark(dump.output, target, "is empty").map_err(DumpError::Output);
     }
     if dump.index_sanity_check {
         return sanity(dump, target, index.sanity_fault());
@@ -55,7 +55,7 @@ pub(super) fn offset_index(dump: &mut Dump<'_>, target: &Target, base: Offset) -
 }
 
 /// A `.timeindex`: each entry must name the last offset of a batch whose largest timestamp is the entry's.
-pub(super) fn time_index(dump: &mut Dump<'_>, target: &Target, base: Offset) -> Result<(), Fault> {
+pub(super) fn time_index(dump: &mut Dump<'_>, target: &Target, base: Offset) -> Result<(), DumpError> {
     let times = TimeIndexFile::read(&*dump.disk, &target.path, base)?;
     if dump.index_sanity_check {
         return sanity(dump, target, times.sanity_fault());
@@ -71,10 +71,10 @@ pub(super) fn time_index(dump: &mut Dump<'_>, target: &Target, base: Offset) -> 
         if let Some(log) = log.as_mut().filter(|_| !is_unwritten) {
             log.seek(position);
             match max_timestamp_at(log, entry.offset, &mut dump.scratch) {
-                Found::Nothing => findings.missing(entry.offset, Offset::UNKNOWN),
-                Found::Other(offset) => findings.missing(entry.offset, offset),
-                Found::Batch(max_ms) => findings.compare(entry.timestamp_ms, max_ms, previous_ms),
-                Found::Broken(error) => findings.broken(entry.offset, &error),
+                TimeIndexMatch::Nothing => findings.missing(entry.offset, Offset::UNKNOWN),
+                TimeIndexMatch::Other(offset) => findings.missing(entry.offset, offset),
+                TimeIndexMatch::Batch(max_ms) => findings.compare(entry.timestamp_ms, max_ms, previous_ms),
+                TimeIndexMatch::Broken(error) => findings.broken(entry.offset, &error),
             }
         }
         if !dump.verify_index_only {
@@ -88,13 +88,13 @@ pub(super) fn time_index(dump: &mut Dump<'_>, target: &Target, base: Offset) -> 
         }
         previous_ms = entry.timestamp_ms;
     }
-    findings.tell(dump, target);
+    findings.report(dump, target);
     Ok(())
 }
 
-fn sanity(dump: &mut Dump<'_>, target: &Target, fault: Option<String>) -> Result<(), Fault> {
+fn sanity(dump: &mut Dump<'_>, target: &Target, fault: Option<String>) -> Result<(), DumpError> {
     match fault {
-        None => dump.lines.remark(dump.output, target, PASSED).map_err(Fault::Output)?,
+        None => dump.lines.remark(dump.output, target, PASSED).map_err(DumpError::Output)?,
         Some(why) => dump.damage(format_args!("{target}: the index is corrupt: {why}")),
     }
     Ok(())
@@ -121,7 +121,7 @@ fn last_offset_at(log: &mut BatchScan, position: u64) -> Option<Offset> {
 }
 
 /// What the log has for an entry of the time index.
-enum Found {
+enum TimeIndexMatch {
     /// No batch at or behind the offset.
     Nothing,
     /// The batch that holds it ends with another offset.
@@ -132,17 +132,20 @@ enum Found {
     Broken(BatchError),
 }
 
-fn max_timestamp_at(log: &mut BatchScan, offset: Offset, scratch: &mut Scratch) -> Found {
+fn max_timestamp_at(log: &mut BatchScan, offset: Offset, scratch: &mut Scratch) -> TimeIndexMatch {
     loop {
         let raw = match log.next() {
             Ok(Some(raw)) => raw,
-            Ok(None) | Err(ScanFault::Io(_) | ScanFault::Lost { .. }) => return Found::Nothing,
+            Ok(None) | Err(ScanFault::Io(_) | ScanFault::Lost { .. }) => return TimeIndexMatch::Nothing,
         };
         match raw.last_offset() {
             Ok(last) if last < offset => {}
-            Ok(last) if last > offset => return Found::Other(last),
-            Ok(_) => return max_timestamp(&raw, scratch).map_or_else(Found::Broken, Found::Batch),
-            Err(error) => return Found::Broken(error),
+            Ok(last) if last > offset => return TimeIndexMatch::Other(last),
+            Ok(_) => {
+                return max_timestamp(&raw, scratch)
+                    .map_or_else(TimeIndexMatch::Broken, TimeIndexMatch::Batch);
+            }
+            Err(error) => return TimeIndexMatch::Broken(error),
         }
     }
 }
@@ -203,7 +206,7 @@ impl Findings {
         }
     }
 
-    fn tell(&self, dump: &mut Dump<'_>, target: &Target) {
+    fn report(&self, dump: &mut Dump<'_>, target: &Target) {
         let findings = [
             ("Found timestamp mismatch in :", &self.mismatches),
             ("Found out of order timestamp in :", &self.out_of_order),

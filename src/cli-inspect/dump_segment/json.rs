@@ -12,7 +12,7 @@ use klamm_record::{Codec, ControlKey, ControlType, Headers, LegacyMessage, Recor
 use klamm_types::Offset;
 use serde_json::{Map, Value, json};
 
-use crate::dump_segment::decode::{Control, RecordDecoder, Shown, control};
+use crate::dump_segment::decode::{Control, RecordDecoder, Rendered, control};
 use crate::dump_segment::lines::{BatchLine, Entry, Field, Lines, RecordOptions, Target};
 
 /// JSON lines.
@@ -61,8 +61,8 @@ fn contents(
     for (name, shown) in [("key", key), ("value", value)] {
         match shown {
             None => object.value(name, &Value::Null),
-            Some(Shown::Text(text)) => object.text(name, &text),
-            Some(Shown::Json(value)) => object.value(name, &value),
+            Some(Rendered::Text(text)) => object.text(name, &text),
+            Some(Rendered::Json(value)) => object.value(name, &value),
         }
     }
 }

@@ -33,7 +33,7 @@ use klamm_storage::{Disk, RealDisk};
 use klamm_types::{Clock, SystemClock};
 
 use crate::dump_segment::decode::{DecoderClass, RecordDecoder};
-use crate::dump_segment::files::{Dump, Form};
+use crate::dump_segment::files::{Dump, OutputOptions};
 use crate::dump_segment::lines::RecordOptions;
 use crate::dump_segment::range::{Bound, Range};
 use crate::verify::paths;
@@ -230,8 +230,13 @@ pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     let runtime = Runtime::new(1)?;
     let registry =
         args.registry.named().map(|_| args.registry.registry(&ClientConfig::default())).transpose()?;
-    let mut dump =
-        Dump::new(RealDisk::new(), &args.kafka, Form { json: args.json, raw: args.raw }, range, output);
+    let mut dump = Dump::new(
+        RealDisk::new(),
+        &args.kafka,
+        OutputOptions { json: args.json, raw: args.raw },
+        range,
+        output,
+    );
     dump.conditions = Some(conditions).filter(|conditions| !conditions.is_empty());
     dump.decoder = registry.map(|registry| Decoder::new(registry, runtime.handle().clone()));
     dump.run(&paths)
@@ -249,5 +254,6 @@ pub fn dump_all(disk: Arc<dyn Disk>, path: &Path, json: bool, output: &mut Outpu
         cluster_metadata_decoder: is_of("__cluster_metadata"),
         ..KafkaOptions::default()
     };
-    Dump::new(disk, &options, Form { json, raw: false }, Range::default(), output).run(&[path.to_owned()])
+    Dump::new(disk, &options, OutputOptions { json, raw: false }, Range::default(), output)
+        .run(&[path.to_owned()])
 }

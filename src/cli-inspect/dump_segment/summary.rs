@@ -15,11 +15,11 @@ use klamm_storage::verify::RegularFiles;
 use klamm_types::{ByteSize, Offset};
 use serde_json::json;
 
-use crate::dump_segment::coverage::{Coverage, Seen};
+use crate::dump_segment::coverage::{Coverage, LogSummary};
 use crate::dump_segment::files::progress;
 use crate::dump_segment::lines::Target;
 use crate::dump_segment::range::Range;
-use crate::dump_segment::targets::Found;
+use crate::dump_segment::targets::Discovered;
 
 /// What is counted of one log.
 #[derive(Debug, Default)]
@@ -108,7 +108,8 @@ impl Segment {
 /// Prints a row for each log below the paths.
 pub(super) fn run(paths: &[PathBuf], json: bool, output: &mut Output) -> anyhow::Result<Exit> {
     let disk: Arc<dyn Disk> = RegularFiles::on(RealDisk::new());
-    let Found { targets: mut logs, folders, mut has_failed, .. } = Found::at(&*disk, paths, true, output);
+    let Discovered { targets: mut logs, folders, mut has_failed, .. } =
+        Discovered::at(&*disk, paths, true, output);
     logs.retain(|target| target.content.holds_batches());
     let mut coverage = Coverage::new(Arc::clone(&disk), &folders, &logs);
     let progress = progress(&*disk, &logs, output);
@@ -170,11 +171,11 @@ fn read(
     mut advance: impl FnMut(u64),
 ) -> io::Result<Segment> {
     let mut walk = LogWalk::new(log.open(disk)?, 0, u64::MAX)?;
-    let place = coverage.folder_of(log);
-    if let Some((folder, base)) = place {
+    let location = coverage.folder_of(log);
+    if let Some((folder, base)) = location {
         walk = walk.within(base, folder.logs_after(base).next());
     }
-    let (mut segment, mut seen) = (Segment::default(), Seen::default());
+    let (mut segment, mut seen) = (Segment::default(), LogSummary::default());
     while let Some(step) = walk.next()? {
         match step {
             Step::Entry { raw, is_intact } => {
@@ -191,7 +192,7 @@ fn read(
         }
     }
     if let Some(((_, named), first)) =
-        place.zip(segment.first_offset).filter(|((_, named), first)| first < named)
+        location.zip(segment.first_offset).filter(|((_, named), first)| first < named)
     {
         segment.damage.push(format!("it begins with offset {first}, but its name says {named}"));
     }

@@ -31,7 +31,7 @@ const PACKED: [(&[u8], &str); 5] = [
 
 /// What some paths come to.
 #[derive(Debug, Default)]
-pub(super) struct Found {
+pub(super) struct Discovered {
     /// In the order in which they are read.
     pub(super) targets: Vec<Target>,
     /// The folders that were listed.
@@ -42,7 +42,7 @@ pub(super) struct Found {
     pub(super) has_failed: bool,
 }
 
-impl Found {
+impl Discovered {
     /// Finds the files. With `only_batches`, a folder stands for its logs alone.
     pub(super) fn at(disk: &dyn Disk, paths: &[PathBuf], only_batches: bool, output: &mut Output) -> Self {
         let mut found = Self::default();

@@ -9,7 +9,7 @@ use klamm_storage::inspect::Content;
 use klamm_types::Offset;
 use serde_json::Value;
 
-use crate::dump_segment::decode::{Control, Shown, control};
+use crate::dump_segment::decode::{Control, Rendered, control};
 use crate::dump_segment::java_json;
 use crate::dump_segment::java_text::java_text;
 use crate::dump_segment::lines::{BatchLine, Entry, Field, Lines, RecordOptions, Target};
@@ -29,10 +29,10 @@ impl KafkaLines {
         if self.options.escapes { out.write_all(&escape_text(text)) } else { out.write_all(text) }
     }
 
-    fn show(&self, out: &mut Output, shown: &Shown<'_>) -> io::Result<()> {
+    fn show(&self, out: &mut Output, shown: &Rendered<'_>) -> io::Result<()> {
         match shown {
-            Shown::Text(text) => self.text(out, text.as_bytes()),
-            Shown::Json(value) => self.json(out, value),
+            Rendered::Text(text) => self.text(out, text.as_bytes()),
+            Rendered::Json(value) => self.json(out, value),
         }
     }
 

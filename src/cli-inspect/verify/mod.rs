@@ -4,7 +4,7 @@
 //! Reads only, unless it is to repair; a directory may be in use. What a running broker changes under the reader is
 //! looked at again before it is called damage.
 
-pub(crate) mod known;
+pub(crate) mod metadata;
 mod pass;
 pub(crate) mod paths;
 mod repair;
@@ -112,7 +112,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     if let Some(bootstrap) = &args.bootstrap {
         return compare(args, bootstrap, output);
     }
-    if let Some(bootstrap) = meant_cluster(args) {
+    if let Some(bootstrap) = implied_cluster(args) {
         output.say(format_args!("no such files: comparing topics of {bootstrap} (KLAMM_BOOTSTRAP)"));
         return compare(args, &bootstrap, output);
     }
@@ -129,7 +129,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     }
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let threads = args.threads.unwrap_or(cores);
-    let shown = report::Shown { json: args.json, quiet: args.quiet };
+    let shown = report::ReportOptions { json: args.json, quiet: args.quiet };
     if args.repair {
         let real: Arc<dyn Disk> = RealDisk::new();
         return repair::run(&real, &paths, threads, shown, output);
@@ -144,11 +144,11 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
 
 /// Mends what can be mended in a log directory on `disk`, or in a partition's folder, and checks it again.
 pub fn repair(disk: &Arc<dyn Disk>, path: &Path, output: &mut Output) -> anyhow::Result<Exit> {
-    repair::run(disk, &[path.to_owned()], 1, report::Shown { json: false, quiet: true }, output)
+    repair::run(disk, &[path.to_owned()], 1, report::ReportOptions { json: false, quiet: true }, output)
 }
 
 /// Where the environment names a cluster, names that could be topics and are no files are its topics.
-fn meant_cluster(args: &Args) -> Option<String> {
+fn implied_cluster(args: &Args) -> Option<String> {
     let is_topic =
         |path: &PathBuf| !path.exists() && path.to_str().is_some_and(|name| TopicName::new(name).is_ok());
     let are_topics = !args.paths.is_empty() && args.paths.iter().all(is_topic);
@@ -165,14 +165,14 @@ fn compare(args: &Args, bootstrap: &str, output: &mut Output) -> anyhow::Result<
     for topic in &topics {
         TopicName::new(topic).map_err(|error| usage(format!("{topic:?}: '-b' takes topics: {error}")))?;
     }
-    let wish = replicas::Wish {
+    let options = replicas::CompareOptions {
         bootstrap,
         topics: &topics,
         properties: &args.properties,
         timeout: args.timeout,
-        at_once: args.threads,
+        concurrency: args.threads,
         json: args.json,
         quiet: args.quiet,
     };
-    replicas::run(wish, output)
+    replicas::run(options, output)
 }

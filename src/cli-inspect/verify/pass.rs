@@ -15,10 +15,10 @@ use klamm_storage::verify::{
 };
 use klamm_storage::{Disk, RealDisk};
 
-use crate::verify::{known, workers};
+use crate::verify::{metadata, workers};
 
 /// How often damage in a directory that is in use must be found again before it is believed.
-const LOOKS: usize = 3;
+const CHECKS_MAX: usize = 3;
 /// Below this a progress bar would only flicker.
 const PROGRESS_BYTES_MIN: u64 = 256 << 20;
 
@@ -136,7 +136,7 @@ impl Checked {
 
     /// Whether partitions were found, and none of the node's directories has its metadata log.
     pub(super) fn lacks_metadata(&self) -> bool {
-        let folder = known::metadata_folder(&self.target);
+        let folder = metadata::metadata_folder(&self.target);
         self.findings.iter().any(|finding| finding.file == folder && finding.severity == Severity::Note)
     }
 
@@ -154,7 +154,7 @@ impl Checked {
     }
 
     /// Leaves out the damage that another look did not find.
-    fn keep_what_was_found_again(&mut self, again: &Self) {
+    fn retain_confirmed(&mut self, again: &Self) {
         let found: HashSet<&Finding> = again.findings.iter().collect();
         let stays = |finding: &Finding| finding.severity == Severity::Note || found.contains(finding);
         let passed = self.findings.iter().filter(|finding| !stays(finding)).count() as u64;
@@ -168,7 +168,7 @@ impl Checked {
 
 /// Where a finding is listed. What is wrong with a log comes first: indexes, snapshots and checkpoints that disagree with
 /// it only follow from that.
-fn place(finding: &Finding) -> impl Ord + '_ {
+fn sort_key(finding: &Finding) -> impl Ord + '_ {
     let is_of_log = finding.file.extension().is_some_and(|extension| extension == "log");
     (!is_of_log, &finding.file, finding.position, finding.offset)
 }
@@ -226,7 +226,7 @@ impl Pass {
     /// Checks all targets.
     pub fn run(&mut self, output: &Output) -> Vec<Checked> {
         self.failed.clone_from(&self.missing);
-        self.learn();
+        self.load_metadata();
         let targets = self.targets.clone();
         let mut checked = Vec::with_capacity(targets.len());
         for target in &targets {
@@ -239,7 +239,7 @@ impl Pass {
     }
 
     /// Looks at the directories of the targets together, and reads what the metadata logs in them say.
-    fn learn(&mut self) {
+    fn load_metadata(&mut self) {
         self.known.clear();
         self.together.clear();
         let directories: BTreeSet<&Path> = self.targets.iter().filter_map(Target::directory).collect();
@@ -248,7 +248,7 @@ impl Pass {
         for node in Node::all(surveyed.collect()) {
             let mut known = None;
             if let Some(directory) = node.metadata_directory()
-                && let Some((mut read, finding)) = known::read(&self.disk, directory)
+                && let Some((mut read, finding)) = metadata::read(&self.disk, directory)
             {
                 read.claimed = node.claimed();
                 read.missing = node.missing_partitions(&read);
@@ -268,14 +268,14 @@ impl Pass {
 
     fn check(&mut self, target: &Target, output: &Output) -> io::Result<Checked> {
         let mut checked = self.read(target, None, Some(output))?;
-        for look in 1..LOOKS {
+        for look in 1..CHECKS_MAX {
             if checked.damage == 0 || !self.may_have_changed(target, checked.state)? {
                 break;
             }
             tracing::debug!(look, "checking again what a running broker may have changed");
-            self.learn();
+            self.load_metadata();
             let again = self.read(target, Some(&checked.damaged_folders()), None)?;
-            checked.keep_what_was_found_again(&again);
+            checked.retain_confirmed(&again);
         }
         Ok(checked)
     }
@@ -327,7 +327,7 @@ impl Pass {
             let damage = checked.findings.iter().filter(|finding| finding.severity == Severity::Damage);
             checked.damage = damage.count() as u64;
         }
-        checked.findings.sort_by(|a, b| place(a).cmp(&place(b)));
+        checked.findings.sort_by(|a, b| sort_key(a).cmp(&sort_key(b)));
         Ok(checked)
     }
 

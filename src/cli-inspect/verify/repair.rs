@@ -29,12 +29,12 @@ pub(super) fn run(
     disk: &Arc<dyn Disk>,
     paths: &[PathBuf],
     threads: usize,
-    shown: report::Shown,
+    shown: report::ReportOptions,
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
     let disk: &Arc<dyn Disk> = &(RegularFiles::on(Arc::clone(disk)) as Arc<dyn Disk>);
     let mut pass = Pass::on(Arc::clone(disk), threads);
-    let mut places: Vec<Place> = Vec::new();
+    let mut places: Vec<LockedTarget> = Vec::new();
     for path in paths {
         let target = Target::of(&**disk, path).with_context(|| path.display().to_string())?;
         let place = match &target {
@@ -44,13 +44,13 @@ pub(super) fn run(
             other => other.directory().map(Path::to_owned).unwrap_or_default(),
         };
         let held = places.iter().any(|one| one.directory == place);
-        places.push(Place::take(disk, target.path(), place, held)?);
+        places.push(LockedTarget::take(disk, target.path(), place, held)?);
         pass.add(path);
     }
     let mut found = pass.run(output);
     for _ in 0..ROUNDS_MAX {
-        let is_mendable = |finding: &Finding| finding.remedy.mends();
-        if !found.iter().any(|one| one.findings.iter().any(is_mendable)) {
+        let is_repairable = |finding: &Finding| finding.remedy.mends();
+        if !found.iter().any(|one| one.findings.iter().any(is_repairable)) {
             break;
         }
         for place in &places {
@@ -67,14 +67,14 @@ pub(super) fn run(
 }
 
 /// What is to be repaired, and its directory's lock.
-struct Place {
+struct LockedTarget {
     target: PathBuf,
     directory: PathBuf,
     state: State,
     _lock: Option<Box<dyn DiskLock>>,
 }
 
-impl Place {
+impl LockedTarget {
     /// Takes the lock of `directory`, unless this repair has it already.
     fn take(disk: &Arc<dyn Disk>, target: &Path, directory: PathBuf, held: bool) -> anyhow::Result<Self> {
         // A copy of some folders is nobody's, and gets no lock file.
@@ -117,7 +117,7 @@ impl Repair {
             self.disk.sync_dir(&self.directory)?;
         }
         self.done.extend(mend_own(&*self.disk, &self.directory, &found.findings)?);
-        self.mend_logs(found, facts.as_ref())?;
+        self.repair_logs(found, facts.as_ref())?;
         if let Some(facts) = &facts {
             let again = pass.run(output);
             for one in again.iter().filter(|one| one.target == found.target) {
@@ -130,7 +130,7 @@ impl Repair {
         Ok(())
     }
 
-    fn mend_logs(&mut self, one: &Checked, facts: Option<&Facts>) -> anyhow::Result<()> {
+    fn repair_logs(&mut self, one: &Checked, facts: Option<&Facts>) -> anyhow::Result<()> {
         for log in &one.outcomes {
             let of_log = |finding: &&Finding| finding.file.parent() == Some(&*log.folder);
             let findings: Vec<&Finding> = one.findings.iter().filter(of_log).collect();

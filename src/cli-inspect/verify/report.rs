@@ -12,7 +12,7 @@ use crate::verify::pass::{Checked, Pass};
 
 /// How it is printed.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Shown {
+pub(super) struct ReportOptions {
     /// One JSON object a line.
     pub(super) json: bool,
     pub(super) quiet: bool,
@@ -22,7 +22,7 @@ pub(super) struct Shown {
 pub(super) fn conclude(
     checked: &[Checked],
     pass: &Pass,
-    shown: Shown,
+    shown: ReportOptions,
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
     let is_wanted = |finding: &&Finding| !shown.quiet || finding.severity == Severity::Damage;
@@ -68,18 +68,18 @@ pub(super) fn conclude(
         output.warn(format_args!("{}: {}", near(&finding.file).display(), finding.what));
     }
     // A wrong path must not pass for a sound directory.
-    let is_strange = |one: &&Checked| one.files == 0 && one.counts.batches == 0 && one.damage == 0;
-    let strange: Vec<&Checked> = checked.iter().filter(is_strange).collect();
-    for one in &strange {
+    let is_unrecognized = |one: &&Checked| one.files == 0 && one.counts.batches == 0 && one.damage == 0;
+    let unrecognized: Vec<&Checked> = checked.iter().filter(is_unrecognized).collect();
+    for one in &unrecognized {
         output.error(format_args!("{}: no Kafka log files found", near(&one.target).display()));
     }
     let has_damage = checked.iter().any(|one| one.damage > 0);
-    let is_failed = !pass.failed.is_empty() || !strange.is_empty();
+    let is_failed = !pass.failed.is_empty() || !unrecognized.is_empty();
     Ok(if has_damage { Exit::Damage } else { Exit::failed_if(is_failed) })
 }
 
 /// Says what a repair did.
-pub(super) fn done(done: &[Done], shown: Shown, output: &mut Output) -> std::io::Result<()> {
+pub(super) fn done(done: &[Done], shown: ReportOptions, output: &mut Output) -> std::io::Result<()> {
     for Done { file, what } in done {
         if shown.json {
             output.json(&json!({"mended": file.display().to_string(), "what": what}))?;

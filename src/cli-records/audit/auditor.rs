@@ -41,7 +41,7 @@ pub(crate) struct Auditor {
 }
 
 /// Who counts.
-struct Identity {
+struct Reporter {
     side: Side,
     name: String,
     session: String,
@@ -67,7 +67,7 @@ impl Auditor {
         if let (Target::Dir(dir), Side::Consumed) = (&target, side) {
             require_log_directory(dir)?;
         }
-        let identity = Identity {
+        let identity = Reporter {
             side,
             name: args.audit_as.as_deref().or(name).unwrap_or(&client.client_id).to_owned(),
             session: random::id().to_string(),
@@ -116,7 +116,7 @@ impl Auditor {
 }
 
 struct Writer {
-    identity: Identity,
+    identity: Reporter,
     client: ClientOptions,
     producer: Producer,
     topic: TopicHandle,
@@ -130,7 +130,7 @@ impl Writer {
         cluster: Cluster,
         client: ClientOptions,
         topic: &str,
-        identity: Identity,
+        identity: Reporter,
     ) -> anyhow::Result<Self> {
         let (mut producer, delivered) = Producer::start(cluster, ProducerOptions::default())?;
         let topic = producer.open_topic(topic).await?;
@@ -155,7 +155,7 @@ impl Writer {
                 self.write(None, is_closing)?;
             }
             self.producer.flush().await;
-            self.hear();
+            self.check_deliveries();
             if is_closing {
                 return match self.failed.take() {
                     Some(why) => Err(anyhow::anyhow!("audit counts were not acknowledged: {why}")),
@@ -166,7 +166,7 @@ impl Writer {
     }
 
     fn write(&mut self, counted: Option<Counted>, closed: bool) -> anyhow::Result<()> {
-        let Identity { side, name, session, since } = &self.identity;
+        let Reporter { side, name, session, since } = &self.identity;
         let at = self.client.clock.now_ms();
         // What is said again about the same bucket takes the place of what was said before, in a compacted topic too.
         let key = match &counted {
@@ -190,7 +190,7 @@ impl Writer {
         Ok(())
     }
 
-    fn hear(&mut self) {
+    fn check_deliveries(&mut self) {
         while let Ok(delivery) = self.delivered.try_recv() {
             if let Err(error) = delivery.outcome {
                 self.failed = Some(error.to_string());

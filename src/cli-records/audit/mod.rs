@@ -5,15 +5,15 @@
 //! each other (`judge.rs`).
 
 mod auditor;
-mod judge;
+mod compare;
 mod tally;
 
 use std::ops::ControlFlow;
 use std::time::Duration;
 
 pub(crate) use auditor::{AuditArgs, Auditor};
+use compare::{Ledger, Row, Verdict};
 use jiff::Timestamp;
-use judge::{Book, Row, Verdict};
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::{Output, Table};
@@ -95,13 +95,13 @@ pub struct Args {
 }
 
 /// Which rows are wanted.
-struct Wish<'a> {
+struct RowFilter<'a> {
     args: &'a Args,
     from: i64,
     until: i64,
 }
 
-impl Wish<'_> {
+impl RowFilter<'_> {
     fn holds(&self, row: &Row) -> bool {
         let Args { topics, consumers, .. } = self.args;
         (topics.is_empty() || topics.contains(&row.topic))
@@ -119,9 +119,9 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     };
     let (from, until) = (time("from", &args.from, i64::MIN)?, time("until", &args.until, i64::MAX)?);
     block_on(0, async {
-        let book = read(&args.connection, &topic, output).await?;
+        let ledger = read(&args.connection, &topic, output).await?;
         let grace_ms = i64::try_from(args.grace.as_millis()).unwrap_or(i64::MAX);
-        for silent in book.silent(now_ms) {
+        for silent in ledger.silent(now_ms) {
             let side = if silent.side == Side::Produced { "producer" } else { "consumer" };
             output.warn(format_args!(
                 "{side} {} (session {}) did not shut down cleanly: its counts after {} are missing",
@@ -130,19 +130,20 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
                 time_of(silent.last_at)
             ));
         }
-        let wish = Wish { args, from, until };
-        let rows: Vec<Row> = book.rows(now_ms, grace_ms).into_iter().filter(|row| wish.holds(row)).collect();
+        let filter = RowFilter { args, from, until };
+        let rows: Vec<Row> =
+            ledger.rows(now_ms, grace_ms).into_iter().filter(|row| filter.holds(row)).collect();
         show(&rows, args, output)
     })
 }
 
 /// Reads all counts that are there now.
-async fn read(connection: &Connection, topic: &TopicName, output: &mut Output) -> anyhow::Result<Book> {
+async fn read(connection: &Connection, topic: &TopicName, output: &mut Output) -> anyhow::Result<Ledger> {
     let mut consumer = read_to_end(connection, topic, output).await?;
-    let (mut book, mut strange) = (Book::default(), 0u64);
+    let (mut ledger, mut invalid) = (Ledger::default(), 0u64);
     while let Some(pulled) = consumer.next().await {
         match pulled {
-            Pulled::Data(fetched) => strange += take(&mut book, &fetched)?,
+            Pulled::Data(fetched) => invalid += take(&mut ledger, &fetched)?,
             // What has an end is neither begun anew nor waited for.
             Pulled::Ended(_) | Pulled::MadeAgain { .. } | Pulled::Delayed(..) => {}
             Pulled::Jumped { partition, from, to } => output.warn(format_args!(
@@ -156,29 +157,29 @@ async fn read(connection: &Connection, topic: &TopicName, output: &mut Output) -
             Pulled::Failed(partition, error) => anyhow::bail!("{partition}: {error}"),
         }
     }
-    if strange > 0 {
+    if invalid > 0 {
         output.warn(format_args!(
-            "ignored {strange} records of {topic} that are not audit counts of version {VERSION}"
+            "ignored {invalid} records of {topic} that are not audit counts of version {VERSION}"
         ));
     }
-    Ok(book)
+    Ok(ledger)
 }
 
 /// Takes counts; returns how many records are none.
-fn take(book: &mut Book, fetched: &Fetched) -> anyhow::Result<u64> {
-    let mut strange = 0;
+fn take(ledger: &mut Ledger, fetched: &Fetched) -> anyhow::Result<u64> {
+    let mut invalid = 0;
     let read = fetched.read(&mut Reading::default(), |_, record| {
         let count = record.value.and_then(|value| serde_json::from_slice::<Count>(value).ok());
         match count.filter(|count| count.audit == VERSION) {
-            Some(count) => book.take(count),
-            None => strange += 1,
+            Some(count) => ledger.take(count),
+            None => invalid += 1,
         }
         Ok::<_, (i64, BatchError)>(ControlFlow::Continue(()))
     });
     let _ = read.map_err(|(offset, error)| {
         anyhow::anyhow!("{}-{}: offset {offset}: {error}", fetched.topic, fetched.partition)
     })?;
-    Ok(strange)
+    Ok(invalid)
 }
 
 fn show(rows: &[Row], args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
@@ -186,7 +187,7 @@ fn show(rows: &[Row], args: &Args, output: &mut Output) -> anyhow::Result<Exit> 
         if args.json {
             output.json(&as_json(row))?;
         } else if args.all || !matches!(row.verdict, Verdict::Same | Verdict::AsMany | Verdict::NotProduced) {
-            output.line(in_words(row))?;
+            output.line(describe(row))?;
         }
     }
     if !args.json {
@@ -196,9 +197,9 @@ fn show(rows: &[Row], args: &Args, output: &mut Output) -> anyhow::Result<Exit> 
         output.warn("there are no counts to compare");
     }
     let any = |holds: fn(Verdict) -> bool| rows.iter().any(|row| holds(row.verdict));
-    Ok(match (any(Verdict::is_difference), any(Verdict::is_unjudged)) {
+    Ok(match (any(Verdict::is_difference), any(Verdict::is_inconclusive)) {
         (true, _) => Exit::Damage,
-        (false, is_unjudged) => Exit::failed_if(is_unjudged),
+        (false, is_inconclusive) => Exit::failed_if(is_inconclusive),
     })
 }
 
@@ -206,7 +207,7 @@ fn time_of(ms: i64) -> String {
     Timestamp::from_millisecond(ms).map_or_else(|_| ms.to_string(), |time| format!("{time:.0}"))
 }
 
-fn in_words(row: &Row) -> String {
+fn describe(row: &Row) -> String {
     let difference = match row.verdict {
         Verdict::Missing(count) | Verdict::More(count) => format!(" {count}"),
         _ => String::new(),
@@ -274,7 +275,7 @@ fn summary(rows: &[Row]) -> Table {
             minutes(|verdict| matches!(verdict, Verdict::Same | Verdict::AsMany)),
             sum(|row| if let Verdict::Missing(count) = row.verdict { count } else { 0 }),
             sum(|row| if let Verdict::More(count) = row.verdict { count } else { 0 }),
-            minutes(|verdict| verdict == Verdict::Exchanged || verdict.is_unjudged()),
+            minutes(|verdict| verdict == Verdict::Mismatch || verdict.is_inconclusive()),
             minutes(|verdict| verdict == Verdict::Open),
         ];
         let names = [topic.to_owned(), consumer.unwrap_or_default().to_owned()];

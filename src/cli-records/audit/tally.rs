@@ -71,7 +71,7 @@ pub(crate) struct Bucket {
     #[serde(skip)]
     sum: u64,
     #[serde(skip)]
-    unplaced: u64,
+    without_offset: u64,
     #[serde(skip)]
     is_changed: bool,
 }
@@ -106,7 +106,7 @@ impl Tally {
                 let span = bucket.offsets.entry(partition).or_insert((offset, offset, 0));
                 *span = (span.0.min(offset), span.1.max(offset), span.2 + 1);
             }
-            (_, None) => bucket.unplaced += 1,
+            (_, None) => bucket.without_offset += 1,
         }
     }
 
@@ -132,7 +132,7 @@ impl Tally {
             for (begins, bucket) in buckets.iter_mut().filter(|(_, bucket)| bucket.is_changed) {
                 bucket.is_changed = false;
                 let mut bucket_counts = bucket.clone();
-                bucket_counts.digest = (bucket.unplaced == 0).then(|| format!("{:016x}", bucket.sum));
+                bucket_counts.digest = (bucket.without_offset == 0).then(|| format!("{:016x}", bucket.sum));
                 changed.push(Counted { topic: topic.clone(), bucket: *begins, bucket_counts });
             }
         }

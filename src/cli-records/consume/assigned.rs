@@ -12,15 +12,15 @@ use klamm_client::{Assignment, ClientConfig, Consumer, Fetched, Pulled};
 use klamm_types::{Clock, SystemClock, TopicName, TopicPartition, Uuid};
 
 use super::filter::Filter;
-use super::print::{Faulty, Printer};
+use super::print::{Printer, ReportedRecords};
 use super::range::Range;
 use super::source::{Source, Span, is_among};
 use super::tail::Tail;
-use super::{Args, Interrupt, Notices, Wish, wish};
+use super::{Args, Interrupt, Notices, ReadOptions, read_options};
 
 /// How often a following reader asks whether its topics have other partitions, and how long it waits for the answer.
-const LOOK_AT_TOPICS: Duration = Duration::from_secs(5);
-const LOOK_TIMEOUT: Duration = Duration::from_millis(500);
+const METADATA_REFRESH_INTERVAL: Duration = Duration::from_secs(5);
+const METADATA_TIMEOUT: Duration = Duration::from_millis(500);
 
 pub(super) fn run(
     args: &Args,
@@ -36,8 +36,8 @@ pub(super) fn run(
         config.client.leader_timeout = Some(args.connection.timeout.time);
     }
     config.consumer.is_patient = !args.connection.timeout.is_given;
-    let wish = wish(args, clock.now_ms())?;
-    printer.selection.filters.extend(wish.range.window().map(Filter::Stamped));
+    let read_options = read_options(args, clock.now_ms())?;
+    printer.selection.filters.extend(read_options.range.window().map(Filter::Timestamp));
     if printer.is_done() {
         return Ok(Exit::Done);
     }
@@ -48,7 +48,7 @@ pub(super) fn run(
         Target::Cluster(list) => runtime.block_on(Source::cluster(&list, config))?,
         Target::Dir(dir) => Source::directory(&dir, config.consumer.isolation, Arc::clone(&clock))?,
     };
-    let mut work = Work {
+    let mut work = Reader {
         runtime: &runtime,
         source,
         interrupt: Interrupt::listen(&runtime, false),
@@ -59,7 +59,7 @@ pub(super) fn run(
         skipped: Vec::new(),
         output,
     };
-    let outcome = work.run(&wish, printer);
+    let outcome = work.run(&read_options, printer);
     let flushed = work.output.flush_all();
     let exit = if work.interrupt.is_set() { Exit::Interrupted } else { work.notices.exit() };
     runtime.shutdown_timeout(Duration::ZERO);
@@ -68,7 +68,7 @@ pub(super) fn run(
     Ok(exit)
 }
 
-struct Work<'a> {
+struct Reader<'a> {
     runtime: &'a Runtime,
     source: Source,
     clock: Arc<dyn Clock>,
@@ -88,23 +88,24 @@ enum Next {
     /// It is time to look at the topics.
     Time,
     /// There is, or shall be, no more.
-    Enough,
+    Stop,
 }
 
 /// Where each partition that is read stands; `None` for one that has failed.
-type Places = BTreeMap<TopicPartition, Option<Assignment>>;
+type Cursors = BTreeMap<TopicPartition, Option<Assignment>>;
 
-impl Work<'_> {
-    fn run(&mut self, wish: &Wish, printer: &mut Printer) -> anyhow::Result<()> {
-        let mut found = self.runtime.block_on(self.source.partitions(&wish.topics, &wish.partitions))?;
+impl Reader<'_> {
+    fn run(&mut self, read_options: &ReadOptions, printer: &mut Printer) -> anyhow::Result<()> {
+        let mut found =
+            self.runtime.block_on(self.source.partitions(&read_options.topics, &read_options.partitions))?;
         if let Source::Directory { directory, .. } = &self.source {
             directory.warn_of_remote(&found, self.output)?;
         }
-        let mut assignments = self.take_offline(wish, &mut found);
-        if let Some(count) = wish.tail {
-            return self.tail(wish, &found, count, printer);
+        let mut assignments = self.take_offline(read_options, &mut found);
+        if let Some(count) = read_options.tail {
+            return self.tail(read_options, &found, count, printer);
         }
-        for span in self.runtime.block_on(self.source.spans(found, &wish.range))? {
+        for span in self.runtime.block_on(self.source.spans(found, &read_options.range))? {
             let Span { partition, earliest, latest, start, end, .. } = &span;
             if start < earliest {
                 self.output.warn(format_args!(
@@ -113,18 +114,27 @@ impl Work<'_> {
             } else if start > latest {
                 anyhow::bail!("{partition}: offset {start} does not exist yet: the log ends at {latest}");
             }
-            assignments.push(span.assignment(*start.max(earliest), end.or(wish.ends.then_some(*latest))));
+            assignments
+                .push(span.assignment(*start.max(earliest), end.or(read_options.ends.then_some(*latest))));
         }
-        self.print_all(wish, assignments, printer)
+        self.print_all(read_options, assignments, printer)
     }
 
     /// Takes the offline partitions out of `found`, so that they do not hold up the others. They are errors, except for
     /// a reader that follows from the beginning: it needs no offsets, and gets assignments that wait for them.
-    fn take_offline(&mut self, wish: &Wish, found: &mut Vec<TopicPartition>) -> Vec<Assignment> {
+    fn take_offline(
+        &mut self,
+        read_options: &ReadOptions,
+        found: &mut Vec<TopicPartition>,
+    ) -> Vec<Assignment> {
         let offline = self.runtime.block_on(self.source.offline(found));
         found.retain(|partition| !offline.contains_key(partition));
         let is_patient = matches!(&self.source, Source::Cluster { options, .. } if options.is_patient);
-        if is_patient && !wish.ends && wish.tail.is_none() && wish.range == Range::default() {
+        if is_patient
+            && !read_options.ends
+            && read_options.tail.is_none()
+            && read_options.range == Range::default()
+        {
             return offline.into_keys().map(|partition| from_beginning(partition, Uuid::default())).collect();
         }
         for (partition, error) in offline {
@@ -138,37 +148,38 @@ impl Work<'_> {
     /// Prints what comes until everything ended, enough came, or nobody wants more.
     fn print_all(
         &mut self,
-        wish: &Wish,
+        read_options: &ReadOptions,
         assignments: Vec<Assignment>,
         printer: &mut Printer,
     ) -> anyhow::Result<()> {
-        let mut places: Places =
+        let mut cursors: Cursors =
             assignments.iter().map(|one| (one.partition.clone(), Some(one.clone()))).collect();
-        places.extend(self.skipped.iter().map(|partition| (partition.clone(), None)));
+        cursors.extend(self.skipped.iter().map(|partition| (partition.clone(), None)));
         let mut consumer = self.start(assignments)?;
-        let mut look_at = if wish.ends { Duration::MAX } else { self.clock.elapsed() + LOOK_AT_TOPICS };
+        let mut refresh_at =
+            if read_options.ends { Duration::MAX } else { self.clock.elapsed() + METADATA_REFRESH_INTERVAL };
         while !printer.is_done() {
-            match self.next(&mut consumer, look_at)? {
+            match self.next(&mut consumer, refresh_at)? {
                 Next::Pulled(pulled) => {
                     if let Pulled::Data(fetched) = &pulled {
                         self.print(fetched, printer)?;
                     }
-                    if !wish.ends && matches!(pulled, Pulled::MadeAgain { .. }) {
-                        look_at = Duration::ZERO;
+                    if !read_options.ends && matches!(pulled, Pulled::MadeAgain { .. }) {
+                        refresh_at = Duration::ZERO;
                     }
-                    self.say(&pulled);
-                    advance(&mut places, pulled);
+                    self.report(&pulled);
+                    advance(&mut cursors, pulled);
                 }
                 Next::Time => {
                     printer.selection.conditions.report_early(self.output);
-                    if self.look_at_topics(wish, &mut places) {
+                    if self.refresh_topics(read_options, &mut cursors) {
                         // The old one first: it holds connections that the new one uses.
                         drop(consumer);
-                        consumer = self.source.start(places.values().flatten().cloned().collect())?;
+                        consumer = self.source.start(cursors.values().flatten().cloned().collect())?;
                     }
-                    look_at = self.clock.elapsed() + LOOK_AT_TOPICS;
+                    refresh_at = self.clock.elapsed() + METADATA_REFRESH_INTERVAL;
                 }
-                Next::Enough => break,
+                Next::Stop => break,
             }
         }
         Ok(())
@@ -185,11 +196,11 @@ impl Work<'_> {
     }
 
     /// Before a wait the reader gets all there is.
-    fn next(&mut self, consumer: &mut Consumer, look_at: Duration) -> anyhow::Result<Next> {
+    fn next(&mut self, consumer: &mut Consumer, refresh_at: Duration) -> anyhow::Result<Next> {
         if self.interrupt.is_set() {
-            return Ok(Next::Enough);
+            return Ok(Next::Stop);
         }
-        if self.clock.elapsed() >= look_at {
+        if self.clock.elapsed() >= refresh_at {
             return Ok(Next::Time);
         }
         if let Some(pulled) = consumer.try_next() {
@@ -201,17 +212,17 @@ impl Work<'_> {
         runtime.block_on(async {
             tokio::select! {
                 biased;
-                pulled = consumer.next() => Ok(pulled.map_or(Next::Enough, Next::Pulled)),
-                () = interrupt.came() => Ok(Next::Enough),
+                pulled = consumer.next() => Ok(pulled.map_or(Next::Stop, Next::Pulled)),
+                () = interrupt.wait() => Ok(Next::Stop),
                 closed = output.closed() => Err(closed.into()),
-                () = clock.wait_until(idle_at), if idle_at != Duration::MAX => Ok(Next::Enough),
-                () = clock.wait_until(look_at), if look_at != Duration::MAX => Ok(Next::Time),
+                () = clock.wait_until(idle_at), if idle_at != Duration::MAX => Ok(Next::Stop),
+                () = clock.wait_until(refresh_at), if refresh_at != Duration::MAX => Ok(Next::Time),
             }
         })
     }
 
-    fn say(&mut self, pulled: &Pulled) {
-        self.notices.say(pulled, self.output);
+    fn report(&mut self, pulled: &Pulled) {
+        self.notices.report(pulled, self.output);
         if matches!(pulled, Pulled::Data(_)) {
             self.idle_since = self.clock.elapsed();
         }
@@ -219,25 +230,25 @@ impl Work<'_> {
 
     /// Adds the partitions that topics have gained, and drops those that a topic which was created again lacks. Whether
     /// there were any.
-    fn look_at_topics(&mut self, wish: &Wish, places: &mut Places) -> bool {
+    fn refresh_topics(&mut self, read_options: &ReadOptions, cursors: &mut Cursors) -> bool {
         let Self { runtime, source, clock, .. } = self;
         let topics = runtime.block_on(async {
             tokio::select! {
-                topics = source.partition_counts(&wish.topics) => topics,
-                () = clock.wait(LOOK_TIMEOUT) => Vec::new(),
+                topics = source.partition_counts(&read_options.topics) => topics,
+                () = clock.wait(METADATA_TIMEOUT) => Vec::new(),
             }
         });
         let mut has_changed = false;
         for (topic, topic_id, count) in topics {
-            let before = places.len();
-            places.retain(|partition, place| {
-                let is_of_another = place.as_ref().is_some_and(|place| place.topic_id != topic_id);
+            let before = cursors.len();
+            cursors.retain(|partition, cursor| {
+                let is_of_another = cursor.as_ref().is_some_and(|cursor| cursor.topic_id != topic_id);
                 !(partition.topic == topic && partition.partition >= count && is_of_another)
             });
-            has_changed |= places.len() < before;
-            for number in (0..count).filter(|number| is_among(&wish.partitions, *number)) {
+            has_changed |= cursors.len() < before;
+            for number in (0..count).filter(|number| is_among(&read_options.partitions, *number)) {
                 let partition = TopicPartition::new(topic.clone(), number);
-                places.entry(partition.clone()).or_insert_with(|| {
+                cursors.entry(partition.clone()).or_insert_with(|| {
                     has_changed = true;
                     Some(from_beginning(partition, topic_id))
                 });
@@ -249,24 +260,24 @@ impl Work<'_> {
     /// The last records of all partitions, then what follows.
     fn tail(
         &mut self,
-        wish: &Wish,
+        read_options: &ReadOptions,
         found: &[TopicPartition],
         count: usize,
         printer: &mut Printer,
     ) -> anyhow::Result<()> {
         let back = Range::before_end(i64::try_from(count).unwrap_or(i64::MAX));
         let spans = self.runtime.block_on(self.source.spans(found.to_vec(), &back))?;
-        let (mut tail, mut faulty) = (Tail::new(count), Faulty::new());
+        let (mut tail, mut reported) = (Tail::new(count), ReportedRecords::new());
         let bounds = |span: &Span| (span.partition.clone(), (span.earliest, span.latest));
         let bounds: BTreeMap<_, _> = spans.iter().map(bounds).collect();
         let mut round: Vec<Assignment> =
             spans.iter().map(|span| span.assignment(span.start, Some(span.latest))).collect();
         while !round.is_empty() && !self.interrupt.is_set() {
             tail.begin(round.iter().map(|assignment| assignment.partition.clone()));
-            self.collect((&mut tail, &mut faulty), round.clone(), printer)?;
+            self.collect((&mut tail, &mut reported), round.clone(), printer)?;
             round.retain_mut(|assignment| {
                 let &(earliest, latest) = bounds.get(&assignment.partition).unwrap_or(&(0, 0));
-                match tail.further_back(assignment, earliest, latest) {
+                match tail.earlier_start(assignment, earliest, latest) {
                     Some(start) => {
                         assignment.start = start;
                         true
@@ -278,25 +289,29 @@ impl Work<'_> {
         for fetched in tail.into_fetched() {
             self.print(&fetched, printer)?;
         }
-        if wish.ends || printer.is_done() {
+        if read_options.ends || printer.is_done() {
             return Ok(());
         }
-        self.print_all(wish, spans.iter().map(|span| span.assignment(span.latest, None)).collect(), printer)
+        self.print_all(
+            read_options,
+            spans.iter().map(|span| span.assignment(span.latest, None)).collect(),
+            printer,
+        )
     }
 
     fn collect(
         &mut self,
-        (tail, faulty): (&mut Tail, &mut Faulty),
+        (tail, reported): (&mut Tail, &mut ReportedRecords),
         round: Vec<Assignment>,
         printer: &mut Printer,
     ) -> anyhow::Result<()> {
         let mut consumer = self.start(round)?;
         while let Next::Pulled(pulled) = self.next(&mut consumer, Duration::MAX)? {
             if let Pulled::Data(fetched) = &pulled {
-                let taken = printer.collect(fetched, (tail, faulty), self.output);
+                let taken = printer.collect(fetched, (tail, reported), self.output);
                 taken.map_err(|error| self.notices.explain(error, fetched, self.output))?;
             }
-            self.say(&pulled);
+            self.report(&pulled);
         }
         Ok(())
     }
@@ -306,8 +321,8 @@ fn from_beginning(partition: TopicPartition, topic_id: Uuid) -> Assignment {
     Assignment { partition, topic_id, start: 0, start_epoch: None, end: None }
 }
 
-/// Keeps `places` such that a new consumer would go on where the present one is.
-fn advance(places: &mut Places, pulled: Pulled) {
+/// Keeps `cursors` such that a new consumer would go on where the present one is.
+fn advance(cursors: &mut Cursors, pulled: Pulled) {
     let (partition, (start, epoch)) = match pulled {
         Pulled::Data(fetched) => {
             let Ok(topic) = TopicName::new(&fetched.topic) else { return };
@@ -315,14 +330,14 @@ fn advance(places: &mut Places, pulled: Pulled) {
         }
         Pulled::Jumped { partition, to, .. } => (partition, (to, -1)),
         Pulled::MadeAgain { partition, topic_id } => {
-            return drop(places.insert(partition.clone(), Some(from_beginning(partition, topic_id))));
+            return drop(cursors.insert(partition.clone(), Some(from_beginning(partition, topic_id))));
         }
         Pulled::Ended(partition) | Pulled::Failed(partition, _) => {
-            return drop(places.insert(partition, None));
+            return drop(cursors.insert(partition, None));
         }
         Pulled::Delayed(..) | Pulled::Warning(..) | Pulled::Damage(..) | Pulled::Failure(..) => return,
     };
-    if let Some(Some(place)) = places.get_mut(&partition) {
-        (place.start, place.start_epoch) = (start, Some(epoch).filter(|epoch| *epoch >= 0));
+    if let Some(Some(cursor)) = cursors.get_mut(&partition) {
+        (cursor.start, cursor.start_epoch) = (start, Some(epoch).filter(|epoch| *epoch >= 0));
     }
 }

@@ -18,7 +18,7 @@ use tokio::sync::mpsc;
 
 const READ_BYTES: usize = 1 << 20;
 /// How often a directory is looked at again for what its broker has appended.
-const LOOK_AGAIN: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// So much may wait for the printer.
 const WAITING_MAX: usize = 4;
 
@@ -35,7 +35,7 @@ pub(super) fn start(
     let (tell, pulled) = mpsc::channel(WAITING_MAX);
     let count = readers.len();
     task::spawn(run(readers, is_committed_only, clock, tell));
-    Ok(Consumer::of(pulled, count))
+    Ok(Consumer::from_channel(pulled, count))
 }
 
 async fn run(
@@ -71,7 +71,7 @@ async fn run(
         }
         if !has_read {
             tokio::select! {
-                () = clock.wait(LOOK_AGAIN) => {}
+                () = clock.wait(POLL_INTERVAL) => {}
                 () = tell.closed() => return,
             }
         }

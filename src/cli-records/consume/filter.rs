@@ -10,15 +10,15 @@ use regex::bytes::Regex;
 pub(super) enum Filter {
     Matches {
         is_negated: bool,
-        what: What,
+        what: Field,
         pattern: Regex,
     },
     /// Its timestamp lies within.
-    Stamped(Range<i64>),
+    Timestamp(Range<i64>),
 }
 
 #[derive(Debug)]
-pub(super) enum What {
+pub(super) enum Field {
     Key,
     Value,
     HeaderKey,
@@ -33,17 +33,17 @@ impl Filter {
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         let (is_negated, rest) = text.strip_prefix('!').map_or((false, text), |rest| (true, rest));
         let (what, pattern) = match rest.split_once(':') {
-            Some(("k", pattern)) => (What::Key, pattern),
-            Some(("v", pattern)) => (What::Value, pattern),
-            Some(("hk", pattern)) => (What::HeaderKey, pattern),
-            Some(("hv", pattern)) => (What::HeaderValue, pattern),
-            Some(("t", pattern)) => (What::Topic, pattern),
+            Some(("k", pattern)) => (Field::Key, pattern),
+            Some(("v", pattern)) => (Field::Value, pattern),
+            Some(("hk", pattern)) => (Field::HeaderKey, pattern),
+            Some(("hv", pattern)) => (Field::HeaderValue, pattern),
+            Some(("t", pattern)) => (Field::Topic, pattern),
             Some(("h", named)) => {
                 let (name, pattern) =
                     named.split_once('=').ok_or_else(|| format!("{text:?}: expected h:NAME=PATTERN"))?;
-                (What::Header(name.to_owned()), pattern)
+                (Field::Header(name.to_owned()), pattern)
             }
-            _ => (What::Value, rest),
+            _ => (Field::Value, rest),
         };
         let pattern = Regex::new(pattern).map_err(|error| format!("{text:?}: {error}"))?;
         Ok(Self::Matches { is_negated, what, pattern })
@@ -52,19 +52,19 @@ impl Filter {
     pub(super) fn holds(&self, topic: &str, record: &RecordRef<'_>) -> bool {
         let (is_negated, what, pattern) = match self {
             Self::Matches { is_negated, what, pattern } => (*is_negated, what, pattern),
-            Self::Stamped(window) => return window.contains(&record.timestamp_ms),
+            Self::Timestamp(window) => return window.contains(&record.timestamp_ms),
         };
         let matches = |bytes: &[u8]| pattern.is_match(bytes);
         let found = match what {
-            What::Key => record.key.is_some_and(matches),
-            What::Value => record.value.is_some_and(matches),
-            What::HeaderKey => record.headers.iter().any(|header| matches(header.key)),
-            What::HeaderValue => record.headers.iter().any(|header| header.value.is_some_and(matches)),
-            What::Header(name) => record
+            Field::Key => record.key.is_some_and(matches),
+            Field::Value => record.value.is_some_and(matches),
+            Field::HeaderKey => record.headers.iter().any(|header| matches(header.key)),
+            Field::HeaderValue => record.headers.iter().any(|header| header.value.is_some_and(matches)),
+            Field::Header(name) => record
                 .headers
                 .iter()
                 .any(|header| header.key == name.as_bytes() && header.value.is_some_and(matches)),
-            What::Topic => matches(topic.as_bytes()),
+            Field::Topic => matches(topic.as_bytes()),
         };
         found != is_negated
     }

@@ -24,21 +24,21 @@ use klamm_types::{Clock, TopicName, TopicPartition, random};
 use super::positions::Positions;
 use super::print::{Pause, PrintError, Printer};
 use super::subscription::{partitions_of, subscription};
-use super::{Args, CommitWhen, Interrupt, Joining, Notices, membership_failure, next_event};
+use super::{Args, CommitWhen, GroupSession, Interrupt, Notices, membership_failure, next_event};
 
 /// How long the last commit may take, at least.
 const LAST_COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often a commit is tried again that came while the group was between two generations.
-const COMMIT_AGAIN: Duration = Duration::from_millis(100);
+const COMMIT_BACKOFF: Duration = Duration::from_millis(100);
 /// How long the end waits for a reader to take what is written, and how often it looks.
 const READER_TIMEOUT: Duration = Duration::from_secs(5);
-const LOOK_AT_READER: Duration = Duration::from_millis(2);
+const READER_POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// So long records are written before the group, signals and commits have their turn.
-const WRITE_TURN: Duration = Duration::from_millis(500);
+const WRITE_SLICE: Duration = Duration::from_millis(500);
 /// How long a member waits before it asks again where its new partitions begin.
-const BEGIN_AGAIN: Duration = Duration::from_secs(1);
+const INITIALIZE_BACKOFF: Duration = Duration::from_secs(1);
 /// How often a member without partitions looks whether the others are done, with `-e`.
-const LOOK_AT_OTHERS: Duration = Duration::from_secs(1);
+const GROUP_PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) fn run(
     args: &Args,
@@ -50,19 +50,23 @@ pub(super) fn run(
     let subscription = subscription(&args.topics, config.group.excludes_internal)?;
     let runtime = Runtime::new(2)?;
     let _inside = runtime.enter();
-    let joining =
-        runtime.block_on(Joining::open(&args.connection, &mut config, (group, &subscription), args.exit))?;
-    let outcome = take_part(args, (&runtime, &joining), subscription, config, printer, output);
-    let closed = runtime.block_on(joining.close());
+    let session = runtime.block_on(GroupSession::open(
+        &args.connection,
+        &mut config,
+        (group, &subscription),
+        args.exit,
+    ))?;
+    let outcome = run_member(args, (&runtime, &session), subscription, config, printer, output);
+    let closed = runtime.block_on(session.close());
     runtime.shutdown_timeout(Duration::ZERO);
     // Commits that may not be on disk matter more than a reader that has left.
     closed.and(outcome)
 }
 
 /// Joins, reads and leaves.
-fn take_part(
+fn run_member(
     args: &Args,
-    (runtime, joining): (&Runtime, &Joining),
+    (runtime, session): (&Runtime, &GroupSession),
     subscription: Subscription,
     config: ClientConfig,
     printer: &mut Printer,
@@ -72,9 +76,9 @@ fn take_part(
         true => CommitWhen::After,
         false => CommitWhen::Never,
     });
-    runtime.block_on(joining.check_topics(&subscription))?;
+    runtime.block_on(session.check_topics(&subscription))?;
     let interrupt = Interrupt::listen(runtime, true);
-    let (cluster, group) = (joining.cluster.clone(), joining.group.clone());
+    let (cluster, group) = (session.cluster.clone(), session.group.clone());
     let membership = Membership::join(
         &group,
         subscription.clone(),
@@ -87,7 +91,7 @@ fn take_part(
     let mut member = Member {
         runtime,
         notices: Notices::new(&config.client, Some(group.id())),
-        is_patient: joining.is_patient,
+        is_patient: session.is_patient,
         cluster,
         group,
         membership,
@@ -98,13 +102,13 @@ fn take_part(
         idle: args.idle,
         idle_since: clock.elapsed(),
         positions: Positions::default(),
-        unbegun: Vec::new(),
-        begin_at: None,
+        initializing: Vec::new(),
+        initialize_at: None,
         uncommitted: BTreeMap::new(),
         consumer: None,
         unprinted: None,
         others_end: None,
-        has_settled: false,
+        has_assignment: false,
         commit_from,
         interrupt: Arc::clone(&interrupt),
         clock,
@@ -125,7 +129,7 @@ enum Next {
     Pulled(Pulled),
     /// It is time to commit, or to look at the others or at the reader.
     Time,
-    Enough,
+    Stop,
 }
 
 struct Member<'a> {
@@ -142,8 +146,8 @@ struct Member<'a> {
     idle_since: Duration,
     positions: Positions,
     /// Partitions that are ours and whose start is not known yet, and when to ask again after a failure.
-    unbegun: Vec<TopicPartition>,
-    begin_at: Option<Duration>,
+    initializing: Vec<TopicPartition>,
+    initialize_at: Option<Duration>,
     /// Offsets of which it has been said that they are not committed.
     uncommitted: BTreeMap<TopicPartition, i64>,
     consumer: Option<Consumer>,
@@ -151,7 +155,7 @@ struct Member<'a> {
     unprinted: Option<Fetched>,
     /// Where partitions ended when this member had none, with `-e`.
     others_end: Option<BTreeMap<TopicPartition, i64>>,
-    has_settled: bool,
+    has_assignment: bool,
     commit_from: Duration,
     notices: Notices,
     is_patient: bool,
@@ -165,9 +169,9 @@ impl Member<'_> {
     fn read(&mut self, printer: &mut Printer) -> anyhow::Result<()> {
         loop {
             let next = self.next()?;
-            self.membership.works();
+            self.membership.start_processing();
             match next {
-                Next::Event(event) => self.heed(event)?,
+                Next::Event(event) => self.handle_rebalance(event)?,
                 Next::Pulled(pulled) => {
                     if !matches!(pulled, Pulled::Delayed(..)) {
                         self.idle_since = self.clock.elapsed();
@@ -175,10 +179,10 @@ impl Member<'_> {
                     self.take(pulled, printer)?;
                 }
                 Next::Time => self.check_reader()?,
-                Next::Enough => return Ok(()),
+                Next::Stop => return Ok(()),
             }
-            if self.begin_at.is_some_and(|at| self.clock.elapsed() >= at) {
-                self.begin_unbegun()?;
+            if self.initialize_at.is_some_and(|at| self.clock.elapsed() >= at) {
+                self.initialize_positions()?;
             }
             if printer.is_done() || self.is_at_end()? {
                 return Ok(());
@@ -195,7 +199,7 @@ impl Member<'_> {
 
     fn next(&mut self) -> anyhow::Result<Next> {
         if self.interrupt.is_set() {
-            return Ok(Next::Enough);
+            return Ok(Next::Stop);
         }
         if let Some(event) = self.membership.try_next() {
             return Ok(Next::Event(event));
@@ -208,27 +212,27 @@ impl Member<'_> {
             return Ok(Next::Pulled(pulled));
         }
         self.flush()?;
-        self.membership.waits();
+        self.membership.start_waiting();
         let has_uncommitted =
             self.commit == CommitWhen::After && !self.positions.to_commit(|_| true).is_empty();
         let now = self.clock.elapsed();
-        let looks_at_others = self.ends && self.has_settled && self.positions.is_empty();
+        let looks_at_others = self.ends && self.has_assignment && self.positions.is_empty();
         let looks = [
-            looks_at_others.then_some(now + LOOK_AT_OTHERS),
+            looks_at_others.then_some(now + GROUP_PROGRESS_INTERVAL),
             has_uncommitted.then_some(self.commit_from),
-            self.begin_at,
+            self.initialize_at,
         ];
         let until = looks.into_iter().flatten().min();
-        let patience = self.idle.map_or(Duration::MAX, |idle| self.idle_since.saturating_add(idle));
+        let timeout = self.idle.map_or(Duration::MAX, |idle| self.idle_since.saturating_add(idle));
         let Self { runtime, membership, consumer, clock, interrupt, output, .. } = self;
         Ok(runtime.block_on(async {
             tokio::select! {
                 biased;
                 event = membership.next() => Next::Event(event),
                 pulled = next_event(consumer) => Next::Pulled(pulled),
-                () = interrupt.came() => Next::Enough,
+                () = interrupt.wait() => Next::Stop,
                 _ = output.closed() => Next::Time,
-                () = clock.wait_until(patience), if patience != Duration::MAX => Next::Enough,
+                () = clock.wait_until(timeout), if timeout != Duration::MAX => Next::Stop,
                 () = clock.wait_until(until.unwrap_or(Duration::MAX)) => Next::Time,
             }
         }))
@@ -245,7 +249,7 @@ impl Member<'_> {
     fn check_reader(&mut self) -> anyhow::Result<()> {
         let reader = self.output.reader();
         if reader.is_gone {
-            self.positions.take_back(reader.taken_bytes);
+            self.positions.rewind_unread(reader.taken_bytes);
             return Err(StdoutClosed.into());
         }
         Ok(())
@@ -260,18 +264,18 @@ impl Member<'_> {
                 return Ok(());
             }
             let clock = Arc::clone(&self.clock);
-            self.runtime.block_on(clock.wait(LOOK_AT_READER));
+            self.runtime.block_on(clock.wait(READER_POLL_INTERVAL));
         }
         self.check_reader()
     }
 
-    fn heed(&mut self, event: MembershipEvent) -> anyhow::Result<()> {
+    fn handle_rebalance(&mut self, event: MembershipEvent) -> anyhow::Result<()> {
         match event {
             MembershipEvent::Assigned(partitions) => {
-                self.has_settled = true;
+                self.has_assignment = true;
                 self.others_end = None;
-                self.unbegun.extend(partitions);
-                self.begin_unbegun()?;
+                self.initializing.extend(partitions);
+                self.initialize_positions()?;
             }
             MembershipEvent::Revoked(partitions) => {
                 self.flush()?;
@@ -279,28 +283,29 @@ impl Member<'_> {
                     let gone: BTreeSet<&TopicPartition> = partitions.iter().collect();
                     self.commit_written(|partition| gone.contains(partition));
                 }
-                self.give_up(&partitions);
+                self.drop_partitions(&partitions);
                 self.membership.released();
             }
             MembershipEvent::Lost(partitions) => {
                 let uncommitted = self.positions.to_commit(|partition| partitions.contains(partition));
                 self.output.warn(lost(self.group.id(), &partitions, uncommitted.len()));
-                self.give_up(&partitions);
+                self.drop_partitions(&partitions);
             }
             MembershipEvent::Failed(error) => return Err(membership_failure(&self.group, error)),
         }
         Ok(())
     }
 
-    fn give_up(&mut self, partitions: &[TopicPartition]) {
+    fn drop_partitions(&mut self, partitions: &[TopicPartition]) {
         self.positions.remove(partitions);
-        self.unbegun.retain(|partition| !partitions.contains(partition));
+        self.initializing.retain(|partition| !partitions.contains(partition));
         self.restart();
     }
 
     /// Starts reading the new partitions; later, where the cluster does not say now where they begin.
-    fn begin_unbegun(&mut self) -> anyhow::Result<()> {
-        let (partitions, has_warned) = (std::mem::take(&mut self.unbegun), self.begin_at.take().is_some());
+    fn initialize_positions(&mut self) -> anyhow::Result<()> {
+        let (partitions, has_warned) =
+            (std::mem::take(&mut self.initializing), self.initialize_at.take().is_some());
         if partitions.is_empty() {
             return Ok(());
         }
@@ -310,7 +315,8 @@ impl Member<'_> {
                 if !has_warned {
                     self.output.warn(format_args!("{error:#}; retrying"));
                 }
-                (self.unbegun, self.begin_at) = (partitions, Some(self.clock.elapsed() + BEGIN_AGAIN));
+                (self.initializing, self.initialize_at) =
+                    (partitions, Some(self.clock.elapsed() + INITIALIZE_BACKOFF));
             }
             Err(error) => return Err(error),
         }
@@ -340,7 +346,7 @@ impl Member<'_> {
         };
         let committed = self.runtime.block_on(self.group.committed(Some(partitions), true))?;
         let mut starts: BTreeMap<TopicPartition, ((i64, i32), Option<i64>)> = BTreeMap::new();
-        let (mut fresh, mut made_again) = (Vec::new(), Vec::new());
+        let (mut fresh, mut recreated) = (Vec::new(), Vec::new());
         for partition in partitions {
             match (committed.get(partition), topic_of(partition)) {
                 (Some(Ok(found)), _) => {
@@ -351,10 +357,10 @@ impl Member<'_> {
                 // Gone since it was shared out: the consumer waits for it.
                 (None, None) => drop(starts.insert(partition.clone(), ((0, -1), None))),
                 (None, Some(id))
-                    if self.positions.knows_another(&partition.topic, id)
+                    if self.positions.is_recreated(&partition.topic, id)
                         || self.notices.is_gone(&partition.topic) =>
                 {
-                    made_again.push(partition.clone());
+                    recreated.push(partition.clone());
                 }
                 (None, Some(_)) => fresh.push(partition.clone()),
             }
@@ -368,7 +374,7 @@ impl Member<'_> {
             ),
             _ => EARLIEST,
         };
-        for (partitions, point) in [(fresh, point), (made_again, EARLIEST)] {
+        for (partitions, point) in [(fresh, point), (recreated, EARLIEST)] {
             for (partition, offset) in self.offsets(&partitions, point)? {
                 starts.insert(partition, ((offset, -1), None));
             }
@@ -404,7 +410,7 @@ impl Member<'_> {
         // What a pattern found may go again.
         if let Pulled::Failed(partition, _) = &pulled
             && !self.subscription.topics.contains(partition.topic.as_str())
-            && self.is_of_the_past(partition)
+            && self.is_topic_gone(partition)
         {
             self.positions.remove(std::slice::from_ref(partition));
             return Ok(());
@@ -416,22 +422,22 @@ impl Member<'_> {
         {
             return Err(error.into());
         }
-        self.notices.say(&pulled, self.output);
+        self.notices.report(&pulled, self.output);
         match pulled {
             Pulled::Data(fetched) => self.print(fetched, printer)?,
             Pulled::Ended(partition) | Pulled::Failed(partition, _) => self.positions.ended(&partition),
             Pulled::Jumped { partition, to, .. } => self.positions.read(&partition, (to, -1)),
             Pulled::MadeAgain { partition, topic_id } => {
-                self.positions.begin_anew(&partition, topic_id);
-                self.membership.look();
+                self.positions.restart_for_new_topic(&partition, topic_id);
+                self.membership.refresh_topics();
             }
-            _ => self.membership.look(),
+            _ => self.membership.refresh_topics(),
         }
         Ok(())
     }
 
     /// Whether what was read of a partition is of a topic that is no more: there is nothing to commit it to.
-    fn is_of_the_past(&mut self, partition: &TopicPartition) -> bool {
+    fn is_topic_gone(&mut self, partition: &TopicPartition) -> bool {
         let which = Topics::Named { names: &[partition.topic.as_str()], create: false };
         let Ok(metadata) = self.runtime.block_on(self.cluster.metadata(which)) else { return false };
         match metadata.topics.get(partition.topic.as_str()) {
@@ -455,7 +461,7 @@ impl Member<'_> {
         }
         if self.commit == CommitWhen::Before {
             let position = printer
-                .foresee(&fetched)
+                .end_position(&fetched)
                 .map_err(|error| self.notices.explain(error, &fetched, self.output))?;
             if !self.commit_ahead(&partition, position) {
                 // Another member's by now, most likely: what is ours is said next, and this is read again.
@@ -463,7 +469,7 @@ impl Member<'_> {
                 return Ok(());
             }
         }
-        let until = self.clock.elapsed() + WRITE_TURN;
+        let until = self.clock.elapsed() + WRITE_SLICE;
         let is_due = || self.interrupt.is_set() || self.clock.elapsed() >= until;
         // What is committed already is printed, whatever comes.
         let pause: Option<Pause<'_>> = if self.commit == CommitWhen::Before { None } else { Some(&is_due) };
@@ -490,20 +496,20 @@ impl Member<'_> {
         if refused.is_empty() {
             return true;
         }
-        self.wait_for_the_group();
+        self.wait_for_rebalance();
         false
     }
 
     /// Between two generations nothing can be committed: waits for the news a little.
-    fn wait_for_the_group(&mut self) {
+    fn wait_for_rebalance(&mut self) {
         let clock = Arc::clone(&self.clock);
-        self.runtime.block_on(clock.wait(COMMIT_AGAIN));
+        self.runtime.block_on(clock.wait(COMMIT_BACKOFF));
     }
 
     /// Commits what is written, and says what could not be.
-    fn commit_written(&mut self, meant: impl Fn(&TopicPartition) -> bool) {
+    fn commit_written(&mut self, selected: impl Fn(&TopicPartition) -> bool) {
         self.commit_from = self.clock.elapsed() + self.config.group.commit_interval;
-        let due = self.positions.to_commit(meant);
+        let due = self.positions.to_commit(selected);
         if due.is_empty() {
             return;
         }
@@ -520,9 +526,9 @@ impl Member<'_> {
     fn send_commit(
         &mut self,
         due: &BTreeMap<TopicPartition, Committed>,
-        patience: Duration,
+        timeout: Duration,
     ) -> Vec<(TopicPartition, String)> {
-        let deadline = self.clock.elapsed() + patience;
+        let deadline = self.clock.elapsed() + timeout;
         let mut left = due.clone();
         loop {
             let (identity, topic_ids) = (self.membership.identity(), self.positions.topic_ids());
@@ -554,7 +560,7 @@ impl Member<'_> {
                 matches!(code, ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId)
             };
             left.retain(|partition, _| {
-                !(outcomes.get(partition).is_some_and(is_unknown) && self.is_of_the_past(partition))
+                !(outcomes.get(partition).is_some_and(is_unknown) && self.is_topic_gone(partition))
             });
             let between = |code: &ErrorCode| {
                 matches!(code, ErrorCode::RebalanceInProgress | ErrorCode::StaleMemberEpoch)
@@ -570,7 +576,7 @@ impl Member<'_> {
                 };
                 return left.keys().map(|partition| (partition.clone(), why(partition))).collect();
             }
-            self.wait_for_the_group();
+            self.wait_for_rebalance();
         }
     }
 
@@ -578,9 +584,11 @@ impl Member<'_> {
     /// Without it whether nothing of what is ours can be read on.
     fn is_at_end(&mut self) -> anyhow::Result<bool> {
         if !self.ends {
-            return Ok(self.unbegun.is_empty() && !self.positions.is_empty() && self.positions.have_ended());
+            return Ok(self.initializing.is_empty()
+                && !self.positions.is_empty()
+                && self.positions.have_ended());
         }
-        if !self.has_settled {
+        if !self.has_assignment {
             return Ok(false);
         }
         if !self.positions.is_empty() {
@@ -624,12 +632,12 @@ impl Member<'_> {
 
     /// The end, however it came: what stdout took is committed, and the group is left.
     fn finish(mut self, outcome: anyhow::Result<()>) -> anyhow::Result<Exit> {
-        self.membership.works();
+        self.membership.start_processing();
         let flushed = self.flush().and_then(|()| self.wait_for_reader());
         if flushed.is_err() {
             // As far as a reader took it, what was flushed before counts.
             let reader = self.output.reader();
-            self.positions.take_back(reader.taken_bytes);
+            self.positions.rewind_unread(reader.taken_bytes);
         }
         if self.commit == CommitWhen::After {
             let due = self.positions.to_commit(|_| true);

@@ -12,18 +12,18 @@ use tokio::sync::Notify;
 pub(crate) struct Interrupt {
     is_set: AtomicBool,
     /// It was not SIGINT: whoever stops us in order shall hear that we did.
-    is_orderly: AtomicBool,
+    is_graceful: AtomicBool,
     set: Notify,
 }
 
 impl Interrupt {
-    pub(crate) fn listen(runtime: &Runtime, hears_terminate: bool) -> Arc<Self> {
+    pub(crate) fn listen(runtime: &Runtime, handles_terminate: bool) -> Arc<Self> {
         let interrupt = Arc::<Self>::default();
         let listening = Arc::clone(&interrupt);
         runtime.spawn(async move {
-            let signals = if hears_terminate { Signals::all() } else { Signals::interrupts() };
+            let signals = if handles_terminate { Signals::all() } else { Signals::interrupts() };
             let Ok(mut signals) = signals else { return };
-            listening.is_orderly.store(signals.next().await == Exit::Done, Ordering::Relaxed);
+            listening.is_graceful.store(signals.next().await == Exit::Done, Ordering::Relaxed);
             listening.raise();
             // Whoever asks again does not want to wait for a reader, or a broker, that does nothing.
             signals.next().await;
@@ -43,11 +43,11 @@ impl Interrupt {
 
     /// What a command that was interrupted ends with.
     pub(crate) fn exit(&self) -> Exit {
-        if self.is_orderly.load(Ordering::Relaxed) { Exit::Done } else { Exit::Interrupted }
+        if self.is_graceful.load(Ordering::Relaxed) { Exit::Done } else { Exit::Interrupted }
     }
 
     /// Resolves once it is set, for one who waits.
-    pub(crate) async fn came(&self) {
+    pub(crate) async fn wait(&self) {
         if !self.is_set() {
             self.set.notified().await;
         }

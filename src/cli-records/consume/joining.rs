@@ -15,8 +15,8 @@ use klamm_protocol::ErrorCode;
 /// No network delays the heartbeats of a member on a directory, and after one was killed the next run waits this long.
 const DIRECTORY_SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The way to a group. [`Joining::close`] ends it, whatever the outcome of the command.
-pub(crate) struct Joining {
+/// The way to a group. [`GroupSession::close`] ends it, whatever the outcome of the command.
+pub(crate) struct GroupSession {
     pub(crate) cluster: Cluster,
     pub(crate) group: Group,
     /// Whether the member outlasts any absence of its brokers.
@@ -24,7 +24,7 @@ pub(crate) struct Joining {
     embedded: Option<Embedded>,
 }
 
-impl Joining {
+impl GroupSession {
     /// Connects, and adapts `config` to a member that follows its topics, or `ends` where they do.
     ///
     /// # Errors
@@ -48,7 +48,7 @@ impl Joining {
         config.consumer.is_patient = true;
         let is_patient = !ends && !connection.timeout.is_given;
         let (cluster, embedded) = connection.connect(config.client.clone()).await?;
-        let group = Group::new(&cluster, group).with_patience(is_patient);
+        let group = Group::new(&cluster, group).with_unlimited_retries(is_patient);
         Ok(Self { cluster, group, is_patient, embedded })
     }
 

@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use filter::Filter;
 pub(crate) use interrupt::Interrupt;
-pub(crate) use joining::{Joining, membership_failure, next_event};
+pub(crate) use joining::{GroupSession, membership_failure, next_event};
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::conditions::Conditions;
 use klamm_cli_base::exit::{Exit, usage};
@@ -35,7 +35,7 @@ use klamm_cli_base::schemas::{Decoder, RegistryArgs};
 use klamm_client::IsolationLevel;
 use klamm_types::{TopicName, parse_duration};
 pub(crate) use notices::Notices;
-pub(crate) use print::Look;
+pub(crate) use print::RecordFormat;
 use print::{Printer, Selection};
 use range::Range;
 pub(crate) use source::read_to_end;
@@ -204,7 +204,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
 }
 
 /// What is to be read.
-struct Wish {
+struct ReadOptions {
     topics: Vec<TopicName>,
     /// Inclusive ranges; none means all.
     partitions: Vec<(i32, i32)>,
@@ -213,7 +213,7 @@ struct Wish {
     tail: Option<usize>,
 }
 
-fn wish(args: &Args, now_ms: i64) -> anyhow::Result<Wish> {
+fn read_options(args: &Args, now_ms: i64) -> anyhow::Result<ReadOptions> {
     let range =
         Range::parse_all(&args.offset, now_ms).map_err(|error| usage(format!("'--offset': {error}")))?;
     let partitions = match &args.partitions {
@@ -235,7 +235,7 @@ fn wish(args: &Args, now_ms: i64) -> anyhow::Result<Wish> {
             topics.push(topic);
         }
     }
-    Ok(Wish { topics, partitions, ends: args.exit || range.end.is_some(), range, tail: args.tail })
+    Ok(ReadOptions { topics, partitions, ends: args.exit || range.end.is_some(), range, tail: args.tail })
 }
 
 /// The last N, as `tail` takes it too: -N.
@@ -245,8 +245,8 @@ fn last(text: &str) -> Result<usize, String> {
 }
 
 fn printer(args: &Args, escapes: bool) -> anyhow::Result<Printer> {
-    let look = if args.json || args.format.as_deref() == Some(JSON) {
-        Look::Json
+    let record_format = if args.json || args.format.as_deref() == Some(JSON) {
+        RecordFormat::Json
     } else if let Some(format) = &args.format {
         if has_no_verb(format) {
             return Err(usage(format!(
@@ -255,20 +255,20 @@ fn printer(args: &Args, escapes: bool) -> anyhow::Result<Printer> {
             )));
         }
         let format = OutputFormat::compile(format, args.null);
-        Look::Format(format.map_err(|error| usage(format!("'--format': {error}")))?)
+        RecordFormat::Format(format.map_err(|error| usage(format!("'--format': {error}")))?)
     } else {
         let bytes =
             |flag: &str, text: &str| unescape(text).map_err(|error| usage(format!("'--{flag}': {error}")));
         let delimiter = bytes("delimiter", &args.delimiter)?;
         let key = args.key_delimiter.as_deref().map(|text| bytes("key-delimiter", text)).transpose()?;
-        Look::Format(OutputFormat::delimited(&delimiter, key.as_deref(), args.null))
+        RecordFormat::Format(OutputFormat::delimited(&delimiter, key.as_deref(), args.null))
     };
     let filters = args.grep.iter().map(|text| Filter::parse(text)).collect::<Result<_, _>>();
     let filters = filters.map_err(|error| usage(format!("'--grep': {error}")))?;
     let selection =
         Selection { filters, conditions: Conditions::compile(&args.conditions)?, has_skipped: false };
-    let look = if escapes { look.for_terminal() } else { look };
-    let mut printer = Printer::new(look, selection, args.count.unwrap_or(u64::MAX));
+    let record_format = if escapes { record_format.for_terminal() } else { record_format };
+    let mut printer = Printer::new(record_format, selection, args.count.unwrap_or(u64::MAX));
     printer.is_unbuffered = args.unbuffered;
     printer.reading.shows_control = args.control_records;
     Ok(printer)
@@ -294,15 +294,18 @@ mod tests {
         args: Args,
     }
 
-    fn parse(line: &[&str]) -> anyhow::Result<(Wish, Printer)> {
+    fn parse(line: &[&str]) -> anyhow::Result<(ReadOptions, Printer)> {
         let args = Command::try_parse_from(std::iter::once("consume").chain(line.iter().copied()))?.args;
-        Ok((wish(&args, 0)?, printer(&args, false)?))
+        Ok((read_options(&args, 0)?, printer(&args, false)?))
     }
 
     #[test]
     fn flags_come_to_what_they_say() {
-        let (wish, printer) = parse(&["a", "b", "-p", "0,2-4", "-o", "-5", "-e", "-c", "3"]).unwrap();
-        assert_eq!((wish.topics.len(), wish.partitions, wish.ends), (2, vec![(0, 0), (2, 4)], true));
+        let (read_options, printer) = parse(&["a", "b", "-p", "0,2-4", "-o", "-5", "-e", "-c", "3"]).unwrap();
+        assert_eq!(
+            (read_options.topics.len(), read_options.partitions, read_options.ends),
+            (2, vec![(0, 0), (2, 4)], true)
+        );
         assert_eq!(printer.count_max, 3);
         assert!(parse(&["a", "-o", "1:5"]).unwrap().0.ends);
         assert!(!parse(&["a"]).unwrap().0.ends);

@@ -44,7 +44,7 @@ impl Notices {
     }
 
     /// Says what there is to say about something that a consumer has pulled.
-    pub(crate) fn say(&mut self, pulled: &Pulled, output: &mut Output) {
+    pub(crate) fn report(&mut self, pulled: &Pulled, output: &mut Output) {
         match pulled {
             Pulled::Data(_) | Pulled::Ended(_) => {}
             Pulled::Jumped { partition, from, to } => {
@@ -52,7 +52,7 @@ impl Notices {
                     "{partition}: offset {from} is out of range; reading continues at {to}"
                 ));
             }
-            Pulled::MadeAgain { partition, topic_id } => self.made_again(partition, *topic_id, output),
+            Pulled::MadeAgain { partition, topic_id } => self.recreated(partition, *topic_id, output),
             Pulled::Delayed(partition, error) => self.delayed(partition, error, output),
             Pulled::Warning(partition, text) => output.warn(format_args!("{partition}: {text}")),
             Pulled::Damage(partition, text) => {
@@ -90,7 +90,7 @@ impl Notices {
     }
 
     /// A topic that is read has been made again. Where topics have no ids that is a guess.
-    fn made_again(&mut self, partition: &TopicPartition, topic_id: Uuid, output: &mut Output) {
+    fn recreated(&mut self, partition: &TopicPartition, topic_id: Uuid, output: &mut Output) {
         self.found(&partition.topic);
         output.warn(match topic_id.is_zero() {
             false => format!("{partition}: the topic was deleted and recreated; reading it from the beginning"),

@@ -64,13 +64,13 @@ impl Positions {
     }
 
     /// Whether another topic of this name was read before.
-    pub(super) fn knows_another(&self, topic: &TopicName, topic_id: Uuid) -> bool {
+    pub(super) fn is_recreated(&self, topic: &TopicName, topic_id: Uuid) -> bool {
         self.known.get(topic).is_some_and(|known| *known != topic_id)
     }
 
     /// The partition's topic was made again: the new one is read from its beginning, and nothing that was written of the
     /// old one can be committed any more.
-    pub(super) fn begin_anew(&mut self, partition: &TopicPartition, topic_id: Uuid) {
+    pub(super) fn restart_for_new_topic(&mut self, partition: &TopicPartition, topic_id: Uuid) {
         self.written.retain(|(_, written, _)| written != partition);
         if let Some(end) = self.of.get(partition).map(|position| position.end) {
             self.add(partition.clone(), topic_id, (0, -1), None, end);
@@ -127,7 +127,7 @@ impl Positions {
     }
 
     /// The reader of stdout has left after `bytes`: what lies behind them was written in vain.
-    pub(super) fn take_back(&mut self, bytes: u64) {
+    pub(super) fn rewind_unread(&mut self, bytes: u64) {
         for position in self.of.values_mut() {
             (position.written, position.written_epoch) = (position.committed.unwrap_or(position.start), -1);
         }
@@ -140,16 +140,15 @@ impl Positions {
         }
     }
 
-    /// What is to be committed, of all or of those that are `meant`: where nothing is committed yet, the start too,
+    /// What is to be committed, of all or of those that are `selected`: where nothing is committed yet, the start too,
     /// so that the next member begins there, whatever was written meanwhile and wherever it would begin by itself.
     pub(super) fn to_commit(
         &self,
-        meant: impl Fn(&TopicPartition) -> bool,
+        selected: impl Fn(&TopicPartition) -> bool,
     ) -> BTreeMap<TopicPartition, Committed> {
-        let due = self
-            .of
-            .iter()
-            .filter(|(partition, position)| Some(position.written) != position.committed && meant(partition));
+        let due = self.of.iter().filter(|(partition, position)| {
+            Some(position.written) != position.committed && selected(partition)
+        });
         due.map(|(partition, position)| {
             let committed = Committed {
                 offset: position.written,
@@ -204,7 +203,7 @@ mod tests {
         let due = positions.to_commit(|_| true);
         assert_eq!(due.len(), 1);
         assert_eq!((due[&partition(0)].offset, due[&partition(0)].leader_epoch), (9, 2));
-        assert!(positions.to_commit(|meant| *meant == partition(1)).is_empty());
+        assert!(positions.to_commit(|selected| *selected == partition(1)).is_empty());
         positions.committed(&partition(0), 9);
         assert!(positions.to_commit(|_| true).is_empty());
         // What comes again after a rebalance comes from where it was read to.
@@ -219,11 +218,11 @@ mod tests {
             positions.read(&partition(0), (offset, 2));
             positions.written(bytes);
         }
-        positions.take_back(299);
+        positions.rewind_unread(299);
         assert_eq!(positions.to_commit(|_| true)[&partition(0)].offset, 12);
-        positions.take_back(99);
+        positions.rewind_unread(99);
         assert!(positions.to_commit(|_| true).is_empty());
-        positions.take_back(300);
+        positions.rewind_unread(300);
         assert_eq!(positions.to_commit(|_| true)[&partition(0)].offset, 20);
     }
 
@@ -243,13 +242,13 @@ mod tests {
         positions.read(&partition(0), (9, 2));
         positions.written(100);
         let new = Uuid([2; 16]);
-        positions.begin_anew(&partition(0), new);
-        positions.take_back(1_000);
+        positions.restart_for_new_topic(&partition(0), new);
+        positions.rewind_unread(1_000);
         assert_eq!(positions.to_commit(|_| true)[&partition(0)].offset, 0);
         let assigned = &positions.assignments()[0];
         assert_eq!((assigned.topic_id, assigned.start, assigned.start_epoch), (new, 0, None));
         positions.remove(&[partition(0)]);
-        assert!(positions.knows_another(&partition(0).topic, ID) && positions.is_empty());
+        assert!(positions.is_recreated(&partition(0).topic, ID) && positions.is_empty());
     }
 
     #[test]

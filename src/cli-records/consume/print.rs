@@ -31,14 +31,14 @@ const SLOW_WRITE_BYTES: usize = 16 << 10;
 pub(super) type Pause<'a> = &'a dyn Fn() -> bool;
 
 /// What a record looks like.
-pub(crate) enum Look {
+pub(crate) enum RecordFormat {
     Format(OutputFormat),
     Json,
     /// JSON without the control characters that it allows.
     TerminalJson,
 }
 
-impl Look {
+impl RecordFormat {
     /// The same with control characters in records escaped.
     pub(super) fn for_terminal(self) -> Self {
         match self {
@@ -84,7 +84,7 @@ impl Look {
 
 /// Prints records until enough are printed.
 pub(super) struct Printer {
-    pub(super) look: Look,
+    pub(super) record_format: RecordFormat,
     pub(super) selection: Selection,
     /// `-c`.
     pub(super) count_max: u64,
@@ -145,7 +145,7 @@ impl Selection {
 }
 
 /// What `--tail` has found fault with. It may read a record several times.
-pub(super) type Faulty = BTreeSet<(Arc<str>, i32, i64)>;
+pub(super) type ReportedRecords = BTreeSet<(Arc<str>, i32, i64)>;
 
 /// Why printing ended.
 #[derive(Debug)]
@@ -179,9 +179,9 @@ impl From<io::Error> for PrintError {
 }
 
 impl Printer {
-    pub(super) fn new(look: Look, selection: Selection, count_max: u64) -> Self {
+    pub(super) fn new(record_format: RecordFormat, selection: Selection, count_max: u64) -> Self {
         Self {
-            look,
+            record_format,
             selection,
             count_max,
             is_unbuffered: false,
@@ -216,10 +216,10 @@ impl Printer {
         if self.is_done() {
             return Ok(());
         }
-        let sink = &mut Pieces { output, pause, has_paused: false };
+        let sink = &mut ChunkedWriter { output, pause, has_paused: false };
         let mut reading = std::mem::take(&mut self.reading);
-        let read = match &self.look {
-            Look::Format(format)
+        let read = match &self.record_format {
+            RecordFormat::Format(format)
                 if self.selection.is_all() && !self.is_unbuffered && self.decoder.is_none() =>
             {
                 match format.value_only().map(<[u8]>::to_vec) {
@@ -242,7 +242,7 @@ impl Printer {
     }
 
     /// Where printing `fetched` would end, without printing it.
-    pub(super) fn foresee(&mut self, fetched: &Fetched) -> Result<(i64, i32), PrintError> {
+    pub(super) fn end_position(&mut self, fetched: &Fetched) -> Result<(i64, i32), PrintError> {
         let mut left = self.count_max - self.printed;
         let mut position = fetched.next_position();
         if self.count_max == u64::MAX {
@@ -269,7 +269,7 @@ impl Printer {
     pub(super) fn collect(
         &mut self,
         fetched: &Fetched,
-        (tail, faulty): (&mut Tail, &mut Faulty),
+        (tail, reported): (&mut Tail, &mut ReportedRecords),
         output: &mut Output,
     ) -> Result<(), PrintError> {
         let Self { selection, reading, decoder, .. } = self;
@@ -280,7 +280,7 @@ impl Printer {
             if selected.is_ok() && selection.conditions.not_json == not_json {
                 return Ok(selected == Ok(true));
             }
-            let is_new = faulty.insert((Arc::clone(&fetched.topic), fetched.partition, record.offset.0));
+            let is_new = reported.insert((Arc::clone(&fetched.topic), fetched.partition, record.offset.0));
             match selected {
                 _ if !is_new => selection.conditions.not_json = not_json,
                 Err(error) => selection.skip(fetched, record.offset.0, error, output)?,
@@ -296,7 +296,7 @@ impl Printer {
         fetched: &Fetched,
         reading: &mut Reading,
         delimiter: &[u8],
-        sink: &mut Pieces<'_>,
+        sink: &mut ChunkedWriter<'_>,
     ) -> Result<(), PrintError> {
         let buffer = &mut self.buffer;
         let piece_bytes = sink.piece_bytes();
@@ -329,7 +329,7 @@ impl Printer {
         &mut self,
         fetched: &Fetched,
         reading: &mut Reading,
-        sink: &mut Pieces<'_>,
+        sink: &mut ChunkedWriter<'_>,
     ) -> Result<(), PrintError> {
         let tally = self.tally.clone();
         let mut tally = tally.as_ref().map(|tally| (tally.lock(), now_ms()));
@@ -358,7 +358,7 @@ impl Printer {
         fetched: &Fetched,
         offset: i64,
         error: QueryError,
-        sink: &mut Pieces<'_>,
+        sink: &mut ChunkedWriter<'_>,
     ) -> Result<(), PrintError> {
         // The message stands behind the records before it.
         sink.write(&mut self.buffer)?;
@@ -369,12 +369,15 @@ impl Printer {
         &mut self,
         (fetched, batch, record): (&Fetched, &BatchHeader, &RecordRef<'_>),
         is_decoded: (bool, bool),
-        sink: &mut Pieces<'_>,
+        sink: &mut ChunkedWriter<'_>,
     ) -> Result<(), PrintError> {
         let begin = self.buffer.len();
-        if let Err(why) =
-            self.look.write_decoded((fetched, batch, record), is_decoded, self.printed, &mut self.buffer)
-        {
+        if let Err(why) = self.record_format.write_decoded(
+            (fetched, batch, record),
+            is_decoded,
+            self.printed,
+            &mut self.buffer,
+        ) {
             // Half a record helps nobody.
             self.buffer.truncate(begin);
             return match why {
@@ -400,13 +403,13 @@ fn decode(decoder: &mut Option<Decoder>, record: &RecordRef<'_>) -> Result<Decod
 }
 
 /// Stdout, and when to leave it alone for a while.
-struct Pieces<'a> {
+struct ChunkedWriter<'a> {
     output: &'a mut Output,
     pause: Option<Pause<'a>>,
     has_paused: bool,
 }
 
-impl Pieces<'_> {
+impl ChunkedWriter<'_> {
     fn piece_bytes(&self) -> usize {
         if self.may_wait() { SLOW_WRITE_BYTES } else { WRITE_BYTES }
     }

@@ -123,8 +123,8 @@ impl Source {
                 let missing = (*first).max(beyond);
                 anyhow::bail!("topic {topic} has no partition {missing}: it has {count}");
             }
-            let meant = existing.into_iter().filter(|partition| is_among(ranges, *partition));
-            wanted.extend(meant.map(|partition| TopicPartition::new(topic.clone(), partition)));
+            let selected = existing.into_iter().filter(|partition| is_among(ranges, *partition));
+            wanted.extend(selected.map(|partition| TopicPartition::new(topic.clone(), partition)));
         }
         Ok(wanted)
     }

@@ -19,14 +19,14 @@ type Order = (i64, Arc<str>, i32, i64);
 /// The newest records seen so far.
 pub(super) struct Tail {
     count: usize,
-    newest: BinaryHeap<Reverse<(Order, Kept)>>,
+    newest: BinaryHeap<Reverse<(Order, RetainedRecord)>>,
     /// How many records each partition has given in this round.
     found: BTreeMap<(Arc<str>, i32), u64>,
 }
 
 /// A record as a batch of its own.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Kept {
+struct RetainedRecord {
     bytes: Bytes,
     log_start: i64,
     last_stable: i64,
@@ -66,7 +66,7 @@ impl Tail {
     }
 
     /// Whether a partition that was read from `start` on must be read from further back: it gave too few.
-    pub(super) fn further_back(&self, assignment: &Assignment, earliest: i64, latest: i64) -> Option<i64> {
+    pub(super) fn earlier_start(&self, assignment: &Assignment, earliest: i64, latest: i64) -> Option<i64> {
         let partition = &assignment.partition;
         let name = (partition.topic.as_str().into(), partition.partition);
         let found = self.found.get(&name).copied().unwrap_or(0);
@@ -113,7 +113,7 @@ impl Tail {
         let mut alone =
             BatchBuilder::new(Compression::NONE).at(record.offset, batch.leader_epoch).by(producer);
         alone.append(record.timestamp_ms, record.key, record.value, record.headers);
-        let kept = Kept {
+        let kept = RetainedRecord {
             bytes: alone.build().map_err(|error| (record.offset.0, error))?,
             log_start: fetched.log_start,
             last_stable: fetched.last_stable,

@@ -27,7 +27,7 @@ pub(crate) type Variables = [(&'static str, String)];
 
 /// What comes of a command.
 #[derive(Debug)]
-pub(crate) enum Said {
+pub(crate) enum CommandEvent {
     Output(Vec<u8>),
     /// It has ended, and its output is complete.
     Ended(io::Result<ExitStatus>),
@@ -35,7 +35,7 @@ pub(crate) enum Said {
 
 /// A command that runs. Dropped, it is killed.
 pub(crate) struct Running {
-    said: mpsc::Receiver<Said>,
+    event: mpsc::Receiver<CommandEvent>,
     group: Pid,
     has_ended: bool,
 }
@@ -50,22 +50,22 @@ impl Running {
     pub(crate) fn spawn(command: &mut Command, input: Vec<u8>) -> io::Result<Self> {
         let mut child = command.stdin(Stdio::piped()).process_group(0).spawn()?;
         let group = Pid::from_raw(i32::try_from(child.id()).map_err(io::Error::other)?);
-        let (tell, said) = mpsc::channel(WAITING_MAX);
+        let (sender, event) = mpsc::channel(WAITING_MAX);
         if let Some(stdin) = child.stdin.take() {
             thread::spawn(move || feed(stdin, &input));
         }
-        thread::spawn(move || listen(child, &tell));
-        Ok(Self { said, group, has_ended: false })
+        thread::spawn(move || listen(child, &sender));
+        Ok(Self { event, group, has_ended: false })
     }
 
-    /// What comes next; nothing follows [`Said::Ended`].
-    pub(crate) async fn next(&mut self) -> Said {
-        let said = self.said.recv().await;
-        let said = said.unwrap_or_else(|| {
-            Said::Ended(Err(io::Error::other("the thread waiting for the command exited")))
+    /// What comes next; nothing follows [`CommandEvent::Ended`].
+    pub(crate) async fn next(&mut self) -> CommandEvent {
+        let event = self.event.recv().await;
+        let event = event.unwrap_or_else(|| {
+            CommandEvent::Ended(Err(io::Error::other("the thread waiting for the command exited")))
         });
-        self.has_ended |= matches!(said, Said::Ended(_));
-        said
+        self.has_ended |= matches!(event, CommandEvent::Ended(_));
+        event
     }
 
     /// Asks it to end, and sees to it.
@@ -110,7 +110,7 @@ fn feed(mut stdin: ChildStdin, input: &[u8]) {
     let _ = stdin.write_all(input);
 }
 
-fn listen(mut child: Child, tell: &mpsc::Sender<Said>) {
+fn listen(mut child: Child, sender: &mpsc::Sender<CommandEvent>) {
     if let Some(mut stdout) = child.stdout.take() {
         loop {
             let mut piece = vec![0; PIECE_BYTES];
@@ -119,18 +119,18 @@ fn listen(mut child: Child, tell: &mpsc::Sender<Said>) {
                 Ok(count) => {
                     piece.truncate(count);
                     // Nobody listens to a command that was stopped; it still has to be waited for.
-                    let _ = tell.blocking_send(Said::Output(piece));
+                    let _ = sender.blocking_send(CommandEvent::Output(piece));
                 }
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(_) => break,
             }
         }
     }
-    let _ = tell.blocking_send(Said::Ended(child.wait()));
+    let _ = sender.blocking_send(CommandEvent::Ended(child.wait()));
 }
 
 /// How a command ended, for people; `None` where it is content.
-pub(crate) fn complaint(status: ExitStatus) -> Option<String> {
+pub(crate) fn failure_message(status: ExitStatus) -> Option<String> {
     match (status.code(), status.signal()) {
         (Some(0), _) => None,
         (Some(code), _) => Some(format!("exited with code {code}")),
@@ -154,8 +154,8 @@ mod tests {
         let mut output = Vec::new();
         loop {
             match running.next().await {
-                Said::Output(piece) => output.extend(piece),
-                Said::Ended(status) => return (output, complaint(status.unwrap())),
+                CommandEvent::Output(piece) => output.extend(piece),
+                CommandEvent::Ended(status) => return (output, failure_message(status.unwrap())),
             }
         }
     }

@@ -1,9 +1,9 @@
 //! `klamm pipe`: any program as a step between two topics, exactly once.
 
 pub(crate) mod command;
-mod shares;
+mod partitions;
+mod processor;
 mod starts;
-mod work;
 
 use std::ffi::OsString;
 use std::sync::Arc;
@@ -23,10 +23,10 @@ use klamm_cli_base::topics::single_replica_warning;
 use klamm_client::{ClientConfig, Cluster, Membership, Producer, ProducerOptions, TopicHandle};
 use klamm_record::Codec;
 use klamm_types::{TopicName, parse_duration, random};
-use shares::Pace;
-use work::{OnError, Plan, State, Work};
+use partitions::BatchPolicy;
+use processor::{OnError, Plan, Processor, State};
 
-use crate::consume::{Interrupt, Joining, Look, Notices, subscription};
+use crate::consume::{GroupSession, Interrupt, Notices, RecordFormat, subscription};
 
 /// Transform records from one topic to another with any program, exactly once.
 ///
@@ -157,11 +157,12 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let runtime = Runtime::new(2)?;
     let interrupt = Interrupt::listen(&runtime, true);
     let outcome = runtime.block_on(async {
-        let joining =
-            Joining::open(&args.connection, &mut config, (&args.group, &subscription), args.exit).await?;
+        let session =
+            GroupSession::open(&args.connection, &mut config, (&args.group, &subscription), args.exit)
+                .await?;
         let outcome = async {
-            joining.check_topics(&subscription).await?;
-            let (cluster, group) = (joining.cluster.clone(), joining.group.clone());
+            session.check_topics(&subscription).await?;
+            let (cluster, group) = (session.cluster.clone(), session.group.clone());
             let (producer, destination) =
                 open_destination(&cluster, &config, &args.destination, output).await?;
             let rack = &config.consumer.rack;
@@ -172,7 +173,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
                 rack,
                 &random::id().to_string(),
             );
-            let work = Work {
+            let work = Processor {
                 plan,
                 notices: Notices::new(&config.client, Some(&args.group)),
                 clock: Arc::clone(&cluster.options().clock),
@@ -190,7 +191,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             work.run().await
         };
         let outcome = outcome.await;
-        joining.close().await.and(outcome)
+        session.close().await.and(outcome)
     });
     runtime.shutdown_timeout(Duration::ZERO);
     let exit = outcome?;
@@ -248,9 +249,9 @@ fn config(args: &Args, output: &mut Output) -> anyhow::Result<ClientConfig> {
 fn plan(args: &Args) -> anyhow::Result<Plan> {
     Ok(Plan {
         command: args.command.clone(),
-        look: look(args)?,
+        input_format: input_format(args)?,
         splitter: splitter(args)?,
-        pace: Pace { records_max: args.batch, every: args.every.unwrap_or_default() },
+        policy: BatchPolicy { records_max: args.batch, every: args.every.unwrap_or_default() },
         on_error: args.on_error,
         ends: args.exit,
     })
@@ -277,26 +278,30 @@ fn check_verbs(format: &str, flag: &str) -> anyhow::Result<()> {
 }
 
 /// What the command reads.
-fn look(args: &Args) -> anyhow::Result<Look> {
-    look_of(format_of(args, args.stdin.as_ref(), "stdin"), &args.delimiter, args.key_delimiter.as_deref())
+fn input_format(args: &Args) -> anyhow::Result<RecordFormat> {
+    record_format_of(
+        format_of(args, args.stdin.as_ref(), "stdin"),
+        &args.delimiter,
+        args.key_delimiter.as_deref(),
+    )
 }
 
 /// Records by a format string, given with the name of its flag; else by delimiters.
-pub(crate) fn look_of(
+pub(crate) fn record_format_of(
     format: Option<(&str, &str)>,
     delimiter: &str,
     key_delimiter: Option<&str>,
-) -> anyhow::Result<Look> {
+) -> anyhow::Result<RecordFormat> {
     match format {
-        Some((JSON, _)) => Ok(Look::Json),
+        Some((JSON, _)) => Ok(RecordFormat::Json),
         Some((format, flag)) => {
             check_verbs(format, flag)?;
             let compiled = OutputFormat::compile(format, false);
-            Ok(Look::Format(compiled.map_err(|error| usage(format!("'--{flag}': {error}")))?))
+            Ok(RecordFormat::Format(compiled.map_err(|error| usage(format!("'--{flag}': {error}")))?))
         }
         None => {
             let (delimiter, key_delimiter) = delimiters(delimiter, key_delimiter)?;
-            Ok(Look::Format(OutputFormat::delimited(&delimiter, key_delimiter.as_deref(), false)))
+            Ok(RecordFormat::Format(OutputFormat::delimited(&delimiter, key_delimiter.as_deref(), false)))
         }
     }
 }
@@ -353,10 +358,10 @@ mod tests {
     #[test]
     fn both_sides_have_one_form_unless_one_has_its_own() {
         let plan = plan_of("a b -g g --json --stdout %v\\n -- jq .value").unwrap();
-        assert!(matches!((&plan.look, &plan.splitter), (Look::Json, Splitter::Format(_))));
+        assert!(matches!((&plan.input_format, &plan.splitter), (RecordFormat::Json, Splitter::Format(_))));
         assert_eq!(plan.command, ["jq", ".value"]);
         let plan = plan_of("a b -g g --stdin json -- cat").unwrap();
-        assert!(matches!((&plan.look, &plan.splitter), (Look::Json, Splitter::Delimited(_))));
+        assert!(matches!((&plan.input_format, &plan.splitter), (RecordFormat::Json, Splitter::Delimited(_))));
         let plan = plan_of("a b -g g --batch 1 -D  -- cat").unwrap();
         assert!(matches!(&plan.splitter, Splitter::Whole { .. }));
     }

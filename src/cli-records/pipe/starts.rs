@@ -8,7 +8,7 @@ use klamm_client::{Cluster, ConsumerOptions, Group, IsolationLevel, OffsetReset,
 use klamm_protocol::ErrorCode;
 use klamm_types::TopicPartition;
 
-use super::shares::Start;
+use super::partitions::Start;
 use crate::consume::partitions_of;
 
 /// Finds the starts, and with `ends` the ends as they are now. An offset that a transaction is about to commit is waited
@@ -74,7 +74,7 @@ pub(super) async fn ends_of_all(
 }
 
 /// Whether the group has everything behind it that was there before `ends`.
-pub(super) async fn is_behind(
+pub(super) async fn has_reached(
     group: &Group,
     ends: &BTreeMap<TopicPartition, i64>,
     options: &ConsumerOptions,

@@ -18,7 +18,7 @@ const COMPRESSED: [(&[u8], &str, &str); 6] = [
 ];
 
 /// Refuses UTF-16, of which every line would be wrong. `head` is the front of the input called `name`.
-pub(super) fn refuse_utf16(name: &str, head: &[u8]) -> anyhow::Result<()> {
+pub(super) fn reject_utf16(name: &str, head: &[u8]) -> anyhow::Result<()> {
     let (verb, encoding) = match (Mark::of(head), unmarked_utf16(head)) {
         (Some(Mark::Utf16Little | Mark::Utf16Big), _) => ("is", "UTF-16"),
         (_, Some(encoding)) if has_wide_line_ends(head) => ("looks like", encoding),
@@ -77,10 +77,10 @@ mod tests {
     #[test]
     fn lines_that_merely_begin_like_utf16_are_not_refused() {
         for wide in [&b"\xff\xfea\0"[..], b"a\0b\0\n\0", b"\0a\0b\0\n", b"a\0b\0"] {
-            assert!(refuse_utf16("in", wide).is_err(), "{wide:?}");
+            assert!(reject_utf16("in", wide).is_err(), "{wide:?}");
         }
         for narrow in [&b"a\0b\0\n"[..], b"a\0b\0c\nd\0e\0f\n", b"\0a\0b\n", b"text\n", b""] {
-            assert!(refuse_utf16("in", narrow).is_ok(), "{narrow:?}");
+            assert!(reject_utf16("in", narrow).is_ok(), "{narrow:?}");
         }
     }
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use klamm_client::Delivery;
 
-use super::report::Places;
+use super::report::InputNames;
 
 /// So many ranges of lines are listed; more are described by partition.
 const RANGES_MAX: usize = 10;
@@ -22,7 +22,7 @@ pub(super) struct Extent {
     /// No more than `buffer.memory` held when it stopped.
     missing: Vec<Range<u64>>,
     /// The last of the missing records that the broker may have all the same.
-    last_doubtful: Option<u64>,
+    last_uncertain: Option<u64>,
 }
 
 impl Extent {
@@ -35,15 +35,15 @@ impl Extent {
     pub(super) fn missed(&mut self, delivery: &Delivery, maybe_written: bool) {
         self.missing.extend(delivery.tags.runs());
         let last = delivery.tags.runs().next_back().map(|run| run.end - 1);
-        self.last_doubtful = self.last_doubtful.max(last.filter(|_| maybe_written));
+        self.last_uncertain = self.last_uncertain.max(last.filter(|_| maybe_written));
     }
 
     /// `written up to line 7 of stdin`, and further lines where that is not all. `unit` is `line` or `record`.
-    pub(super) fn describe(&mut self, places: &Places, unit: &str) -> (String, Vec<String>) {
+    pub(super) fn describe(&mut self, inputs: &InputNames, unit: &str) -> (String, Vec<String>) {
         self.missing.sort_unstable_by_key(|range| range.start);
         let complete = self.missing.first().map_or(0, |range| range.start - 1);
-        let later = self.written_behind();
-        let summary = match places.find(complete) {
+        let later = self.written_after_gap();
+        let summary = match inputs.find(complete) {
             Some((name, number)) => format!("written up to {unit} {number} of {name}"),
             None if later.is_empty() => "nothing was written".to_owned(),
             None => format!("the first {unit} was not written"),
@@ -52,21 +52,21 @@ impl Extent {
         if later.len() > RANGES_MAX {
             let ends = self.ends.iter().filter(|(_, end)| **end > complete);
             let ends = ends
-                .map(|((topic, partition), end)| format!("{topic}-{partition} up to {}", places.name(*end)));
+                .map(|((topic, partition), end)| format!("{topic}-{partition} up to {}", inputs.name(*end)));
             let ends = ends.collect::<Vec<_>>().join(", ");
             details.push(format!("later {unit}s were also written to these partitions: {ends}"));
         } else if !later.is_empty() {
-            let ranges: Vec<_> = later.iter().map(|range| places.range(range.start, range.end - 1)).collect();
+            let ranges: Vec<_> = later.iter().map(|range| inputs.range(range.start, range.end - 1)).collect();
             details.push(format!("also written, to other partitions: {}", ranges.join(", ")));
         }
-        if let Some(last) = self.last_doubtful {
-            details.push(format!("further {unit}s up to {} may also have been written", places.name(last)));
+        if let Some(last) = self.last_uncertain {
+            details.push(format!("further {unit}s up to {} may also have been written", inputs.name(last)));
         }
         (summary, details)
     }
 
     /// What lies between the missing ranges, which are sorted, up to the last acknowledged record.
-    fn written_behind(&self) -> Vec<Range<u64>> {
+    fn written_after_gap(&self) -> Vec<Range<u64>> {
         let end = self.ends.values().max().map_or(0, |last| last + 1);
         let starts = self.missing.iter().skip(1).map(|range| range.start).chain([end]);
         let gaps = self.missing.iter().zip(starts).map(|(range, next)| range.end..next.min(end));
@@ -79,12 +79,12 @@ mod tests {
     use super::*;
 
     fn describe(ends: &[u64], missing: impl IntoIterator<Item = (u64, u64)>) -> (String, Vec<String>) {
-        let mut places = Places::default();
-        places.begin(0, "a");
-        places.begin(10, "b");
+        let mut inputs = InputNames::default();
+        inputs.begin(0, "a");
+        inputs.begin(10, "b");
         let ends = (0..).zip(ends).map(|(partition, end)| (("t".into(), partition), *end)).collect();
         let missing = missing.into_iter().map(|(first, last)| first..last + 1).collect();
-        Extent { ends, missing, last_doubtful: None }.describe(&places, "line")
+        Extent { ends, missing, last_uncertain: None }.describe(&inputs, "line")
     }
 
     #[test]

@@ -26,17 +26,17 @@ use klamm_types::Clock;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc};
 
-use super::bell::Bell;
 use super::delay::Due;
-use super::encoding::{HEAD_BYTES, not_text, refuse_utf16, returns_only};
+use super::encoding::{HEAD_BYTES, not_text, reject_utf16, returns_only};
 use super::oversize::SizeLimit;
 use super::report::Reporter;
 use super::source::{Source, Wake};
-use super::transaction::{Commits, Open};
+use super::transaction::{TransactionOptions, TransactionState};
+use super::waker::Waker;
 use crate::audit::Tally;
 
 /// How long `--json` waits for its first line before it creates the topic all the same, for readers that start early.
-const FIRST_LINE_PATIENCE: Duration = Duration::from_secs(2);
+const FIRST_LINE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What is to be sent, and how.
 pub(super) struct Feed {
@@ -53,7 +53,7 @@ pub(super) struct Feed {
     pub(super) target: String,
     pub(super) count_max: u64,
     /// When transactions end, where there are any.
-    pub(super) commits: Option<Commits>,
+    pub(super) commits: Option<TransactionOptions>,
     /// What makes bytes of keys and values that are JSON.
     pub(super) encoders: (Option<Encoder>, Option<Encoder>),
 }
@@ -74,26 +74,26 @@ pub(super) struct Interrupt {
     count: AtomicUsize,
     /// The input is to end here, and what was read of it counts.
     ends_input: AtomicBool,
-    came: Notify,
+    notify: Notify,
 }
 
 impl Interrupt {
     /// Listens for SIGINT from now on, and rings. In transactions it listens to SIGTERM and SIGHUP, too: one that is left
     /// open would hold readers back until it times out. An input that is committed in parts then ends with its last part.
-    fn listen(runtime: &Runtime, bell: &Arc<Bell>, commits: Option<Commits>) -> Arc<Self> {
+    fn listen(runtime: &Runtime, waker: &Arc<Waker>, commits: Option<TransactionOptions>) -> Arc<Self> {
         let interrupt = Arc::<Self>::default();
-        let (listening, bell) = (Arc::clone(&interrupt), Arc::clone(bell));
+        let (listening, waker) = (Arc::clone(&interrupt), Arc::clone(waker));
         runtime.spawn(async move {
             let signals = if commits.is_some() { Signals::all() } else { Signals::interrupts() };
             let Ok(mut signals) = signals else { return };
             let has_parts = commits.is_some_and(|commits| commits.every.is_some());
             loop {
-                let is_orderly = signals.next().await == Exit::Done && has_parts;
-                if !is_orderly || listening.ends_input.swap(true, Ordering::Relaxed) {
+                let is_graceful = signals.next().await == Exit::Done && has_parts;
+                if !is_graceful || listening.ends_input.swap(true, Ordering::Relaxed) {
                     listening.count.fetch_add(1, Ordering::Relaxed);
                 }
-                listening.came.notify_one();
-                bell.ring();
+                listening.notify.notify_one();
+                waker.wake();
             }
         });
         interrupt
@@ -111,7 +111,7 @@ impl Interrupt {
     /// Resolves once there were `count`.
     pub(super) async fn reached(&self, count: usize) {
         while self.count.load(Ordering::Relaxed) < count {
-            self.came.notified().await;
+            self.notify.notified().await;
         }
     }
 }
@@ -127,7 +127,7 @@ pub(super) struct Run<'a> {
     pub(super) transactional_id: Option<String>,
     pub(super) producer: Producer,
     deliveries: std::sync::mpsc::Receiver<Delivery>,
-    bell: Arc<Bell>,
+    waker: Arc<Waker>,
     pub(super) reporter: Reporter,
     pub(super) interrupt: Arc<Interrupt>,
     pub(super) output: &'a mut Output,
@@ -145,7 +145,7 @@ pub(super) struct Run<'a> {
     /// Blank lines without a key, by tag, and their error: they are errors only if more than blank lines follows.
     blank_lines: Option<(Range<u64>, String)>,
     now_ms: i64,
-    pub(super) open: Open,
+    pub(super) open: TransactionState,
 }
 
 impl Feed {
@@ -167,9 +167,9 @@ impl Feed {
         if limit.follows_topic {
             producer.send_any_size();
         }
-        let bell = Arc::new(Bell::new()?);
-        let (ringing, deliveries) = std::sync::mpsc::channel();
-        runtime.spawn(ring_for(delivered, ringing, Arc::clone(&bell)));
+        let waker = Arc::new(Waker::new()?);
+        let (forward, deliveries) = std::sync::mpsc::channel();
+        runtime.spawn(forward_deliveries(delivered, forward, Arc::clone(&waker)));
         let mut run = Run {
             feed: self,
             runtime,
@@ -181,8 +181,8 @@ impl Feed {
             deliveries,
             reporter: Reporter::new(self, cluster.options().clone(), tally),
             cluster,
-            interrupt: Interrupt::listen(runtime, &bell, self.commits),
-            bell,
+            interrupt: Interrupt::listen(runtime, &waker, self.commits),
+            waker,
             output,
             topic: None,
             tag: 0,
@@ -193,13 +193,13 @@ impl Feed {
             has_warned_of_seconds: false,
             blank_lines: None,
             now_ms: 0,
-            open: Open::default(),
+            open: TransactionState::default(),
         };
         let outcome = run.all_inputs();
         let outcome = run.conclude(outcome);
         // What was read before an error is still sent.
         let flushed = run.flush();
-        run.tell_returns();
+        run.warn_of_carriage_returns();
         run.reporter.conclude(run.output);
         run.advise_on_size();
         outcome?;
@@ -214,16 +214,16 @@ impl Feed {
 }
 
 /// Passes deliveries on to a thread that may be in `poll`.
-async fn ring_for(
+async fn forward_deliveries(
     mut delivered: mpsc::UnboundedReceiver<Delivery>,
     deliveries: std::sync::mpsc::Sender<Delivery>,
-    bell: Arc<Bell>,
+    waker: Arc<Waker>,
 ) {
     while let Some(delivery) = delivered.recv().await {
         if deliveries.send(delivery).is_err() {
             return;
         }
-        bell.ring();
+        waker.wake();
     }
 }
 
@@ -242,10 +242,10 @@ impl Run<'_> {
         // A file that is missing, or cannot be meant, is found before a topic is created or anything is sent.
         let sources = files.iter().map(|path| Source::open(path)).collect::<anyhow::Result<Vec<_>>>()?;
         if self.feed.splitter.reads_text() {
-            sources.iter().try_for_each(|source| refuse_utf16(&source.name, &source.peek()?))?;
+            sources.iter().try_for_each(|source| reject_utf16(&source.name, &source.peek()?))?;
         }
         // JSON lines that turn out to be no records leave no topic behind.
-        if !self.feed.is_json || sources[0].wait(&self.bell, Some(FIRST_LINE_PATIENCE))? == Wake::Nothing {
+        if !self.feed.is_json || sources[0].wait(&self.waker, Some(FIRST_LINE_TIMEOUT))? == Wake::Nothing {
             self.open_named_topic()?;
         }
         self.begin()?;
@@ -253,7 +253,7 @@ impl Run<'_> {
             if self.is_over() {
                 break;
             }
-            self.reporter.places.begin(self.tag, &source.name);
+            self.reporter.inputs.begin(self.tag, &source.name);
             let bar = source.size.map(|size| self.output.progress_bytes(size, &source.name));
             self.input(&mut source, bar.as_ref())?;
             self.blank_lines = None;
@@ -300,7 +300,7 @@ impl Run<'_> {
                 }
             }
             searched = source.bytes().0.len();
-            self.tell_deliveries()?;
+            self.report_deliveries()?;
             self.producer.send_lingering();
             self.end_if_due()?;
         }
@@ -318,7 +318,7 @@ impl Run<'_> {
         }
         if self.feed.splitter.reads_text() {
             let head = &bytes[..bytes.len().min(HEAD_BYTES)];
-            refuse_utf16(&source.name, head)?;
+            reject_utf16(&source.name, head)?;
             let ends_in_newline = self.feed.splitter.terminator().is_some_and(|end| end.ends_with(b"\n"));
             let warning = not_text(&source.name, head)
                 .or_else(|| returns_only(&source.name, head).filter(|_| ends_in_newline));
@@ -348,7 +348,7 @@ impl Run<'_> {
                     at += taken;
                 }
                 Take::Record(taken, record) => {
-                    self.refuse_blank_lines();
+                    self.reject_blank_lines();
                     self.tag += 1;
                     if counts_returns && record.value.as_deref().is_some_and(|value| value.ends_with(b"\r")) {
                         self.returns += 1;
@@ -397,14 +397,14 @@ impl Run<'_> {
             self.blank_lines.get_or_insert((self.tag..self.tag, why)).0.end += 1;
             return;
         }
-        self.refuse_blank_lines();
+        self.reject_blank_lines();
         self.tag += 1;
         self.not_sent += 1;
         self.reporter.unreadable(self.tag, &why, self.output);
     }
 
     /// More than blank lines follows: those that were held back are errors.
-    pub(super) fn refuse_blank_lines(&mut self) {
+    pub(super) fn reject_blank_lines(&mut self) {
         let Some((tags, why)) = self.blank_lines.take() else { return };
         for tag in tags {
             self.not_sent += 1;
@@ -431,7 +431,7 @@ impl Run<'_> {
             match encoded.and_then(|key| Ok((key, encode(of_value.as_ref(), record.value.as_deref())?))) {
                 Ok(encoded) => encoded,
                 Err(why) => {
-                    self.refuse(&why);
+                    self.reject(&why);
                     return Ok(());
                 }
             };
@@ -459,17 +459,17 @@ impl Run<'_> {
         match self.producer.append(topic, new, &headers, self.tag) {
             Ok(()) => {
                 self.sent += 1;
-                self.count_in()?;
+                self.add_to_transaction()?;
             }
             Err(error) => {
                 if let AppendError::TooLarge { size, .. } = error {
                     let name = self.feed.topic.as_deref().or(record.topic.as_deref());
                     self.reporter.note_oversize(name.unwrap_or_default(), size);
                 }
-                self.refuse(&error.to_string());
+                self.reject(&error.to_string());
             }
         }
-        if self.producer.has_room() { Ok(()) } else { self.wait_for_room() }
+        if self.producer.has_room() { Ok(()) } else { self.wait_for_capacity() }
     }
 
     /// Where a record goes; `None` where it is refused for having no place to go.
@@ -477,9 +477,9 @@ impl Run<'_> {
         match (self.topic, &record.topic) {
             (Some(topic), _) => Ok(Some(topic)),
             _ if self.feed.topic.is_some() => self.open_named_topic(),
-            (None, Some(name)) => self.open_own_topic(name),
+            (None, Some(name)) => self.open_record_topic(name),
             (None, None) => {
-                self.refuse("the record has no topic, and none was given on the command line");
+                self.reject("the record has no topic, and none was given on the command line");
                 Ok(None)
             }
         }
@@ -490,12 +490,12 @@ impl Run<'_> {
             && let Some(warning) = seconds_warning(timestamp)
         {
             self.has_warned_of_seconds = true;
-            self.output.warn(format_args!("{}: {warning}", self.reporter.places.name(self.tag)));
+            self.output.warn(format_args!("{}: {warning}", self.reporter.inputs.name(self.tag)));
         }
     }
 
     /// A file that Windows saved goes out as it came; whoever did not mean that hears of it.
-    fn tell_returns(&mut self) {
+    fn warn_of_carriage_returns(&mut self) {
         if self.returns > 0 {
             self.output.warn(format_args!(
                 "{} of {} records end in \\r (Windows line endings); use {} to strip it",
@@ -511,7 +511,7 @@ impl Run<'_> {
     }
 
     /// A record is not sent.
-    pub(super) fn refuse(&mut self, why: &str) {
+    pub(super) fn reject(&mut self, why: &str) {
         self.not_sent += 1;
         self.reporter.not_sent(self.tag, why, self.output);
     }
@@ -521,41 +521,41 @@ impl Run<'_> {
     /// Returns when the input has more (or its end), or all is over. A pause longer than `linger.ms` sends
     /// what is there; what a person types is sent line by line.
     pub(super) fn wait_for_input(&mut self, source: &Source) -> anyhow::Result<()> {
-        match source.wait(&self.bell, Some(Duration::ZERO))? {
+        match source.wait(&self.waker, Some(Duration::ZERO))? {
             Wake::Input => return Ok(()),
-            Wake::Bell | Wake::Nothing => self.tell_deliveries()?,
+            Wake::Waker | Wake::Nothing => self.report_deliveries()?,
         }
         self.output.flush_all()?;
-        let mut patience = Some(if source.is_terminal { Duration::ZERO } else { self.linger });
+        let mut timeout = Some(if source.is_terminal { Duration::ZERO } else { self.linger });
         while !self.is_over() {
-            let patience_now = [patience, self.due_in()].into_iter().flatten().min();
-            match source.wait(&self.bell, patience_now)? {
+            let next_timeout = [timeout, self.due_in()].into_iter().flatten().min();
+            match source.wait(&self.waker, next_timeout)? {
                 Wake::Input => return Ok(()),
-                Wake::Bell => {
-                    self.tell_deliveries()?;
+                Wake::Waker => {
+                    self.report_deliveries()?;
                     self.output.flush_all()?;
                 }
                 Wake::Nothing => {
                     self.producer.send_open();
                     self.end_if_due()?;
-                    patience = None;
+                    timeout = None;
                 }
             }
         }
         Ok(())
     }
 
-    fn wait_for_room(&mut self) -> anyhow::Result<()> {
+    fn wait_for_capacity(&mut self) -> anyhow::Result<()> {
         self.runtime.block_on(async {
             tokio::select! {
                 () = self.producer.room() => {}
                 () = self.interrupt.reached(1) => {}
             }
         });
-        self.tell_deliveries()
+        self.report_deliveries()
     }
 
-    fn tell_deliveries(&mut self) -> anyhow::Result<()> {
+    fn report_deliveries(&mut self) -> anyhow::Result<()> {
         while let Ok(delivery) = self.deliveries.try_recv() {
             self.reporter.delivery(&delivery, self.clock.now_ms(), self.output)?;
         }
@@ -570,7 +570,7 @@ impl Run<'_> {
     /// Waits for every acknowledgement; a second interrupt gives up, the first where everything can be taken back.
     pub(super) fn flush(&mut self) -> anyhow::Result<()> {
         let is_transaction = self.feed.commits.is_some();
-        let is_given_up = self.runtime.block_on(async {
+        let is_abandoned = self.runtime.block_on(async {
             tokio::select! {
                 biased;
                 () = self.producer.flush() => false,
@@ -578,15 +578,15 @@ impl Run<'_> {
             }
         });
         // Flushed means reported, by way of the task that rings.
-        while !is_given_up && self.reporter.delivered + self.reporter.failed < self.accounted() {
+        while !is_abandoned && self.reporter.delivered + self.reporter.failed < self.accounted() {
             match self.deliveries.recv() {
                 Ok(delivery) => self.reporter.delivery(&delivery, self.clock.now_ms(), self.output)?,
                 Err(_) => break,
             }
         }
-        self.tell_deliveries()?;
+        self.report_deliveries()?;
         let unknown = self.accounted().saturating_sub(self.reporter.delivered + self.reporter.failed);
-        if is_given_up && unknown > 0 && !is_transaction {
+        if is_abandoned && unknown > 0 && !is_transaction {
             self.output.error(format_args!("interrupted: {unknown} records were not acknowledged"));
         }
         self.output.flush_all()?;

@@ -3,7 +3,6 @@
 //! Nothing is dropped in silence: empty lines are records, what cannot be sent is named with its line, and the
 //! exit code is 0 only if every record was acknowledged (with `-d`: synced to disk).
 
-mod bell;
 mod delay;
 mod encoding;
 mod extent;
@@ -13,6 +12,7 @@ mod report;
 mod source;
 mod topics;
 mod transaction;
+mod waker;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -31,7 +31,7 @@ use klamm_cli_base::schemas::{Encoder, RegistryArgs};
 use klamm_client::{Acks, ClientConfig, Partitioner};
 use klamm_record::Codec;
 use klamm_types::{Clock, SystemClock, TopicName, parse_duration, parse_time};
-use transaction::{Commits, Every};
+use transaction::{CommitInterval, TransactionOptions};
 
 use crate::audit::{AuditArgs, Auditor, Side};
 
@@ -164,7 +164,7 @@ pub struct Args {
 
     /// Commit after every N records, or at an interval such as 10s, and continue in a new transaction
     #[arg(long, value_name = "N|DURATION", requires = "transactional_id")]
-    commit_every: Option<Every>,
+    commit_every: Option<CommitInterval>,
 
     #[command(flatten)]
     registry: RegistryArgs,
@@ -200,10 +200,10 @@ enum AcksArg {
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let config = config(args, output)?;
     let mut feed = feed(args)?;
-    feed.commits = args
-        .transactional_id
-        .is_some()
-        .then(|| Commits { every: args.commit_every, timeout: config.producer.transaction_timeout() });
+    feed.commits = args.transactional_id.is_some().then(|| TransactionOptions {
+        every: args.commit_every,
+        timeout: config.producer.transaction_timeout(),
+    });
     let auditor = Auditor::start(&args.audit, Side::Produced, None, &args.connection, &config.client)?;
     let tally = auditor.as_ref().map(Auditor::tally);
     let runtime = Runtime::new(2)?;

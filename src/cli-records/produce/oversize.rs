@@ -58,11 +58,11 @@ impl Run<'_> {
             self.limit.record_bytes = taken;
             return Ok(());
         }
-        self.refuse_blank_lines();
+        self.reject_blank_lines();
         self.tag += 1;
-        let (length, is_whole) = self.step_over(source)?;
+        let (length, is_whole) = self.skip_record(source)?;
         let setting = if self.limit.follows_topic { "max.message.bytes" } else { "max.request.size" };
-        self.refuse(&format!(
+        self.reject(&format!(
             "the record is too large: {}{length} bytes, and the limit is {} ({setting})",
             if is_whole { "" } else { "more than " },
             self.limit.record_bytes
@@ -77,7 +77,7 @@ impl Run<'_> {
     }
 
     /// Consumes the record at the front; returns its length, and whether its end was found.
-    fn step_over(&mut self, source: &mut Source) -> anyhow::Result<(usize, bool)> {
+    fn skip_record(&mut self, source: &mut Source) -> anyhow::Result<(usize, bool)> {
         let is_whole_input = matches!(self.feed.splitter, Splitter::Whole { .. });
         if is_whole_input && let Some(size) = source.size {
             source.abandon();

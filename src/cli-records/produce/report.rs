@@ -19,16 +19,16 @@ use super::feed::Feed;
 use crate::audit::Tally;
 
 /// So many complaints are printed; the rest is counted.
-const COMPLAINTS_MAX: u64 = 20;
+const PRINTED_ERRORS_MAX: u64 = 20;
 
 /// Names inputs by the numbers of their records.
 #[derive(Debug, Default)]
-pub(super) struct Places {
+pub(super) struct InputNames {
     /// The tag before the first record of each input, and its name.
     inputs: Vec<(u64, String)>,
 }
 
-impl Places {
+impl InputNames {
     pub(super) fn begin(&mut self, before: u64, name: &str) {
         self.inputs.push((before, name.to_owned()));
     }
@@ -65,10 +65,10 @@ pub(super) struct Reporter {
     is_json: bool,
     /// What is counted for the audit.
     tally: Option<Arc<Mutex<Tally>>>,
-    pub(super) places: Places,
+    pub(super) inputs: InputNames,
     pub(super) delivered: u64,
     pub(super) failed: u64,
-    complaints: u64,
+    error_count: u64,
     /// Whether no JSON line was a record so far. Lines that are none are then likely to share one mistake.
     awaits_record: bool,
     /// How many such lines followed the first, and the errors of some: they are said only if a record does come.
@@ -120,8 +120,8 @@ impl Reporter {
     /// A record that was not even sent.
     pub(super) fn not_sent(&mut self, tag: u64, why: &str, output: &mut Output) {
         self.failed += 1;
-        let place = self.places.name(tag);
-        self.complain(&format!("{place}: {why}"), output);
+        let place = self.inputs.name(tag);
+        self.report_error(&format!("{place}: {why}"), output);
     }
 
     /// A piece of the input that is no record.
@@ -135,8 +135,8 @@ impl Reporter {
         }
         self.failed += 1;
         self.withheld.0 += 1;
-        if self.withheld.0 < COMPLAINTS_MAX {
-            self.withheld.1.push(format!("{}: {why}", self.places.name(tag)));
+        if self.withheld.0 < PRINTED_ERRORS_MAX {
+            self.withheld.1.push(format!("{}: {why}", self.inputs.name(tag)));
         }
     }
 
@@ -145,9 +145,9 @@ impl Reporter {
         if std::mem::take(&mut self.awaits_record) {
             let (count, errors) = std::mem::take(&mut self.withheld);
             for error in &errors {
-                self.complain(error, output);
+                self.report_error(error, output);
             }
-            self.complaints += count - errors.len() as u64;
+            self.error_count += count - errors.len() as u64;
         }
     }
 
@@ -211,37 +211,37 @@ impl Reporter {
 
     /// Says how many failed, where any did.
     pub(super) fn conclude(&mut self, output: &mut Output) {
-        if self.complaints > COMPLAINTS_MAX {
-            output.error(format_args!("… and {} more errors", self.complaints - COMPLAINTS_MAX));
+        if self.error_count > PRINTED_ERRORS_MAX {
+            output.error(format_args!("… and {} more errors", self.error_count - PRINTED_ERRORS_MAX));
         }
-        let is_all_said = self.complaints == 1
+        let is_all_reported = self.error_count == 1
             && self.delivered == 0
             && self.withheld.0 == 0
             && (self.denied.is_empty() || self.failed == 1);
         if let Some(error) = self.halt.take() {
-            self.tell_extent(&error, output);
-        } else if self.failed > 0 && !is_all_said {
+            self.report_extent(&error, output);
+        } else if self.failed > 0 && !is_all_reported {
             let all = self.failed + self.delivered;
             output.error(format_args!("{} of {all} records were not acknowledged", self.failed));
         }
     }
 
-    fn tell_extent(&mut self, error: &str, output: &mut Output) {
+    fn report_extent(&mut self, error: &str, output: &mut Output) {
         if self.is_holding {
             // What counts is what was committed, and that is said with the transaction's end.
             return output.error(error);
         }
-        let (summary, details) = self.extent.describe(&self.places, self.unit);
-        let except = if self.complaints > 0 { ", apart from the errors above" } else { "" };
+        let (summary, details) = self.extent.describe(&self.inputs, self.unit);
+        let except = if self.error_count > 0 { ", apart from the errors above" } else { "" };
         output.error(format_args!("{error}; {summary}{except}"));
         for line in details {
             output.say(line);
         }
     }
 
-    fn complain(&mut self, message: &str, output: &mut Output) {
-        self.complaints += 1;
-        if self.complaints <= COMPLAINTS_MAX {
+    fn report_error(&mut self, message: &str, output: &mut Output) {
+        self.error_count += 1;
+        if self.error_count <= PRINTED_ERRORS_MAX {
             output.error(message);
         }
     }
@@ -255,44 +255,44 @@ impl Reporter {
         let topic = &delivery.topic;
         match (&error.cause, error.code()) {
             // That is said once, with the transaction's end.
-            (DeliveryCause::TakenBack, _) => {}
+            (DeliveryCause::TransactionAborted, _) => {}
             (_, Some(code @ ErrorCode::TopicAuthorizationFailed)) => {
                 if self.denied.insert(Arc::clone(topic)) {
                     let denial = no_right(&self.client, "write", &format!("topic:{topic}"));
-                    self.complain(&format!("{denial} ({})", code.name()), output);
+                    self.report_error(&format!("{denial} ({})", code.name()), output);
                 }
             }
             (DeliveryCause::Refused { records, code, .. }, _) if !records.is_empty() => {
-                for message in self.blame(delivery, records) {
-                    self.complain(&format!("{message} ({})", code.name()), output);
+                for message in self.record_errors(delivery, records) {
+                    self.report_error(&format!("{message} ({})", code.name()), output);
                 }
             }
             (_, code) => {
                 if code == Some(ErrorCode::MessageTooLarge) {
                     self.note_oversize(topic, delivery.batch.len());
                 }
-                let which = self.places.records(&delivery.tags.iter().collect::<Vec<_>>());
-                self.complain(&format!("{which} to {topic}-{}: {error}", delivery.partition), output);
+                let which = self.inputs.records(&delivery.tags.iter().collect::<Vec<_>>());
+                self.report_error(&format!("{which} to {topic}-{}: {error}", delivery.partition), output);
             }
         }
     }
 
     /// One message for each reason that the broker gives for single records. They cost their whole batch.
-    fn blame(&self, delivery: &Delivery, records: &[(usize, String)]) -> Vec<String> {
+    fn record_errors(&self, delivery: &Delivery, records: &[(usize, String)]) -> Vec<String> {
         let tags: Vec<u64> = delivery.tags.iter().collect();
         let message = |alike: &[(usize, String)]| {
             let blamed: Vec<u64> = alike.iter().filter_map(|(place, _)| tags.get(*place).copied()).collect();
             let why = alike[0].1.trim_end_matches('.');
             let lacks_key = why.contains("without a key") || why.contains("without key");
             let hint = if lacks_key && !self.is_json { "; -K or -k gives records a key" } else { "" };
-            let which = self.places.records(&blamed);
+            let which = self.inputs.records(&blamed);
             format!("{which} to {}-{}: {why}{hint}", delivery.topic, delivery.partition)
         };
         let mut messages: Vec<String> = records.chunk_by(|a, b| a.1 == b.1).map(message).collect();
         if records.len() < tags.len()
             && let Some(first) = messages.first_mut()
         {
-            *first = format!("{first}; the whole batch of {} was rejected", self.places.records(&tags));
+            *first = format!("{first}; the whole batch of {} was rejected", self.inputs.records(&tags));
         }
         messages
     }
@@ -358,10 +358,10 @@ mod tests {
 
     #[test]
     fn records_are_named_by_input_and_line() {
-        let mut places = Places::default();
-        places.begin(0, "stdin");
-        places.begin(10, "b.txt");
-        assert_eq!((places.name(1), places.name(10)), ("stdin:1".into(), "stdin:10".into()));
-        assert_eq!(places.name(11), "b.txt:1");
+        let mut inputs = InputNames::default();
+        inputs.begin(0, "stdin");
+        inputs.begin(10, "b.txt");
+        assert_eq!((inputs.name(1), inputs.name(10)), ("stdin:1".into(), "stdin:10".into()));
+        assert_eq!(inputs.name(11), "b.txt:1");
     }
 }

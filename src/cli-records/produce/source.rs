@@ -12,8 +12,8 @@ use anyhow::Context as _;
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
-use super::bell::Bell;
 use super::encoding::HEAD_BYTES;
+use super::waker::Waker;
 
 /// A block: as large as is read at once.
 const BLOCK_BYTES: usize = 256 << 10;
@@ -98,21 +98,20 @@ impl Source {
         self.start += count;
     }
 
-    /// Waits until a read would not wait, the bell rings, or `patience` (if any) is over. A regular file is
+    /// Waits until a read would not wait, the bell rings, or `timeout` (if any) is over. A regular file is
     /// always ready.
-    pub(super) fn wait(&self, bell: &Bell, patience: Option<Duration>) -> io::Result<Wake> {
-        let timeout = patience.map_or(PollTimeout::NONE, |patience| {
-            PollTimeout::try_from(patience).unwrap_or(PollTimeout::MAX)
-        });
+    pub(super) fn wait(&self, waker: &Waker, timeout: Option<Duration>) -> io::Result<Wake> {
+        let timeout = timeout
+            .map_or(PollTimeout::NONE, |timeout| PollTimeout::try_from(timeout).unwrap_or(PollTimeout::MAX));
         let events = PollFlags::POLLIN;
-        let mut asked = [PollFd::new(self.file.as_fd(), events), PollFd::new(bell.as_fd(), events)];
-        match poll(&mut asked, timeout) {
+        let mut fds = [PollFd::new(self.file.as_fd(), events), PollFd::new(waker.as_fd(), events)];
+        match poll(&mut fds, timeout) {
             // The signal that interrupted rings the bell next.
             Ok(0) | Err(Errno::EINTR) => Ok(Wake::Nothing),
-            Ok(_) if asked[0].any() == Some(true) => Ok(Wake::Input),
+            Ok(_) if fds[0].any() == Some(true) => Ok(Wake::Input),
             Ok(_) => {
-                bell.silence()?;
-                Ok(Wake::Bell)
+                waker.reset()?;
+                Ok(Wake::Waker)
             }
             Err(error) => Err(error.into()),
         }
@@ -152,7 +151,7 @@ pub(super) enum Wake {
     /// The input has more, or its end.
     Input,
     /// Somebody rang.
-    Bell,
+    Waker,
     /// The time is up.
     Nothing,
 }
@@ -168,8 +167,8 @@ mod tests {
         let mut file = tempfile::NamedTempFile::new().unwrap();
         file.write_all(&vec![7; 3 * BLOCK_BYTES]).unwrap();
         let mut source = Source::open(file.path()).unwrap();
-        let bell = Bell::new().unwrap();
-        assert_eq!(source.wait(&bell, Some(Duration::ZERO)).unwrap(), Wake::Input);
+        let waker = Waker::new().unwrap();
+        assert_eq!(source.wait(&waker, Some(Duration::ZERO)).unwrap(), Wake::Input);
         assert_eq!((source.is_terminal, source.size), (false, Some(3 * BLOCK_BYTES as u64)));
         while source.fill(2 * BLOCK_BYTES).unwrap() {}
         assert_eq!(source.bytes(), (&vec![7; 2 * BLOCK_BYTES][..], false));
@@ -185,18 +184,18 @@ mod tests {
         let (read, mut write) = io::pipe().unwrap();
         let mut source = Source::open(Path::new("/dev/null")).unwrap();
         source.file = File::from(std::os::fd::OwnedFd::from(read));
-        let bell = Bell::new().unwrap();
-        assert_eq!(source.wait(&bell, Some(Duration::ZERO)).unwrap(), Wake::Nothing);
-        bell.ring();
-        bell.ring();
-        assert_eq!(source.wait(&bell, None).unwrap(), Wake::Bell);
-        assert_eq!(source.wait(&bell, Some(Duration::ZERO)).unwrap(), Wake::Nothing);
+        let waker = Waker::new().unwrap();
+        assert_eq!(source.wait(&waker, Some(Duration::ZERO)).unwrap(), Wake::Nothing);
+        waker.wake();
+        waker.wake();
+        assert_eq!(source.wait(&waker, None).unwrap(), Wake::Waker);
+        assert_eq!(source.wait(&waker, Some(Duration::ZERO)).unwrap(), Wake::Nothing);
         write.write_all(b"line\n").unwrap();
-        assert_eq!(source.wait(&bell, None).unwrap(), Wake::Input);
+        assert_eq!(source.wait(&waker, None).unwrap(), Wake::Input);
         assert!(source.fill(1 << 20).unwrap());
         assert_eq!(source.bytes(), (&b"line\n"[..], false));
         drop(write);
-        assert_eq!(source.wait(&bell, None).unwrap(), Wake::Input);
+        assert_eq!(source.wait(&waker, None).unwrap(), Wake::Input);
         assert!(source.fill(1 << 20).unwrap());
         assert_eq!(source.bytes(), (&b"line\n"[..], true));
     }

@@ -25,12 +25,12 @@ impl Run<'_> {
     }
 
     /// Opens the topic that a record names; `None` where the record is refused for it.
-    pub(super) fn open_own_topic(&mut self, name: &str) -> anyhow::Result<Option<TopicHandle>> {
+    pub(super) fn open_record_topic(&mut self, name: &str) -> anyhow::Result<Option<TopicHandle>> {
         match self.open_topic(name) {
             Ok(topic) => Ok(Some(topic)),
             Err(error) if error.downcast_ref().is_some_and(ClientError::is_fatal) => Err(error),
             Err(error) => {
-                self.refuse(&error.to_string());
+                self.reject(&error.to_string());
                 Ok(None)
             }
         }

@@ -15,22 +15,22 @@ use klamm_types::{parse_duration, print_duration};
 use super::feed::Run;
 
 /// How long an abort is waited for after a fatal error, which the coordinator is likely to meet too.
-const ABORT_PATIENCE: Duration = Duration::from_secs(1);
+const ABORT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How often the disk is looked at while a transaction does not begin.
-const DISK_LOOK_PAUSE: Duration = Duration::from_millis(250);
+const DISK_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
-const NO_ROOM: &str =
+const DISK_FULL: &str =
     "the disk is full: cannot begin a transaction until space is freed; delete topics or trim records";
 
 /// When a part of the input is committed: `1000` records, or `10s`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Every {
+pub(super) enum CommitInterval {
     Records(u64),
     Time(Duration),
 }
 
-impl FromStr for Every {
+impl FromStr for CommitInterval {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -38,7 +38,8 @@ impl FromStr for Every {
             Ok(records) => Some(Self::Records(records)),
             Err(_) => parse_duration(text).ok().map(Self::Time),
         };
-        let is_nothing = |every: &Every| matches!(every, Self::Records(0) | Self::Time(Duration::ZERO));
+        let is_nothing =
+            |every: &CommitInterval| matches!(every, Self::Records(0) | Self::Time(Duration::ZERO));
         every
             .filter(|every| !is_nothing(every))
             .ok_or_else(|| "expected a number of records or a duration, such as 1000 or 10s".to_owned())
@@ -47,15 +48,15 @@ impl FromStr for Every {
 
 /// What the command line says of transactions.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Commits {
-    pub(super) every: Option<Every>,
+pub(super) struct TransactionOptions {
+    pub(super) every: Option<CommitInterval>,
     /// After so long the broker takes a transaction back.
     pub(super) timeout: Duration,
 }
 
 /// The transaction that is open.
 #[derive(Debug, Default)]
-pub(super) struct Open {
+pub(super) struct TransactionState {
     is_open: bool,
     /// When its first record came.
     since: Option<Duration>,
@@ -64,7 +65,7 @@ pub(super) struct Open {
     committed: u64,
 }
 
-impl Open {
+impl TransactionState {
     /// Whether there is one, or was one that did not come to its commit.
     pub(super) fn is_open(&self) -> bool {
         self.is_open
@@ -80,7 +81,7 @@ impl Run<'_> {
                 tokio::select! {
                     biased;
                     begun = self.producer.begin() => Ok(begun),
-                    () = full_disk(&self.cluster), if is_directory => Err(anyhow!(NO_ROOM)),
+                    () = full_disk(&self.cluster), if is_directory => Err(anyhow!(DISK_FULL)),
                 }
             })?;
             begun.map_err(|error| self.explain(error))?;
@@ -90,12 +91,12 @@ impl Run<'_> {
     }
 
     /// A record is part of the transaction; it may be the last one.
-    pub(super) fn count_in(&mut self) -> anyhow::Result<()> {
+    pub(super) fn add_to_transaction(&mut self) -> anyhow::Result<()> {
         let Some(commits) = self.feed.commits else { return Ok(()) };
         self.open.since.get_or_insert_with(|| self.clock.elapsed());
         self.open.records += 1;
         match commits.every {
-            Some(Every::Records(count)) if self.open.records >= count => self.commit_part(),
+            Some(CommitInterval::Records(count)) if self.open.records >= count => self.commit_part(),
             _ => Ok(()),
         }
     }
@@ -103,13 +104,13 @@ impl Run<'_> {
     /// When the transaction has to end, whatever comes.
     pub(super) fn due_in(&self) -> Option<Duration> {
         let (commits, since) = (self.feed.commits?, self.open.since?);
-        let patience = match commits.every {
+        let timeout = match commits.every {
             None => commits.timeout,
             // A part that does not come to its number, since the input pauses, is committed before it is taken back.
-            Some(Every::Records(_)) => commits.timeout / 2,
-            Some(Every::Time(time)) => time.min(commits.timeout / 2),
+            Some(CommitInterval::Records(_)) => commits.timeout / 2,
+            Some(CommitInterval::Time(time)) => time.min(commits.timeout / 2),
         };
-        Some((since + patience).saturating_sub(self.clock.elapsed()))
+        Some((since + timeout).saturating_sub(self.clock.elapsed()))
     }
 
     /// Ends the transaction where its time has come.
@@ -117,7 +118,7 @@ impl Run<'_> {
         match self.feed.commits {
             Some(commits) if self.due_in() == Some(Duration::ZERO) => match commits.every {
                 Some(_) => self.commit_part(),
-                None => Err(outlasted(commits.timeout)),
+                None => Err(timed_out(commits.timeout)),
             },
             _ => Ok(()),
         }
@@ -155,17 +156,17 @@ impl Run<'_> {
                 // Whoever fenced us has ended the transaction.
                 aborted = self.producer.abort() => matches!(aborted, Ok(()) | Err(TransactionError::Fenced { .. })),
                 () = self.interrupt.reached(2) => false,
-                () = self.clock.wait(ABORT_PATIENCE), if self.reporter.has_halted() => false,
+                () = self.clock.wait(ABORT_TIMEOUT), if self.reporter.has_halted() => false,
             }
         });
-        self.say_taken_back(aborted);
+        self.report_abort(aborted);
         outcome
     }
 
-    fn say_taken_back(&mut self, is_certain: bool) {
+    fn report_abort(&mut self, is_certain: bool) {
         let what = match self.open.committed {
             0 => "no records were committed".to_owned(),
-            last => format!("the records after {} were not committed", self.reporter.places.name(last)),
+            last => format!("the records after {} were not committed", self.reporter.inputs.name(last)),
         };
         // Whoever reads only what is committed waits for the end of what is open.
         let rest = match (is_certain, self.feed.commits) {
@@ -184,7 +185,7 @@ impl Run<'_> {
         let Some(commits) = self.feed.commits else { return error.into() };
         let age = self.open.since.map_or(Duration::ZERO, |since| self.clock.elapsed().saturating_sub(since));
         match error {
-            TransactionError::Fenced { .. } if age >= commits.timeout => outlasted(commits.timeout),
+            TransactionError::Fenced { .. } if age >= commits.timeout => timed_out(commits.timeout),
             TransactionError::Refused(error)
                 if error.code() == Some(ErrorCode::TransactionalIdAuthorizationFailed) =>
             {
@@ -206,7 +207,7 @@ async fn full_disk(cluster: &Cluster) {
         _ => false,
     };
     loop {
-        cluster.clock().wait(DISK_LOOK_PAUSE).await;
+        cluster.clock().wait(DISK_CHECK_INTERVAL).await;
         let Some(broker) = cluster.latest().brokers.keys().next().copied() else { continue };
         let dirs = log_dirs(cluster, broker, Some(&BTreeMap::new())).await.unwrap_or_default();
         if !dirs.is_empty() && dirs.iter().all(is_full) {
@@ -215,7 +216,7 @@ async fn full_disk(cluster: &Cluster) {
     }
 }
 
-fn outlasted(timeout: Duration) -> anyhow::Error {
+fn timed_out(timeout: Duration) -> anyhow::Error {
     anyhow!(
         "the transaction timed out after {} (transaction.timeout.ms) before the input ended: use '--commit-every N' \
          to commit it in parts",

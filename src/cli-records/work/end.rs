@@ -14,21 +14,24 @@ use klamm_types::TopicPartition;
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// Partitions that are not known to be finished, each with its lag without delayed records, if the cluster tells it.
-pub(super) type Open = Vec<(TopicPartition, Option<i64>)>;
+pub(super) type Unfinished = Vec<(TopicPartition, Option<i64>)>;
 
 /// Looks after a pause; brokers that are away get the time of one call.
-pub(super) async fn look(group: Group, ends: BTreeMap<TopicPartition, i64>) -> Result<Open, ClientError> {
+pub(super) async fn unfinished_partitions(
+    group: Group,
+    ends: BTreeMap<TopicPartition, i64>,
+) -> Result<Unfinished, ClientError> {
     let (clock, options) = (group.cluster().clock(), group.cluster().options());
     let deadline = clock.elapsed() + options.api_timeout;
     let (in_flight, offsets) = loop {
         clock.wait(PAUSE).await;
         let in_flight = group.in_flight().await.unwrap_or_default();
         match group.share_offsets().await {
-            Err(error) if is_passing(&error) && clock.elapsed() < deadline => {}
+            Err(error) if is_transient(&error) && clock.elapsed() < deadline => {}
             offsets => break (in_flight, offsets?),
         }
     };
-    let mut open = Open::new();
+    let mut open = Unfinished::new();
     for (partition, end) in ends {
         let offset = match offsets.get(&partition) {
             Some(Ok(offset)) => *offset,
@@ -50,11 +53,11 @@ pub(super) async fn look(group: Group, ends: BTreeMap<TopicPartition, i64>) -> R
 /// How many records of the topic are due and not finished, where the cluster tells.
 pub(super) async fn backlog(group: Group, topic: String) -> Option<u64> {
     let ends = super::setup::ends(group.cluster(), &topic).await.ok()?;
-    let open = look(group, ends).await.ok()?;
+    let open = unfinished_partitions(group, ends).await.ok()?;
     open.into_iter().map(|(_, lag)| lag.map(|lag| u64::try_from(lag).unwrap_or(0))).sum()
 }
 
 /// Whether another try may get past the error. A broker that has just been replaced may not be known yet.
-fn is_passing(error: &ClientError) -> bool {
+fn is_transient(error: &ClientError) -> bool {
     error.is_retriable() || matches!(error, ClientError::NoSuchBroker(_))
 }

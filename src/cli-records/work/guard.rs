@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use klamm_client::{Acknowledge, BrokerError, Group, Span};
+use klamm_client::{Acknowledge, BrokerError, Group, OffsetRange};
 use klamm_types::{TopicName, TopicPartition, plural};
 
 /// A queue of so many jobs may fail as a whole.
@@ -22,7 +22,7 @@ const DRAINED_AFTER: Duration = Duration::from_secs(3);
 /// What becomes of the jobs of one run of the command.
 pub(super) struct Verdict {
     /// With the delivery count of each.
-    pub(super) jobs: Vec<(Span, i16)>,
+    pub(super) jobs: Vec<(OffsetRange, i16)>,
     pub(super) acknowledge: Acknowledge,
     /// Where the command has failed: the place and how it ended.
     pub(super) failure: Option<String>,
@@ -34,7 +34,7 @@ pub(super) enum Decision {
     /// Another job may still succeed.
     Wait,
     /// The queue is small: send the verdicts.
-    GiveUp,
+    Discard,
     /// End the worker, and put the jobs back.
     Stop,
 }
@@ -45,13 +45,13 @@ pub(super) struct Guard {
     held: Vec<Verdict>,
     held_jobs: u64,
     /// Jobs that were given up because the queue was small.
-    given_up: u64,
+    archived: u64,
 }
 
 impl Guard {
     pub(super) fn new(deliveries_max: Option<i16>) -> Self {
         let deliveries_max = deliveries_max.unwrap_or(DELIVERIES_MAX_DEFAULT);
-        Self { deliveries_max, held: Vec::new(), held_jobs: 0, given_up: 0 }
+        Self { deliveries_max, held: Vec::new(), held_jobs: 0, archived: 0 }
     }
 
     /// Whether a job with this delivery count is lost when it is released.
@@ -70,18 +70,18 @@ impl Guard {
 
     /// Whether more jobs have failed than a small queue has.
     pub(super) fn has_many(&self) -> bool {
-        self.given_up + self.held_jobs > SMALL_QUEUE_JOBS
+        self.archived + self.held_jobs > SMALL_QUEUE_JOBS
     }
 
     /// Hands out the verdicts, which are to be sent.
     pub(super) fn take(&mut self) -> Vec<Verdict> {
-        self.given_up += std::mem::take(&mut self.held_jobs);
+        self.archived += std::mem::take(&mut self.held_jobs);
         std::mem::take(&mut self.held)
     }
 
     /// Whether the queue is small, with `backlog` unfinished jobs, the held ones among them.
     pub(super) fn is_small(&self, backlog: u64) -> bool {
-        self.given_up + self.held_jobs.max(backlog) <= SMALL_QUEUE_JOBS
+        self.archived + self.held_jobs.max(backlog) <= SMALL_QUEUE_JOBS
     }
 
     /// For a worker that has nothing else to do, and has got no record for `drained_for`. With few failures it waits up to
@@ -96,7 +96,7 @@ impl Guard {
         if !is_all_held && drained_for < DRAINED_AFTER {
             Decision::Wait
         } else if self.is_small(backlog.unwrap_or(0)) {
-            Decision::GiveUp
+            Decision::Discard
         } else if self.has_many() || drained_for >= others_wait {
             Decision::Stop
         } else {
@@ -105,7 +105,7 @@ impl Guard {
     }
 
     /// Why the worker ends.
-    pub(super) fn complaint(&self, program: &str) -> String {
+    pub(super) fn failure_message(&self, program: &str) -> String {
         let first = self.held.iter().find_map(|verdict| verdict.failure.as_deref());
         let first = first.map(|failure| format!(" ({failure})")).unwrap_or_default();
         let jobs = plural(self.held_jobs, "job");
@@ -163,7 +163,7 @@ mod tests {
 
     fn holding(jobs: i64) -> Guard {
         let mut guard = Guard::new(None);
-        let job = |offset| (Span { partition: Default::default(), first: offset, last: offset }, 1);
+        let job = |offset| (OffsetRange { partition: Default::default(), first: offset, last: offset }, 1);
         guard.hold(Verdict {
             jobs: (0..jobs).map(job).collect(),
             acknowledge: Acknowledge::Reject,
@@ -180,7 +180,7 @@ mod tests {
             (2_000, Some(5_000), 3, Decision::Stop),
             (3, None, 0, Decision::Wait),
             (3, None, 3, Decision::Stop),
-            (2, Some(2), 0, Decision::GiveUp),
+            (2, Some(2), 0, Decision::Discard),
             (1, Some(2), 0, Decision::Wait),
             (1, Some(20), 3, Decision::Wait),
             (1, Some(20), 75, Decision::Stop),

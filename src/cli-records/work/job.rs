@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use anyhow::bail;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use klamm_client::Span;
+use klamm_client::OffsetRange;
 use klamm_record::RecordRef;
 use nix::unistd::{AccessFlags, access};
 
@@ -27,7 +27,7 @@ const HEAD_BYTES: usize = 256;
 
 /// A record that is locked for this worker.
 pub(super) struct Delivery {
-    pub(super) span: Span,
+    pub(super) span: OffsetRange,
     pub(super) count: i16,
     pub(super) timestamp_ms: i64,
     /// What the command reads.

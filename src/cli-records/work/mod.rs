@@ -23,8 +23,8 @@ use klamm_client::{ClientConfig, Cluster, Group};
 use klamm_types::{TopicName, parse_duration};
 use worker::Worker;
 
-use crate::consume::Look;
-use crate::pipe::look_of;
+use crate::consume::RecordFormat;
+use crate::pipe::record_format_of;
 
 /// Run a program for each record of a topic: a job queue with retries and a dead-letter queue.
 ///
@@ -144,7 +144,7 @@ pub struct Args {
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     check(args)?;
     let format = args.format.as_deref().or(args.json.then_some(JSON)).map(|format| (format, "format"));
-    let look = look_of(format, &args.delimiter, args.key_delimiter.as_deref())?;
+    let input_format = record_format_of(format, &args.delimiter, args.key_delimiter.as_deref())?;
     let config = args.connection.client_config(&mut Output::nowhere())?;
     job::check_program(&args.command)?;
     if let Target::Dir(dir) = args.connection.target()? {
@@ -153,7 +153,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let runtime = Runtime::new(2)?;
     runtime.block_on(async {
         let (cluster, embedded) = args.connection.open(output).await?;
-        let outcome = work(args, look, &config, &cluster, output).await;
+        let outcome = work(args, input_format, &config, &cluster, output).await;
         if let Some(embedded) = embedded {
             embedded.stop().await?;
         }
@@ -176,7 +176,7 @@ fn check(args: &Args) -> anyhow::Result<()> {
 
 async fn work(
     args: &Args,
-    look: Look,
+    input_format: RecordFormat,
     config: &ClientConfig,
     cluster: &Cluster,
     output: &mut Output,
@@ -186,5 +186,5 @@ async fn work(
         queue = setup::prepare(args, &group, output) => queue?,
         exit = signals.next() => return Ok(exit),
     };
-    Ok(Worker::new(args, look, queue, &config.consumer, output).run(signals).await)
+    Ok(Worker::new(args, input_format, queue, &config.consumer, output).run(signals).await)
 }

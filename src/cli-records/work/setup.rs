@@ -18,7 +18,7 @@ use super::Args;
 
 const OFFSET_RESET: &str = "share.auto.offset.reset";
 /// With Kafka's defaults a new group would skip the jobs that wait, and run those that a transaction took back.
-const OF_NEW_GROUPS: [(&str, &str); 2] =
+const NEW_GROUP_CONFIGS: [(&str, &str); 2] =
     [(OFFSET_RESET, "earliest"), ("share.isolation.level", "read_committed")];
 const COPY_RECORD: &str = "errors.deadletterqueue.copy.record.enable";
 const NAME_PREFIX: &str = "errors.deadletterqueue.topic.name.prefix";
@@ -74,7 +74,7 @@ pub(super) async fn prepare(args: &Args, group: &Group, output: &mut Output) -> 
 /// Lets a new group begin with the first record. True where the group may begin at the end although nobody chose that.
 async fn may_skip(group: &Group, topic: &str, settings: Option<&Settings>, is_new: bool) -> bool {
     if let Some(settings) = settings {
-        let unset: Vec<_> = OF_NEW_GROUPS.into_iter().filter(|(key, _)| !settings.is_set(key)).collect();
+        let unset: Vec<_> = NEW_GROUP_CONFIGS.into_iter().filter(|(key, _)| !settings.is_set(key)).collect();
         let is_done = is_new && set_for_group(group.cluster(), group.id(), &unset).await.is_ok();
         if is_done || settings.is_set(OFFSET_RESET) {
             return false;

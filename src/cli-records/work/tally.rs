@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use klamm_client::{Acknowledge, Span};
+use klamm_client::{Acknowledge, OffsetRange};
 use klamm_types::plural;
 
 /// What has become of the jobs that this worker was given.
@@ -11,22 +11,22 @@ use klamm_types::plural;
 pub(super) struct Tally {
     done: u64,
     rejected: u64,
-    given_up: u64,
+    archived: u64,
     /// A job counts once, however often it is delivered.
-    unfinished: BTreeSet<Span>,
+    unfinished: BTreeSet<OffsetRange>,
 }
 
 impl Tally {
-    pub(super) fn start(&mut self, job: Span) {
+    pub(super) fn start(&mut self, job: OffsetRange) {
         self.unfinished.insert(job);
     }
 
     /// Counts a verdict; a release ends a job where it `is_last` delivery.
-    pub(super) fn add(&mut self, job: Span, verdict: Acknowledge, is_last: bool) {
+    pub(super) fn add(&mut self, job: OffsetRange, verdict: Acknowledge, is_last: bool) {
         let count = match verdict {
             Acknowledge::Accept => &mut self.done,
             Acknowledge::Reject => &mut self.rejected,
-            _ if is_last => &mut self.given_up,
+            _ if is_last => &mut self.archived,
             _ => return,
         };
         *count += 1;
@@ -36,8 +36,8 @@ impl Tally {
 
 impl fmt::Display for Tally {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { done, rejected, given_up, unfinished } = self;
-        write!(f, "{} done, {rejected} rejected, {given_up} archived", plural(*done, "job"))?;
+        let Self { done, rejected, archived, unfinished } = self;
+        write!(f, "{} done, {rejected} rejected, {archived} archived", plural(*done, "job"))?;
         match unfinished.len() {
             0 => Ok(()),
             count => write!(f, ", {count} released"),

@@ -10,20 +10,20 @@ use anyhow::{anyhow, bail};
 use klamm_cli_base::exit::{Exit, Signals};
 use klamm_cli_base::output::Output;
 use klamm_client::{
-    Acknowledge, AcquireMode, Acquired, ClientError, ConsumerOptions, ShareConsumer, ShareEvent, Span,
+    Acknowledge, AcquireMode, Acquired, ClientError, ConsumerOptions, OffsetRange, ShareConsumer, ShareEvent,
 };
 use klamm_types::{Clock, plural, print_duration};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::Args;
-use super::end::{self, Open};
+use super::end::{self, Unfinished};
 use super::guard::{Decision, Guard, Verdict};
 use super::job::{self, Delivery};
 use super::setup::Queue;
 use super::tally::Tally;
-use crate::consume::Look;
-use crate::pipe::command::{Said, complaint};
+use crate::consume::RecordFormat;
+use crate::pipe::command::{CommandEvent, failure_message};
 
 /// The exit code that rejects.
 const REJECT: i32 = 2;
@@ -39,21 +39,21 @@ enum Done {
     /// A command; without a status, one that was told to end.
     Job(Vec<Delivery>, Option<io::Result<ExitStatus>>),
     /// `--retry-after` is over.
-    Pause(Span),
-    Look(Result<Open, ClientError>),
+    Pause(OffsetRange),
+    Progress(Result<Unfinished, ClientError>),
     /// For the guard: how many jobs are not finished.
     Backlog(Option<u64>),
 }
 
 pub(super) struct Worker<'a> {
     args: &'a Args,
-    look: Look,
+    input_format: RecordFormat,
     queue: Queue,
     consumer: ShareConsumer,
     clock: Arc<dyn Clock>,
     output: &'a mut Output,
     /// Records without a verdict. One that a new leader delivers meanwhile is not started a second time.
-    in_hand: BTreeSet<Span>,
+    unacknowledged: BTreeSet<OffsetRange>,
     /// Those of them that wait for a command.
     ready: VecDeque<Delivery>,
     tasks: JoinSet<Done>,
@@ -79,7 +79,7 @@ pub(super) struct Worker<'a> {
 impl<'a> Worker<'a> {
     pub(super) fn new(
         args: &'a Args,
-        look: Look,
+        input_format: RecordFormat,
         queue: Queue,
         options: &ConsumerOptions,
         output: &'a mut Output,
@@ -92,12 +92,12 @@ impl<'a> Worker<'a> {
             pausing: 0,
             tally: Tally::default(),
             args,
-            look,
+            input_format,
             consumer: ShareConsumer::new(&queue.group, topics, options, AcquireMode::RecordLimit),
             clock: Arc::clone(queue.group.cluster().clock()),
             queue,
             output,
-            in_hand: BTreeSet::new(),
+            unacknowledged: BTreeSet::new(),
             ready: VecDeque::new(),
             tasks: JoinSet::new(),
             running: 0,
@@ -113,7 +113,7 @@ impl<'a> Worker<'a> {
     /// Works to the end. After a failure, too, the commands that run come to their end, and their verdicts count.
     pub(super) async fn run(mut self, mut signals: Signals) -> Exit {
         if self.args.exit {
-            self.look_for_end();
+            self.poll_progress();
         }
         while self.left > 0 || self.running > 0 {
             if let Err(error) = self.step(&mut signals).await {
@@ -144,7 +144,7 @@ impl<'a> Worker<'a> {
         };
         unconfirmed.iter().for_each(|why| self.output.error(why));
         if let Some(guard) = &guard {
-            self.output.error(guard.complaint(&program));
+            self.output.error(guard.failure_message(&program));
         }
         if let Some(guard) = guard.as_ref().filter(|_| !is_uncounted) {
             match guard.restore(&self.queue.group, &self.args.topic).await {
@@ -171,15 +171,15 @@ impl<'a> Worker<'a> {
         let room = (self.args.jobs - self.running).saturating_mul(self.args.batch).min(self.left);
         tokio::select! {
             biased;
-            exit = signals.next() => self.heed(exit),
+            exit = signals.next() => self.handle_signal(exit),
             Some(done) = self.tasks.join_next() => match done? {
-                Done::Job(records, status) => self.judge(&records, status)?,
+                Done::Job(records, status) => self.on_job_exit(&records, status)?,
                 Done::Pause(span) => {
                     self.pausing -= 1;
                     self.decide(span, Acknowledge::Release);
                 }
-                Done::Look(open) => self.judge_end(&open?),
-                Done::Backlog(backlog) => self.judge_held(backlog),
+                Done::Progress(open) => self.on_progress(&open?),
+                Done::Backlog(backlog) => self.on_backlog(backlog),
             },
             event = self.consumer.next(room.try_into().unwrap_or(usize::MAX)) => match event? {
                 ShareEvent::Acquired(all) => all.iter().try_for_each(|acquired| self.take(acquired))?,
@@ -194,7 +194,7 @@ impl<'a> Worker<'a> {
         Ok(())
     }
 
-    fn heed(&mut self, exit: Exit) {
+    fn handle_signal(&mut self, exit: Exit) {
         self.left = 0;
         if self.signalled.replace(exit).is_some() {
             self.stop.send_replace(());
@@ -208,12 +208,14 @@ impl<'a> Worker<'a> {
     fn take(&mut self, acquired: &Acquired) -> anyhow::Result<()> {
         let mut fault = None;
         let read = self.consumer.read(acquired, &mut |batch, record, span, count| {
-            if !self.in_hand.insert(span) {
+            if !self.unacknowledged.insert(span) {
                 return;
             }
             self.tally.start(span);
             let mut input = Vec::new();
-            if let Err(why) = self.look.write((&acquired.fetched, batch, record), self.received, &mut input) {
+            if let Err(why) =
+                self.input_format.write((&acquired.fetched, batch, record), self.received, &mut input)
+            {
                 fault.get_or_insert((span.first, why));
             }
             self.received += 1;
@@ -252,7 +254,7 @@ impl<'a> Worker<'a> {
             self.tasks.spawn(async move {
                 tokio::select! {
                     biased;
-                    Said::Ended(status) = command.next() => return Done::Job(records, Some(status)),
+                    CommandEvent::Ended(status) = command.next() => return Done::Job(records, Some(status)),
                     _ = stop.changed() => command.stop(&clock).await,
                 }
                 Done::Job(records, None)
@@ -267,7 +269,11 @@ impl<'a> Worker<'a> {
     }
 
     /// Gives the verdict on a command's records.
-    fn judge(&mut self, records: &[Delivery], status: Option<io::Result<ExitStatus>>) -> anyhow::Result<()> {
+    fn on_job_exit(
+        &mut self,
+        records: &[Delivery],
+        status: Option<io::Result<ExitStatus>>,
+    ) -> anyhow::Result<()> {
         self.running -= 1;
         let status = status.transpose().inspect_err(|_| self.abandon(records))?;
         // Every command that prints would fail from now on, through no fault of its record.
@@ -291,7 +297,8 @@ impl<'a> Worker<'a> {
                 self.program()
             );
         }
-        let failure = complaint(status).map(|complaint| self.describe(first, records.len() - 1, &complaint));
+        let failure = failure_message(status)
+            .map(|failure_message| self.describe(first, records.len() - 1, &failure_message));
         let jobs = records.iter().map(|record| (record.span, record.count)).collect();
         match status.code() {
             Some(0) => {
@@ -299,20 +306,20 @@ impl<'a> Worker<'a> {
                 self.guard = None;
                 self.send(Verdict { jobs, acknowledge: Acknowledge::Accept, failure });
             }
-            Some(REJECT) => self.give_up(Verdict { jobs, acknowledge: Acknowledge::Reject, failure }),
+            Some(REJECT) => self.discard(Verdict { jobs, acknowledge: Acknowledge::Reject, failure }),
             _ if self.is_last(first.count) => {
-                self.give_up(Verdict { jobs, acknowledge: Acknowledge::Release, failure });
+                self.discard(Verdict { jobs, acknowledge: Acknowledge::Release, failure });
             }
             _ => self.retry(records, &failure.unwrap_or_default()),
         }
         Ok(())
     }
 
-    fn describe(&self, first: &Delivery, others: usize, complaint: &str) -> String {
+    fn describe(&self, first: &Delivery, others: usize, failure_message: &str) -> String {
         let others = if others > 0 { format!(" and {others} more") } else { String::new() };
         let place =
             format!("{}-{}, offset {}{others}", self.args.topic, first.span.partition.1, first.span.first);
-        format!("{place}, delivery {}: {} {complaint}", first.count, self.program())
+        format!("{place}, delivery {}: {} {failure_message}", first.count, self.program())
     }
 
     /// Gives records back after `--retry-after`, or at the end.
@@ -340,12 +347,12 @@ impl<'a> Worker<'a> {
                 acknowledge: Acknowledge::Release,
                 failure: None,
             };
-            if self.is_last(record.count) { self.give_up(verdict) } else { self.send(verdict) }
+            if self.is_last(record.count) { self.discard(verdict) } else { self.send(verdict) }
         }
     }
 
     /// Sends a verdict after which jobs do not come again, unless the guard holds it.
-    fn give_up(&mut self, verdict: Verdict) {
+    fn discard(&mut self, verdict: Verdict) {
         let Some(guard) = &mut self.guard else { return self.send(verdict) };
         let had_many = guard.has_many();
         guard.hold(verdict);
@@ -381,12 +388,12 @@ impl<'a> Worker<'a> {
         self.running == 0 && self.pausing == 0 && self.guard.as_ref().is_some_and(Guard::is_holding)
     }
 
-    fn judge_held(&mut self, backlog: Option<u64>) {
+    fn on_backlog(&mut self, backlog: Option<u64>) {
         self.is_counting = false;
         let Some(guard) = self.guard.as_ref().filter(|_| self.only_holds()) else { return };
         match guard.decide(backlog, self.consumer.drained_for(), IDLE_WITH_LAG) {
             Decision::Wait => {}
-            Decision::GiveUp => self.send_held(),
+            Decision::Discard => self.send_held(),
             Decision::Stop => self.left = 0,
         }
     }
@@ -399,17 +406,17 @@ impl<'a> Worker<'a> {
         }
     }
 
-    fn decide(&mut self, span: Span, verdict: Acknowledge) {
-        self.in_hand.remove(&span);
+    fn decide(&mut self, span: OffsetRange, verdict: Acknowledge) {
+        self.unacknowledged.remove(&span);
         self.consumer.acknowledge(span, verdict);
     }
 
-    fn look_for_end(&mut self) {
-        let look = end::look(self.queue.group.clone(), self.queue.ends.clone());
-        self.tasks.spawn(async move { Done::Look(look.await) });
+    fn poll_progress(&mut self) {
+        let input_format = end::unfinished_partitions(self.queue.group.clone(), self.queue.ends.clone());
+        self.tasks.spawn(async move { Done::Progress(input_format.await) });
     }
 
-    fn judge_end(&mut self, open: &Open) {
+    fn on_progress(&mut self, open: &Unfinished) {
         let idle = self.consumer.idle_for();
         let unfinished = open.iter().find(|(partition, lag)| {
             lag.is_some()
@@ -417,7 +424,7 @@ impl<'a> Worker<'a> {
                 || !self.consumer.is_assigned(&self.args.topic, partition.partition)
         });
         match unfinished {
-            Some(_) if idle < IDLE_WITH_LAG => return self.look_for_end(),
+            Some(_) if idle < IDLE_WITH_LAG => return self.poll_progress(),
             Some((partition, _)) => self.output.warn(format_args!(
                 "{partition} is not finished: other members hold its records, or a transaction is open"
             )),

@@ -66,7 +66,7 @@ impl Fetched {
         E: From<(i64, BatchError)>,
         F: FnMut(&BatchHeader, &RecordRef<'_>) -> Result<ControlFlow<()>, E>,
     {
-        let mut taken_back = BTreeSet::new();
+        let mut aborted_producers = BTreeSet::new();
         let mut aborted = self.aborted.iter().peekable();
         let limits = InflateLimits::default();
         let mut at = self.from;
@@ -75,17 +75,17 @@ impl Fetched {
             at = batch.header.base_offset.0;
             let last = batch.header.last_offset().0;
             while let Some((producer, _)) = aborted.next_if(|(_, first)| *first <= last) {
-                taken_back.insert(*producer);
+                aborted_producers.insert(*producer);
             }
             let producer = batch.header.producer_id.0;
             if batch.header.is_control() {
                 if batch.is_abort_marker() {
-                    taken_back.remove(&producer);
+                    aborted_producers.remove(&producer);
                 }
                 if !reading.shows_control {
                     continue;
                 }
-            } else if batch.header.is_transactional() && taken_back.contains(&producer) {
+            } else if batch.header.is_transactional() && aborted_producers.contains(&producer) {
                 continue;
             }
             let mut records = batch.records(&limits, &mut reading.scratch).map_err(|error| (at, error))?;

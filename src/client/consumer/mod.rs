@@ -9,27 +9,27 @@
 //! beginning.
 //!
 //! An end is exact: a partition is over when every offset below its end has been passed, whether records,
-//! markers or holes stand there. That an answer has no records is no hole yet (`silence`).
+//! markers or holes stand there. That an answer has no records is no hole yet (`empty_fetch`).
 
+mod empty_fetch;
+mod epoch_history;
 mod fetched;
-mod history;
+mod fetcher;
 mod legacy;
-mod place;
-mod puller;
+mod partition_state;
 mod router;
-mod silence;
-mod sound;
 #[cfg(test)]
 mod tests;
+mod validation;
 
 use std::time::Duration;
 
+pub(crate) use empty_fetch::is_remote;
 pub use fetched::{Fetched, Reading};
 use klamm_protocol::ErrorCode;
 use klamm_record::BatchError;
 use klamm_types::{TopicPartition, Uuid, print_duration, task};
 pub use legacy::in_batches;
-pub(crate) use silence::is_remote;
 use thiserror::Error;
 use tokio::sync::mpsc;
 
@@ -104,7 +104,7 @@ pub enum ConsumeError {
     #[error(
         "the log was truncated to offset {agreed}, before the position {offset} (auto.offset.reset=none)"
     )]
-    TakenBack {
+    LogTruncated {
         /// The offset asked for.
         offset: i64,
         /// How far the leader's log is the one that was read.
@@ -153,15 +153,15 @@ impl Consumer {
     /// Starts reading, on the current runtime.
     #[must_use]
     pub fn start(cluster: &Cluster, options: &ConsumerOptions, assignments: Vec<Assignment>) -> Self {
-        let (tell, pulled) = mpsc::channel(WAITING_MAX);
+        let (events, pulled) = mpsc::channel(WAITING_MAX);
         let left = assignments.len();
-        task::spawn(router::run(cluster.clone(), options.clone(), assignments, tell));
+        task::spawn(router::run(cluster.clone(), options.clone(), assignments, events));
         Self { pulled, left }
     }
 
     /// A consumer of `count` partitions that something else reads.
     #[must_use]
-    pub fn of(pulled: mpsc::Receiver<Pulled>, count: usize) -> Self {
+    pub fn from_channel(pulled: mpsc::Receiver<Pulled>, count: usize) -> Self {
         Self { pulled, left: count }
     }
 

@@ -8,8 +8,8 @@ use klamm_protocol::ErrorCode;
 use klamm_types::{BrokerId, task};
 use tokio::sync::mpsc;
 
-use super::place::{Namesake, Place};
-use super::puller::{self, Setting};
+use super::fetcher::{self, FetchContext};
+use super::partition_state::{PartitionState, TopicMatch};
 use super::{Assignment, ConsumeError, Pulled};
 use crate::cluster::{Cluster, Lane};
 use crate::config::ConsumerOptions;
@@ -35,178 +35,189 @@ pub(super) async fn run(
     cluster: Cluster,
     options: ConsumerOptions,
     assignments: Vec<Assignment>,
-    tell: mpsc::Sender<Pulled>,
+    events: mpsc::Sender<Pulled>,
 ) {
-    let (returned, mut homeless) = mpsc::unbounded_channel();
-    let setting =
-        Setting { cluster: cluster.clone(), options: options.clone(), tell: tell.clone(), returned };
-    let places = assignments.into_iter().map(|one| Place::new(one, options.partition_bytes_max));
-    let mut places: Vec<Place> = places.collect();
-    let mut pullers: HashMap<BrokerId, mpsc::UnboundedSender<Vec<Place>>> = HashMap::new();
+    let (returned, mut unrouted) = mpsc::unbounded_channel();
+    let context =
+        FetchContext { cluster: cluster.clone(), options: options.clone(), events: events.clone(), returned };
+    let states = assignments.into_iter().map(|one| PartitionState::new(one, options.partition_bytes_max));
+    let mut states: Vec<PartitionState> = states.collect();
+    let mut fetchers: HashMap<BrokerId, mpsc::UnboundedSender<Vec<PartitionState>>> = HashMap::new();
     loop {
-        let mut by_leader: BTreeMap<BrokerId, Vec<Place>> = BTreeMap::new();
+        let mut by_leader: BTreeMap<BrokerId, Vec<PartitionState>> = BTreeMap::new();
         let (mut later, mut unknown) = (Vec::new(), Unknown::new());
-        for mut place in places.drain(..) {
-            let last = match place.is_read() {
-                true => Pulled::Ended(place.assignment.partition),
-                false => match locate(&setting, &mut place, &mut unknown).await {
+        for mut state in states.drain(..) {
+            let last = match state.is_read() {
+                true => Pulled::Ended(state.assignment.partition),
+                false => match locate(&context, &mut state, &mut unknown).await {
                     Located::At(broker) => {
-                        by_leader.entry(broker).or_default().push(place);
+                        by_leader.entry(broker).or_default().push(state);
                         continue;
                     }
                     Located::Later => {
-                        later.push(place);
+                        later.push(state);
                         continue;
                     }
-                    Located::Failed(error) => Pulled::Failed(place.assignment.partition, error),
+                    Located::Failed(error) => Pulled::Failed(state.assignment.partition, error),
                 },
             };
-            if tell.send(last).await.is_err() {
+            if events.send(last).await.is_err() {
                 return;
             }
         }
-        for (leader, places) in by_leader {
-            hand_over(&setting, &mut pullers, leader, places);
+        for (leader, states) in by_leader {
+            dispatch(&context, &mut fetchers, leader, states);
         }
-        let failures = later.iter().map(|place| place.failures).max();
-        places = later;
+        let failures = later.iter().map(|state| state.failures).max();
+        states = later;
         // What comes back is collected for a moment: leaders move together.
         let returned = tokio::select! {
-            place = homeless.recv() => place,
-            () = tell.closed() => return,
+            state = unrouted.recv() => state,
+            () = events.closed() => return,
             () = cluster.pause(failures.unwrap_or(0)), if failures.is_some() => None,
         };
-        if let Some(place) = returned {
-            if place.failures > 0 {
-                cluster.pause(place.failures).await;
+        if let Some(state) = returned {
+            if state.failures > 0 {
+                cluster.pause(state.failures).await;
             }
-            places.push(place);
+            states.push(state);
         }
-        while let Ok(place) = homeless.try_recv() {
-            places.push(place);
+        while let Ok(state) = unrouted.try_recv() {
+            states.push(state);
         }
-        for place in places.iter().filter(|place| place.failures > 0) {
-            cluster.forget_topic(&place.topic);
+        for state in states.iter().filter(|state| state.failures > 0) {
+            cluster.forget_topic(&state.topic);
         }
     }
 }
 
 /// Finds who serves a partition, and whether it is still the one that was read: another topic that has its name by now
 /// is read from its beginning, unless what was wanted had an end.
-async fn locate(setting: &Setting, place: &mut Place, unknown: &mut Unknown) -> Located {
-    let cluster = &setting.cluster;
-    if place.failures >= FAILURES_MAX
-        && let Some(error) = place.last_failure.clone()
-        && let Some(failed) = give_up(setting, place, error).await
+async fn locate(context: &FetchContext, state: &mut PartitionState, unknown: &mut Unknown) -> Located {
+    let cluster = &context.cluster;
+    if state.failures >= FAILURES_MAX
+        && let Some(error) = state.last_failure.clone()
+        && let Some(failed) = fail_or_delay(context, state, error).await
     {
         return failed;
     }
-    let known = match unknown.get(&place.topic) {
+    let known = match unknown.get(&state.topic) {
         Some(error) => Err(error.clone()),
-        None => cluster.topic(&place.topic, false).await,
+        None => cluster.topic(&state.topic, false).await,
     };
     let topic = match known {
         Ok(topic) => topic,
         Err(error) => {
-            unknown.insert(Arc::clone(&place.topic), error.clone());
+            unknown.insert(Arc::clone(&state.topic), error.clone());
             return match error.code() {
-                Some(ErrorCode::UnknownTopicOrPartition) => miss(setting, place, error).await,
-                _ => wait(setting, place, error, true).await,
+                Some(ErrorCode::UnknownTopicOrPartition) => handle_missing(context, state, error).await,
+                _ => wait(context, state, error, true).await,
             };
         }
     };
-    let Some(partition) = topic.partition(place.assignment.partition.partition) else {
-        let error = broker_error(place, ErrorCode::UnknownTopicOrPartition);
-        return miss(setting, place, error).await;
+    let Some(partition) = topic.partition(state.assignment.partition.partition) else {
+        let error = broker_error(state, ErrorCode::UnknownTopicOrPartition);
+        return handle_missing(context, state, error).await;
     };
-    match place.judge(topic.id, partition.leader_epoch.0) {
-        Namesake::Same => {}
-        Namesake::Former => {
-            let error = broker_error(place, ErrorCode::UnknownTopicId);
-            return wait(setting, place, error, false).await;
+    match state.match_topic(topic.id, partition.leader_epoch.0) {
+        TopicMatch::Same => {}
+        TopicMatch::Previous => {
+            let error = broker_error(state, ErrorCode::UnknownTopicId);
+            return wait(context, state, error, false).await;
         }
-        Namesake::Another if place.assignment.end.is_some() => {
+        TopicMatch::Recreated if state.assignment.end.is_some() => {
             return Located::Failed(ConsumeError::MadeAgain);
         }
-        Namesake::Another => {
-            place.begin_anew();
-            let partition = place.assignment.partition.clone();
+        TopicMatch::Recreated => {
+            state.restart_for_new_topic();
+            let partition = state.assignment.partition.clone();
             // Where nobody listens the router ends by itself.
-            let _ = setting.tell.send(Pulled::MadeAgain { partition, topic_id: topic.id }).await;
+            let _ = context.events.send(Pulled::MadeAgain { partition, topic_id: topic.id }).await;
         }
     }
-    place.found(topic.id, partition.leader_epoch.0);
+    state.found(topic.id, partition.leader_epoch.0);
     let Some(leader) = partition.leader else {
-        let error = cluster.why_leaderless(&topic.name, partition);
+        let error = cluster.leaderless_error(&topic.name, partition);
         // No election ends this, so a reader that keeps trying says it at once.
-        let keeps_trying = setting.options.is_patient && place.assignment.end.is_none();
+        let keeps_trying = context.options.is_patient && state.assignment.end.is_none();
         let is_enough =
             matches!(error, ClientError::Offline { is_permanent, .. } if is_permanent || keeps_trying);
-        return wait(setting, place, error, is_enough).await;
+        return wait(context, state, error, is_enough).await;
     };
     let brokers = &cluster.latest().brokers;
     let now = cluster.options().clock.elapsed();
-    place.nearest.take_if(|(nearest, until)| *until <= now || !brokers.contains_key(nearest));
-    Located::At(place.nearest.map_or(leader, |(nearest, _)| nearest))
+    state
+        .preferred_replica
+        .take_if(|(preferred_replica, until)| *until <= now || !brokers.contains_key(preferred_replica));
+    Located::At(state.preferred_replica.map_or(leader, |(preferred_replica, _)| preferred_replica))
 }
 
-fn broker_error(place: &Place, code: ErrorCode) -> ClientError {
-    BrokerError { code, about: place.assignment.partition.to_string(), message: None }.into()
+fn broker_error(state: &PartitionState, code: ErrorCode) -> ClientError {
+    BrokerError { code, about: state.assignment.partition.to_string(), message: None }.into()
 }
 
 /// There is no such partition. One that was read may be made again at any moment; one that nobody has ever seen, or that
 /// was to be read to an end, is not waited for.
-async fn miss(setting: &Setting, place: &mut Place, error: ClientError) -> Located {
-    let now = setting.cluster.options().clock.elapsed();
-    let since = *place.missing_since.get_or_insert(now);
-    let is_believed =
-        place.assignment.end.is_some() || !place.was_found || now.saturating_sub(since) >= MISSING_MAX;
-    wait(setting, place, error, is_believed).await
+async fn handle_missing(context: &FetchContext, state: &mut PartitionState, error: ClientError) -> Located {
+    let now = context.cluster.options().clock.elapsed();
+    let since = *state.missing_since.get_or_insert(now);
+    let is_confirmed =
+        state.assignment.end.is_some() || !state.was_found || now.saturating_sub(since) >= MISSING_MAX;
+    wait(context, state, error, is_confirmed).await
 }
 
 /// Nobody can be asked for now; with `is_enough` it has been tried for long enough.
-async fn wait(setting: &Setting, place: &mut Place, error: ClientError, is_enough: bool) -> Located {
-    place.failures += 1;
-    place.last_failure = Some(error.clone());
-    let failed = if is_enough { give_up(setting, place, error).await } else { None };
+async fn wait(
+    context: &FetchContext,
+    state: &mut PartitionState,
+    error: ClientError,
+    is_enough: bool,
+) -> Located {
+    state.failures += 1;
+    state.last_failure = Some(error.clone());
+    let failed = if is_enough { fail_or_delay(context, state, error).await } else { None };
     failed.unwrap_or(Located::Later)
 }
 
 /// Gives a partition up, unless its reader is patient and the error may pass: then that is told once.
-async fn give_up(setting: &Setting, place: &mut Place, error: ClientError) -> Option<Located> {
-    let may_pass = error.is_retriable() || matches!(error, ClientError::NoSuchBroker(_));
-    if !setting.options.is_patient || place.assignment.end.is_some() || !may_pass {
+async fn fail_or_delay(
+    context: &FetchContext,
+    state: &mut PartitionState,
+    error: ClientError,
+) -> Option<Located> {
+    let is_transient = error.is_retriable() || matches!(error, ClientError::NoSuchBroker(_));
+    if !context.options.is_patient || state.assignment.end.is_some() || !is_transient {
         return Some(Located::Failed(error.into()));
     }
-    if !std::mem::replace(&mut place.is_delayed, true) {
-        let partition = place.assignment.partition.clone();
-        let _ = setting.tell.send(Pulled::Delayed(partition, error)).await;
+    if !std::mem::replace(&mut state.is_delayed, true) {
+        let partition = state.assignment.partition.clone();
+        let _ = context.events.send(Pulled::Delayed(partition, error)).await;
     }
     None
 }
 
-fn hand_over(
-    setting: &Setting,
-    pullers: &mut HashMap<BrokerId, mpsc::UnboundedSender<Vec<Place>>>,
+fn dispatch(
+    context: &FetchContext,
+    fetchers: &mut HashMap<BrokerId, mpsc::UnboundedSender<Vec<PartitionState>>>,
     leader: BrokerId,
-    places: Vec<Place>,
+    states: Vec<PartitionState>,
 ) {
-    let places = match pullers.get(&leader) {
-        Some(puller) => match puller.send(places) {
+    let states = match fetchers.get(&leader) {
+        Some(fetcher) => match fetcher.send(states) {
             Ok(()) => return,
-            Err(mpsc::error::SendError(places)) => places,
+            Err(mpsc::error::SendError(states)) => states,
         },
-        None => places,
+        None => states,
     };
-    let (puller, inbox) = mpsc::unbounded_channel();
+    let (fetcher, inbox) = mpsc::unbounded_channel();
     // The receiver is about to be moved into the task: it is there.
-    let _ = puller.send(places);
-    pullers.insert(leader, puller);
-    let setting = setting.clone();
+    let _ = fetcher.send(states);
+    fetchers.insert(leader, fetcher);
+    let context = context.clone();
     task::spawn(async move {
-        match setting.cluster.connection(leader, Lane::Fetch).await {
-            Ok(connection) => puller::run(setting, (leader, connection), inbox).await,
-            Err(error) => puller::give_back(&setting, inbox, &error).await,
+        match context.cluster.connection(leader, Lane::Fetch).await {
+            Ok(connection) => fetcher::run(context, (leader, connection), inbox).await,
+            Err(error) => fetcher::return_all(&context, inbox, &error).await,
         }
     });
 }

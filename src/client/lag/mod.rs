@@ -29,12 +29,12 @@ const NAMES_UP_TO: i16 = 12;
 const BYTES_MIN: i32 = 4 << 10;
 const BYTES_MAX: i32 = 1 << 20;
 /// An answer has no more than this, but for its first batch.
-const ANSWER_BYTES_MAX: i32 = 16 << 20;
+const RESPONSE_BYTES_MAX: i32 = 16 << 20;
 /// So many partitions are in one request, and so many requests wait for their answers.
 const PARTITIONS_MAX: usize = 1_000;
 const REQUESTS_MAX: usize = 16;
 /// Who has passed over so many answers has found no record, and who has met so many failures will not.
-const ANSWERS_MAX: u32 = 64;
+const RESPONSES_MAX: u32 = 64;
 const FAILURES_MAX: u32 = 4;
 /// How long a leader may look for records that it has elsewhere.
 const REMOTE_WAIT_MS: i32 = 500;
@@ -111,33 +111,36 @@ impl Cluster {
     /// What a reader at each of these positions has still to read, in their order. Positions that several readers share
     /// are looked up once.
     pub async fn unread(&self, positions: &[Position]) -> Vec<Unread> {
-        let mut ends: BTreeMap<Place, i64> = BTreeMap::new();
+        let mut ends: BTreeMap<PartitionOffset, i64> = BTreeMap::new();
         for position in positions.iter().filter(|position| position.unread().is_none()) {
             let end = ends.entry((position.partition.clone(), position.offset())).or_default();
             *end = position.end.max(*end);
         }
-        let found = self.look_behind(ends).await;
+        let found = self.find_first_records(ends).await;
         let unread = positions.iter().map(|position| {
-            let place = (position.partition.clone(), position.offset());
+            let origin = (position.partition.clone(), position.offset());
             // Every search ends with a finding.
-            position.unread().or_else(|| found.get(&place).cloned()).unwrap_or(Unread::Nothing)
+            position.unread().or_else(|| found.get(&origin).cloned()).unwrap_or(Unread::Nothing)
         });
         unread.collect()
     }
 
     /// Looks for the first record at or behind each place, before its end.
-    async fn look_behind(&self, ends: BTreeMap<Place, i64>) -> BTreeMap<Place, Unread> {
+    async fn find_first_records(
+        &self,
+        ends: BTreeMap<PartitionOffset, i64>,
+    ) -> BTreeMap<PartitionOffset, Unread> {
         let mut searches: Vec<Search> =
-            ends.into_iter().map(|(place, end)| Search::new(place, end)).collect();
+            ends.into_iter().map(|(origin, end)| Search::new(origin, end)).collect();
         let mut found = BTreeMap::new();
         while !searches.is_empty() {
             let mut failures = 0;
-            for (search, next) in self.ask_leaders(std::mem::take(&mut searches)).await {
+            for (search, next) in self.query_leaders(std::mem::take(&mut searches)).await {
                 match next {
-                    Next::Found(unread) => drop(found.insert(search.place, unread)),
-                    Next::Further | Next::Silent => searches.push(search),
-                    Next::Again => {
-                        self.forget_topic(search.place.0.topic.as_str());
+                    Next::Found(unread) => drop(found.insert(search.origin, unread)),
+                    Next::Continue | Next::Empty => searches.push(search),
+                    Next::Retry => {
+                        self.forget_topic(search.origin.0.topic.as_str());
                         failures = failures.max(search.failures);
                         searches.push(search);
                     }
@@ -151,17 +154,17 @@ impl Cluster {
     }
 
     /// One step of each search, all leaders at the same time.
-    async fn ask_leaders(&self, searches: Vec<Search>) -> Vec<(Search, Next)> {
+    async fn query_leaders(&self, searches: Vec<Search>) -> Vec<(Search, Next)> {
         let (mut by_leader, mut outcomes) = (BTreeMap::<BrokerId, Vec<Search>>::new(), Vec::new());
         for search in searches {
-            match self.leader_now(&search.place.0).await {
+            match self.leader_now(&search.origin.0).await {
                 Ok((leader, _)) => by_leader.entry(leader).or_default().push(search),
                 Err(error) => outcomes.push(search.failed(&error)),
             }
         }
         let mut running = JoinSet::new();
         for (leader, searches) in by_leader {
-            running.spawn(ask_leader(self.clone(), leader, searches));
+            running.spawn(query_leader(self.clone(), leader, searches));
         }
         outcomes.extend(running.join_all().await.into_iter().flatten());
         outcomes
@@ -169,12 +172,12 @@ impl Cluster {
 }
 
 /// A partition, and an offset in it.
-type Place = (TopicPartition, i64);
+type PartitionOffset = (TopicPartition, i64);
 
 /// A search for the first record behind a place.
 #[derive(Debug, Clone)]
 struct Search {
-    place: Place,
+    origin: PartitionOffset,
     /// All before it has been passed over.
     offset: i64,
     end: i64,
@@ -185,22 +188,22 @@ struct Search {
     /// Whether the records may be in remote storage, which takes its time.
     is_remote: bool,
     bytes_max: i32,
-    answers: u32,
+    responses: u32,
     failures: u32,
 }
 
 /// What an answer means for a search.
 enum Next {
     Found(Unread),
-    Further,
+    Continue,
     /// Nothing came, though the search was alone in its request.
-    Silent,
+    Empty,
     /// The leader was another one, or did not answer.
-    Again,
+    Retry,
 }
 
 /// Asks one leader, with as many requests as it takes.
-async fn ask_leader(cluster: Cluster, leader: BrokerId, searches: Vec<Search>) -> Vec<(Search, Next)> {
+async fn query_leader(cluster: Cluster, leader: BrokerId, searches: Vec<Search>) -> Vec<(Search, Next)> {
     let connection = match cluster.connection(leader, Lane::Requests).await {
         Ok(connection) => connection,
         Err(error) => return searches.into_iter().map(|search| search.failed(&error)).collect(),
@@ -211,7 +214,7 @@ async fn ask_leader(cluster: Cluster, leader: BrokerId, searches: Vec<Search>) -
         let timeout = cluster.options().request_timeout;
         let started: Vec<_> = now.iter().map(|searches| start(&connection, searches, timeout)).collect();
         for (searches, started) in now.into_iter().zip(started) {
-            match answered(started).await {
+            match await_fetch(started).await {
                 Ok(response) => {
                     for search in searches {
                         outcomes.push(search.read(&cluster, &response).await);
@@ -235,7 +238,7 @@ fn in_requests(searches: Vec<Search>) -> Vec<Vec<Search>> {
             requests.push(vec![search]);
             continue;
         }
-        let count = counts.entry((search.is_uncommitted, search.place.0.clone())).or_default();
+        let count = counts.entry((search.is_uncommitted, search.origin.0.clone())).or_default();
         *count += 1;
         let request = rounds.entry((search.is_uncommitted, *count)).or_default();
         if request.len() == PARTITIONS_MAX {
@@ -255,7 +258,7 @@ fn start(
     let version = connection.version_of::<FetchRequest>(NAMES_UP_TO)?;
     let mut topics: BTreeMap<&str, Vec<FetchPartition>> = BTreeMap::new();
     for search in searches {
-        let (partition, _) = &search.place;
+        let (partition, _) = &search.origin;
         topics.entry(partition.topic.as_str()).or_default().push(FetchPartition {
             partition: partition.partition,
             fetch_offset: search.offset,
@@ -271,7 +274,7 @@ fn start(
     let request = FetchRequest {
         max_wait_ms: if searches.iter().any(|search| search.is_remote) { REMOTE_WAIT_MS } else { 0 },
         min_bytes: 1,
-        max_bytes: ANSWER_BYTES_MAX,
+        max_bytes: RESPONSE_BYTES_MAX,
         isolation_level: i8::from(!searches.iter().any(|search| search.is_uncommitted)),
         topics: topics.collect(),
         ..Default::default()
@@ -279,23 +282,25 @@ fn start(
     Ok(connection.start(&request, version, timeout)?)
 }
 
-async fn answered(started: Result<Pending<FetchRequest>, ClientError>) -> Result<FetchResponse, ClientError> {
+async fn await_fetch(
+    started: Result<Pending<FetchRequest>, ClientError>,
+) -> Result<FetchResponse, ClientError> {
     let response = started?.answer().await?;
     BrokerError::check(response.error_code, || "fetch".to_owned(), None)?;
     Ok(response)
 }
 
 impl Search {
-    fn new(place: Place, end: i64) -> Self {
+    fn new(origin: PartitionOffset, end: i64) -> Self {
         Self {
-            offset: place.1,
-            place,
+            offset: origin.1,
+            origin,
             end,
             is_uncommitted: false,
             is_alone: false,
             is_remote: false,
             bytes_max: BYTES_MIN,
-            answers: 0,
+            responses: 0,
             failures: 0,
         }
     }
@@ -303,9 +308,9 @@ impl Search {
     fn failed(mut self, error: &ClientError) -> (Self, Next) {
         self.failures += 1;
         // Where no broker answers at all, it was tried for long enough.
-        let is_passing = error.is_retriable() && !matches!(error, ClientError::NoBroker { .. });
-        let next = match is_passing && self.failures < FAILURES_MAX {
-            true => Next::Again,
+        let is_transient = error.is_retriable() && !matches!(error, ClientError::NoBroker { .. });
+        let next = match is_transient && self.failures < FAILURES_MAX {
+            true => Next::Retry,
             false => Next::Found(Unread::Unknown(error.to_string())),
         };
         (self, next)
@@ -313,7 +318,7 @@ impl Search {
 
     /// Looks for itself in an answer.
     async fn read(mut self, cluster: &Cluster, response: &FetchResponse) -> (Self, Next) {
-        let (partition, _) = &self.place;
+        let (partition, _) = &self.origin;
         let mut of_topic =
             response.responses.iter().filter(|topic| *topic.topic == *partition.topic.as_str());
         let answer = of_topic.find_map(|topic| {
@@ -323,16 +328,16 @@ impl Search {
         if let Err(error) = BrokerError::check(code, || partition.to_string(), None) {
             return self.failed(&error.into());
         }
-        self.answers += 1;
+        self.responses += 1;
         let next = match answer {
-            Some(answer) if self.answers <= ANSWERS_MAX => self.look_through(answer),
+            Some(answer) if self.responses <= RESPONSES_MAX => self.scan(answer),
             _ => {
                 let why = format!("no record was found up to offset {}", self.offset);
                 return (self, Next::Found(Unread::Unknown(why)));
             }
         };
         match next {
-            Ok(Next::Silent) => self.judge_silence(cluster).await,
+            Ok(Next::Empty) => self.classify_empty(cluster).await,
             Ok(next) => (self, next),
             Err(error) => {
                 let why = format!("offset {}: {error}", self.offset);
@@ -341,7 +346,7 @@ impl Search {
         }
     }
 
-    fn look_through(&mut self, answer: &PartitionData) -> Result<Next, BatchError> {
+    fn scan(&mut self, answer: &PartitionData) -> Result<Next, BatchError> {
         let stable = match answer.last_stable_offset {
             _ if self.is_uncommitted => answer.high_watermark,
             // Without transactions there is none in old logs.
@@ -356,7 +361,7 @@ impl Search {
             // A new leader shows less than is committed, for a moment.
             let is_all = self.offset >= answer.high_watermark;
             let why = || format!("the leader shows no more than {} offsets", answer.high_watermark);
-            return Ok(if is_all { Next::Found(Unread::Unknown(why())) } else { Next::Further });
+            return Ok(if is_all { Next::Found(Unread::Unknown(why())) } else { Next::Continue });
         }
         let came = answer.records.as_ref().and_then(|records| records.inline()).cloned().unwrap_or_default();
         let bytes = match in_batches(&came) {
@@ -377,7 +382,7 @@ impl Search {
             if was_alone {
                 self.bytes_max = self.bytes_max.saturating_mul(4);
             }
-            return Ok(if was_alone && came.is_empty() { Next::Silent } else { Next::Further });
+            return Ok(if was_alone && came.is_empty() { Next::Empty } else { Next::Continue });
         }
         self.first_record(answer, bytes.slice(..whole))
     }
@@ -387,7 +392,7 @@ impl Search {
         let aborted = answer.aborted_transactions.iter().flatten();
         let mut aborted: Vec<(i64, i64)> = aborted.map(|one| (one.producer_id, one.first_offset)).collect();
         aborted.sort_unstable_by_key(|&(_, first_offset)| first_offset);
-        let (partition, _) = &self.place;
+        let (partition, _) = &self.origin;
         let fetched = Fetched {
             topic: partition.topic.as_str().into(),
             partition: partition.partition,
@@ -404,21 +409,21 @@ impl Search {
             None => {
                 self.offset = fetched.next_position().0;
                 (self.is_alone, self.bytes_max) = (false, self.bytes_max.saturating_mul(4).min(BYTES_MAX));
-                if self.offset >= self.end { Next::Found(Unread::Nothing) } else { Next::Further }
+                if self.offset >= self.end { Next::Found(Unread::Nothing) } else { Next::Continue }
             }
         })
     }
 
     /// Of the offsets that are left nothing came: compaction has removed them all, or they are in remote storage.
-    async fn judge_silence(mut self, cluster: &Cluster) -> (Self, Next) {
+    async fn classify_empty(mut self, cluster: &Cluster) -> (Self, Next) {
         if self.is_remote {
             let why = "the leader does not deliver what it has in remote storage".to_owned();
             return (self, Next::Found(Unread::Unknown(why)));
         }
-        match is_remote(cluster, &self.place.0, self.offset).await {
+        match is_remote(cluster, &self.origin.0, self.offset).await {
             Ok(true) => {
                 self.is_remote = true;
-                (self, Next::Further)
+                (self, Next::Continue)
             }
             Ok(false) => (self, Next::Found(Unread::Nothing)),
             Err(error) => self.failed(&error),

@@ -34,7 +34,7 @@ pub struct CoordinatedGroup {
 
 /// The groups of one coordinator, and what could not be found out of some.
 #[derive(Debug, Default)]
-pub struct Coordinated {
+pub struct CoordinatedGroups {
     pub groups: Vec<CoordinatedGroup>,
     pub troubles: Vec<ClientError>,
 }
@@ -65,7 +65,7 @@ impl Cluster {
         &self,
         broker: BrokerId,
         wanted: impl Fn(&str) -> bool,
-    ) -> Result<Coordinated, ClientError> {
+    ) -> Result<CoordinatedGroups, ClientError> {
         let listed = self.retrying(|| async {
             let answer = self.send(broker, &ListGroupsRequest::default()).await?;
             BrokerError::check(answer.error_code, || format!("the groups of broker {broker}"), None)?;
@@ -121,7 +121,7 @@ impl Cluster {
                 }
             }
         }
-        Ok(Coordinated { groups: found.into_values().collect(), troubles })
+        Ok(CoordinatedGroups { groups: found.into_values().collect(), troubles })
     }
 
     /// What each of these groups has committed, as `coordinator` says, who has them all; or why it does not say.

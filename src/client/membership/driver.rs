@@ -13,21 +13,21 @@ use klamm_types::{Clock, TopicName, TopicPartition, Uuid};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
-use super::assignor::{Layout, Part};
-use super::protocol::{Answer, Goodbye, Protocol, Question, Step, Told};
+use super::assignor::{PartitionCounts, PartitionKey};
+use super::protocol::{Call, LeaveRequest, Notification, Protocol, Response, Step};
 use super::{Group, Identity, MembershipEvent, Subscription};
 use crate::cluster::Lane;
 use crate::error::ClientError;
 use crate::metadata::{ClusterMetadata, Topics};
 
 /// How long leaving may take.
-const GOODBYE_TIMEOUT: Duration = Duration::from_secs(3);
+const LEAVE_REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// What a coordinator may take beyond the time that members have to join.
 const JOIN_GRACE: Duration = Duration::from_secs(5);
 /// How often a reader is looked for that has been away for too long.
-const LOOK_FOR_READER: Duration = Duration::from_millis(200);
+const READER_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// How often a topic that is subscribed to by its name and missing is looked for.
-const LOOK_FOR_TOPIC: Duration = Duration::from_secs(1);
+const MISSING_TOPIC_INTERVAL: Duration = Duration::from_secs(1);
 /// The first LeaveGroup with a list of members.
 const LEAVE_SEVERAL_FROM: i16 = 3;
 /// The first ConsumerGroupHeartbeat that takes a pattern.
@@ -37,17 +37,17 @@ const REGEX_FROM: i16 = 1;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Command {
     Released,
-    Look,
+    RefreshTopics,
     Leave,
 }
 
-type Asking = Pin<Box<dyn Future<Output = Result<Answer, ClientError>> + Send>>;
-type Looking = Pin<Box<dyn Future<Output = Option<(BTreeSet<Arc<str>>, Layout)>> + Send>>;
+type PendingCall = Pin<Box<dyn Future<Output = Result<Response, ClientError>> + Send>>;
+type PendingRefresh = Pin<Box<dyn Future<Output = Option<(BTreeSet<Arc<str>>, PartitionCounts)>> + Send>>;
 
 /// What came while nothing was to be done.
-enum Came {
-    Answer(Result<Answer, ClientError>),
-    Topics(Option<(BTreeSet<Arc<str>>, Layout)>),
+enum Wakeup {
+    Response(Result<Response, ClientError>),
+    Topics(Option<(BTreeSet<Arc<str>>, PartitionCounts)>),
     Command(Option<Command>),
     Time,
 }
@@ -57,14 +57,14 @@ pub(super) struct Reader {
     /// Since when it is at work, in milliseconds, plus one; 0 while it waits.
     pub(super) busy_since: Arc<AtomicU64>,
     /// How long it may be.
-    pub(super) patience: Duration,
+    pub(super) poll_interval_max: Duration,
 }
 
 impl Reader {
     /// When it has been away for too long; `None` while it waits.
     fn deadline(&self) -> Option<Duration> {
         let since = self.busy_since.load(Ordering::Relaxed).checked_sub(1)?;
-        Some(Duration::from_millis(since).saturating_add(self.patience))
+        Some(Duration::from_millis(since).saturating_add(self.poll_interval_max))
     }
 }
 
@@ -76,9 +76,9 @@ pub(super) struct Driver {
     identity: Arc<Mutex<Identity>>,
     reader: Reader,
     is_paused: bool,
-    asking: Option<Asking>,
-    looking: Option<Looking>,
-    look_again: Duration,
+    call: Option<PendingCall>,
+    refresh: Option<PendingRefresh>,
+    refresh_at: Duration,
     /// How many times the reader was told to let go and has not yet.
     releasing: usize,
 }
@@ -92,7 +92,7 @@ impl Driver {
         reader: Reader,
     ) -> Self {
         if group.is_patient {
-            protocol.be_patient();
+            protocol.retry_forever();
         }
         Self {
             group,
@@ -101,9 +101,9 @@ impl Driver {
             identity,
             reader,
             is_paused: false,
-            asking: None,
-            looking: None,
-            look_again: Duration::ZERO,
+            call: None,
+            refresh: None,
+            refresh_at: Duration::ZERO,
             releasing: 0,
         }
     }
@@ -111,74 +111,75 @@ impl Driver {
     /// Runs until the reader leaves, is gone, or the membership fails.
     pub(super) async fn run(
         mut self,
-        tell: mpsc::UnboundedSender<MembershipEvent>,
+        events: mpsc::UnboundedSender<MembershipEvent>,
         mut commands: mpsc::UnboundedReceiver<Command>,
     ) {
         let clock = Arc::clone(&self.group.cluster().options().clock);
         if !self.begin(&clock).await {
             // Nothing is known of the topics yet: the first look again will tell.
-            self.protocol.subscribed(clock.elapsed(), &self.subscription.topics, &Layout::new());
+            self.protocol.subscribed(clock.elapsed(), &self.subscription.topics, &PartitionCounts::new());
         }
         loop {
             let now = clock.elapsed();
-            self.look(now);
+            self.refresh_topics(now);
             let until = match self.protocol.next(now) {
-                Step::Ask(question) => {
-                    self.asking = Some(ask(self.group.clone(), *question, self.reader.patience));
+                Step::Send(next_call) => {
+                    self.call =
+                        Some(send_call(self.group.clone(), *next_call, self.reader.poll_interval_max));
                     continue;
                 }
-                Step::Tell(told) => {
+                Step::Notify(notification) => {
                     *self.identity.lock() = self.protocol.identity();
-                    self.releasing += usize::from(matches!(told, Told::Revoke(_)));
-                    if tell.send(event(told)).is_err() {
+                    self.releasing += usize::from(matches!(notification, Notification::Revoke(_)));
+                    if events.send(event(notification)).is_err() {
                         return;
                     }
                     continue;
                 }
                 Step::Fail(error) => {
                     // Where the reader is gone nobody needs to know.
-                    let _ = tell.send(MembershipEvent::Failed(error));
-                    return self.say_goodbye().await;
+                    let _ = events.send(MembershipEvent::Failed(error));
+                    return self.leave().await;
                 }
                 Step::Wait(until) => until,
             };
             *self.identity.lock() = self.protocol.identity();
             match self.wait(&clock, until, &mut commands).await {
-                Came::Answer(answer) => {
-                    self.asking = None;
-                    self.judge(&answer);
-                    self.protocol.answered(clock.elapsed(), answer);
+                Wakeup::Response(answer) => {
+                    self.call = None;
+                    self.check_coordinator(&answer);
+                    self.protocol.on_response(clock.elapsed(), answer);
                 }
-                Came::Topics(found) => {
-                    self.looking = None;
+                Wakeup::Topics(found) => {
+                    self.refresh = None;
                     if let Some((topics, layout)) = found {
                         if self.subscription.topics.iter().any(|topic| !layout.contains_key(topic)) {
-                            self.look_again = self.look_again.min(clock.elapsed() + LOOK_FOR_TOPIC);
+                            self.refresh_at = self.refresh_at.min(clock.elapsed() + MISSING_TOPIC_INTERVAL);
                         }
                         self.protocol.subscribed(clock.elapsed(), &topics, &layout);
                     }
                 }
-                Came::Command(Some(Command::Released)) => {
+                Wakeup::Command(Some(Command::Released)) => {
                     self.releasing = self.releasing.saturating_sub(1);
                     if self.releasing == 0 {
                         self.protocol.released(clock.elapsed());
                     }
                 }
-                Came::Command(Some(Command::Look)) => self.look_again = Duration::ZERO,
-                Came::Command(Some(Command::Leave)) => return self.say_goodbye().await,
+                Wakeup::Command(Some(Command::RefreshTopics)) => self.refresh_at = Duration::ZERO,
+                Wakeup::Command(Some(Command::Leave)) => return self.leave().await,
                 // Dropped without leaving, as if it had been killed.
-                Came::Command(None) => return,
-                Came::Time => {}
+                Wakeup::Command(None) => return,
+                Wakeup::Time => {}
             }
-            self.watch_the_reader(clock.elapsed()).await;
+            self.check_poll_interval(clock.elapsed()).await;
         }
     }
 
     /// What the topics are, before the first join: else it would be for none of them.
     async fn begin(&mut self, clock: &Arc<dyn Clock>) -> bool {
-        self.look(clock.elapsed());
-        let Some(looking) = self.looking.take() else { return false };
-        match looking.await {
+        self.refresh_topics(clock.elapsed());
+        let Some(refresh) = self.refresh.take() else { return false };
+        match refresh.await {
             Some((topics, layout)) => {
                 self.protocol.subscribed(clock.elapsed(), &topics, &layout);
                 true
@@ -192,30 +193,30 @@ impl Driver {
         clock: &Arc<dyn Clock>,
         until: Option<Duration>,
         commands: &mut mpsc::UnboundedReceiver<Command>,
-    ) -> Came {
+    ) -> Wakeup {
         let watch = match self.is_paused {
-            true => Some(clock.elapsed() + LOOK_FOR_READER),
+            true => Some(clock.elapsed() + READER_CHECK_INTERVAL),
             false => self.reader.deadline(),
         };
-        let until = [until, watch, Some(self.look_again)].into_iter().flatten().min();
+        let until = [until, watch, Some(self.refresh_at)].into_iter().flatten().min();
         tokio::select! {
             biased;
-            command = commands.recv() => Came::Command(command),
-            answer = there(&mut self.asking) => Came::Answer(answer),
-            found = there(&mut self.looking) => Came::Topics(found),
-            () = clock.wait_until(until.unwrap_or(Duration::MAX)) => Came::Time,
+            command = commands.recv() => Wakeup::Command(command),
+            answer = poll_slot(&mut self.call) => Wakeup::Response(answer),
+            found = poll_slot(&mut self.refresh) => Wakeup::Topics(found),
+            () = clock.wait_until(until.unwrap_or(Duration::MAX)) => Wakeup::Time,
         }
     }
 
     /// A reader that does not come back loses its partitions, as Kafka's clients have it.
-    async fn watch_the_reader(&mut self, now: Duration) {
+    async fn check_poll_interval(&mut self, now: Duration) {
         let is_away = self.reader.deadline().is_some_and(|deadline| now >= deadline);
         if is_away && !self.is_paused {
             self.is_paused = true;
-            self.asking = None;
+            self.call = None;
             self.releasing = 0;
-            if let Some(goodbye) = self.protocol.pause() {
-                send_goodbye(&self.group, goodbye).await;
+            if let Some(leave_request) = self.protocol.pause() {
+                send_leave(&self.group, leave_request).await;
             }
         } else if !is_away && self.is_paused {
             self.is_paused = false;
@@ -224,13 +225,13 @@ impl Driver {
     }
 
     /// A coordinator that is none, or cannot be reached, is looked for again.
-    fn judge(&self, answer: &Result<Answer, ClientError>) {
+    fn check_coordinator(&self, answer: &Result<Response, ClientError>) {
         let code = match answer {
-            Ok(Answer::Join(response)) => response.error_code,
-            Ok(Answer::Sync(response)) => response.error_code,
-            Ok(Answer::Heartbeat(response)) => response.error_code,
-            Ok(Answer::Reconcile(response)) => response.error_code,
-            Ok(Answer::Layout(_) | Answer::Names(_)) => 0,
+            Ok(Response::Join(response)) => response.error_code,
+            Ok(Response::Sync(response)) => response.error_code,
+            Ok(Response::Heartbeat(response)) => response.error_code,
+            Ok(Response::Reconcile(response)) => response.error_code,
+            Ok(Response::PartitionCounts(_) | Response::Names(_)) => 0,
             Err(_) => return self.group.forget_coordinator(),
         };
         let code = ErrorCode::from_wire(code);
@@ -240,67 +241,68 @@ impl Driver {
     }
 
     /// Looks at the topics from time to time: what a pattern matches, and how many partitions there are.
-    fn look(&mut self, now: Duration) {
-        if self.looking.is_some() || now < self.look_again {
+    fn refresh_topics(&mut self, now: Duration) {
+        if self.refresh.is_some() || now < self.refresh_at {
             return;
         }
         let age = self.group.cluster().options().metadata_age_max;
-        self.look_again = now + age.max(Duration::from_millis(100));
+        self.refresh_at = now + age.max(Duration::from_millis(100));
         let (group, subscription) = (self.group.clone(), self.subscription.clone());
         let watched = self.protocol.watched();
-        self.looking = Some(Box::pin(async move { look_at_topics(&group, &subscription, watched).await }));
+        self.refresh = Some(Box::pin(async move { fetch_topics(&group, &subscription, watched).await }));
     }
 
-    async fn say_goodbye(self) {
-        if let Some(goodbye) = self.protocol.goodbye().filter(|_| !self.is_paused) {
-            send_goodbye(&self.group, goodbye).await;
+    async fn leave(self) {
+        if let Some(leave_request) = self.protocol.leave_request().filter(|_| !self.is_paused) {
+            send_leave(&self.group, leave_request).await;
         }
     }
 }
 
 /// What a future in a slot comes to; never where there is none.
-async fn there<T>(slot: &mut Option<Pin<Box<dyn Future<Output = T> + Send>>>) -> T {
+async fn poll_slot<T>(slot: &mut Option<Pin<Box<dyn Future<Output = T> + Send>>>) -> T {
     match slot {
         Some(future) => future.await,
         None => std::future::pending().await,
     }
 }
 
-fn event(told: Told) -> MembershipEvent {
-    let partitions = |parts: Vec<Part>| {
+fn event(notification: Notification) -> MembershipEvent {
+    let partitions = |parts: Vec<PartitionKey>| {
         // A name that no topic can have is in no log that could be read.
-        let partition =
-            |(topic, partition): Part| Some(TopicPartition::new(TopicName::new(&topic).ok()?, partition));
+        let partition = |(topic, partition): PartitionKey| {
+            Some(TopicPartition::new(TopicName::new(&topic).ok()?, partition))
+        };
         parts.into_iter().filter_map(partition).collect()
     };
-    match told {
-        Told::Assigned(parts) => MembershipEvent::Assigned(partitions(parts)),
-        Told::Revoke(parts) => MembershipEvent::Revoked(partitions(parts)),
-        Told::Lost(parts) => MembershipEvent::Lost(partitions(parts)),
+    match notification {
+        Notification::Assigned(parts) => MembershipEvent::Assigned(partitions(parts)),
+        Notification::Revoke(parts) => MembershipEvent::Revoked(partitions(parts)),
+        Notification::Lost(parts) => MembershipEvent::Lost(partitions(parts)),
     }
 }
 
-fn ask(group: Group, question: Question, patience: Duration) -> Asking {
+fn send_call(group: Group, next_call: Call, poll_interval_max: Duration) -> PendingCall {
     Box::pin(async move {
         let request_timeout = group.cluster().options().request_timeout;
         // Joining and syncing wait for other members.
-        let long = request_timeout.max(patience.saturating_add(JOIN_GRACE));
-        Ok(match question {
-            Question::Join(request) => Answer::Join(at_coordinator(&group, |_| request, long).await?),
-            Question::Sync(request) => Answer::Sync(at_coordinator(&group, |_| request, long).await?),
-            Question::Heartbeat(request) => {
-                Answer::Heartbeat(at_coordinator(&group, |_| request, request_timeout).await?)
+        let long = request_timeout.max(poll_interval_max.saturating_add(JOIN_GRACE));
+        Ok(match next_call {
+            Call::Join(request) => Response::Join(at_coordinator(&group, |_| request, long).await?),
+            Call::Sync(request) => Response::Sync(at_coordinator(&group, |_| request, long).await?),
+            Call::Heartbeat(request) => {
+                Response::Heartbeat(at_coordinator(&group, |_| request, request_timeout).await?)
             }
-            Question::Reconcile(mut request) => {
+            Call::Reconcile(mut request) => {
                 let in_version = |version| {
                     // An older coordinator goes by the names alone, which this member keeps up to date.
                     request.subscribed_topic_regex.take_if(|_| version < REGEX_FROM);
                     request
                 };
-                Answer::Reconcile(at_coordinator(&group, in_version, request_timeout).await?)
+                Response::Reconcile(at_coordinator(&group, in_version, request_timeout).await?)
             }
-            Question::Layout(topics) => Answer::Layout(layout_of(&group, &topics).await?),
-            Question::Names(ids) => Answer::Names(names_of(&group, ids).await?),
+            Call::PartitionCounts(topics) => Response::PartitionCounts(layout_of(&group, &topics).await?),
+            Call::Names(ids) => Response::Names(names_of(&group, ids).await?),
         })
     })
 }
@@ -315,9 +317,9 @@ async fn at_coordinator<R: Request>(
     group.answer(&connection, connection.start(&request(version), version, timeout)?).await
 }
 
-async fn layout_of(group: &Group, topics: &[Arc<str>]) -> Result<Layout, ClientError> {
+async fn layout_of(group: &Group, topics: &[Arc<str>]) -> Result<PartitionCounts, ClientError> {
     if topics.is_empty() {
-        return Ok(Layout::new());
+        return Ok(PartitionCounts::new());
     }
     let names: Vec<&str> = topics.iter().map(|topic| &**topic).collect();
     let metadata = group.cluster().metadata(Topics::Named { names: &names, create: false }).await?;
@@ -325,7 +327,7 @@ async fn layout_of(group: &Group, topics: &[Arc<str>]) -> Result<Layout, ClientE
 }
 
 /// Partitions are counted where the topic can be used.
-fn partition_counts(metadata: &ClusterMetadata, is_meant: impl Fn(&str) -> bool) -> Layout {
+fn partition_counts(metadata: &ClusterMetadata, is_meant: impl Fn(&str) -> bool) -> PartitionCounts {
     let usable =
         metadata.topics.iter().filter(|(name, topic)| topic.error == ErrorCode::None && is_meant(name));
     usable
@@ -344,11 +346,11 @@ async fn names_of(group: &Group, ids: Vec<Uuid>) -> Result<BTreeMap<Uuid, Arc<st
 }
 
 /// What is subscribed to now; `None` where nobody says, for now.
-async fn look_at_topics(
+async fn fetch_topics(
     group: &Group,
     subscription: &Subscription,
     watched: Vec<Arc<str>>,
-) -> Option<(BTreeSet<Arc<str>>, Layout)> {
+) -> Option<(BTreeSet<Arc<str>>, PartitionCounts)> {
     let mut topics = subscription.topics.clone();
     if let Some(pattern) = &subscription.pattern {
         let metadata = group.cluster().metadata(Topics::All).await.ok()?;
@@ -368,24 +370,24 @@ async fn look_at_topics(
 
 /// Leaves by another connection than the one where a join may be waiting; what cannot be said in time is left to the
 /// session's end.
-async fn send_goodbye(group: &Group, goodbye: Goodbye) {
+async fn send_leave(group: &Group, leave_request: LeaveRequest) {
     let clock = Arc::clone(&group.cluster().options().clock);
     let saying = async {
         let connection = group.connection(Lane::Requests).await?;
-        match goodbye {
-            Goodbye::Classic(request) => {
+        match leave_request {
+            LeaveRequest::Classic(request) => {
                 let version = connection.version_of::<LeaveGroupRequest>(i16::MAX)?;
                 let request = in_version(request, version);
-                connection.start(&request, version, GOODBYE_TIMEOUT)?.answer().await.map(|_| ())?;
+                connection.start(&request, version, LEAVE_REQUEST_TIMEOUT)?.answer().await.map(|_| ())?;
             }
-            Goodbye::Reconciling(request) => connection.call(&request).await.map(|_| ())?,
+            LeaveRequest::Reconciling(request) => connection.call(&request).await.map(|_| ())?,
         }
         Ok::<(), ClientError>(())
     };
     tokio::select! {
         // Either way the member is gone: the coordinator notices in time.
         _ = saying => {}
-        () = clock.wait(GOODBYE_TIMEOUT) => {}
+        () = clock.wait(LEAVE_REQUEST_TIMEOUT) => {}
     }
 }
 

@@ -61,7 +61,7 @@ impl Group {
 
     /// With `is_patient` a member waits for a coordinator that cannot be reached, however long; else for a minute or so.
     #[must_use]
-    pub fn with_patience(self, is_patient: bool) -> Self {
+    pub fn with_unlimited_retries(self, is_patient: bool) -> Self {
         Self { is_patient, ..self }
     }
 
@@ -95,7 +95,7 @@ impl Group {
         self.coordinator.connection(lane).await
     }
 
-    /// What the coordinator answers at the other end of `connection`; see [`Cluster::answer`].
+    /// What the coordinator answers at the other end of `connection`; see [`Cluster::await_response`].
     pub(super) async fn answer<R: Request>(
         &self,
         connection: &Connection,
@@ -209,16 +209,17 @@ impl Group {
     }
 
     /// Commits `offsets` as the member that `identity` says, or as nobody's member (a tool's commit, which an active
-    /// group refuses). `counted_in` has the topics that they count in, where that is known: to another one that has the
+    /// group refuses). `topic_ids_read` has the topics that they count in, where that is known: to another one that has the
     /// name by now nothing is committed (UNKNOWN_TOPIC_ID). Returns what became of each partition.
     pub async fn commit(
         &self,
         identity: &Identity,
         offsets: &BTreeMap<TopicPartition, Committed>,
-        counted_in: &BTreeMap<TopicName, Uuid>,
+        topic_ids_read: &BTreeMap<TopicName, Uuid>,
     ) -> Result<BTreeMap<TopicPartition, ErrorCode>, ClientError> {
-        let known =
-            |partition: &TopicPartition| counted_in.get(&partition.topic).copied().filter(|id| !id.is_zero());
+        let known = |partition: &TopicPartition| {
+            topic_ids_read.get(&partition.topic).copied().filter(|id| !id.is_zero())
+        };
         let ids = match offsets.keys().map(|one| Some((one.topic.as_str().into(), known(one)?))).collect() {
             Some(ids) => ids,
             None => self.topic_ids(offsets.keys()).await,

@@ -2,7 +2,7 @@
 //!
 //! - [`Membership`]: joins, heartbeats, rebalances and leaves in the background; tells the reader what it may read.
 //! - [`Group`]: the group at its coordinator: committed offsets, read and written.
-//! - [`Coordinated`]: all groups of one broker at once, for who watches a cluster.
+//! - [`CoordinatedGroups`]: all groups of one broker at once, for who watches a cluster.
 //! - [`Assignor`]: what the leader of a classic group shares out by.
 //!
 //! The reader's side of the bargain: after [`MembershipEvent::Revoked`] it stops reading those partitions, commits what
@@ -26,7 +26,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 pub use assignor::Assignor;
-pub use coordinated::{Coordinated, CoordinatedGroup};
+pub use coordinated::{CoordinatedGroup, CoordinatedGroups};
 pub use group::{Committed, CommittedOffsets, Group};
 use klamm_protocol::Str;
 use klamm_types::{TopicPartition, task};
@@ -135,7 +135,7 @@ impl Membership {
         let rack = (!rack.is_empty()).then(|| rack.to_owned());
         let backoff = group.cluster().options().backoff;
         let (id, options) = (group.id(), options.clone());
-        let patience = options.poll_interval_max;
+        let poll_interval_max = options.poll_interval_max;
         let protocol: Box<dyn protocol::Protocol> = match options.protocol {
             GroupProtocol::Classic => Box::new(classic::Classic::new(id, options, rack, backoff)),
             GroupProtocol::Consumer => {
@@ -150,7 +150,7 @@ impl Membership {
                 ))
             }
         };
-        let reader = driver::Reader { busy_since: Arc::clone(&busy_since), patience };
+        let reader = driver::Reader { busy_since: Arc::clone(&busy_since), poll_interval_max };
         let driver =
             driver::Driver::new(group.clone(), protocol, subscription, Arc::clone(&identity), reader);
         let task = task::spawn(driver.run(tell, given));
@@ -174,18 +174,18 @@ impl Membership {
     }
 
     /// The reader has found topics changed: the group shall hear of it now, not at the next look from time to time.
-    pub fn look(&self) {
-        let _ = self.commands.send(driver::Command::Look);
+    pub fn refresh_topics(&self) {
+        let _ = self.commands.send(driver::Command::RefreshTopics);
     }
 
     /// The reader is at work, and may take `max.poll.interval.ms` for it.
-    pub fn works(&self) {
+    pub fn start_processing(&self) {
         let now_ms = self.group.cluster().options().clock.elapsed_ms();
         self.busy_since.store(now_ms.unsigned_abs() + 1, Ordering::Relaxed);
     }
 
     /// The reader waits for more: no time runs.
-    pub fn waits(&self) {
+    pub fn start_waiting(&self) {
         self.busy_since.store(0, Ordering::Relaxed);
     }
 

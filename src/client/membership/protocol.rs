@@ -16,7 +16,7 @@ use klamm_protocol::messages::sync_group_request::SyncGroupRequest;
 use klamm_protocol::messages::sync_group_response::SyncGroupResponse;
 use klamm_types::Uuid;
 
-use super::assignor::{Layout, Part};
+use super::assignor::{PartitionCounts, PartitionKey};
 use super::{Identity, MembershipError};
 use crate::error::ClientError;
 use crate::options::Backoff;
@@ -27,52 +27,52 @@ const FAILURES_MAX: u32 = 60;
 /// What is to be done next.
 #[derive(Debug)]
 pub(super) enum Step {
-    /// To be asked; the answer comes back through [`Protocol::answered`]. One at a time.
-    Ask(Box<Question>),
+    /// To be asked; the answer comes back through [`Protocol::on_response`]. One at a time.
+    Send(Box<Call>),
     /// The reader is to be told.
-    Tell(Told),
+    Notify(Notification),
     /// Nothing before this time, unless something comes.
     Wait(Option<Duration>),
     /// The membership has failed for good.
     Fail(MembershipError),
 }
 
-/// What the reader is told. After [`Told::Revoke`] it says when it has let go.
+/// What the reader is told. After [`Notification::Revoke`] it says when it has let go.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Told {
+pub(super) enum Notification {
     /// These come to what is read already; none where the group has settled without more for this member.
-    Assigned(Vec<Part>),
-    Revoke(Vec<Part>),
-    Lost(Vec<Part>),
+    Assigned(Vec<PartitionKey>),
+    Revoke(Vec<PartitionKey>),
+    Lost(Vec<PartitionKey>),
 }
 
 /// What is asked.
 #[derive(Debug, PartialEq)]
-pub(super) enum Question {
+pub(super) enum Call {
     Join(JoinGroupRequest),
     Sync(SyncGroupRequest),
     Heartbeat(HeartbeatRequest),
     Reconcile(ConsumerGroupHeartbeatRequest),
     /// How many partitions these topics have.
-    Layout(Vec<Arc<str>>),
+    PartitionCounts(Vec<Arc<str>>),
     /// What the topics of these ids are called.
     Names(Vec<Uuid>),
 }
 
 /// What came back.
 #[derive(Debug)]
-pub(super) enum Answer {
+pub(super) enum Response {
     Join(JoinGroupResponse),
     Sync(SyncGroupResponse),
     Heartbeat(HeartbeatResponse),
     Reconcile(ConsumerGroupHeartbeatResponse),
-    Layout(Layout),
+    PartitionCounts(PartitionCounts),
     Names(BTreeMap<Uuid, Arc<str>>),
 }
 
 /// How a member says goodbye.
 #[derive(Debug, PartialEq)]
-pub(super) enum Goodbye {
+pub(super) enum LeaveRequest {
     Classic(LeaveGroupRequest),
     Reconciling(ConsumerGroupHeartbeatRequest),
 }
@@ -83,28 +83,28 @@ pub(super) trait Protocol: Send {
     fn next(&mut self, now: Duration) -> Step;
 
     /// The answer to the last question, or why there is none.
-    fn answered(&mut self, now: Duration, answer: Result<Answer, ClientError>);
+    fn on_response(&mut self, now: Duration, answer: Result<Response, ClientError>);
 
     /// The reader has let go of what it was told to give up.
     fn released(&mut self, now: Duration);
 
     /// From now on failures that may pass never end the membership.
-    fn be_patient(&mut self);
+    fn retry_forever(&mut self);
 
     /// Topics beyond the subscription whose partitions this member must keep an eye on.
     fn watched(&self) -> Vec<Arc<str>>;
 
     /// What is subscribed to by name, and how many partitions that and what is watched have now.
-    fn subscribed(&mut self, now: Duration, topics: &BTreeSet<Arc<str>>, layout: &Layout);
+    fn subscribed(&mut self, now: Duration, topics: &BTreeSet<Arc<str>>, layout: &PartitionCounts);
 
     /// The reader has not come back for too long: others shall have its partitions.
-    fn pause(&mut self) -> Option<Goodbye>;
+    fn pause(&mut self) -> Option<LeaveRequest>;
 
     /// The reader is back.
     fn resume(&mut self, now: Duration);
 
     /// How to leave for good; `None` where there is nothing to leave, or a static member stays.
-    fn goodbye(&self) -> Option<Goodbye>;
+    fn leave_request(&self) -> Option<LeaveRequest>;
 
     /// Under what name offsets may be committed now.
     fn identity(&self) -> Identity;
@@ -113,9 +113,9 @@ pub(super) trait Protocol: Send {
 /// What both protocols keep alike: what is to be told, and how patience runs out.
 #[derive(Debug, Default)]
 pub(super) struct Common {
-    pub(super) told: VecDeque<Told>,
+    pub(super) notifications: VecDeque<Notification>,
     pub(super) failed: Option<MembershipError>,
-    pub(super) is_asking: bool,
+    pub(super) is_in_flight: bool,
     pub(super) backoff: Backoff,
     pub(super) is_patient: bool,
     failures: u32,
@@ -128,18 +128,18 @@ impl Common {
 
     /// What comes before anything the protocol wants.
     pub(super) fn first(&mut self) -> Option<Step> {
-        if let Some(told) = self.told.pop_front() {
-            return Some(Step::Tell(told));
+        if let Some(notifications) = self.notifications.pop_front() {
+            return Some(Step::Notify(notifications));
         }
         if let Some(error) = self.failed.clone() {
             return Some(Step::Fail(error));
         }
-        self.is_asking.then_some(Step::Wait(None))
+        self.is_in_flight.then_some(Step::Wait(None))
     }
 
-    pub(super) fn ask(&mut self, question: Question) -> Step {
-        self.is_asking = true;
-        Step::Ask(Box::new(question))
+    pub(super) fn send(&mut self, call: Call) -> Step {
+        self.is_in_flight = true;
+        Step::Send(Box::new(call))
     }
 
     pub(super) fn succeeded(&mut self) {

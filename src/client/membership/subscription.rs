@@ -19,22 +19,22 @@ use klamm_protocol::messages::consumer_protocol_subscription::{
 };
 use klamm_protocol::{Decoder, Message, encode_to_bytes};
 
-use super::assignor::{Assignor, Part, Subscriber};
+use super::assignor::{Assignor, PartitionKey, Subscriber};
 
 /// The newest version of both messages.
 const VERSION: i16 = 3;
 
 /// What a member says of itself when it joins.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Wish<'a> {
+pub(super) struct MemberSubscription<'a> {
     pub(super) topics: Vec<&'a str>,
     /// What it reads while the group rebalances, or had before.
-    pub(super) owned: &'a [Part],
+    pub(super) owned: &'a [PartitionKey],
     pub(super) generation: i32,
     pub(super) rack: Option<&'a str>,
 }
 
-impl Wish<'_> {
+impl MemberSubscription<'_> {
     /// The metadata under one assignor's name.
     pub(super) fn encode(&self, assignor: Assignor, keeps_while_joining: bool) -> Bytes {
         let user_data = match assignor {
@@ -69,7 +69,7 @@ pub(super) fn read_subscription(
         let topic: Arc<str> = (&*owned.topic).into();
         owned.partitions.iter().map(move |&partition| (Arc::clone(&topic), partition))
     });
-    let mut owned: Vec<Part> = owned.collect();
+    let mut owned: Vec<PartitionKey> = owned.collect();
     let mut generation = subscription.generation_id;
     let user_data = subscription.user_data.unwrap_or_default();
     match assignor {
@@ -97,7 +97,7 @@ pub(super) fn read_subscription(
 }
 
 /// A member's share as it is sent to it.
-pub(super) fn encode_assignment(share: &[Part]) -> Bytes {
+pub(super) fn encode_assignment(share: &[PartitionKey]) -> Bytes {
     let partitions = by_topic(share)
         .into_iter()
         .map(|(topic, partitions)| Assigned { topic: (&*topic).into(), partitions });
@@ -125,7 +125,7 @@ pub fn read_subscribed_topics(bytes: Bytes) -> Option<Vec<String>> {
     Some(subscription.topics.iter().map(ToString::to_string).collect())
 }
 
-pub(super) fn by_topic(parts: &[Part]) -> BTreeMap<Arc<str>, Vec<i32>> {
+pub(super) fn by_topic(parts: &[PartitionKey]) -> BTreeMap<Arc<str>, Vec<i32>> {
     let mut topics: BTreeMap<Arc<str>, Vec<i32>> = BTreeMap::new();
     for (topic, partition) in parts {
         topics.entry(Arc::clone(topic)).or_default().push(*partition);
@@ -146,7 +146,7 @@ fn read_versioned<M: Message>(mut bytes: Bytes) -> Option<M> {
     M::decode(&mut Decoder::new(bytes), version.min(VERSION)).ok()
 }
 
-fn sticky_user_data(owned: &[Part], generation: i32) -> Bytes {
+fn sticky_user_data(owned: &[PartitionKey], generation: i32) -> Bytes {
     let topics = by_topic(owned);
     let mut bytes = BytesMut::new();
     bytes.put_i32(i32::try_from(topics.len()).unwrap_or(0));
@@ -162,7 +162,7 @@ fn sticky_user_data(owned: &[Part], generation: i32) -> Bytes {
 }
 
 /// What it had, and in which generation (-1 in version 0, which does not say).
-fn read_sticky_user_data(mut bytes: Bytes) -> Option<(Vec<Part>, i32)> {
+fn read_sticky_user_data(mut bytes: Bytes) -> Option<(Vec<PartitionKey>, i32)> {
     let mut parts = Vec::new();
     for _ in 0..bytes.try_get_i32().ok()? {
         let length = usize::try_from(bytes.try_get_i16().ok()?).ok()?;
@@ -185,22 +185,23 @@ mod tests {
 
     const OWNED: &[(&str, i32)] = &[("t", 1), ("t", 3), ("u", 0)];
 
-    fn owned() -> Vec<Part> {
+    fn owned() -> Vec<PartitionKey> {
         OWNED.iter().map(|&(topic, partition)| (topic.into(), partition)).collect()
     }
 
     #[test]
     fn what_a_member_says_is_what_the_leader_hears() {
         let owned = owned();
-        let wish = Wish { topics: vec!["t", "u"], owned: &owned, generation: 7, rack: Some("r1") };
-        for (assignor, keeps, heard) in [
+        let wish =
+            MemberSubscription { topics: vec!["t", "u"], owned: &owned, generation: 7, rack: Some("r1") };
+        for (assignor, keeps, on_heartbeat) in [
             (Assignor::Range, false, (Vec::new(), 7)),
             (Assignor::Sticky, false, (owned.clone(), 7)),
             (Assignor::CooperativeSticky, true, (owned.clone(), 7)),
         ] {
             let metadata = wish.encode(assignor, keeps);
             let member = read_subscription(assignor, "m", Some("i"), metadata).unwrap();
-            assert_eq!((member.owned, member.generation), heard, "{}", assignor.name());
+            assert_eq!((member.owned, member.generation), on_heartbeat, "{}", assignor.name());
             assert_eq!(member.topics.len(), 2);
             assert_eq!(member.instance_id.as_deref(), Some("i"));
         }

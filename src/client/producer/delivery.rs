@@ -117,7 +117,7 @@ pub enum DeliveryCause {
     /// The producer cannot work at all.
     Client(ClientError),
     /// The transaction is taken back, because of another record or of who began it.
-    TakenBack,
+    TransactionAborted,
     /// The broker's disk is full; these are its words.
     DiskFull(String),
     /// Its partition takes no records, and is not waited for any longer.
@@ -173,7 +173,7 @@ impl fmt::Display for DeliveryError {
                 }
             }
             DeliveryCause::Client(error) | DeliveryCause::Unavailable(error) => write!(f, "{error}")?,
-            DeliveryCause::TakenBack => f.write_str("transaction aborted")?,
+            DeliveryCause::TransactionAborted => f.write_str("transaction aborted")?,
             DeliveryCause::DiskFull(words) => f.write_str(words)?,
             DeliveryCause::RequestTooLarge { size, limit: Some(limit) } => write!(
                 f,

@@ -8,7 +8,7 @@
 
 mod budget;
 mod delivery;
-mod judgement;
+mod error_codes;
 mod pool;
 mod queue;
 mod sender;
@@ -26,7 +26,7 @@ use klamm_record::{BATCH_HEADER_SIZE, BatchBuilder, HeaderRef};
 use klamm_types::{random, task};
 use pool::Pool;
 use queue::{Batch, Content, Rules};
-use sender::{Event, Sender, Settled};
+use sender::{Event, FlushResult, Sender};
 use thiserror::Error;
 use tokio::sync::{mpsc, oneshot, watch};
 pub use transactions::TransactionError;
@@ -36,7 +36,7 @@ use crate::cluster::Cluster;
 use crate::config::{Acks, ConfigError, ProducerOptions};
 use crate::error::ClientError;
 use crate::metadata::TopicMetadata;
-use crate::partitioner::Draw;
+use crate::partitioner::PartitionChooser;
 
 /// A producer. Dropping it forgets what was not flushed.
 pub struct Producer {
@@ -68,14 +68,14 @@ struct Topic {
     newest: watch::Receiver<Arc<TopicMetadata>>,
     /// The queue of each partition.
     queues: Vec<usize>,
-    draw: Draw,
+    chooser: PartitionChooser,
     open: Vec<Option<OpenBatch>>,
 }
 
 struct OpenBatch {
     builder: Box<BatchBuilder>,
     tags: Tags,
-    born: Duration,
+    created_at: Duration,
 }
 
 /// A record to be appended; its headers come apart.
@@ -161,12 +161,12 @@ impl Producer {
     /// From now on a full disk is not waited out, and the first [fatal](DeliveryError::is_fatal) error ends every batch that
     /// waits or is appended later, as [`DeliveryCause::Halted`].
     pub fn halt_on_fatal_error(&mut self) {
-        self.tell(Event::HaltOnFatalError);
+        self.send_event(Event::HaltOnFatalError);
     }
 
     /// From now on `report` is told why records wait for a partition without a leader, once for each such wait.
     pub fn report_waits(&mut self, report: fn(&ClientError)) {
-        self.tell(Event::ReportWaits(report));
+        self.send_event(Event::ReportWaits(report));
     }
 
     /// From now on a record above `max.request.size` is sent in a request of its own, for the broker to judge.
@@ -193,12 +193,12 @@ impl Producer {
             metadata: Arc::clone(&metadata),
             newest,
             queues: (self.queues..).take(count).collect(),
-            draw: Draw::new(self.options.partitioner, random::seed()),
+            chooser: PartitionChooser::new(self.options.partitioner, random::seed()),
             open: metadata.partitions.iter().map(|_| None).collect(),
         });
         self.by_name.insert(name.to_owned(), handle);
         self.queues += count;
-        self.tell(Event::Opened { topic: metadata, newest: tell });
+        self.send_event(Event::Opened { topic: metadata, newest: tell });
         Ok(handle)
     }
 
@@ -219,7 +219,7 @@ impl Producer {
         topic.queues.extend((self.queues..).take(more));
         topic.open.resize_with(count, || None);
         self.queues += more;
-        self.tell(Event::Grown { topic: handle.0, metadata });
+        self.send_event(Event::PartitionsAdded { topic: handle.0, metadata });
     }
 
     /// How many partitions an opened topic has.
@@ -260,7 +260,7 @@ impl Producer {
         if self.is_full(topic, partition, size) {
             self.seal(topic, partition);
             self.catch_up(topic);
-            if record.partition.is_none() && self.topics[topic.0].draw.is_sticky(record.key) {
+            if record.partition.is_none() && self.topics[topic.0].chooser.is_sticky(record.key) {
                 // The record goes to the next partition, whose batch keyed records may have filled.
                 self.topics[topic.0].batch_is_full();
                 partition = self.topics[topic.0].choose(&record)?;
@@ -273,7 +273,7 @@ impl Producer {
         let open = open.get_or_insert_with(|| OpenBatch {
             builder: self.pool.builder(self.rules.compression),
             tags: Tags::default(),
-            born: self.cluster.clock().elapsed(),
+            created_at: self.cluster.clock().elapsed(),
         });
         let before = open.builder.size_estimate();
         open.builder.append(record.timestamp_ms, record.key, record.value, headers.iter().copied());
@@ -311,13 +311,13 @@ impl Producer {
     /// Hands over what was begun, and waits until everything has come to its end.
     pub async fn flush(&mut self) {
         self.send_open();
-        self.settled().await;
+        self.flushed().await;
     }
 
     /// Waits until nothing is on its way.
-    async fn settled(&mut self) -> Settled {
+    async fn flushed(&mut self) -> FlushResult {
         let (done, is_done) = oneshot::channel();
-        self.tell(Event::Flush(done));
+        self.send_event(Event::Flush(done));
         is_done.await.unwrap_or_default()
     }
 
@@ -332,7 +332,7 @@ impl Producer {
         for topic in 0..self.topics.len() {
             for partition in 0..self.topics[topic].open.len() {
                 let open = &self.topics[topic].open[partition];
-                if open.as_ref().is_some_and(|open| open.born <= time) {
+                if open.as_ref().is_some_and(|open| open.created_at <= time) {
                     self.seal(TopicHandle(topic), partition);
                     self.catch_up(TopicHandle(topic));
                     self.topics[topic].batch_is_full();
@@ -358,19 +358,19 @@ impl Producer {
             tags: open.tags,
             records,
             weight,
-            born: open.born,
+            created_at: open.created_at,
             sequence: None,
             attempts: 0,
             maybe_written: false,
-            is_part_of_doubtful: false,
-            drops: 0,
+            is_split_from_uncertain: false,
+            disconnects: 0,
             last_failure: None,
         };
-        self.tell(Event::Sealed { queue, batch });
+        self.send_event(Event::Sealed { queue, batch });
     }
 
     /// The sender ends after its producer, never before.
-    fn tell(&self, event: Event) {
+    fn send_event(&self, event: Event) {
         let _ = self.events.send(event);
     }
 }
@@ -393,7 +393,7 @@ impl Topic {
             }
             None => {
                 let partitions = &self.metadata.partitions;
-                Ok(self.draw.partition(record.key, count, |place| {
+                Ok(self.chooser.partition(record.key, count, |place| {
                     partitions.get(place).is_some_and(|partition| partition.leader.is_some())
                 }))
             }
@@ -402,7 +402,7 @@ impl Topic {
 
     fn batch_is_full(&mut self) {
         let partitions = &self.metadata.partitions;
-        self.draw.batch_is_full(self.open.len(), |place| {
+        self.chooser.batch_is_full(self.open.len(), |place| {
             partitions.get(place).is_some_and(|partition| partition.leader.is_some())
         });
     }

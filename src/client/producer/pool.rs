@@ -18,7 +18,7 @@ const KEPT_BYTES_MAX: usize = 4 << 20;
 /// A shelf of empty buffers.
 #[derive(Debug, Default, Clone)]
 pub(super) struct Pool {
-    shelf: Arc<Mutex<Vec<Vec<u8>>>>,
+    buffers: Arc<Mutex<Vec<Vec<u8>>>>,
     /// Builders are all of one producer, so all of one codec.
     #[allow(clippy::vec_box, reason = "builders are moved between threads in their boxes")]
     builders: Arc<Mutex<Vec<Box<BatchBuilder>>>>,
@@ -27,7 +27,7 @@ pub(super) struct Pool {
 impl Pool {
     /// An empty buffer, used before if there is one.
     pub(super) fn take(&self) -> Vec<u8> {
-        self.shelf.lock().pop().unwrap_or_default()
+        self.buffers.lock().pop().unwrap_or_default()
     }
 
     /// `buffer` as shared bytes; it comes back when the last view is dropped.
@@ -51,9 +51,9 @@ impl Pool {
 
     fn put(&self, mut buffer: Vec<u8>) {
         buffer.clear();
-        let mut shelf = self.shelf.lock();
-        if shelf.len() < KEPT_MAX && buffer.capacity() <= KEPT_BYTES_MAX {
-            shelf.push(buffer);
+        let mut buffers = self.buffers.lock();
+        if buffers.len() < KEPT_MAX && buffer.capacity() <= KEPT_BYTES_MAX {
+            buffers.push(buffer);
         }
     }
 }

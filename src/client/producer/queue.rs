@@ -32,7 +32,7 @@ use crate::options::Backoff;
 
 /// Who the broker takes us for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Identity {
+pub(super) struct ProducerIdAndEpoch {
     pub(super) id: ProducerId,
     pub(super) epoch: ProducerEpoch,
 }
@@ -59,15 +59,15 @@ pub(super) struct Batch {
     pub(super) records: i32,
     /// What it weighs in `buffer.memory`.
     pub(super) weight: usize,
-    pub(super) born: Duration,
+    pub(super) created_at: Duration,
     pub(super) sequence: Option<i32>,
     pub(super) attempts: u32,
     /// Whether an attempt may have been appended.
     pub(super) maybe_written: bool,
     /// It is a part of a batch that may have been appended. The broker would not recognise it as a duplicate.
-    pub(super) is_part_of_doubtful: bool,
+    pub(super) is_split_from_uncertain: bool,
     /// How many attempts ended with a closed connection.
-    pub(super) drops: u32,
+    pub(super) disconnects: u32,
     pub(super) last_failure: Option<String>,
 }
 
@@ -106,20 +106,20 @@ pub(super) enum Outcome {
 #[derive(Debug)]
 pub(super) enum Verdict {
     /// The batch's journey is over.
-    Over(Batch),
+    Completed(Batch),
     /// It stays in the queue.
     Kept,
 }
 
 #[derive(Debug)]
-struct Flying {
+struct InFlightBatch {
     batch: Batch,
     state: State,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum State {
-    Unanswered,
+    NoResponse,
     Failed,
     Split,
 }
@@ -128,10 +128,10 @@ enum State {
 #[derive(Debug)]
 pub(super) struct Queue {
     waiting: VecDeque<Batch>,
-    in_flight: VecDeque<Flying>,
-    identity: Option<Identity>,
+    in_flight: VecDeque<InFlightBatch>,
+    identity: Option<ProducerIdAndEpoch>,
     /// The identity turned out to be of no use.
-    wants_identity: bool,
+    needs_producer_id: bool,
     next_sequence: i32,
     /// The broker has acknowledged a batch of this identity.
     is_established: bool,
@@ -146,7 +146,7 @@ impl Queue {
             waiting: VecDeque::new(),
             in_flight: VecDeque::new(),
             identity: None,
-            wants_identity: true,
+            needs_producer_id: true,
             next_sequence: 0,
             is_established: false,
             is_recovering: false,
@@ -164,15 +164,15 @@ impl Queue {
     }
 
     /// Whether the queue needs a producer id before anything can be sent.
-    pub(super) fn wants_identity(&self, rules: &Rules) -> bool {
-        rules.is_idempotent && self.wants_identity && self.in_flight.is_empty()
+    pub(super) fn needs_producer_id(&self, rules: &Rules) -> bool {
+        rules.is_idempotent && self.needs_producer_id && self.in_flight.is_empty()
     }
 
     /// Starts a new life: everything that waits is numbered from 0 again.
-    pub(super) fn set_identity(&mut self, identity: Identity) {
+    pub(super) fn set_producer_id(&mut self, identity: ProducerIdAndEpoch) {
         assert!(self.in_flight.is_empty(), "the producer id must not change while batches are in flight");
         self.identity = Some(identity);
-        self.wants_identity = false;
+        self.needs_producer_id = false;
         self.next_sequence = 0;
         self.is_established = false;
         for batch in &mut self.waiting {
@@ -181,13 +181,13 @@ impl Queue {
     }
 
     /// A transaction begins: with another identity than the last one's, sequences begin anew.
-    pub(super) fn renounce(&mut self, newest: Identity) {
-        self.wants_identity |= self.identity != Some(newest);
+    pub(super) fn expect_producer_id(&mut self, newest: ProducerIdAndEpoch) {
+        self.needs_producer_id |= self.identity != Some(newest);
     }
 
     /// Whether nothing in flight was sent before this batch.
     pub(super) fn is_first(&self, id: u64) -> bool {
-        self.in_flight.front().is_some_and(|flying| flying.batch.id == id)
+        self.in_flight.front().is_some_and(|in_flight_batch| in_flight_batch.batch.id == id)
     }
 
     /// When something can be sent, seen from this queue alone; `None` while it cannot say.
@@ -198,7 +198,7 @@ impl Queue {
             rules.window
         };
         let is_blocked = self.is_recovering
-            || (rules.is_idempotent && self.wants_identity)
+            || (rules.is_idempotent && self.needs_producer_id)
             || self.waiting.is_empty()
             || self.in_flight.len() >= window;
         (!is_blocked).then_some(self.retry_at)
@@ -206,7 +206,7 @@ impl Queue {
 
     fn is_repeating(&self) -> bool {
         self.waiting.front().is_some_and(|batch| batch.sequence.is_some())
-            || self.in_flight.iter().any(|flying| flying.batch.attempts > 1)
+            || self.in_flight.iter().any(|in_flight_batch| in_flight_batch.batch.attempts > 1)
     }
 
     /// What the next batch weighs.
@@ -215,13 +215,16 @@ impl Queue {
     }
 
     /// How many attempts of the next batch ended with a closed connection.
-    pub(super) fn next_drops(&self) -> u32 {
-        self.waiting.front().map_or(0, |batch| batch.drops)
+    pub(super) fn next_disconnects(&self) -> u32 {
+        self.waiting.front().map_or(0, |batch| batch.disconnects)
     }
 
     /// A batch whose attempt is not settled yet.
-    pub(super) fn flying(&mut self, id: u64) -> Option<&mut Batch> {
-        self.in_flight.iter_mut().map(|flying| &mut flying.batch).find(|batch| batch.id == id)
+    pub(super) fn in_flight_batch(&mut self, id: u64) -> Option<&mut Batch> {
+        self.in_flight
+            .iter_mut()
+            .map(|in_flight_batch| &mut in_flight_batch.batch)
+            .find(|batch| batch.id == id)
     }
 
     /// Builds the next batch and puts it in flight; its id and bytes are to be sent.
@@ -236,7 +239,7 @@ impl Queue {
         let is_numbered = batch.sequence.is_some();
         let producer = match self.identity.filter(|_| rules.is_idempotent) {
             None => ProducerState::NONE,
-            Some(Identity { id, epoch }) => {
+            Some(ProducerIdAndEpoch { id, epoch }) => {
                 let base_sequence = *batch.sequence.get_or_insert(self.next_sequence);
                 ProducerState { id, epoch, base_sequence, is_transactional: rules.is_transactional }
             }
@@ -255,78 +258,81 @@ impl Queue {
         }
         batch.attempts += 1;
         let id = batch.id;
-        self.in_flight.push_back(Flying { batch, state: State::Unanswered });
+        self.in_flight.push_back(InFlightBatch { batch, state: State::NoResponse });
         Ok((id, bytes))
     }
 
     /// Takes the answer to one attempt.
-    pub(super) fn answered(&mut self, id: u64, outcome: Outcome, rules: &Rules, now: Duration) -> Verdict {
-        let Some(place) = self.in_flight.iter().position(|flying| flying.batch.id == id) else {
+    pub(super) fn on_response(&mut self, id: u64, outcome: Outcome, rules: &Rules, now: Duration) -> Verdict {
+        let Some(index) = self.in_flight.iter().position(|in_flight_batch| in_flight_batch.batch.id == id)
+        else {
             unreachable!("each attempt completes once");
         };
         let verdict = match outcome {
             Outcome::Written => {
                 self.is_established = true;
                 self.failures = 0;
-                self.land(place)
+                self.complete(index)
             }
-            Outcome::Refused => self.land_unwritten(place),
-            Outcome::TooLarge if self.in_flight[place].batch.records == 1 => self.land_unwritten(place),
-            Outcome::TooLarge => self.fail(place, State::Split),
+            Outcome::Refused => self.complete_unwritten(index),
+            Outcome::TooLarge if self.in_flight[index].batch.records == 1 => self.complete_unwritten(index),
+            Outcome::TooLarge => self.fail(index, State::Split),
             Outcome::Retry { maybe_written, why } => {
-                let batch = &mut self.in_flight[place].batch;
+                let batch = &mut self.in_flight[index].batch;
                 batch.maybe_written |= maybe_written;
                 batch.last_failure = Some(why);
                 if batch.attempts > rules.retries {
-                    self.land(place)
+                    self.complete(index)
                 } else {
-                    self.failures += u32::from(place == 0);
-                    self.fail(place, State::Failed)
+                    self.failures += u32::from(index == 0);
+                    self.fail(index, State::Failed)
                 }
             }
             // The whole may be in the log: under a new identity its records would be there twice.
-            Outcome::WrongSequence { why } if place == 0 && self.in_flight[0].batch.is_part_of_doubtful => {
+            Outcome::WrongSequence { why }
+                if index == 0 && self.in_flight[0].batch.is_split_from_uncertain =>
+            {
                 self.in_flight[0].batch.last_failure = Some(why);
-                self.land(place)
+                self.complete(index)
             }
             Outcome::WrongSequence { why } => {
                 // Behind a batch that failed this is to be expected; at the front the numbers are wrong, and
                 // the broker has said that this batch is not in the log.
-                let batch = &mut self.in_flight[place].batch;
-                batch.attempts -= u32::from(place > 0);
+                let batch = &mut self.in_flight[index].batch;
+                batch.attempts -= u32::from(index > 0);
                 batch.last_failure = Some(why);
-                if place == 0 {
+                if index == 0 {
                     batch.maybe_written = false;
-                    self.wants_identity = true;
+                    self.needs_producer_id = true;
                     self.failures += 1;
                 }
                 if batch.attempts > rules.retries {
-                    self.land(place)
+                    self.complete(index)
                 } else {
-                    self.fail(place, State::Failed)
+                    self.fail(index, State::Failed)
                 }
             }
         };
-        self.settle(rules, now);
+        self.requeue_failed(rules, now);
         verdict
     }
 
-    /// Gives up what has waited for `patience`: from the front, so that nothing overtakes.
-    pub(super) fn expire(&mut self, now: Duration, patience: Duration) -> Option<Batch> {
+    /// Gives up what has waited for `timeout`: from the front, so that nothing overtakes.
+    pub(super) fn expire(&mut self, now: Duration, timeout: Duration) -> Option<Batch> {
         let front = self.waiting.front()?;
-        if front.born + patience > now || !self.in_flight.is_empty() {
+        if front.created_at + timeout > now || !self.in_flight.is_empty() {
             return None;
         }
         let batch = self.waiting.pop_front()?;
         if !batch.maybe_written {
-            self.take_back_sequence(&batch);
+            self.reclaim_sequence(&batch);
         }
         Some(batch)
     }
 
     /// When the next batch expires.
-    pub(super) fn expires_at(&self, patience: Duration) -> Option<Duration> {
-        self.waiting.front().filter(|_| self.in_flight.is_empty()).map(|batch| batch.born + patience)
+    pub(super) fn expires_at(&self, timeout: Duration) -> Option<Duration> {
+        self.waiting.front().filter(|_| self.in_flight.is_empty()).map(|batch| batch.created_at + timeout)
     }
 
     /// Everything that waits: the producer cannot work.
@@ -334,46 +340,47 @@ impl Queue {
         self.waiting.drain(..)
     }
 
-    fn land(&mut self, place: usize) -> Verdict {
-        match self.in_flight.remove(place) {
-            Some(flying) => Verdict::Over(flying.batch),
+    fn complete(&mut self, index: usize) -> Verdict {
+        match self.in_flight.remove(index) {
+            Some(in_flight_batch) => Verdict::Completed(in_flight_batch.batch),
             None => Verdict::Kept,
         }
     }
 
-    fn land_unwritten(&mut self, place: usize) -> Verdict {
-        let verdict = self.land(place);
-        if let Verdict::Over(batch) = &verdict {
-            self.take_back_sequence(batch);
+    fn complete_unwritten(&mut self, index: usize) -> Verdict {
+        let verdict = self.complete(index);
+        if let Verdict::Completed(batch) = &verdict {
+            self.reclaim_sequence(batch);
         }
         verdict
     }
 
     /// A sequence that was not used and after which none was given is given again. Otherwise the broker will
     /// call what follows out of order, and it gets a new identity.
-    fn take_back_sequence(&mut self, batch: &Batch) {
+    fn reclaim_sequence(&mut self, batch: &Batch) {
         let Some(sequence) = batch.sequence else { return };
-        let numbered_behind = self.in_flight.iter().any(|flying| flying.batch.sequence.is_some())
-            || self.waiting.iter().any(|waiting| waiting.sequence.is_some());
+        let numbered_behind =
+            self.in_flight.iter().any(|in_flight_batch| in_flight_batch.batch.sequence.is_some())
+                || self.waiting.iter().any(|waiting| waiting.sequence.is_some());
         if !numbered_behind && !batch.maybe_written {
             self.next_sequence = sequence;
         }
     }
 
-    fn fail(&mut self, place: usize, state: State) -> Verdict {
-        self.in_flight[place].state = state;
+    fn fail(&mut self, index: usize, state: State) -> Verdict {
+        self.in_flight[index].state = state;
         self.is_recovering = true;
         Verdict::Kept
     }
 
     /// Once everything in flight is answered, what failed goes back to the front.
-    fn settle(&mut self, rules: &Rules, now: Duration) {
-        let is_unanswered = |flying: &Flying| flying.state == State::Unanswered;
-        if !self.is_recovering || self.in_flight.iter().any(is_unanswered) {
+    fn requeue_failed(&mut self, rules: &Rules, now: Duration) {
+        let is_pending = |in_flight_batch: &InFlightBatch| in_flight_batch.state == State::NoResponse;
+        if !self.is_recovering || self.in_flight.iter().any(is_pending) {
             return;
         }
         self.is_recovering = false;
-        while let Some(Flying { batch, state }) = self.in_flight.pop_back() {
+        while let Some(InFlightBatch { batch, state }) = self.in_flight.pop_back() {
             if state == State::Split {
                 for half in split(batch, rules.compression).into_iter().rev() {
                     self.waiting.push_front(half);
@@ -423,12 +430,12 @@ fn split(batch: Batch, compression: Compression) -> Vec<Batch> {
         tags,
         records,
         weight,
-        born: batch.born,
+        created_at: batch.created_at,
         sequence,
         attempts: 0,
         maybe_written: batch.maybe_written,
-        is_part_of_doubtful: batch.maybe_written,
-        drops: batch.drops,
+        is_split_from_uncertain: batch.maybe_written,
+        disconnects: batch.disconnects,
         last_failure: None,
     };
     let second_sequence = batch.sequence.map(|sequence| advance_sequence(sequence, first_count));

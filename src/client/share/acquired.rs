@@ -9,7 +9,7 @@ use std::sync::Arc;
 use klamm_protocol::messages::share_fetch_response::PartitionData;
 use klamm_record::{BatchError, BatchHeader, RecordRef, batches};
 
-use super::locks::{Acknowledge, PartitionId, Span};
+use super::locks::{Acknowledge, OffsetRange, PartitionId};
 use crate::{Fetched, Reading};
 
 /// Batches, and the offsets in them that are locked for this member.
@@ -17,11 +17,11 @@ use crate::{Fetched, Reading};
 pub struct Acquired {
     pub fetched: Fetched,
     /// In the order of offsets, each with its delivery count.
-    pub spans: Vec<(Span, i16)>,
+    pub spans: Vec<(OffsetRange, i16)>,
 }
 
 /// Takes a record with its own span and its delivery count.
-pub(super) type Each<'a> = &'a mut dyn FnMut(&BatchHeader, &RecordRef<'_>, Span, i16);
+pub(super) type Each<'a> = &'a mut dyn FnMut(&BatchHeader, &RecordRef<'_>, OffsetRange, i16);
 
 impl Acquired {
     /// `None` where nothing is locked.
@@ -29,7 +29,10 @@ impl Acquired {
         let sound = answer.acquired_records.iter().filter(|one| one.first_offset <= one.last_offset);
         let mut spans: Vec<_> = sound
             .map(|one| {
-                (Span { partition, first: one.first_offset, last: one.last_offset }, one.delivery_count)
+                (
+                    OffsetRange { partition, first: one.first_offset, last: one.last_offset },
+                    one.delivery_count,
+                )
             })
             .collect();
         spans.sort_unstable();
@@ -58,7 +61,7 @@ impl Acquired {
         &self,
         reading: &mut Reading,
         each: Each<'_>,
-    ) -> Result<Vec<(Span, Acknowledge)>, (i64, BatchError)> {
+    ) -> Result<Vec<(OffsetRange, Acknowledge)>, (i64, BatchError)> {
         let (whole, end) = self.whole_batches()?;
         let (mut unread, mut missing) = (self.spans.iter().copied().peekable(), Vec::new());
         let _ = whole.read(reading, |batch, record| {
@@ -68,9 +71,9 @@ impl Acquired {
             }
             if let Some((span, count)) = unread.peek_mut().filter(|(span, _)| span.first <= offset) {
                 if span.first < offset {
-                    missing.push(Span { last: offset - 1, ..*span });
+                    missing.push(OffsetRange { last: offset - 1, ..*span });
                 }
-                each(batch, record, Span { first: offset, last: offset, ..*span }, *count);
+                each(batch, record, OffsetRange { first: offset, last: offset, ..*span }, *count);
                 span.first = offset + 1;
             }
             Ok::<_, (i64, BatchError)>(ControlFlow::Continue(()))
@@ -79,7 +82,7 @@ impl Acquired {
         missing.retain(|span| span.first <= span.last);
         // Behind the last whole batch nothing shows that an offset has no record.
         let verdict =
-            |span: Span| (span, if span.last < end { Acknowledge::Gap } else { Acknowledge::Release });
+            |span: OffsetRange| (span, if span.last < end { Acknowledge::Gap } else { Acknowledge::Release });
         Ok(missing.into_iter().map(verdict).collect())
     }
 
@@ -133,7 +136,7 @@ mod tests {
         let rest =
             acquired.read(&mut Reading::default(), &mut |_, _, span, count| read.push((span.first, count)));
         assert_eq!(read, [(1, 2), (3, 1), (10, 1), (12, 3)]);
-        let rest: Vec<_> = rest.unwrap().iter().map(|(span, said)| (span.first, span.last, *said)).collect();
+        let rest: Vec<_> = rest.unwrap().iter().map(|(span, kind)| (span.first, span.last, *kind)).collect();
         assert_eq!(rest, [(4, 9, Acknowledge::Gap), (20, 21, Acknowledge::Release)]);
     }
 }

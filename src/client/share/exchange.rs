@@ -10,7 +10,7 @@ use klamm_protocol::messages::share_fetch_response::PartitionData;
 use klamm_protocol::{Str, uncounted};
 use klamm_types::BrokerId;
 
-use super::locks::{Acknowledge, PartitionId, Span};
+use super::locks::{Acknowledge, OffsetRange, PartitionId};
 use crate::{BrokerError, ClientError, Cluster, Lane};
 
 /// The first version that renews locks and limits records exactly.
@@ -26,7 +26,7 @@ pub(super) struct Exchange {
     pub(super) member: Str,
     pub(super) epoch: i32,
     /// In the order of partitions and offsets. With a fetch: no renewals, and only of its partitions.
-    pub(super) acknowledgements: Vec<(Span, Acknowledge)>,
+    pub(super) acknowledgements: Vec<(OffsetRange, Acknowledge)>,
     pub(super) fetch: Option<Fetch>,
     /// With [`CLOSE`]: the records that are still locked are to use up no delivery.
     pub(super) is_uncounted: bool,
@@ -43,7 +43,7 @@ pub(super) struct Fetch {
 }
 
 /// Either answer, in the form of ShareFetch's.
-pub(super) struct Answer {
+pub(super) struct Response {
     /// How long locks last; `None` where the leader renews none.
     pub(super) lock: Option<Duration>,
     pub(super) partitions: BTreeMap<PartitionId, PartitionData>,
@@ -53,14 +53,14 @@ pub(super) struct Answer {
 
 impl Exchange {
     /// Asks the leader. An error is the whole session's.
-    pub(super) async fn send(&self, cluster: &Cluster) -> Result<Answer, ClientError> {
+    pub(super) async fn send(&self, cluster: &Cluster) -> Result<Response, ClientError> {
         let connection = cluster.connection(self.leader, Lane::Fetch).await?;
         let (to, timeout) = ((self.leader, &connection), cluster.options().request_timeout);
         let version = connection.version_of::<ShareFetchRequest>(i16::MAX)?;
         let (mut partitions, mut is_uncounted) = (BTreeMap::new(), false);
         let (code, message, lock_ms) = if let Some(fetch) = &self.fetch {
             let pending = connection.start(&self.share_fetch(fetch), version, timeout + fetch.wait)?;
-            let answer = cluster.answer(to, pending.answer()).await?;
+            let answer = cluster.await_response(to, pending.answer()).await?;
             for topic in answer.responses {
                 for one in topic.partitions {
                     partitions.insert((topic.topic_id, one.partition_index), one);
@@ -69,7 +69,7 @@ impl Exchange {
             (answer.error_code, answer.error_message, answer.acquisition_lock_timeout_ms)
         } else {
             let pending = connection.start(&self.share_acknowledge(), version, timeout)?;
-            let answer = cluster.answer(to, pending.answer()).await?;
+            let answer = cluster.await_response(to, pending.answer()).await?;
             is_uncounted = uncounted::is_in(&answer.unknown_tags);
             for topic in answer.responses {
                 for one in topic.partitions {
@@ -89,14 +89,14 @@ impl Exchange {
             message.as_deref(),
         )?;
         let lock = Duration::from_millis(lock_ms.try_into().unwrap_or(0));
-        Ok(Answer { lock: (version >= RENEWS_FROM).then_some(lock), partitions, is_uncounted })
+        Ok(Response { lock: (version >= RENEWS_FROM).then_some(lock), partitions, is_uncounted })
     }
 
     fn share_fetch(&self, wanted: &Fetch) -> ShareFetchRequest {
-        let batch = |(span, said): &(Span, Acknowledge)| fetch::AcknowledgementBatch {
+        let batch = |(span, kind): &(OffsetRange, Acknowledge)| fetch::AcknowledgementBatch {
             first_offset: span.first,
             last_offset: span.last,
-            acknowledge_types: vec![*said as i8],
+            acknowledge_types: vec![*kind as i8],
             ..Default::default()
         };
         let partition = |id: &PartitionId| {
@@ -133,13 +133,13 @@ impl Exchange {
     }
 
     fn share_acknowledge(&self) -> ShareAcknowledgeRequest {
-        let batch = |(span, said): &(Span, Acknowledge)| acknowledge::AcknowledgementBatch {
+        let batch = |(span, kind): &(OffsetRange, Acknowledge)| acknowledge::AcknowledgementBatch {
             first_offset: span.first,
             last_offset: span.last,
-            acknowledge_types: vec![*said as i8],
+            acknowledge_types: vec![*kind as i8],
             ..Default::default()
         };
-        let partition = |own: &[(Span, Acknowledge)]| acknowledge::AcknowledgePartition {
+        let partition = |own: &[(OffsetRange, Acknowledge)]| acknowledge::AcknowledgePartition {
             partition_index: own[0].0.partition.1,
             acknowledgement_batches: own.iter().map(batch).collect(),
             ..Default::default()
@@ -154,7 +154,7 @@ impl Exchange {
             group_id: Some(self.group.clone()),
             member_id: Some(self.member.clone()),
             share_session_epoch: self.epoch,
-            is_renew_ack: self.acknowledgements.iter().any(|(_, said)| *said == Acknowledge::Renew),
+            is_renew_ack: self.acknowledgements.iter().any(|(_, kind)| *kind == Acknowledge::Renew),
             topics: topics.collect(),
             unknown_tags: uncounted::tags(self.is_uncounted),
         }

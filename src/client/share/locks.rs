@@ -10,7 +10,7 @@ pub type PartitionId = (Uuid, i32);
 
 /// Offsets of one partition, `last` included.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Span {
+pub struct OffsetRange {
     pub partition: PartitionId,
     pub first: i64,
     pub last: i64,
@@ -35,7 +35,7 @@ struct Lock {
     last: i64,
     leader: BrokerId,
     /// [`Acknowledge::Renew`] until there is a verdict.
-    owed: Acknowledge,
+    pending_ack: Acknowledge,
     /// From when on the leader is to hear it.
     due: Duration,
     /// It was in a request that the leader refused, perhaps for the sake of another lock.
@@ -52,21 +52,21 @@ pub(super) struct Locks(BTreeMap<(PartitionId, i64), Lock>);
 pub(super) struct Unconfirmed(BTreeMap<(PartitionId, i64), (i64, Acknowledge)>);
 
 impl Unconfirmed {
-    pub(super) fn add(&mut self, span: Span, verdict: Acknowledge) {
+    pub(super) fn add(&mut self, span: OffsetRange, verdict: Acknowledge) {
         if matches!(verdict, Acknowledge::Accept | Acknowledge::Reject) {
             self.0.insert((span.partition, span.first), (span.last, verdict));
         }
     }
 
     /// The verdict on a single record.
-    pub(super) fn of(&self, record: Span) -> Option<Acknowledge> {
+    pub(super) fn of(&self, record: OffsetRange) -> Option<Acknowledge> {
         let before = (record.partition, i64::MIN)..=(record.partition, record.first);
         let (_, &(last, verdict)) = self.0.range(before).next_back()?;
         (last >= record.last).then_some(verdict)
     }
 }
 
-impl Span {
+impl OffsetRange {
     /// How many offsets these are.
     #[must_use]
     pub fn count(&self) -> u64 {
@@ -76,18 +76,23 @@ impl Span {
 
 impl Locks {
     /// Takes a new lock, which replaces any older one of these offsets.
-    pub(super) fn acquire(&mut self, span: Span, leader: BrokerId, renew_at: Duration) {
+    pub(super) fn acquire(&mut self, span: OffsetRange, leader: BrokerId, renew_at: Duration) {
         self.retain(span, &mut |_| false);
-        let lock =
-            Lock { last: span.last, leader, owed: Acknowledge::Renew, due: renew_at, is_suspect: false };
+        let lock = Lock {
+            last: span.last,
+            leader,
+            pending_ack: Acknowledge::Renew,
+            due: renew_at,
+            is_suspect: false,
+        };
         self.0.insert((span.partition, span.first), lock);
     }
 
     /// Notes a verdict; false where none of the offsets is locked any more.
-    pub(super) fn decide(&mut self, span: Span, verdict: Acknowledge) -> bool {
+    pub(super) fn decide(&mut self, span: OffsetRange, verdict: Acknowledge) -> bool {
         let mut is_locked = false;
         self.retain(span, &mut |lock| {
-            (lock.owed, lock.due, is_locked) = (verdict, Duration::ZERO, true);
+            (lock.pending_ack, lock.due, is_locked) = (verdict, Duration::ZERO, true);
             true
         });
         is_locked
@@ -95,18 +100,18 @@ impl Locks {
 
     /// Releases whatever has no verdict.
     pub(super) fn release_rest(&mut self) {
-        for lock in self.0.values_mut().filter(|lock| lock.owed == Acknowledge::Renew) {
-            (lock.owed, lock.due) = (Acknowledge::Release, Duration::ZERO);
+        for lock in self.0.values_mut().filter(|lock| lock.pending_ack == Acknowledge::Renew) {
+            (lock.pending_ack, lock.due) = (Acknowledge::Release, Duration::ZERO);
         }
     }
 
     /// What the next request to `leader` says, in the order of offsets. A leader takes a partition's acknowledgements
     /// all or none, so that a suspect one goes alone.
-    pub(super) fn due(&self, leader: BrokerId, now: Duration) -> Vec<(Span, Acknowledge)> {
+    pub(super) fn due(&self, leader: BrokerId, now: Duration) -> Vec<(OffsetRange, Acknowledge)> {
         let mut due = Vec::new();
         for (&(partition, first), lock) in &self.0 {
             if lock.leader == leader && lock.due <= now {
-                let one = (Span { partition, first, last: lock.last }, lock.owed);
+                let one = (OffsetRange { partition, first, last: lock.last }, lock.pending_ack);
                 if lock.is_suspect {
                     return vec![one];
                 }
@@ -117,24 +122,29 @@ impl Locks {
     }
 
     /// Whether a verdict for `leader` may come at any moment.
-    pub(super) fn is_at_work(&self, leader: BrokerId) -> bool {
-        self.0.values().any(|lock| lock.leader == leader && lock.owed == Acknowledge::Renew)
+    pub(super) fn has_unacknowledged(&self, leader: BrokerId) -> bool {
+        self.0.values().any(|lock| lock.leader == leader && lock.pending_ack == Acknowledge::Renew)
     }
 
     /// Whether a leader has yet to hear a verdict.
     pub(super) fn has_verdicts(&self) -> bool {
-        self.0.values().any(|lock| lock.owed != Acknowledge::Renew)
+        self.0.values().any(|lock| lock.pending_ack != Acknowledge::Renew)
     }
 
     pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Says `said` again at `due`, unless a verdict has replaced it meanwhile.
-    pub(super) fn repeat(&mut self, (span, said): (Span, Acknowledge), due: Duration, is_suspect: bool) {
+    /// Says `kind` again at `due`, unless a verdict has replaced it meanwhile.
+    pub(super) fn repeat(
+        &mut self,
+        (span, kind): (OffsetRange, Acknowledge),
+        due: Duration,
+        is_suspect: bool,
+    ) {
         self.retain(span, &mut |lock| {
             lock.is_suspect = is_suspect;
-            if lock.owed == said {
+            if lock.pending_ack == kind {
                 lock.due = due;
             }
             true
@@ -142,26 +152,27 @@ impl Locks {
     }
 
     /// Forgets the locks that `leader` gave for these offsets.
-    pub(super) fn remove(&mut self, span: Span, leader: BrokerId) {
+    pub(super) fn remove(&mut self, span: OffsetRange, leader: BrokerId) {
         self.retain(span, &mut |lock| lock.leader != leader);
     }
 
     /// Forgets all locks of `leader`; returns how many records were accepted or rejected in vain.
     pub(super) fn lose(&mut self, leader: BrokerId, unconfirmed: &mut Unconfirmed) -> u64 {
-        let mut in_vain = 0;
+        let mut unconfirmed_count = 0;
         self.0.retain(|&(partition, first), lock| {
-            if lock.leader == leader && matches!(lock.owed, Acknowledge::Accept | Acknowledge::Reject) {
-                let span = Span { partition, first, last: lock.last };
-                in_vain += span.count();
-                unconfirmed.add(span, lock.owed);
+            if lock.leader == leader && matches!(lock.pending_ack, Acknowledge::Accept | Acknowledge::Reject)
+            {
+                let span = OffsetRange { partition, first, last: lock.last };
+                unconfirmed_count += span.count();
+                unconfirmed.add(span, lock.pending_ack);
             }
             lock.leader != leader
         });
-        in_vain
+        unconfirmed_count
     }
 
     /// Shows `keep` the locks of exactly these offsets.
-    fn retain(&mut self, span: Span, keep: &mut dyn FnMut(&mut Lock) -> bool) {
+    fn retain(&mut self, span: OffsetRange, keep: &mut dyn FnMut(&mut Lock) -> bool) {
         self.split(span.partition, span.first);
         self.split(span.partition, span.last.saturating_add(1));
         let within = self.0.range_mut((span.partition, span.first)..=(span.partition, span.last));
@@ -191,8 +202,8 @@ mod tests {
     const NOW: Duration = Duration::ZERO;
     const LATER: Duration = Duration::from_secs(10);
 
-    fn span(first: i64, last: i64) -> Span {
-        Span { partition: PartitionId::default(), first, last }
+    fn span(first: i64, last: i64) -> OffsetRange {
+        OffsetRange { partition: PartitionId::default(), first, last }
     }
 
     fn ten() -> Locks {

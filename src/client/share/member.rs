@@ -14,7 +14,7 @@ use crate::{BrokerError, ClientError, Group};
 pub(super) const JOIN: i32 = 0;
 pub(super) const LEAVE: i32 = -1;
 /// A member without partitions asks early, each time so much later: its first ones come within moments of its joining.
-const EAGER: Duration = Duration::from_millis(20);
+const INITIAL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// One member, as its coordinator has last answered it.
 #[derive(Clone)]
@@ -31,7 +31,7 @@ pub(super) struct Member {
 
 impl Member {
     /// The member after one heartbeat. Each has the whole subscription, so that no answer that is lost matters.
-    pub(super) async fn beat(mut self) -> Result<Self, ClientError> {
+    pub(super) async fn heartbeat(mut self) -> Result<Self, ClientError> {
         let request = |_| ShareGroupHeartbeatRequest {
             group_id: self.group.id().into(),
             member_id: self.id.clone(),
@@ -57,8 +57,10 @@ impl Member {
                 self.assigned.extend(topic.partitions.iter().map(|&number| (topic.topic_id, number)));
             }
         }
-        let interval = Duration::from_millis(answer.heartbeat_interval_ms.try_into().unwrap_or(0)).max(EAGER);
-        let pause = if self.assigned.is_empty() { interval.min(self.pause + EAGER) } else { interval };
+        let interval =
+            Duration::from_millis(answer.heartbeat_interval_ms.try_into().unwrap_or(0)).max(INITIAL_INTERVAL);
+        let pause =
+            if self.assigned.is_empty() { interval.min(self.pause + INITIAL_INTERVAL) } else { interval };
         Ok(Self { epoch: answer.member_epoch, pause, ..self })
     }
 }

@@ -18,11 +18,11 @@ use std::time::Duration;
 
 pub use acquired::Acquired;
 use acquired::Each;
-use exchange::{Answer, CLOSE, Exchange, OPEN};
+use exchange::{CLOSE, Exchange, OPEN, Response};
 use klamm_protocol::ErrorCode;
 use klamm_record::BatchError;
 use klamm_types::{BrokerId, Clock, Uuid, random};
-pub use locks::{Acknowledge, Span};
+pub use locks::{Acknowledge, OffsetRange};
 use locks::{Locks, Unconfirmed};
 use member::{JOIN, LEAVE, Member};
 pub use offsets::{ShareOffset, ShareOffsets};
@@ -57,7 +57,7 @@ pub enum ShareEvent {
 enum Done {
     Heartbeat(Result<Member, ClientError>),
     Metadata(Result<Arc<ClusterMetadata>, ClientError>),
-    Exchange(Exchange, Result<Answer, ClientError>),
+    Exchange(Exchange, Result<Response, ClientError>),
 }
 
 /// One member. It works only while [`ShareConsumer::next`] is polled.
@@ -83,7 +83,7 @@ pub struct ShareConsumer {
     /// See [`ShareConsumer::close_uncounted`].
     leaves_uncounted: bool,
     /// The troubles since records came last: each is told once.
-    told: BTreeSet<String>,
+    reported: BTreeSet<String>,
     events: VecDeque<ShareEvent>,
     reading: Reading,
 }
@@ -117,7 +117,7 @@ impl ShareConsumer {
             idle_since: Duration::MAX,
             drained_since: Duration::MAX,
             leaves_uncounted: false,
-            told: BTreeSet::new(),
+            reported: BTreeSet::new(),
             events: VecDeque::new(),
             reading: Reading::default(),
         }
@@ -125,8 +125,8 @@ impl ShareConsumer {
 
     /// Sends a heartbeat now; returns the member's epoch, if it has partitions.
     pub async fn heartbeat(&mut self) -> Result<Option<i32>, ClientError> {
-        let member = self.member.clone().beat().await?;
-        self.hear_coordinator(member);
+        let member = self.member.clone().heartbeat().await?;
+        self.on_heartbeat(member);
         Ok((!self.member.assigned.is_empty()).then_some(self.member.epoch))
     }
 
@@ -160,9 +160,12 @@ impl ShareConsumer {
     }
 
     /// Notes a verdict, which the next request to the leader carries.
-    pub fn acknowledge(&mut self, span: Span, verdict: Acknowledge) {
+    pub fn acknowledge(&mut self, span: OffsetRange, verdict: Acknowledge) {
         if !self.locks.decide(span, verdict) {
-            self.say_in_vain((span, verdict), "the share session with its leader has ended");
+            self.report_failed_acknowledgement(
+                (span, verdict),
+                "the share session with its leader has ended",
+            );
         }
     }
 
@@ -191,7 +194,7 @@ impl ShareConsumer {
     /// [`ShareEvent::Unconfirmed`].
     pub async fn close(mut self) -> Vec<String> {
         self.leave().await;
-        self.left_to_tell()
+        self.remaining_errors()
     }
 
     /// The same, but the records without a verdict use up no delivery. The flag says whether all leaders have confirmed that:
@@ -199,7 +202,7 @@ impl ShareConsumer {
     pub async fn close_uncounted(mut self) -> (Vec<String>, bool) {
         self.leaves_uncounted = true;
         let is_confirmed = self.leave().await;
-        (self.left_to_tell(), is_confirmed)
+        (self.remaining_errors(), is_confirmed)
     }
 
     /// True where every session was closed without counting a delivery.
@@ -210,8 +213,8 @@ impl ShareConsumer {
             if !self.leaves_uncounted {
                 self.locks.release_rest();
             }
-            let is_asking = self.sessions.values().any(|session| session.asked.is_some());
-            if !(is_asking || self.locks.has_verdicts()) || self.clock.elapsed() >= deadline {
+            let is_in_flight = self.sessions.values().any(|session| session.requested.is_some());
+            if !(is_in_flight || self.locks.has_verdicts()) || self.clock.elapsed() >= deadline {
                 break;
             }
             if self.step(0).await.is_err() {
@@ -243,7 +246,7 @@ impl ShareConsumer {
         counting == 0
     }
 
-    fn left_to_tell(self) -> Vec<String> {
+    fn remaining_errors(self) -> Vec<String> {
         let unconfirmed = |event| match event {
             ShareEvent::Unconfirmed(why) => Some(why),
             _ => None,
@@ -267,7 +270,7 @@ impl ShareConsumer {
         if self.is_stale && now >= self.metadata_at {
             self.look_up_leaders();
         }
-        self.ask_leaders(wanted, now);
+        self.send_requests(wanted, now);
         let done = tokio::select! {
             biased;
             Some(Ok(done)) = self.running.join_next() => done,
@@ -275,17 +278,17 @@ impl ShareConsumer {
         };
         let later = self.clock.elapsed() + self.member.group.cluster().options().backoff.max;
         match done {
-            Done::Heartbeat(Ok(member)) => self.hear_coordinator(member),
+            Done::Heartbeat(Ok(member)) => self.on_heartbeat(member),
             Done::Heartbeat(Err(error)) => {
                 self.heartbeat_at = later;
-                self.bear(error)?;
+                self.tolerate(error)?;
             }
             Done::Metadata(Ok(metadata)) => self.route(&metadata),
             Done::Metadata(Err(error)) => {
                 self.metadata_at = later;
-                self.bear(error)?;
+                self.tolerate(error)?;
             }
-            Done::Exchange(exchange, Ok(answer)) => self.hear_leader(&exchange, &answer)?,
+            Done::Exchange(exchange, Ok(answer)) => self.on_leader_response(&exchange, &answer)?,
             Done::Exchange(exchange, Err(error)) => self.lose_session(exchange.leader, error)?,
         }
         Ok(())
@@ -294,10 +297,10 @@ impl ShareConsumer {
     fn start_heartbeat(&mut self) {
         self.heartbeat_at = Duration::MAX;
         let member = self.member.clone();
-        self.running.spawn(async move { Done::Heartbeat(member.beat().await) });
+        self.running.spawn(async move { Done::Heartbeat(member.heartbeat().await) });
     }
 
-    fn hear_coordinator(&mut self, member: Member) {
+    fn on_heartbeat(&mut self, member: Member) {
         self.is_stale |= member.assigned != self.member.assigned;
         self.heartbeat_at = self.clock.elapsed() + member.pause;
         self.member = member;
@@ -327,24 +330,24 @@ impl ShareConsumer {
     }
 
     /// Gets over an error, unless it is final.
-    fn bear(&mut self, error: ClientError) -> Result<(), ClientError> {
+    fn tolerate(&mut self, error: ClientError) -> Result<(), ClientError> {
         self.is_stale = true;
         match error.code() {
             Some(code) if has_moved(code) => {}
             // Kafka calls it retriable, but a damaged segment does not heal.
             Some(ErrorCode::CorruptMessage) => return Err(error),
-            Some(ErrorCode::UnknownServerError | ErrorCode::UnknownMemberId) => self.tell(error.to_string()),
+            Some(ErrorCode::UnknownServerError | ErrorCode::UnknownMemberId) => self.warn(error.to_string()),
             _ if error.is_retriable() || matches!(error, ClientError::NoSuchBroker(_)) => {
-                self.tell(format!("{error}; retrying"));
+                self.warn(format!("{error}; retrying"));
             }
             _ => return Err(error),
         }
         Ok(())
     }
 
-    fn tell(&mut self, trouble: String) {
-        if self.told.insert(trouble.clone()) {
-            self.events.push_back(ShareEvent::Trouble(trouble));
+    fn warn(&mut self, warning: String) {
+        if self.reported.insert(warning.clone()) {
+            self.events.push_back(ShareEvent::Trouble(warning));
         }
     }
 }

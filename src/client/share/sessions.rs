@@ -10,8 +10,8 @@ use std::time::Duration;
 use klamm_protocol::ErrorCode;
 use klamm_types::BrokerId;
 
-use super::exchange::{Answer, CLOSE, Exchange, Fetch, OPEN};
-use super::locks::{Acknowledge, PartitionId, Span};
+use super::exchange::{CLOSE, Exchange, Fetch, OPEN, Response};
+use super::locks::{Acknowledge, OffsetRange, PartitionId};
 use super::{AcquireMode, Acquired, Done, ShareConsumer, ShareEvent, TICK, has_moved};
 use crate::{BrokerError, ClientError};
 
@@ -27,7 +27,7 @@ pub(super) struct Session {
     pub(super) led: BTreeSet<PartitionId>,
     known: BTreeSet<PartitionId>,
     /// How many records the request asks for that is under way.
-    pub(super) asked: Option<usize>,
+    pub(super) requested: Option<usize>,
     /// When the last fetch ended, and whether it brought records.
     pub(super) fetched_at: Duration,
     has_records: bool,
@@ -37,23 +37,23 @@ pub(super) struct Session {
 
 impl ShareConsumer {
     /// Starts a request in every session that has none under way and something to say or to ask.
-    pub(super) fn ask_leaders(&mut self, wanted: usize, now: Duration) {
+    pub(super) fn send_requests(&mut self, wanted: usize, now: Duration) {
         let is_exact = self.mode == AcquireMode::RecordLimit;
         let leading = || self.sessions.values().filter(|session| !session.led.is_empty());
         let take_turns = is_exact && leading().count() > 1;
-        let is_hurried = take_turns && leading().any(|session| session.has_records);
+        let skips_wait = take_turns && leading().any(|session| session.has_records);
         let mut room =
-            wanted.saturating_sub(self.sessions.values().filter_map(|session| session.asked).sum());
-        let ready = self.ready(is_hurried, now);
+            wanted.saturating_sub(self.sessions.values().filter_map(|session| session.requested).sum());
+        let ready = self.ready(skips_wait, now);
         let mut fetching = ready.iter().filter(|(.., may_fetch)| *may_fetch).count();
         for (_, leader, may_fetch) in ready {
             let Some(session) = self.sessions.get_mut(&leader) else { continue };
             let due = self.locks.due(leader, now);
             // A fetch carries no renewal, and would fetch from every partition that it names.
-            let rides = |(span, said): &(Span, _)| {
-                *said != Acknowledge::Renew && session.led.contains(&span.partition)
+            let fits_fetch = |(span, kind): &(OffsetRange, _)| {
+                *kind != Acknowledge::Renew && session.led.contains(&span.partition)
             };
-            let records_max = match may_fetch && due.iter().all(rides) {
+            let records_max = match may_fetch && due.iter().all(fits_fetch) {
                 true if is_exact => room.div_ceil(fetching),
                 true => wanted,
                 false => 0,
@@ -65,14 +65,14 @@ impl ShareConsumer {
                 records_max,
                 is_exact,
                 bytes_max: self.options.fetch_bytes_max,
-                wait: match is_hurried {
+                wait: match skips_wait {
                     true => Duration::ZERO,
-                    false if take_turns || self.locks.is_at_work(leader) => TICK,
+                    false if take_turns || self.locks.has_unacknowledged(leader) => TICK,
                     false => self.options.fetch_wait_max,
                 },
             });
             if fetch.is_some() || !due.is_empty() {
-                session.asked = Some(records_max);
+                session.requested = Some(records_max);
                 let epoch = session.epoch;
                 self.start(leader, epoch, due, fetch);
             }
@@ -80,11 +80,11 @@ impl ShareConsumer {
     }
 
     /// The leaders that owe no answer, by the time of their last fetch, and whether they may be asked for records.
-    fn ready(&self, is_hurried: bool, now: Duration) -> BTreeSet<(Duration, BrokerId, bool)> {
+    fn ready(&self, skips_wait: bool, now: Duration) -> BTreeSet<(Duration, BrokerId, bool)> {
         let mut ready = BTreeSet::new();
-        for (&leader, session) in self.sessions.iter().filter(|(_, session)| session.asked.is_none()) {
+        for (&leader, session) in self.sessions.iter().filter(|(_, session)| session.requested.is_none()) {
             let rest = match session.failures {
-                0 if is_hurried && !session.has_records => TICK,
+                0 if skips_wait && !session.has_records => TICK,
                 0 => Duration::ZERO,
                 failures => self.member.group.cluster().options().backoff.after(failures),
             };
@@ -101,7 +101,7 @@ impl ShareConsumer {
         &mut self,
         leader: BrokerId,
         epoch: i32,
-        acknowledgements: Vec<(Span, Acknowledge)>,
+        acknowledgements: Vec<(OffsetRange, Acknowledge)>,
         fetch: Option<Fetch>,
     ) {
         let (group, member) = (self.member.group.id().into(), self.member.id.clone());
@@ -114,11 +114,15 @@ impl ShareConsumer {
         });
     }
 
-    pub(super) fn hear_leader(&mut self, exchange: &Exchange, answer: &Answer) -> Result<(), ClientError> {
+    pub(super) fn on_leader_response(
+        &mut self,
+        exchange: &Exchange,
+        answer: &Response,
+    ) -> Result<(), ClientError> {
         let now = self.clock.elapsed();
         let renew_at = answer.lock.map_or(Duration::MAX, |lock| now + TICK.max(lock / RENEWALS));
         // First, since a record that the request has released may be in the answer again.
-        self.hear_acknowledgements(exchange, answer, renew_at);
+        self.on_acknowledgements(exchange, answer, renew_at);
         let (mut acquired, mut errors) = (Vec::new(), Vec::new());
         for (&partition, data) in &answer.partitions {
             let about = || self.name_of(partition);
@@ -127,7 +131,7 @@ impl ShareConsumer {
             acquired.extend(Acquired::new(topic, partition, data));
         }
         let session = self.sessions.entry(exchange.leader).or_default();
-        (session.asked, session.epoch) = (None, exchange.epoch.checked_add(1).unwrap_or(1));
+        (session.requested, session.epoch) = (None, exchange.epoch.checked_add(1).unwrap_or(1));
         if let Some(fetch) = &exchange.fetch {
             session.known.clone_from(&fetch.partitions);
             (session.fetched_at, session.has_records) = (now, !acquired.is_empty());
@@ -141,40 +145,40 @@ impl ShareConsumer {
             }
             if errors.is_empty() && self.sessions.values().all(|one| one.failures == 0 || one.led.is_empty())
             {
-                self.told.clear();
+                self.reported.clear();
             }
             self.events.push_back(ShareEvent::Acquired(acquired));
         }
-        errors.into_iter().try_for_each(|error| self.bear(error.into()))
+        errors.into_iter().try_for_each(|error| self.tolerate(error.into()))
     }
 
-    fn hear_acknowledgements(&mut self, exchange: &Exchange, answer: &Answer, renew_at: Duration) {
+    fn on_acknowledgements(&mut self, exchange: &Exchange, answer: &Response, renew_at: Duration) {
         let now = self.clock.elapsed();
-        for &(span, said) in &exchange.acknowledgements {
+        for &(span, kind) in &exchange.acknowledgements {
             let data = answer.partitions.get(&span.partition);
             let code = ErrorCode::from_wire(data.map_or(0, |data| data.acknowledge_error_code));
             match code {
-                ErrorCode::None if said == Acknowledge::Renew => {
-                    self.locks.repeat((span, said), renew_at, false);
+                ErrorCode::None if kind == Acknowledge::Renew => {
+                    self.locks.repeat((span, kind), renew_at, false);
                 }
                 ErrorCode::None => self.locks.remove(span, exchange.leader),
                 ErrorCode::InvalidRecordState if exchange.acknowledgements.len() > 1 => {
-                    self.locks.repeat((span, said), now, true);
+                    self.locks.repeat((span, kind), now, true);
                 }
                 code if code.is_retriable() && !has_moved(code) => {
-                    self.locks.repeat((span, said), now + TICK, false);
+                    self.locks.repeat((span, kind), now + TICK, false);
                 }
                 code => {
                     self.is_stale |= has_moved(code);
-                    match said {
+                    match kind {
                         // The group may only forbid renewals: the verdict is still worth a try.
-                        Acknowledge::Renew => self.locks.repeat((span, said), Duration::MAX, true),
+                        Acknowledge::Renew => self.locks.repeat((span, kind), Duration::MAX, true),
                         _ => self.locks.remove(span, exchange.leader),
                     }
                     let message =
                         data.and_then(|data| data.acknowledge_error_message.as_deref()).map(str::to_owned);
-                    self.say_in_vain(
-                        (span, said),
+                    self.report_failed_acknowledgement(
+                        (span, kind),
                         &BrokerError { code, about: String::new(), message }.to_string(),
                     );
                 }
@@ -193,18 +197,18 @@ impl ShareConsumer {
             ..Default::default()
         };
         self.lose_locks(leader);
-        self.bear(error)
+        self.tolerate(error)
     }
 
     pub(super) fn lose_locks(&mut self, leader: BrokerId) {
-        let in_vain = self.locks.lose(leader, &mut self.unconfirmed);
-        if in_vain > 0 {
-            let why = match in_vain {
+        let unconfirmed_count = self.locks.lose(leader, &mut self.unconfirmed);
+        if unconfirmed_count > 0 {
+            let why = match unconfirmed_count {
                 1 => format!(
                     "broker {leader} did not confirm the acknowledgement of a record: it may be redelivered"
                 ),
                 _ => format!(
-                    "broker {leader} did not confirm the acknowledgement of {in_vain} records: they may be redelivered"
+                    "broker {leader} did not confirm the acknowledgement of {unconfirmed_count} records: they may be redelivered"
                 ),
             };
             self.events.push_back(ShareEvent::Unconfirmed(why));
@@ -212,11 +216,15 @@ impl ShareConsumer {
     }
 
     /// Tells of an acknowledgement that does not count. Records that were to be released come again anyway.
-    pub(super) fn say_in_vain(&mut self, (span, said): (Span, Acknowledge), why: &str) {
-        self.unconfirmed.add(span, said);
+    pub(super) fn report_failed_acknowledgement(
+        &mut self,
+        (span, kind): (OffsetRange, Acknowledge),
+        why: &str,
+    ) {
+        self.unconfirmed.add(span, kind);
         let to = if span.last > span.first { format!(" to {}", span.last) } else { String::new() };
         let place = format!("{}, offset {}{to}", self.name_of(span.partition), span.first);
-        self.events.push_back(match said {
+        self.events.push_back(match kind {
             Acknowledge::Gap | Acknowledge::Release => return,
             Acknowledge::Renew => {
                 ShareEvent::Trouble(format!("{place}: failed to renew the acquisition lock: {why}"))

@@ -8,14 +8,14 @@ const DESCRIBED_MAX: usize = 3;
 /// See the module. Keeps what it has seen of a place where copies differ until they agree again.
 #[derive(Debug, Default)]
 pub(super) struct Batches {
-    open: Option<Open>,
+    open: Option<Divergence>,
     /// Batches that all copies have, and the bytes of one copy of them.
     pub(super) same: (u64, u64),
 }
 
 /// A place where copies differ: from here to there, and what each holds in it.
 #[derive(Debug)]
-struct Open {
+struct Divergence {
     from: i64,
     to: i64,
     held: Vec<Vec<String>>,
@@ -23,7 +23,7 @@ struct Open {
     is_damaged: bool,
 }
 
-impl Open {
+impl Divergence {
     fn new(from: i64, to: i64, copies: usize) -> Self {
         Self { from, to, held: vec![Vec::new(); copies], counts: vec![0; copies], is_damaged: false }
     }
@@ -34,7 +34,7 @@ impl Batches {
     pub(super) fn compare(&mut self, reads: &mut [Read], found: &mut Vec<Finding>) {
         loop {
             let went_on = match self.open.take() {
-                Some(open) => self.go_through(open, reads, found),
+                Some(open) => self.scan_divergence(open, reads, found),
                 None => self.next(reads),
             };
             if !went_on {
@@ -69,22 +69,27 @@ impl Batches {
         let from = fronts().map(Checked::base).min().unwrap_or(0);
         let sound = fronts().filter(|front| front.base() == from && front.fault.is_none());
         let to = sound.map(Checked::next).max().unwrap_or(from + 1);
-        self.open = Some(Open::new(from, to, copies));
+        self.open = Some(Divergence::new(from, to, copies));
         true
     }
 
     /// Takes what lies in the place where copies differ; it ends where no batch reaches over its end.
-    fn go_through(&mut self, mut open: Open, reads: &mut [Read], found: &mut Vec<Finding>) -> bool {
+    fn scan_divergence(
+        &mut self,
+        mut open: Divergence,
+        reads: &mut [Read],
+        found: &mut Vec<Finding>,
+    ) -> bool {
         let mut went_on = true;
         while went_on {
             went_on = false;
-            for (place, read) in reads.iter_mut().enumerate().filter(|(_, read)| !read.is_lost) {
+            for (index, read) in reads.iter_mut().enumerate().filter(|(_, read)| !read.is_lost) {
                 while read.batches.front().is_some_and(|front| front.base() < open.to)
                     && let Some(front) = read.batches.pop_front()
                 {
-                    open.counts[place] += 1;
-                    if open.counts[place] <= DESCRIBED_MAX {
-                        open.held[place].push(front.describe());
+                    open.counts[index] += 1;
+                    if open.counts[index] <= DESCRIBED_MAX {
+                        open.held[index].push(front.describe());
                     }
                     open.is_damaged |= front.fault.is_some();
                     // A batch whose header lies may claim to reach anywhere: it does not hide what is behind it.
@@ -112,17 +117,17 @@ impl Batches {
     }
 }
 
-fn conclude(open: Open, reads: &[Read]) -> Finding {
-    let Open { from, to, held, counts, is_damaged } = open;
-    let describe = |place: usize| match counts[place] {
+fn conclude(open: Divergence, reads: &[Read]) -> Finding {
+    let Divergence { from, to, held, counts, is_damaged } = open;
+    let describe = |index: usize| match counts[index] {
         0 => "nothing".to_owned(),
         count if count > DESCRIBED_MAX => {
-            format!("{}; and {} more batches", held[place].join("; "), count - DESCRIBED_MAX)
+            format!("{}; and {} more batches", held[index].join("; "), count - DESCRIBED_MAX)
         }
-        _ => held[place].join("; "),
+        _ => held[index].join("; "),
     };
-    let there = reads.iter().enumerate().filter(|(place, read)| !read.is_lost || counts[*place] > 0);
-    let held = Finding::group(there.map(|(place, read)| (read.broker, describe(place))));
+    let there = reads.iter().enumerate().filter(|(index, read)| !read.is_lost || counts[*index] > 0);
+    let held = Finding::group(there.map(|(index, read)| (read.broker, describe(index))));
     let (kind, what) = match (held.len(), is_damaged) {
         (..2, _) => (Kind::Damage, "a batch is corrupt"),
         (_, true) => (Kind::Difference, "a copy is corrupt"),
@@ -154,8 +159,8 @@ mod tests {
     }
 
     fn reads(copies: &[&[Batch]]) -> Vec<Read> {
-        let read = |(place, batches): (usize, &&[Batch])| {
-            let mut read = Read::new(i32::try_from(place).unwrap() + 1);
+        let read = |(index, batches): (usize, &&[Batch])| {
+            let mut read = Read::new(i32::try_from(index).unwrap() + 1);
             read.batches.extend(batches.iter().cloned().map(Checked::new));
             read.is_at_end = true;
             read

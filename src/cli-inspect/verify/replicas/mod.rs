@@ -21,16 +21,16 @@ use partition::{Compared, Partition, Task};
 use report::Report;
 
 /// So many partitions are compared at a time, unless told otherwise; each holds a MiB or so of each copy.
-const PARTITIONS_AT_ONCE: usize = 8;
+const DEFAULT_CONCURRENCY: usize = 8;
 
 /// Which cluster, and what of it.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Wish<'a> {
+pub(super) struct CompareOptions<'a> {
     pub(super) bootstrap: &'a str,
     pub(super) topics: &'a [String],
     pub(super) properties: &'a ClientProperties,
     pub(super) timeout: std::time::Duration,
-    pub(super) at_once: Option<usize>,
+    pub(super) concurrency: Option<usize>,
     pub(super) json: bool,
     pub(super) quiet: bool,
 }
@@ -39,35 +39,39 @@ pub(super) struct Wish<'a> {
 ///
 /// # Errors
 /// Wrong usage, a cluster that does not answer, or stdout that takes no more.
-pub(super) fn run(wish: Wish<'_>, output: &mut Output) -> anyhow::Result<Exit> {
+pub(super) fn run(options: CompareOptions<'_>, output: &mut Output) -> anyhow::Result<Exit> {
     let bootstrap =
-        Bootstrap::parse(wish.bootstrap).map_err(|error| usage(format!("'--bootstrap': {error}")))?;
-    let config = wish.properties.client_config(wish.timeout, true, output)?;
+        Bootstrap::parse(options.bootstrap).map_err(|error| usage(format!("'--bootstrap': {error}")))?;
+    let config = options.properties.client_config(options.timeout, true, output)?;
     block_on(2, async {
         let cluster = Cluster::connect(bootstrap, config.client).await?;
-        compare(&cluster, wish, output).await
+        compare(&cluster, options, output).await
     })
 }
 
-async fn compare(cluster: &Cluster, wish: Wish<'_>, output: &mut Output) -> anyhow::Result<Exit> {
-    let survey = survey::survey(cluster, wish.topics, output).await?;
+async fn compare(
+    cluster: &Cluster,
+    options: CompareOptions<'_>,
+    output: &mut Output,
+) -> anyhow::Result<Exit> {
+    let survey = survey::survey(cluster, options.topics, output).await?;
     let span = |task: &Task| {
         let from = task.copies.iter().map(|copy| copy.1).max().unwrap_or(0);
         u64::try_from(task.end.unwrap_or(from) - from).unwrap_or(0)
     };
     let bar = output.progress(survey.tasks.iter().map(span).sum(), "comparing");
-    let mut report = Report::new(wish.json, wish.quiet);
+    let mut report = Report::new(options.json, options.quiet);
     for (partition, broker, why) in survey.unread {
         report.not_compared(&partition, broker, why, output)?;
     }
     let mut waiting = survey.tasks.into_iter();
     let mut running = tokio::task::JoinSet::new();
-    let at_once = wish.at_once.unwrap_or(PARTITIONS_AT_ONCE).max(1);
+    let concurrency = options.concurrency.unwrap_or(DEFAULT_CONCURRENCY).max(1);
     loop {
-        while running.len() < at_once
+        while running.len() < concurrency
             && let Some(task) = waiting.next()
         {
-            let name = task.which.partition.clone();
+            let name = task.partition_ref.partition.clone();
             let partition = Partition::new(cluster.clone(), task, bar.clone());
             running.spawn(async move { (name, partition.run().await) });
         }

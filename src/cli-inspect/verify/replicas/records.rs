@@ -52,20 +52,20 @@ impl Records {
         self.decoded.resize_with(reads.len(), VecDeque::new);
         self.blind.resize(reads.len(), (0, 0));
         loop {
-            let is_empty = |place: usize| self.decoded[place].is_empty();
+            let is_empty = |index: usize| self.decoded[index].is_empty();
             let all_taken = (0..reads.len()).all(is_empty);
             if all_taken && self.skip_same(reads, found) {
                 continue;
             }
-            for (place, read) in reads.iter_mut().enumerate().filter(|(_, read)| !read.is_lost) {
-                while self.decoded[place].is_empty()
+            for (index, read) in reads.iter_mut().enumerate().filter(|(_, read)| !read.is_lost) {
+                while self.decoded[index].is_empty()
                     && let Some(checked) = read.batches.pop_front()
                 {
-                    self.decode(place, read.broker, &checked, found);
+                    self.decode(index, read.broker, &checked, found);
                 }
             }
-            let waits = |(place, read): (usize, &Read)| {
-                !read.is_lost && !read.is_at_end && self.decoded[place].is_empty()
+            let waits = |(index, read): (usize, &Read)| {
+                !read.is_lost && !read.is_at_end && self.decoded[index].is_empty()
             };
             if reads.iter().enumerate().any(waits) || !self.take_one(reads, found) {
                 return;
@@ -117,15 +117,15 @@ impl Records {
         true
     }
 
-    fn decode(&mut self, place: usize, broker: i32, checked: &Checked, found: &mut Vec<Finding>) {
-        if place == 0 {
+    fn decode(&mut self, index: usize, broker: i32, checked: &Checked, found: &mut Vec<Finding>) {
+        if index == 0 {
             self.same.0 += 1;
             self.same.1 += checked.batch.bytes.len() as u64;
         }
         match entries(checked) {
-            Ok(entries) => self.decoded[place].extend(entries),
+            Ok(entries) => self.decoded[index].extend(entries),
             Err(why) => {
-                self.blind[place] = (checked.base(), checked.next());
+                self.blind[index] = (checked.base(), checked.next());
                 found.push(broken(checked, broker, why));
             }
         }
@@ -133,15 +133,15 @@ impl Records {
 
     /// Compares the records at the lowest offset; false if there is none.
     fn take_one(&mut self, reads: &[Read], found: &mut Vec<Finding>) -> bool {
-        let live = |place: &usize| !reads[*place].is_lost;
-        let places: Vec<usize> = (0..reads.len()).filter(live).collect();
-        let front = |place: usize| self.decoded[place].front().map(|entry| entry.record.offset.0);
-        let Some(offset) = places.iter().filter_map(|&place| front(place)).min() else { return false };
+        let live = |index: &usize| !reads[*index].is_lost;
+        let indexes: Vec<usize> = (0..reads.len()).filter(live).collect();
+        let front = |index: usize| self.decoded[index].front().map(|entry| entry.record.offset.0);
+        let Some(offset) = indexes.iter().filter_map(|&index| front(index)).min() else { return false };
         let (has, lacks): (Vec<usize>, Vec<usize>) =
-            places.into_iter().partition(|&place| front(place) == Some(offset));
+            indexes.into_iter().partition(|&index| front(index) == Some(offset));
         let taken: Vec<(i32, Entry)> = has
             .iter()
-            .filter_map(|&place| Some((reads[place].broker, self.decoded[place].pop_front()?)))
+            .filter_map(|&index| Some((reads[index].broker, self.decoded[index].pop_front()?)))
             .collect();
         let Some((_, first)) = taken.first() else { return false };
         if taken.iter().any(|(_, entry)| !is_same(&entry.record, &first.record)) {
@@ -154,11 +154,11 @@ impl Records {
             });
         }
         self.note(first);
-        let is_blind = |place: usize| (self.blind[place].0..self.blind[place].1).contains(&offset);
+        let is_blind = |index: usize| (self.blind[index].0..self.blind[index].1).contains(&offset);
         let lacks: Vec<i32> =
-            lacks.into_iter().filter(|&place| !is_blind(place)).map(|place| reads[place].broker).collect();
+            lacks.into_iter().filter(|&index| !is_blind(index)).map(|index| reads[index].broker).collect();
         if !lacks.is_empty() {
-            self.keep_in_mind(first, taken.iter().map(|(broker, _)| *broker).collect(), lacks);
+            self.track(first, taken.iter().map(|(broker, _)| *broker).collect(), lacks);
         }
         true
     }
@@ -184,7 +184,7 @@ impl Records {
         }
     }
 
-    fn keep_in_mind(&mut self, entry: &Entry, has: Vec<i32>, lacks: Vec<i32>) {
+    fn track(&mut self, entry: &Entry, has: Vec<i32>, lacks: Vec<i32>) {
         let (Some(key), Some(_)) = (&entry.record.key, &entry.record.value) else { return };
         if entry.is_control {
             return;
@@ -275,8 +275,8 @@ mod tests {
     }
 
     fn findings(copies: &[Vec<Batch>]) -> Vec<(i64, String)> {
-        let read = |(place, batches): (usize, &Vec<Batch>)| {
-            let mut read = Read::new(i32::try_from(place).unwrap() + 1);
+        let read = |(index, batches): (usize, &Vec<Batch>)| {
+            let mut read = Read::new(i32::try_from(index).unwrap() + 1);
             read.batches.extend(batches.iter().cloned().map(Checked::new));
             read.is_at_end = true;
             read

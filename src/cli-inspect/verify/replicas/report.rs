@@ -77,7 +77,7 @@ impl Report {
             if self.json {
                 output.json(&as_json(partition, finding))?;
             } else {
-                output.line(in_words(partition, finding))?;
+                output.line(describe(partition, finding))?;
             }
         }
         if compared.hidden > 0 {
@@ -166,7 +166,7 @@ fn table(rows: &BTreeMap<String, Row>) -> Table {
     table
 }
 
-fn in_words(partition: &TopicPartition, finding: &Finding) -> String {
+fn describe(partition: &TopicPartition, finding: &Finding) -> String {
     let brokers = |ids: &[i32]| {
         let names: Vec<String> = ids.iter().map(ToString::to_string).collect();
         format!("broker{} {}", if ids.len() == 1 { "" } else { "s" }, names.join(","))

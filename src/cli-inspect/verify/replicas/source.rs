@@ -20,7 +20,7 @@ const FOLLOWERS_FROM: i16 = 11;
 /// The first version that names topics by their ids alone.
 const TOPIC_IDS_FROM: i16 = 13;
 /// Who asks for any copy, whoever leads.
-const DEBUGGER: i32 = -2;
+const DEBUGGING_REPLICA_ID: i32 = -2;
 const EARLIEST: i64 = -2;
 /// The first offset on the broker's own disk, and the first version that can ask for it. Before that there is no other.
 const EARLIEST_LOCAL: i64 = -4;
@@ -32,14 +32,14 @@ const ATTEMPTS_MAX: u32 = 8;
 
 /// Which partition, and by which id its topic is asked for.
 #[derive(Debug, Clone)]
-pub(super) struct Which {
+pub(super) struct PartitionRef {
     pub(super) partition: TopicPartition,
     pub(super) topic_id: Uuid,
 }
 
 /// What a broker has at an offset.
 #[derive(Debug)]
-pub(super) enum Answer {
+pub(super) enum FetchResult {
     /// Bytes from there on, perhaps none, and its high watermark.
     Bytes(Bytes, i64),
     /// The offset is before the copy's first or behind its last.
@@ -49,14 +49,14 @@ pub(super) enum Answer {
 }
 
 /// Where the copies of a broker begin; or why it does not say so of one.
-pub(super) type CopyStarts = BTreeMap<TopicPartition, Result<i64, ErrorCode>>;
+pub(super) type ReplicaStarts = BTreeMap<TopicPartition, Result<i64, ErrorCode>>;
 
 /// Where the broker's copies begin. A copy may fail alone.
 pub(super) async fn starts(
     cluster: &Cluster,
     broker: BrokerId,
     partitions: &[TopicPartition],
-) -> Result<CopyStarts, ClientError> {
+) -> Result<ReplicaStarts, ClientError> {
     let mut found = BTreeMap::new();
     for some in partitions.chunks(PARTITIONS_MAX) {
         let ask = async || {
@@ -99,7 +99,7 @@ fn starts_request(partitions: &[TopicPartition], timestamp: i64) -> ListOffsetsR
         ..Default::default()
     };
     ListOffsetsRequest {
-        replica_id: DEBUGGER,
+        replica_id: DEBUGGING_REPLICA_ID,
         topics: topics.into_iter().map(topic).collect(),
         timeout_ms: 30_000,
         ..Default::default()
@@ -111,13 +111,13 @@ fn starts_request(partitions: &[TopicPartition], timestamp: i64) -> ListOffsetsR
 pub(super) async fn fetch(
     cluster: &Cluster,
     broker: BrokerId,
-    which: &Which,
+    partition_ref: &PartitionRef,
     offset: i64,
     bytes_max: i32,
-) -> Result<Answer, ClientError> {
+) -> Result<FetchResult, ClientError> {
     let mut failures = 0;
     loop {
-        match fetch_once(cluster, broker, which, offset, bytes_max).await {
+        match fetch_once(cluster, broker, partition_ref, offset, bytes_max).await {
             Err(error) if error.is_retriable() && failures < ATTEMPTS_MAX => {
                 failures += 1;
                 let options = cluster.options();
@@ -131,27 +131,27 @@ pub(super) async fn fetch(
 async fn fetch_once(
     cluster: &Cluster,
     broker: BrokerId,
-    which: &Which,
+    partition_ref: &PartitionRef,
     offset: i64,
     bytes_max: i32,
-) -> Result<Answer, ClientError> {
+) -> Result<FetchResult, ClientError> {
     let connection = cluster.connection(broker, Lane::Fetch).await?;
-    let at_most = if which.topic_id.is_zero() { TOPIC_IDS_FROM - 1 } else { i16::MAX };
+    let at_most = if partition_ref.topic_id.is_zero() { TOPIC_IDS_FROM - 1 } else { i16::MAX };
     let version = connection.version_of::<FetchRequest>(at_most)?;
-    let about = || format!("{} at broker {broker}", which.partition);
+    let about = || format!("{} at broker {broker}", partition_ref.partition);
     if version < FOLLOWERS_FROM {
         let message = Some(format!("Fetch version {FOLLOWERS_FROM} is needed to read from followers"));
         return Err(BrokerError { code: ErrorCode::UnsupportedVersion, about: about(), message }.into());
     }
     let partition = FetchPartition {
-        partition: which.partition.partition,
+        partition: partition_ref.partition.partition,
         fetch_offset: offset,
         partition_max_bytes: bytes_max,
         ..Default::default()
     };
     let topic = FetchTopic {
-        topic: which.partition.topic.as_str().into(),
-        topic_id: which.topic_id,
+        topic: partition_ref.partition.topic.as_str().into(),
+        topic_id: partition_ref.topic_id,
         partitions: vec![partition],
         ..Default::default()
     };
@@ -159,13 +159,13 @@ async fn fetch_once(
     let answer = connection.start(&request, version, cluster.options().request_timeout)?.answer().await?;
     BrokerError::check(answer.error_code, about, None)?;
     let Some(data) = answer.responses.into_iter().flat_map(|topic| topic.partitions).next() else {
-        return Ok(Answer::Nothing);
+        return Ok(FetchResult::Nothing);
     };
     match ErrorCode::from_wire(data.error_code) {
         ErrorCode::None => {}
-        ErrorCode::OffsetOutOfRange => return Ok(Answer::OutOfRange),
+        ErrorCode::OffsetOutOfRange => return Ok(FetchResult::OutOfRange),
         code => return Err(BrokerError { code, about: about(), message: None }.into()),
     }
     let bytes = data.records.as_ref().and_then(|records| records.inline()).cloned().unwrap_or_default();
-    Ok(Answer::Bytes(bytes, data.high_watermark))
+    Ok(FetchResult::Bytes(bytes, data.high_watermark))
 }

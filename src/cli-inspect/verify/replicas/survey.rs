@@ -14,13 +14,13 @@ use klamm_protocol::messages::describe_configs_response::DescribeConfigsResult;
 use klamm_types::{BrokerId, TopicName, TopicPartition};
 
 use crate::verify::replicas::partition::Task;
-use crate::verify::replicas::source::{self, CopyStarts, Which};
+use crate::verify::replicas::source::{self, PartitionRef, ReplicaStarts};
 
 /// `DescribeConfigs`' type of a topic.
 const TOPIC_RESOURCE: i8 = 2;
 const CLEANUP_POLICY: &str = "cleanup.policy";
 /// How long a broker may take to say where its copies begin, while the others wait.
-const ANSWER_MAX: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// So many topics are asked about in one request.
 const TOPICS_MAX: usize = 500;
 
@@ -60,7 +60,7 @@ pub(super) async fn survey(
     let compacted = compacted(cluster, &topics, output).await?;
     let partitions = partitions(&topics);
     let ends = offsets(cluster, &partitions, LATEST).await;
-    let starts = Starts::ask(cluster, &partitions).await;
+    let starts = Starts::query(cluster, &partitions).await;
     // Asked last: the logs' starts have only moved on since.
     let first = offsets(cluster, &partitions, EARLIEST).await;
     for (partition, topic, one) in &partitions {
@@ -83,7 +83,7 @@ pub(super) async fn survey(
         let end = ends.get(partition).copied();
         if !copies.is_empty() {
             survey.tasks.push(Task {
-                which: Which { partition: partition.clone(), topic_id: topic.id },
+                partition_ref: PartitionRef { partition: partition.clone(), topic_id: topic.id },
                 copies,
                 end,
                 is_compacted: compacted.contains(topic.name.as_str()),
@@ -93,9 +93,9 @@ pub(super) async fn survey(
     Ok(survey)
 }
 
-type Found<'a> = Vec<(TopicPartition, &'a TopicMetadata, &'a PartitionMetadata)>;
+type Partitions<'a> = Vec<(TopicPartition, &'a TopicMetadata, &'a PartitionMetadata)>;
 
-fn partitions<'a>(topics: &[&'a TopicMetadata]) -> Found<'a> {
+fn partitions<'a>(topics: &[&'a TopicMetadata]) -> Partitions<'a> {
     let mut found = Vec::new();
     for topic in topics {
         let Ok(name) = TopicName::new(&topic.name) else { continue };
@@ -107,7 +107,11 @@ fn partitions<'a>(topics: &[&'a TopicMetadata]) -> Found<'a> {
 }
 
 /// The log's start or the high watermark of partitions that are led.
-async fn offsets(cluster: &Cluster, partitions: &Found<'_>, point: i64) -> BTreeMap<TopicPartition, i64> {
+async fn offsets(
+    cluster: &Cluster,
+    partitions: &Partitions<'_>,
+    point: i64,
+) -> BTreeMap<TopicPartition, i64> {
     let led: Vec<TopicPartition> = partitions
         .iter()
         .filter(|(_, _, one)| one.leader.is_some())
@@ -122,12 +126,12 @@ async fn offsets(cluster: &Cluster, partitions: &Found<'_>, point: i64) -> BTree
 
 /// Where copies begin, by broker; or why a broker does not say.
 struct Starts {
-    found: BTreeMap<BrokerId, Result<CopyStarts, String>>,
+    found: BTreeMap<BrokerId, Result<ReplicaStarts, String>>,
 }
 
 impl Starts {
     /// Asks all brokers side by side.
-    async fn ask(cluster: &Cluster, partitions: &Found<'_>) -> Self {
+    async fn query(cluster: &Cluster, partitions: &Partitions<'_>) -> Self {
         let mut by_broker: BTreeMap<BrokerId, Vec<TopicPartition>> = BTreeMap::new();
         for (partition, _, one) in partitions {
             for broker in &one.replicas {
@@ -149,7 +153,7 @@ impl Starts {
                     starts = source::starts(&cluster, broker, &partitions) => {
                         starts.map_err(|error| error.to_string())
                     }
-                    () = clock.wait(ANSWER_MAX) => Err("the broker does not answer".to_owned()),
+                    () = clock.wait(RESPONSE_TIMEOUT) => Err("the broker does not answer".to_owned()),
                 };
                 (broker, starts)
             });

@@ -12,10 +12,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// A partition, by its topic's name and its number.
-pub(crate) type Part = (Arc<str>, i32);
+pub(crate) type PartitionKey = (Arc<str>, i32);
 
 /// How many partitions each topic has.
-pub(crate) type Layout = BTreeMap<Arc<str>, i32>;
+pub(crate) type PartitionCounts = BTreeMap<Arc<str>, i32>;
 
 /// A way of sharing partitions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,14 +62,14 @@ impl Assignor {
     }
 
     /// What each of `members` gets, in the order of `members`.
-    pub(crate) fn assign(self, members: &[Subscriber], layout: &Layout) -> Vec<Vec<Part>> {
+    pub(crate) fn assign(self, members: &[Subscriber], layout: &PartitionCounts) -> Vec<Vec<PartitionKey>> {
         let order = in_order(members);
         match self {
             Self::Range => range(members, &order, layout),
             Self::RoundRobin => round_robin(members, &order, layout),
             Self::Sticky => sticky::assign(members, &order, layout),
             Self::CooperativeSticky => {
-                sticky::without_what_moves(members, sticky::assign(members, &order, layout))
+                sticky::without_moving_partitions(members, sticky::assign(members, &order, layout))
             }
         }
     }
@@ -82,7 +82,7 @@ pub(crate) struct Subscriber {
     pub(crate) instance_id: Option<String>,
     pub(crate) topics: BTreeSet<Arc<str>>,
     /// What it had before.
-    pub(crate) owned: Vec<Part>,
+    pub(crate) owned: Vec<PartitionKey>,
     /// In which generation it had that; -1 where it does not say.
     pub(crate) generation: i32,
 }
@@ -102,7 +102,7 @@ fn in_order(members: &[Subscriber]) -> Vec<usize> {
     order
 }
 
-fn range(members: &[Subscriber], order: &[usize], layout: &Layout) -> Vec<Vec<Part>> {
+fn range(members: &[Subscriber], order: &[usize], layout: &PartitionCounts) -> Vec<Vec<PartitionKey>> {
     let mut shares = vec![Vec::new(); members.len()];
     for (topic, &count) in layout {
         let subscribed: Vec<usize> =
@@ -121,7 +121,7 @@ fn range(members: &[Subscriber], order: &[usize], layout: &Layout) -> Vec<Vec<Pa
     shares
 }
 
-fn round_robin(members: &[Subscriber], order: &[usize], layout: &Layout) -> Vec<Vec<Part>> {
+fn round_robin(members: &[Subscriber], order: &[usize], layout: &PartitionCounts) -> Vec<Vec<PartitionKey>> {
     let mut shares = vec![Vec::new(); members.len()];
     let mut turn = 0;
     for (topic, &count) in layout {
@@ -152,12 +152,12 @@ mod tests {
         }
     }
 
-    pub(super) fn layout(topics: &[(&str, i32)]) -> Layout {
+    pub(super) fn layout(topics: &[(&str, i32)]) -> PartitionCounts {
         topics.iter().map(|&(topic, count)| (topic.into(), count)).collect()
     }
 
-    fn text(shares: &[Vec<Part>]) -> Vec<String> {
-        let one = |share: &Vec<Part>| {
+    fn text(shares: &[Vec<PartitionKey>]) -> Vec<String> {
+        let one = |share: &Vec<PartitionKey>| {
             share.iter().map(|(topic, partition)| format!("{topic}{partition}")).collect::<Vec<_>>().join(" ")
         };
         shares.iter().map(one).collect()

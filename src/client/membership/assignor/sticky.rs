@@ -7,12 +7,12 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
-use super::{Layout, Part, Subscriber};
+use super::{PartitionCounts, PartitionKey, Subscriber};
 
 /// Who owns what, while it is being worked out.
 struct Balance<'a> {
     members: &'a [Subscriber],
-    shares: Vec<BTreeSet<Part>>,
+    shares: Vec<BTreeSet<PartitionKey>>,
     /// How many each has, and its place in the order; its index.
     loads: BTreeSet<(usize, usize, usize)>,
     /// A member's place in the order.
@@ -22,9 +22,13 @@ struct Balance<'a> {
 }
 
 /// An even sharing near to what members had.
-pub(super) fn assign(members: &[Subscriber], order: &[usize], layout: &Layout) -> Vec<Vec<Part>> {
+pub(super) fn assign(
+    members: &[Subscriber],
+    order: &[usize],
+    layout: &PartitionCounts,
+) -> Vec<Vec<PartitionKey>> {
     let mut balance = Balance::new(members, order, layout);
-    let mut unowned: Vec<Part> = Vec::new();
+    let mut unowned: Vec<PartitionKey> = Vec::new();
     let owners = owners(members);
     for (topic, &count) in layout {
         let Some(wanting) = balance.wanted_by.get(topic).cloned() else { continue };
@@ -48,8 +52,11 @@ pub(super) fn assign(members: &[Subscriber], order: &[usize], layout: &Layout) -
 }
 
 /// Takes out what another member still has: it is given up first, and goes to its new owner in the round after.
-pub(super) fn without_what_moves(members: &[Subscriber], shares: Vec<Vec<Part>>) -> Vec<Vec<Part>> {
-    let mut holders: HashMap<&Part, (i32, HashSet<usize>)> = HashMap::new();
+pub(super) fn without_moving_partitions(
+    members: &[Subscriber],
+    shares: Vec<Vec<PartitionKey>>,
+) -> Vec<Vec<PartitionKey>> {
+    let mut holders: HashMap<&PartitionKey, (i32, HashSet<usize>)> = HashMap::new();
     for (index, member) in members.iter().enumerate() {
         for part in &member.owned {
             let holder = holders.entry(part).or_insert((member.generation, HashSet::new()));
@@ -61,20 +68,20 @@ pub(super) fn without_what_moves(members: &[Subscriber], shares: Vec<Vec<Part>>)
             }
         }
     }
-    let stays = |index: usize, part: &Part| {
+    let stays = |index: usize, part: &PartitionKey| {
         holders.get(part).is_none_or(|(_, holders)| holders.iter().all(|&holder| holder == index))
     };
-    let filter = |(index, share): (usize, Vec<Part>)| {
+    let filter = |(index, share): (usize, Vec<PartitionKey>)| {
         share.into_iter().filter(|part| stays(index, part)).collect::<Vec<_>>()
     };
     shares.into_iter().enumerate().map(filter).collect()
 }
 
 /// Who had each partition, by the newest generation; `None` where two claim it in the same one.
-fn owners(members: &[Subscriber]) -> HashMap<Part, Option<usize>> {
-    let mut claims: HashMap<Part, (i32, Option<usize>)> = HashMap::new();
+fn owners(members: &[Subscriber]) -> HashMap<PartitionKey, Option<usize>> {
+    let mut claims: HashMap<PartitionKey, (i32, Option<usize>)> = HashMap::new();
     for (index, member) in members.iter().enumerate() {
-        let own: HashSet<&Part> = member.owned.iter().collect();
+        let own: HashSet<&PartitionKey> = member.owned.iter().collect();
         for part in own {
             match claims.get_mut(part) {
                 Some(claim) if claim.0 > member.generation => {}
@@ -89,7 +96,7 @@ fn owners(members: &[Subscriber]) -> HashMap<Part, Option<usize>> {
 }
 
 impl<'a> Balance<'a> {
-    fn new(members: &'a [Subscriber], order: &[usize], layout: &Layout) -> Self {
+    fn new(members: &'a [Subscriber], order: &[usize], layout: &PartitionCounts) -> Self {
         let mut places = vec![0; members.len()];
         for (place, &member) in order.iter().enumerate() {
             places[member] = place;
@@ -109,13 +116,13 @@ impl<'a> Balance<'a> {
         }
     }
 
-    fn give(&mut self, member: usize, part: Part) {
+    fn give(&mut self, member: usize, part: PartitionKey) {
         self.change(member, |share| {
             share.insert(part);
         });
     }
 
-    fn change(&mut self, member: usize, change: impl FnOnce(&mut BTreeSet<Part>)) {
+    fn change(&mut self, member: usize, change: impl FnOnce(&mut BTreeSet<PartitionKey>)) {
         self.loads.remove(&(self.shares[member].len(), self.places[member], member));
         change(&mut self.shares[member]);
         self.loads.insert((self.shares[member].len(), self.places[member], member));
@@ -180,7 +187,7 @@ mod tests {
         Subscriber { owned, generation, ..member(id, topics) }
     }
 
-    fn numbers(shares: &[Vec<Part>]) -> Vec<Vec<i32>> {
+    fn numbers(shares: &[Vec<PartitionKey>]) -> Vec<Vec<i32>> {
         shares.iter().map(|share| share.iter().map(|part| part.1).collect()).collect()
     }
 
@@ -248,12 +255,18 @@ mod tests {
             }
             // Where nothing changed, nothing moves.
             let again = Assignor::CooperativeSticky.assign(&members, &layout);
-            let owned: Vec<Vec<Part>> = members.iter().map(|member| member.owned.clone()).collect();
+            let owned: Vec<Vec<PartitionKey>> = members.iter().map(|member| member.owned.clone()).collect();
             assert_eq!(again, owned, "seed {seed}");
         }
     }
 
-    fn check(members: &[Subscriber], layout: &Layout, shares: &[Vec<Part>], alike: bool, seed: u64) {
+    fn check(
+        members: &[Subscriber],
+        layout: &PartitionCounts,
+        shares: &[Vec<PartitionKey>],
+        alike: bool,
+        seed: u64,
+    ) {
         let mut seen = BTreeSet::new();
         for (member, share) in members.iter().zip(shares) {
             for part in share {

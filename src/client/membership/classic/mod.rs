@@ -22,9 +22,9 @@ use klamm_protocol::messages::sync_group_request::{SyncGroupRequest, SyncGroupRe
 use klamm_protocol::messages::sync_group_response::SyncGroupResponse;
 use klamm_protocol::{ErrorCode, Str};
 
-use super::assignor::{Assignor, Layout, Part, Subscriber};
-use super::protocol::{Answer, Common, Goodbye, Protocol, Question, Step, Told};
-use super::subscription::{Wish, encode_assignment, read_assignment, read_subscription};
+use super::assignor::{Assignor, PartitionCounts, PartitionKey, Subscriber};
+use super::protocol::{Call, Common, LeaveRequest, Notification, Protocol, Response, Step};
+use super::subscription::{MemberSubscription, encode_assignment, read_assignment, read_subscription};
 use super::{Identity, MembershipError};
 use crate::config::GroupOptions;
 use crate::error::{BrokerError, ClientError};
@@ -45,11 +45,11 @@ pub(super) struct Classic {
     generation: i32,
     assignor: Option<Assignor>,
     /// What the reader may read.
-    owned: BTreeSet<Part>,
+    owned: BTreeSet<PartitionKey>,
     /// What it had in the last generation, for assignors that keep it.
-    previous: Vec<Part>,
+    previous: Vec<PartitionKey>,
     /// Where this member led the group: the topics it shared out, and their partitions then.
-    shared_out: Option<Layout>,
+    assigned_counts: Option<PartitionCounts>,
     next_heartbeat: Duration,
     /// The group has moved on while the reader lets go.
     must_rejoin: bool,
@@ -61,25 +61,25 @@ enum State {
     Unjoined(Duration),
     Joining,
     /// The leader needs to know what there is before it shares out.
-    Sharing(Vec<JoinGroupResponseMember>),
+    Assigning(Vec<JoinGroupResponseMember>),
     /// To be sent, with the leader's shares.
     Synced(Vec<SyncGroupRequestAssignment>),
     Syncing,
     Stable,
     /// The reader lets these go; then this share is what it has.
     Releasing {
-        gone: BTreeSet<Part>,
-        then: Then,
+        gone: BTreeSet<PartitionKey>,
+        then: AfterRevoke,
     },
     /// The reader has been away for too long.
     Paused,
 }
 
 #[derive(Debug)]
-enum Then {
+enum AfterRevoke {
     Join,
     /// Takes what is new, and joins again for what others may have now.
-    Take(BTreeSet<Part>),
+    Take(BTreeSet<PartitionKey>),
 }
 
 impl Classic {
@@ -96,7 +96,7 @@ impl Classic {
             assignor: None,
             owned: BTreeSet::new(),
             previous: Vec::new(),
-            shared_out: None,
+            assigned_counts: None,
             next_heartbeat: Duration::ZERO,
             must_rejoin: false,
         }
@@ -112,9 +112,9 @@ impl Classic {
     }
 
     fn join(&mut self) -> Step {
-        let owned: Vec<Part> = self.owned.iter().cloned().collect();
+        let owned: Vec<PartitionKey> = self.owned.iter().cloned().collect();
         let is_cooperative = self.is_cooperative();
-        let wish = Wish {
+        let wish = MemberSubscription {
             topics: self.topics.iter().map(|topic| &**topic).collect(),
             owned: if is_cooperative { &owned } else { &self.previous },
             generation: self.generation,
@@ -137,7 +137,7 @@ impl Classic {
         };
         self.state = State::Joining;
         self.must_rejoin = false;
-        self.common.ask(Question::Join(request))
+        self.common.send(Call::Join(request))
     }
 
     fn sync(&mut self, assignments: Vec<SyncGroupRequestAssignment>) -> Step {
@@ -152,7 +152,7 @@ impl Classic {
             assignments,
             ..Default::default()
         };
-        self.common.ask(Question::Sync(request))
+        self.common.send(Call::Sync(request))
     }
 
     fn heartbeat(&mut self, now: Duration) -> Step {
@@ -167,7 +167,7 @@ impl Classic {
             group_instance_id: self.instance_id(),
             ..Default::default()
         };
-        self.common.ask(Question::Heartbeat(request))
+        self.common.send(Call::Heartbeat(request))
     }
 
     fn joined(&mut self, now: Duration, response: JoinGroupResponse) {
@@ -179,7 +179,7 @@ impl Classic {
                 self.state = State::Unjoined(now);
                 return;
             }
-            code => return self.refused(now, code),
+            code => return self.on_error(now, code),
         }
         self.common.succeeded();
         self.member_id = response.member_id;
@@ -192,17 +192,17 @@ impl Classic {
             return;
         }
         let leads = response.leader == self.member_id && !response.skip_assignment;
-        self.shared_out = None;
-        self.state = if leads { State::Sharing(response.members) } else { State::Synced(Vec::new()) };
+        self.assigned_counts = None;
+        self.state = if leads { State::Assigning(response.members) } else { State::Synced(Vec::new()) };
     }
 
     /// The leader's part: who gets what.
-    fn share_out(&mut self, now: Duration, answer: Result<Answer, ClientError>) {
-        let State::Sharing(members) = std::mem::replace(&mut self.state, State::Unjoined(now)) else {
+    fn assign_partitions(&mut self, now: Duration, answer: Result<Response, ClientError>) {
+        let State::Assigning(members) = std::mem::replace(&mut self.state, State::Unjoined(now)) else {
             return;
         };
         let (layout, assignor) = match (answer, self.assignor) {
-            (Ok(Answer::Layout(layout)), Some(assignor)) => (layout, assignor),
+            (Ok(Response::PartitionCounts(layout)), Some(assignor)) => (layout, assignor),
             (Err(error), _) => {
                 self.state = State::Unjoined(self.common.after_failure(now, error));
                 return;
@@ -218,38 +218,38 @@ impl Classic {
             ..Default::default()
         });
         self.state = State::Synced(assignments.collect());
-        self.shared_out = Some(layout);
+        self.assigned_counts = Some(layout);
     }
 
     fn synced(&mut self, now: Duration, response: SyncGroupResponse) {
         match ErrorCode::from_wire(response.error_code) {
             ErrorCode::None => {}
-            code => return self.refused(now, code),
+            code => return self.on_error(now, code),
         }
         let Some(share) = read_assignment(response.assignment) else {
             self.common.failed = Some(MembershipError::UnreadableAssignment);
             return;
         };
         self.common.succeeded();
-        let share: BTreeSet<Part> = share.into_iter().collect();
-        let gone: BTreeSet<Part> = self.owned.difference(&share).cloned().collect();
+        let share: BTreeSet<PartitionKey> = share.into_iter().collect();
+        let gone: BTreeSet<PartitionKey> = self.owned.difference(&share).cloned().collect();
         if gone.is_empty() {
             self.take(share);
             self.state = State::Stable;
         } else {
-            self.release(gone, Then::Take(share));
+            self.release(gone, AfterRevoke::Take(share));
         }
     }
 
-    fn take(&mut self, share: BTreeSet<Part>) {
+    fn take(&mut self, share: BTreeSet<PartitionKey>) {
         let added = share.difference(&self.owned).cloned().collect();
         self.previous = share.iter().cloned().collect();
         self.owned = share;
-        self.common.told.push_back(Told::Assigned(added));
+        self.common.notifications.push_back(Notification::Assigned(added));
     }
 
-    fn release(&mut self, gone: BTreeSet<Part>, then: Then) {
-        self.common.told.push_back(Told::Revoke(gone.iter().cloned().collect()));
+    fn release(&mut self, gone: BTreeSet<PartitionKey>, then: AfterRevoke) {
+        self.common.notifications.push_back(Notification::Revoke(gone.iter().cloned().collect()));
         self.state = State::Releasing { gone, then };
     }
 
@@ -258,7 +258,7 @@ impl Classic {
         if self.owned.is_empty() || self.is_cooperative() {
             self.state = State::Unjoined(now);
         } else {
-            self.release(self.owned.clone(), Then::Join);
+            self.release(self.owned.clone(), AfterRevoke::Join);
         }
     }
 
@@ -269,12 +269,12 @@ impl Classic {
         self.state = State::Unjoined(now);
         let owned = std::mem::take(&mut self.owned);
         if !owned.is_empty() {
-            self.common.told.push_back(Told::Lost(owned.into_iter().collect()));
+            self.common.notifications.push_back(Notification::Lost(owned.into_iter().collect()));
         }
     }
 
     /// What a refusal of Join or Sync comes to.
-    fn refused(&mut self, now: Duration, code: ErrorCode) {
+    fn on_error(&mut self, now: Duration, code: ErrorCode) {
         match code {
             ErrorCode::UnknownMemberId => {
                 self.member_id = Str::empty();
@@ -296,7 +296,7 @@ impl Classic {
         BrokerError { code, about: format!("group {}", self.group), message }.into()
     }
 
-    fn beaten(&mut self, now: Duration, answer: Result<ErrorCode, ClientError>) {
+    fn on_heartbeat(&mut self, now: Duration, answer: Result<ErrorCode, ClientError>) {
         match answer {
             Ok(ErrorCode::None) => self.common.succeeded(),
             Ok(ErrorCode::RebalanceInProgress) => match self.state {
@@ -325,9 +325,9 @@ impl Protocol for Classic {
         match &mut self.state {
             State::Unjoined(from) if now < *from => Step::Wait(Some(*from)),
             State::Unjoined(_) => self.join(),
-            State::Sharing(members) => {
+            State::Assigning(members) => {
                 let topics = topics_of(self.assignor, members);
-                self.common.ask(Question::Layout(topics))
+                self.common.send(Call::PartitionCounts(topics))
             }
             State::Synced(assignments) => {
                 let assignments = std::mem::take(assignments);
@@ -343,30 +343,30 @@ impl Protocol for Classic {
         }
     }
 
-    fn answered(&mut self, now: Duration, answer: Result<Answer, ClientError>) {
-        self.common.is_asking = false;
+    fn on_response(&mut self, now: Duration, answer: Result<Response, ClientError>) {
+        self.common.is_in_flight = false;
         match (&self.state, answer) {
             (State::Paused, _) => {}
-            (State::Joining, Ok(Answer::Join(response))) => self.joined(now, response),
-            (State::Syncing, Ok(Answer::Sync(response))) => self.synced(now, response),
-            (State::Sharing(_), answer) => self.share_out(now, answer),
+            (State::Joining, Ok(Response::Join(response))) => self.joined(now, response),
+            (State::Syncing, Ok(Response::Sync(response))) => self.synced(now, response),
+            (State::Assigning(_), answer) => self.assign_partitions(now, answer),
             (State::Joining | State::Syncing, Err(error)) => match error.code() {
-                Some(code) => self.refused(now, code),
+                Some(code) => self.on_error(now, code),
                 None if error.is_retriable() => {
                     self.state = State::Unjoined(self.common.after_failure(now, error));
                 }
                 None => self.common.failed = Some(error.into()),
             },
-            (_, Ok(Answer::Heartbeat(response))) => {
-                self.beaten(now, Ok(ErrorCode::from_wire(response.error_code)));
+            (_, Ok(Response::Heartbeat(response))) => {
+                self.on_heartbeat(now, Ok(ErrorCode::from_wire(response.error_code)));
             }
-            (_, Err(error)) => self.beaten(now, Err(error)),
+            (_, Err(error)) => self.on_heartbeat(now, Err(error)),
             // An answer to a question of before: the state has moved on without it.
             (_, Ok(_)) => {}
         }
     }
 
-    fn be_patient(&mut self) {
+    fn retry_forever(&mut self) {
         self.common.is_patient = true;
     }
 
@@ -374,7 +374,7 @@ impl Protocol for Classic {
         match std::mem::replace(&mut self.state, State::Unjoined(now)) {
             State::Releasing { gone, then } => {
                 self.owned.retain(|part| !gone.contains(part));
-                if let Then::Take(share) = then {
+                if let AfterRevoke::Take(share) = then {
                     self.take(share);
                     // What was let go can be given to another only in a new generation.
                     self.must_rejoin = true;
@@ -387,34 +387,34 @@ impl Protocol for Classic {
     }
 
     fn watched(&self) -> Vec<Arc<str>> {
-        self.shared_out.iter().flatten().map(|(topic, _)| Arc::clone(topic)).collect()
+        self.assigned_counts.iter().flatten().map(|(topic, _)| Arc::clone(topic)).collect()
     }
 
-    fn subscribed(&mut self, now: Duration, topics: &BTreeSet<Arc<str>>, layout: &Layout) {
-        let has_changed = self.shared_out.as_ref().is_some_and(|shared_out| {
-            let count = |layout: &Layout, topic: &Arc<str>| layout.get(topic).copied().unwrap_or(0);
-            let mut either = shared_out.keys().chain(topics);
-            either.any(|topic| count(shared_out, topic) != count(layout, topic))
+    fn subscribed(&mut self, now: Duration, topics: &BTreeSet<Arc<str>>, layout: &PartitionCounts) {
+        let has_changed = self.assigned_counts.as_ref().is_some_and(|assigned_counts| {
+            let count = |layout: &PartitionCounts, topic: &Arc<str>| layout.get(topic).copied().unwrap_or(0);
+            let mut either = assigned_counts.keys().chain(topics);
+            either.any(|topic| count(assigned_counts, topic) != count(layout, topic))
         });
         if self.topics == *topics && !has_changed {
             return;
         }
         self.topics.clone_from(topics);
         match self.state {
-            State::Stable if !self.common.is_asking => self.rejoin(now),
+            State::Stable if !self.common.is_in_flight => self.rejoin(now),
             State::Unjoined(_) | State::Paused => {}
             _ => self.must_rejoin = true,
         }
     }
 
-    fn pause(&mut self) -> Option<Goodbye> {
-        let goodbye = self.goodbye();
+    fn pause(&mut self) -> Option<LeaveRequest> {
+        let leave_request = self.leave_request();
         self.lose(Duration::ZERO);
-        if goodbye.is_some() {
+        if leave_request.is_some() {
             self.member_id = Str::empty();
         }
         self.state = State::Paused;
-        goodbye
+        leave_request
     }
 
     fn resume(&mut self, now: Duration) {
@@ -423,12 +423,12 @@ impl Protocol for Classic {
         }
     }
 
-    fn goodbye(&self) -> Option<Goodbye> {
+    fn leave_request(&self) -> Option<LeaveRequest> {
         if self.member_id.is_empty() || self.options.instance_id.is_some() {
             return None;
         }
         let member = MemberIdentity { member_id: self.member_id.clone(), ..Default::default() };
-        Some(Goodbye::Classic(LeaveGroupRequest {
+        Some(LeaveRequest::Classic(LeaveGroupRequest {
             group_id: self.group.clone(),
             member_id: self.member_id.clone(),
             members: vec![member],

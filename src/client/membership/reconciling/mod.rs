@@ -18,8 +18,8 @@ use klamm_protocol::{ErrorCode, Str};
 use klamm_types::Uuid;
 
 use super::Identity;
-use super::assignor::{Layout, Part};
-use super::protocol::{Answer, Common, Goodbye, Protocol, Question, Step, Told};
+use super::assignor::{PartitionCounts, PartitionKey};
+use super::protocol::{Call, Common, LeaveRequest, Notification, Protocol, Response, Step};
 use crate::config::GroupOptions;
 use crate::error::{BrokerError, ClientError};
 use crate::options::Backoff;
@@ -27,12 +27,12 @@ use crate::options::Backoff;
 /// The epochs that say hello and goodbye.
 const JOINING: i32 = 0;
 const LEAVING: i32 = -1;
-const LEAVING_FOR_A_WHILE: i32 = -2;
+const LEAVING_STATIC: i32 = -2;
 /// How often names of topic ids are asked for again that nobody knew.
-const ASK_NAMES_AGAIN: Duration = Duration::from_millis(500);
+const NAME_LOOKUP_BACKOFF: Duration = Duration::from_millis(500);
 
 /// A partition by its topic's id.
-type IdPart = (Uuid, i32);
+type TopicIdPartition = (Uuid, i32);
 
 /// A member of a group of type `consumer`.
 pub(super) struct Reconciling {
@@ -45,23 +45,23 @@ pub(super) struct Reconciling {
     member_id: Str,
     epoch: i32,
     names: BTreeMap<Uuid, Arc<str>>,
-    ask_names_from: Duration,
+    lookup_names_at: Duration,
     /// What the reader may read.
-    owned: BTreeSet<IdPart>,
+    owned: BTreeSet<TopicIdPartition>,
     /// What the coordinator wants, where that is not reached yet.
-    target: Option<BTreeSet<IdPart>>,
+    target: Option<BTreeSet<TopicIdPartition>>,
     /// What the reader is letting go.
-    releasing: Option<BTreeSet<IdPart>>,
+    releasing: Option<BTreeSet<TopicIdPartition>>,
     heartbeat_interval: Duration,
     next_heartbeat: Duration,
     /// The next heartbeat tells everything.
-    tells_all: bool,
+    sends_all: bool,
     /// The next heartbeat tells what is owned.
-    tells_owned: bool,
-    tells_topics: bool,
+    sends_owned: bool,
+    sends_topics: bool,
     is_paused: bool,
     /// Whether anybody has been told that the group has settled.
-    has_settled: bool,
+    has_assignment: bool,
 }
 
 impl Reconciling {
@@ -83,17 +83,17 @@ impl Reconciling {
             member_id: member_id.into(),
             epoch: JOINING,
             names: BTreeMap::new(),
-            ask_names_from: Duration::ZERO,
+            lookup_names_at: Duration::ZERO,
             owned: BTreeSet::new(),
             target: None,
             releasing: None,
             heartbeat_interval: options.heartbeat_interval,
             next_heartbeat: Duration::ZERO,
-            tells_all: true,
-            tells_owned: false,
-            tells_topics: false,
+            sends_all: true,
+            sends_owned: false,
+            sends_topics: false,
             is_paused: false,
-            has_settled: false,
+            has_assignment: false,
             options,
         }
     }
@@ -103,9 +103,9 @@ impl Reconciling {
     }
 
     fn heartbeat(&mut self) -> Step {
-        let all = std::mem::take(&mut self.tells_all) || self.epoch == JOINING;
-        let tells_owned = std::mem::take(&mut self.tells_owned) || all;
-        let tells_topics = std::mem::take(&mut self.tells_topics) || all;
+        let all = std::mem::take(&mut self.sends_all) || self.epoch == JOINING;
+        let sends_owned = std::mem::take(&mut self.sends_owned) || all;
+        let sends_topics = std::mem::take(&mut self.sends_topics) || all;
         let owned = || {
             let mut topics: BTreeMap<Uuid, Vec<i32>> = BTreeMap::new();
             for &(id, partition) in &self.owned {
@@ -126,20 +126,20 @@ impl Reconciling {
                 true => i32::try_from(self.options.poll_interval_max.as_millis()).unwrap_or(i32::MAX),
                 false => -1,
             },
-            subscribed_topic_names: tells_topics
+            subscribed_topic_names: sends_topics
                 .then(|| self.topics.iter().map(|topic| (&**topic).into()).collect()),
-            subscribed_topic_regex: self.regex.clone().filter(|_| tells_topics),
+            subscribed_topic_regex: self.regex.clone().filter(|_| sends_topics),
             server_assignor: self.options.remote_assignor.as_deref().map(Into::into).filter(|_| all),
-            topic_partitions: tells_owned.then(owned),
+            topic_partitions: sends_owned.then(owned),
             ..Default::default()
         };
-        self.common.ask(Question::Reconcile(request))
+        self.common.send(Call::Reconcile(request))
     }
 
-    fn heard(&mut self, now: Duration, response: ConsumerGroupHeartbeatResponse) {
+    fn on_heartbeat(&mut self, now: Duration, response: ConsumerGroupHeartbeatResponse) {
         match ErrorCode::from_wire(response.error_code) {
             ErrorCode::None => {}
-            code => return self.refused(now, code, response.error_message),
+            code => return self.on_error(now, code, response.error_message),
         }
         self.common.succeeded();
         if let Some(member_id) = response.member_id {
@@ -154,12 +154,12 @@ impl Reconciling {
         if let Some(assignment) = response.assignment {
             self.target = Some(parts_of(&assignment));
         }
-        if self.target.is_none() && !std::mem::replace(&mut self.has_settled, true) {
-            self.common.told.push_back(Told::Assigned(Vec::new()));
+        if self.target.is_none() && !std::mem::replace(&mut self.has_assignment, true) {
+            self.common.notifications.push_back(Notification::Assigned(Vec::new()));
         }
     }
 
-    fn refused(&mut self, now: Duration, code: ErrorCode, message: Option<Str>) {
+    fn on_error(&mut self, now: Duration, code: ErrorCode, message: Option<Str>) {
         let message = message.map(|message| message.to_string());
         let error: ClientError = BrokerError { code, about: format!("group {}", self.group), message }.into();
         match code {
@@ -173,7 +173,7 @@ impl Reconciling {
     }
 
     fn failed(&mut self, now: Duration, error: ClientError) {
-        self.tells_all = true;
+        self.sends_all = true;
         self.next_heartbeat = self.common.after_failure(now, error);
     }
 
@@ -181,17 +181,17 @@ impl Reconciling {
         let owned = std::mem::take(&mut self.owned);
         let lost = self.named(&owned);
         if !lost.is_empty() {
-            self.common.told.push_back(Told::Lost(lost));
+            self.common.notifications.push_back(Notification::Lost(lost));
         }
         (self.target, self.releasing) = (None, None);
         self.epoch = JOINING;
-        self.tells_all = true;
-        self.has_settled = false;
+        self.sends_all = true;
+        self.has_assignment = false;
         self.next_heartbeat = now;
     }
 
-    fn named(&self, parts: &BTreeSet<IdPart>) -> Vec<Part> {
-        let named = |&(id, partition): &IdPart| Some((Arc::clone(self.names.get(&id)?), partition));
+    fn named(&self, parts: &BTreeSet<TopicIdPartition>) -> Vec<PartitionKey> {
+        let named = |&(id, partition): &TopicIdPartition| Some((Arc::clone(self.names.get(&id)?), partition));
         parts.iter().filter_map(named).collect()
     }
 
@@ -201,26 +201,26 @@ impl Reconciling {
             return None;
         }
         let target = self.target.as_ref()?;
-        let gone: BTreeSet<IdPart> = self.owned.difference(target).copied().collect();
+        let gone: BTreeSet<TopicIdPartition> = self.owned.difference(target).copied().collect();
         if !gone.is_empty() {
             let revoked = self.named(&gone);
             self.releasing = Some(gone);
-            return Some(Step::Tell(Told::Revoke(revoked)));
+            return Some(Step::Notify(Notification::Revoke(revoked)));
         }
         let unnamed: BTreeSet<Uuid> =
             target.iter().map(|(id, _)| *id).filter(|id| !self.names.contains_key(id)).collect();
         if !unnamed.is_empty() {
-            if now < self.ask_names_from {
+            if now < self.lookup_names_at {
                 return None;
             }
-            return Some(self.common.ask(Question::Names(unnamed.into_iter().collect())));
+            return Some(self.common.send(Call::Names(unnamed.into_iter().collect())));
         }
-        let added: BTreeSet<IdPart> = target.difference(&self.owned).copied().collect();
+        let added: BTreeSet<TopicIdPartition> = target.difference(&self.owned).copied().collect();
         self.owned = self.target.take().unwrap_or_default();
-        self.tells_owned = true;
-        self.has_settled = true;
+        self.sends_owned = true;
+        self.has_assignment = true;
         self.next_heartbeat = now;
-        Some(Step::Tell(Told::Assigned(self.named(&added))))
+        Some(Step::Notify(Notification::Assigned(self.named(&added))))
     }
 }
 
@@ -238,29 +238,29 @@ impl Protocol for Reconciling {
         if now >= self.next_heartbeat {
             return self.heartbeat();
         }
-        let names = (self.target.is_some() && self.releasing.is_none()).then_some(self.ask_names_from);
+        let names = (self.target.is_some() && self.releasing.is_none()).then_some(self.lookup_names_at);
         Step::Wait(Some(names.map_or(self.next_heartbeat, |names| names.min(self.next_heartbeat))))
     }
 
-    fn answered(&mut self, now: Duration, answer: Result<Answer, ClientError>) {
-        self.common.is_asking = false;
+    fn on_response(&mut self, now: Duration, answer: Result<Response, ClientError>) {
+        self.common.is_in_flight = false;
         match answer {
             _ if self.is_paused => {}
-            Ok(Answer::Reconcile(response)) => self.heard(now, response),
-            Ok(Answer::Names(names)) => {
+            Ok(Response::Reconcile(response)) => self.on_heartbeat(now, response),
+            Ok(Response::Names(names)) => {
                 self.names.extend(names);
-                self.ask_names_from = now + ASK_NAMES_AGAIN;
+                self.lookup_names_at = now + NAME_LOOKUP_BACKOFF;
             }
             Ok(_) => {}
             Err(error) => match error.code() {
-                Some(code) => self.refused(now, code, None),
+                Some(code) => self.on_error(now, code, None),
                 None if error.is_retriable() => self.failed(now, error),
                 None => self.common.failed = Some(error.into()),
             },
         }
     }
 
-    fn be_patient(&mut self) {
+    fn retry_forever(&mut self) {
         self.common.is_patient = true;
     }
 
@@ -268,7 +268,7 @@ impl Protocol for Reconciling {
         let Some(gone) = self.releasing.take() else { return };
         self.owned.retain(|part| !gone.contains(part));
         // The coordinator gives them to others once it hears of it.
-        self.tells_owned = true;
+        self.sends_owned = true;
         self.next_heartbeat = now;
     }
 
@@ -276,19 +276,19 @@ impl Protocol for Reconciling {
         Vec::new()
     }
 
-    fn subscribed(&mut self, now: Duration, topics: &BTreeSet<Arc<str>>, _: &Layout) {
+    fn subscribed(&mut self, now: Duration, topics: &BTreeSet<Arc<str>>, _: &PartitionCounts) {
         if self.topics != *topics {
             self.topics.clone_from(topics);
-            self.tells_topics = true;
+            self.sends_topics = true;
             self.next_heartbeat = now;
         }
     }
 
-    fn pause(&mut self) -> Option<Goodbye> {
-        let goodbye = self.goodbye();
+    fn pause(&mut self) -> Option<LeaveRequest> {
+        let leave_request = self.leave_request();
         self.lose(Duration::ZERO);
         self.is_paused = true;
-        goodbye
+        leave_request
     }
 
     fn resume(&mut self, now: Duration) {
@@ -297,13 +297,13 @@ impl Protocol for Reconciling {
         }
     }
 
-    fn goodbye(&self) -> Option<Goodbye> {
+    fn leave_request(&self) -> Option<LeaveRequest> {
         // The id is ours: even a first heartbeat whose answer never came may have made us a member.
         let is_static = self.options.instance_id.is_some();
-        Some(Goodbye::Reconciling(ConsumerGroupHeartbeatRequest {
+        Some(LeaveRequest::Reconciling(ConsumerGroupHeartbeatRequest {
             group_id: self.group.clone(),
             member_id: self.member_id.clone(),
-            member_epoch: if is_static { LEAVING_FOR_A_WHILE } else { LEAVING },
+            member_epoch: if is_static { LEAVING_STATIC } else { LEAVING },
             instance_id: self.instance_id(),
             ..Default::default()
         }))
@@ -318,7 +318,7 @@ impl Protocol for Reconciling {
     }
 }
 
-fn parts_of(assignment: &Assignment) -> BTreeSet<IdPart> {
+fn parts_of(assignment: &Assignment) -> BTreeSet<TopicIdPartition> {
     let topics = assignment.topic_partitions.iter();
     topics.flat_map(|topic| topic.partitions.iter().map(|&partition| (topic.topic_id, partition))).collect()
 }

@@ -7,7 +7,7 @@ use super::*;
 
 const ID: Uuid = Uuid([7; 16]);
 
-fn parts(parts: &[i32]) -> Vec<Part> {
+fn parts(parts: &[i32]) -> Vec<PartitionKey> {
     parts.iter().map(|&partition| ("t".into(), partition)).collect()
 }
 
@@ -18,23 +18,23 @@ fn at(seconds: u64) -> Duration {
 fn member() -> Reconciling {
     let options = GroupOptions { remote_assignor: Some("range".into()), ..Default::default() };
     let mut member = Reconciling::new("g", "id", options, None, None, Backoff::default());
-    member.subscribed(at(0), &BTreeSet::from(["t".into()]), &Layout::new());
+    member.subscribed(at(0), &BTreeSet::from(["t".into()]), &PartitionCounts::new());
     member
 }
 
 fn heartbeat(member: &mut Reconciling, now: Duration) -> ConsumerGroupHeartbeatRequest {
     match member.next(now) {
-        Step::Ask(question) => match *question {
-            Question::Reconcile(request) => request,
+        Step::Send(question) => match *question {
+            Call::Reconcile(request) => request,
             other => panic!("a heartbeat was expected, not {other:?}"),
         },
         other => panic!("a heartbeat was expected, not {other:?}"),
     }
 }
 
-fn told(member: &mut Reconciling, now: Duration) -> Told {
+fn notifications(member: &mut Reconciling, now: Duration) -> Notification {
     match member.next(now) {
-        Step::Tell(told) => told,
+        Step::Notify(notifications) => notifications,
         other => panic!("news were expected, not {other:?}"),
     }
 }
@@ -51,7 +51,7 @@ fn answer(member: &mut Reconciling, now: Duration, epoch: i32, target: Option<&[
         assignment: target.map(given),
         ..Default::default()
     };
-    member.answered(now, Ok(Answer::Reconcile(response)));
+    member.on_response(now, Ok(Response::Reconcile(response)));
 }
 
 fn owned(request: &ConsumerGroupHeartbeatRequest) -> Option<Vec<i32>> {
@@ -60,8 +60,8 @@ fn owned(request: &ConsumerGroupHeartbeatRequest) -> Option<Vec<i32>> {
 }
 
 fn name_topics(member: &mut Reconciling, now: Duration) {
-    assert!(matches!(member.next(now), Step::Ask(question) if *question == Question::Names(vec![ID])));
-    member.answered(now, Ok(Answer::Names(BTreeMap::from([(ID, "t".into())]))));
+    assert!(matches!(member.next(now), Step::Send(question) if *question == Call::Names(vec![ID])));
+    member.on_response(now, Ok(Response::Names(BTreeMap::from([(ID, "t".into())]))));
 }
 
 /// A member that owns `owned` in epoch 3, at second 0.
@@ -70,7 +70,7 @@ fn settled(parts_owned: &[i32]) -> Reconciling {
     heartbeat(&mut member, at(0));
     answer(&mut member, at(0), 3, Some(parts_owned));
     name_topics(&mut member, at(0));
-    assert_eq!(told(&mut member, at(0)), Told::Assigned(parts(parts_owned)));
+    assert_eq!(notifications(&mut member, at(0)), Notification::Assigned(parts(parts_owned)));
     assert_eq!(owned(&heartbeat(&mut member, at(0))), Some(parts_owned.to_vec()));
     answer(&mut member, at(0), 3, None);
     member
@@ -85,7 +85,7 @@ fn the_first_heartbeat_says_everything_and_later_ones_only_what_changed() {
     assert_eq!((first.rebalance_timeout_ms, first.server_assignor.as_deref()), (300_000, Some("range")));
     answer(&mut member, at(0), 1, Some(&[0]));
     name_topics(&mut member, at(0));
-    told(&mut member, at(0));
+    notifications(&mut member, at(0));
     let second = heartbeat(&mut member, at(0));
     assert_eq!((second.member_epoch, owned(&second)), (1, Some(vec![0])));
     assert_eq!((second.subscribed_topic_names, second.rebalance_timeout_ms), (None, -1));
@@ -99,12 +99,12 @@ fn what_is_to_go_goes_before_anything_comes_and_is_reported_at_once() {
     let mut member = settled(&[0, 1]);
     assert_eq!(owned(&heartbeat(&mut member, at(5))), None);
     answer(&mut member, at(5), 4, Some(&[1, 2]));
-    assert_eq!(told(&mut member, at(5)), Told::Revoke(parts(&[0])));
+    assert_eq!(notifications(&mut member, at(5)), Notification::Revoke(parts(&[0])));
     // The reader takes its time: heartbeats go on, and still say nothing new.
     assert_eq!(owned(&heartbeat(&mut member, at(10))), None);
     answer(&mut member, at(10), 4, None);
     member.released(at(11));
-    assert_eq!(told(&mut member, at(11)), Told::Assigned(parts(&[2])));
+    assert_eq!(notifications(&mut member, at(11)), Notification::Assigned(parts(&[2])));
     assert_eq!(owned(&heartbeat(&mut member, at(11))), Some(vec![1, 2]));
 }
 
@@ -113,9 +113,9 @@ fn a_member_that_is_fenced_has_lost_everything_and_starts_again() {
     for code in [ErrorCode::FencedMemberEpoch, ErrorCode::UnknownMemberId] {
         let mut member = settled(&[0]);
         heartbeat(&mut member, at(5));
-        let refused = ConsumerGroupHeartbeatResponse { error_code: code.code(), ..Default::default() };
-        member.answered(at(5), Ok(Answer::Reconcile(refused)));
-        assert_eq!(told(&mut member, at(5)), Told::Lost(parts(&[0])));
+        let on_error = ConsumerGroupHeartbeatResponse { error_code: code.code(), ..Default::default() };
+        member.on_response(at(5), Ok(Response::Reconcile(on_error)));
+        assert_eq!(notifications(&mut member, at(5)), Notification::Lost(parts(&[0])));
         let again = heartbeat(&mut member, at(5));
         assert_eq!((again.member_epoch, owned(&again)), (0, Some(vec![])));
         assert!(again.subscribed_topic_names.is_some());
@@ -126,7 +126,7 @@ fn a_member_that_is_fenced_has_lost_everything_and_starts_again() {
 fn after_an_answer_that_was_lost_everything_is_said_again() {
     let mut member = settled(&[0]);
     heartbeat(&mut member, at(5));
-    member.answered(
+    member.on_response(
         at(5),
         Err(ClientError::from(ConnectionError::Disconnected { peer: "h:1".into(), why: "reset".into() })),
     );
@@ -141,16 +141,16 @@ fn topics_whose_names_nobody_knows_yet_wait() {
     let mut member = member();
     heartbeat(&mut member, at(0));
     answer(&mut member, at(0), 1, Some(&[0]));
-    assert!(matches!(member.next(at(0)), Step::Ask(question) if *question == Question::Names(vec![ID])));
-    member.answered(at(0), Ok(Answer::Names(BTreeMap::new())));
+    assert!(matches!(member.next(at(0)), Step::Send(question) if *question == Call::Names(vec![ID])));
+    member.on_response(at(0), Ok(Response::Names(BTreeMap::new())));
     assert!(matches!(member.next(at(0)), Step::Wait(Some(_))));
     name_topics(&mut member, at(1));
-    assert_eq!(told(&mut member, at(1)), Told::Assigned(parts(&[0])));
+    assert_eq!(notifications(&mut member, at(1)), Notification::Assigned(parts(&[0])));
 }
 
 #[test]
 fn goodbye_is_for_good_unless_the_member_is_static() {
-    let is = |member: &Reconciling, epoch: i32| matches!(member.goodbye(), Some(Goodbye::Reconciling(request)) if request.member_epoch == epoch);
+    let is = |member: &Reconciling, epoch: i32| matches!(member.leave_request(), Some(LeaveRequest::Reconciling(request)) if request.member_epoch == epoch);
     assert!(is(&settled(&[0]), -1));
     let mut member = settled(&[0]);
     member.options.instance_id = Some("i".into());
@@ -162,5 +162,5 @@ fn a_group_without_a_share_for_this_member_says_so() {
     let mut member = member();
     heartbeat(&mut member, at(0));
     answer(&mut member, at(0), 1, None);
-    assert_eq!(told(&mut member, at(0)), Told::Assigned(Vec::new()));
+    assert_eq!(notifications(&mut member, at(0)), Notification::Assigned(Vec::new()));
 }

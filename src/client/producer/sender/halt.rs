@@ -25,25 +25,25 @@ impl Sender {
     pub(super) fn has_halted(&mut self) -> bool {
         let has_halted = self.halt == Halt::Halted;
         if has_halted {
-            self.give_up(|_| true, &DeliveryCause::Halted);
+            self.fail_waiting(|_| true, &DeliveryCause::Halted);
         }
         has_halted
     }
 
     /// Fails the batches that wait for the `chosen` topics.
-    pub(super) fn give_up(&mut self, chosen: impl Fn(usize) -> bool, cause: &DeliveryCause) {
-        let is_chosen = |&queue: &usize| chosen(self.roads[queue].topic);
+    pub(super) fn fail_waiting(&mut self, chosen: impl Fn(usize) -> bool, cause: &DeliveryCause) {
+        let is_chosen = |&queue: &usize| chosen(self.routes[queue].topic);
         let queues: Vec<usize> = self.active.iter().copied().filter(is_chosen).collect();
         for queue in queues {
-            self.give_up_queue(queue, cause);
+            self.fail_queue(queue, cause);
         }
     }
 
     /// Fails the batches that wait for one partition.
-    pub(super) fn give_up_queue(&mut self, queue: usize, cause: &DeliveryCause) {
-        let batches: Vec<_> = self.roads[queue].queue.take_all_waiting().collect();
+    pub(super) fn fail_queue(&mut self, queue: usize, cause: &DeliveryCause) {
+        let batches: Vec<_> = self.routes[queue].queue.take_all_waiting().collect();
         for batch in batches {
-            self.over(queue, batch, Err(cause.clone()));
+            self.report_delivery(queue, batch, Err(cause.clone()));
         }
     }
 }

@@ -21,19 +21,19 @@ impl Sender {
     /// Compares the queues of a topic with its new metadata.
     pub(super) fn check_leaders(&mut self, topic: usize, metadata: &TopicMetadata) {
         for (number, queue) in (0..).zip(self.topics[topic].queues.clone()) {
-            let road = &mut self.roads[queue];
-            match metadata.partition(number).filter(|it| it.leader.is_none() && !road.queue.is_empty()) {
+            let route = &mut self.routes[queue];
+            match metadata.partition(number).filter(|it| it.leader.is_none() && !route.queue.is_empty()) {
                 Some(partition) => {
-                    self.wait_for_leader(queue, self.cluster.why_leaderless(&metadata.name, partition));
+                    self.wait_for_leader(queue, self.cluster.leaderless_error(&metadata.name, partition));
                 }
-                None => road.leaderless = None,
+                None => route.leaderless = None,
             }
         }
     }
 
     fn wait_for_leader(&mut self, queue: usize, why: ClientError) {
         let now = self.now();
-        let wait = self.roads[queue].leaderless.get_or_insert_with(|| Leaderless {
+        let wait = self.routes[queue].leaderless.get_or_insert_with(|| Leaderless {
             why: why.clone(),
             since: now,
             is_reported: false,
@@ -41,7 +41,7 @@ impl Sender {
         wait.why = why.clone();
         let waited = now.saturating_sub(wait.since);
         if !why.is_retriable() || self.options.leader_timeout.is_some_and(|timeout| waited >= timeout) {
-            return self.give_up_queue(queue, &DeliveryCause::Unavailable(why));
+            return self.fail_queue(queue, &DeliveryCause::Unavailable(why));
         }
         let is_due = waited >= REPORT_AFTER || matches!(why, ClientError::Offline { .. });
         if is_due && !std::mem::replace(&mut wait.is_reported, true) {

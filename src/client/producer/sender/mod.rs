@@ -3,11 +3,11 @@
 //! Everything slow (connecting, metadata, waiting for an answer) is a task of its own that ends in an event;
 //! the loop itself only decides and queues requests, so that the order of requests is the order of decisions.
 
-mod answers;
 mod halt;
-mod identity;
 mod leaderless;
+mod producer_id;
 mod request_limit;
+mod responses;
 mod routes;
 mod transaction;
 
@@ -24,14 +24,14 @@ use klamm_types::{BrokerId, Uuid, task};
 use leaderless::Leaderless;
 use request_limit::{PARTITION_OVERHEAD_BYTES, RequestLimit};
 use tokio::sync::{mpsc, oneshot, watch};
-pub(super) use transaction::Settled;
+pub(super) use transaction::FlushResult;
 use transaction::Transaction;
 
 use super::budget::Budget;
 use super::delivery::{Delivery, DeliveryCause};
 use super::pool::Pool;
-use super::queue::{Batch, Identity, Outcome, Queue, Rules};
-use super::transactions::Adder;
+use super::queue::{Batch, Outcome, ProducerIdAndEpoch, Queue, Rules};
+use super::transactions::PartitionAdder;
 use crate::cluster::{Cluster, Lane};
 use crate::config::{Acks, ProducerOptions};
 use crate::error::ClientError;
@@ -50,7 +50,7 @@ pub(super) enum Event {
         newest: watch::Sender<Arc<TopicMetadata>>,
     },
     /// A topic has more partitions than before: the new ones become the next queues.
-    Grown {
+    PartitionsAdded {
         topic: usize,
         metadata: Arc<TopicMetadata>,
     },
@@ -61,8 +61,8 @@ pub(super) enum Event {
     },
     /// A transaction begins: nothing is on its way.
     Begin {
-        identity: Identity,
-        adder: Option<Adder>,
+        identity: ProducerIdAndEpoch,
+        adder: Option<PartitionAdder>,
     },
     /// The coordinator has been told of the partitions of these queues, or not.
     Added {
@@ -70,10 +70,10 @@ pub(super) enum Event {
         outcome: Result<(), ClientError>,
     },
     /// The transaction is not wanted any more.
-    Abandon,
+    AbortTransaction,
     /// Answer once nothing is on its way.
-    Flush(oneshot::Sender<Settled>),
-    Answered {
+    Flush(oneshot::Sender<FlushResult>),
+    Response {
         broker: BrokerId,
         sent: Vec<(usize, u64)>,
         answer: Result<ProduceResponse, ClientError>,
@@ -86,8 +86,8 @@ pub(super) enum Event {
         topic: usize,
         metadata: Result<Arc<TopicMetadata>, ClientError>,
     },
-    Identified(Result<Identity, ClientError>),
-    Limited {
+    ProducerIdReceived(Result<ProducerIdAndEpoch, ClientError>),
+    LimitReceived {
         broker: BrokerId,
         limit: RequestLimit,
     },
@@ -106,19 +106,19 @@ pub(super) struct Sender {
     /// Weak, so that the loop ends when the producer is gone.
     events: mpsc::WeakUnboundedSender<Event>,
     topics: Vec<Topic>,
-    roads: Vec<Road>,
+    routes: Vec<Route>,
     /// Queues that are not empty.
     active: BTreeSet<usize>,
-    links: HashMap<BrokerId, Link>,
-    identity: IdentityState,
+    brokers: HashMap<BrokerId, BrokerState>,
+    identity: ProducerIdState,
     /// Of a producer that has transactions, once the first has begun.
     transaction: Option<Transaction>,
     halt: Halt,
     /// Is told why records wait for a leader.
     report_wait: fn(&ClientError),
-    flushes: Vec<oneshot::Sender<Settled>>,
+    flushes: Vec<oneshot::Sender<FlushResult>>,
     /// When it was last looked for what can be sent: what was due then is not due again.
-    looked_at: Duration,
+    checked_at: Duration,
 }
 
 struct Topic {
@@ -137,7 +137,7 @@ struct Topic {
 }
 
 /// One partition: its queue and where it leads.
-struct Road {
+struct Route {
     topic: usize,
     partition: i32,
     leader: Option<BrokerId>,
@@ -147,7 +147,7 @@ struct Road {
 }
 
 #[derive(Default)]
-struct Link {
+struct BrokerState {
     connection: Option<Connection>,
     is_connecting: bool,
     limit: RequestLimit,
@@ -157,13 +157,13 @@ struct Link {
     newest: Option<oneshot::Receiver<()>>,
 }
 
-enum IdentityState {
+enum ProducerIdState {
     /// None is being asked for; not before this time.
     Idle {
-        ask_at: Duration,
+        request_at: Duration,
         failures: u32,
     },
-    Asked {
+    Requested {
         failures: u32,
     },
 }
@@ -186,15 +186,15 @@ impl Sender {
             deliveries,
             events,
             topics: Vec::new(),
-            roads: Vec::new(),
+            routes: Vec::new(),
             active: BTreeSet::new(),
-            links: HashMap::new(),
-            identity: IdentityState::Idle { ask_at: Duration::ZERO, failures: 0 },
+            brokers: HashMap::new(),
+            identity: ProducerIdState::Idle { request_at: Duration::ZERO, failures: 0 },
             transaction: None,
             halt: Halt::Never,
             report_wait: |_| (),
             flushes: Vec::new(),
-            looked_at: Duration::ZERO,
+            checked_at: Duration::ZERO,
         }
     }
 
@@ -212,15 +212,15 @@ impl Sender {
                 () = clock.wait_until(wake_at.unwrap_or(Duration::MAX)), if wake_at.is_some() => None,
             };
             if let Some(event) = event {
-                self.hear(event);
+                self.handle_event(event);
                 while let Ok(event) = events.try_recv() {
-                    self.hear(event);
+                    self.handle_event(event);
                 }
             }
             self.expire();
-            self.refresh_what_is_stale();
-            self.send_what_can_be_sent();
-            self.answer_flushes();
+            self.refresh_stale();
+            self.send_ready();
+            self.complete_flushes();
         }
     }
 
@@ -228,30 +228,30 @@ impl Sender {
         self.cluster.clock().elapsed()
     }
 
-    fn hear(&mut self, event: Event) {
+    fn handle_event(&mut self, event: Event) {
         match event {
             Event::Opened { topic, newest } => self.open(&topic, newest),
-            Event::Grown { topic, metadata } => self.grow(topic, &metadata),
+            Event::PartitionsAdded { topic, metadata } => self.grow(topic, &metadata),
             Event::Sealed { queue, batch } => {
-                self.roads[queue].queue.push(batch);
+                self.routes[queue].queue.push(batch);
                 self.active.insert(queue);
             }
             Event::Begin { identity, adder } => self.begin(identity, adder),
             Event::Added { queues, outcome } => self.added(queues, outcome),
-            Event::Abandon => self.abandon(),
+            Event::AbortTransaction => self.abandon(),
             Event::Flush(done) => self.flushes.push(done),
-            Event::Answered { broker, sent, answer } => self.answered(broker, &sent, answer),
+            Event::Response { broker, sent, answer } => self.on_response(broker, &sent, answer),
             Event::Connected { broker, connection } => self.connected(broker, connection),
             Event::Refreshed { topic, metadata } => self.refreshed(topic, metadata),
-            Event::Identified(identity) => self.identified(identity),
-            Event::Limited { broker, limit } => self.links.entry(broker).or_default().limit = limit,
+            Event::ProducerIdReceived(identity) => self.on_producer_id(identity),
+            Event::LimitReceived { broker, limit } => self.brokers.entry(broker).or_default().limit = limit,
             Event::HaltOnFatalError => self.halt = Halt::OnFatalError,
             Event::ReportWaits(report) => self.report_wait = report,
         }
     }
 
     /// Runs `work` beside the loop; what it ends in is heard.
-    fn beside(&self, work: impl Future<Output = Event> + Send + 'static) {
+    fn spawn_task(&self, work: impl Future<Output = Event> + Send + 'static) {
         // A producer that is gone has nothing more to be told, but for batches: they end in `run`.
         if let Some(events) = self.events.upgrade() {
             task::spawn(async move {
@@ -279,8 +279,8 @@ impl Sender {
     fn grow(&mut self, topic: usize, metadata: &TopicMetadata) {
         let queues = &mut self.topics[topic].queues;
         for partition in metadata.partitions.iter().skip(queues.len()) {
-            queues.push(self.roads.len());
-            self.roads.push(Road {
+            queues.push(self.routes.len());
+            self.routes.push(Route {
                 topic,
                 partition: partition.partition,
                 leader: partition.leader,
@@ -292,25 +292,25 @@ impl Sender {
 
     // --- sending ---
 
-    fn send_what_can_be_sent(&mut self) {
+    fn send_ready(&mut self) {
         let now = self.now();
-        self.looked_at = now;
-        if self.has_halted() || self.has_given_up() {
+        self.checked_at = now;
+        if self.has_halted() || self.has_transaction_failed() {
             return;
         }
-        if self.active.iter().any(|&queue| self.roads[queue].queue.wants_identity(&self.rules)) {
-            self.ask_for_identity(now);
+        if self.active.iter().any(|&queue| self.routes[queue].queue.needs_producer_id(&self.rules)) {
+            self.request_producer_id(now);
         }
         let mut by_leader: BTreeMap<BrokerId, Vec<usize>> = BTreeMap::new();
         let mut unknown = Vec::new();
         let active: Vec<usize> = self.active.iter().copied().collect();
         for queue in active {
-            let road = &self.roads[queue];
-            match road.leader {
-                _ if road.queue.send_at(&self.rules).is_none_or(|at| at > now) => {}
+            let route = &self.routes[queue];
+            match route.leader {
+                _ if route.queue.send_at(&self.rules).is_none_or(|at| at > now) => {}
                 _ if !self.may_write(queue) => unknown.push(queue),
                 Some(leader) => by_leader.entry(leader).or_default().push(queue),
-                None => self.refresh(road.topic, now),
+                None => self.refresh(route.topic, now),
             }
         }
         self.add_partitions(unknown);
@@ -321,32 +321,32 @@ impl Sender {
 
     /// Fills requests to one broker until its window or the queues are exhausted.
     fn send_to(&mut self, broker: BrokerId, mut queues: Vec<usize>, now: Duration) {
-        let link = self.links.entry(broker).or_default();
-        if link.limit == RequestLimit::Asking {
+        let broker_state = self.brokers.entry(broker).or_default();
+        if broker_state.limit == RequestLimit::Requesting {
             return;
         }
-        let Some(connection) = link.connection.clone().filter(|c| c.broken().is_none()) else {
+        let Some(connection) = broker_state.connection.clone().filter(|c| c.broken().is_none()) else {
             // Another process may answer next.
-            (link.connection, link.limit) = (None, RequestLimit::Unasked);
-            if !std::mem::replace(&mut link.is_connecting, true) {
+            (broker_state.connection, broker_state.limit) = (None, RequestLimit::NotRequested);
+            if !std::mem::replace(&mut broker_state.is_connecting, true) {
                 let cluster = self.cluster.clone();
-                self.beside(async move {
+                self.spawn_task(async move {
                     let connection = cluster.connection(broker, Lane::Produce).await;
                     Event::Connected { broker, connection }
                 });
             }
             return;
         };
-        let limit = link.limit;
+        let limit = broker_state.limit;
         while !queues.is_empty()
-            && self.links.get(&broker).is_some_and(|l| l.in_flight < self.options.in_flight_max)
-            && !self.asks_for_limit(broker, &connection, &queues)
+            && self.brokers.get(&broker).is_some_and(|l| l.in_flight < self.options.in_flight_max)
+            && !self.requests_limit(broker, &connection, &queues)
         {
             let sent = self.take_batches(&mut queues, limit);
             if !sent.is_empty() {
                 self.send_request(broker, &connection, sent);
             }
-            queues.retain(|&queue| self.roads[queue].queue.send_at(&self.rules).is_some_and(|at| at <= now));
+            queues.retain(|&queue| self.routes[queue].queue.send_at(&self.rules).is_some_and(|at| at <= now));
         }
     }
 
@@ -356,15 +356,15 @@ impl Sender {
         // Who was first last time is last this time.
         queues.rotate_left(usize::from(queues.len() > 1));
         for &queue in queues.iter() {
-            let weight = self.roads[queue].queue.next_weight();
+            let weight = self.routes[queue].queue.next_weight();
             let room = limit.room().saturating_sub((taken.len() + 1) * PARTITION_OVERHEAD_BYTES);
             if !taken.is_empty() && size + weight > room.min(self.options.request_bytes_max) {
                 break;
             }
-            let drops = self.roads[queue].queue.next_drops();
-            match self.roads[queue].queue.send_next(&self.rules, &self.pool) {
-                Ok((id, bytes)) => match limit.refusal(bytes.len(), drops) {
-                    Some(cause) => self.settle(queue, id, Outcome::TooLarge, Err(cause)),
+            let disconnects = self.routes[queue].queue.next_disconnects();
+            match self.routes[queue].queue.send_next(&self.rules, &self.pool) {
+                Ok((id, bytes)) => match limit.rejection(bytes.len(), disconnects) {
+                    Some(cause) => self.finish_attempt(queue, id, Outcome::TooLarge, Err(cause)),
                     None => {
                         size += bytes.len();
                         taken.push((queue, id, bytes));
@@ -377,7 +377,7 @@ impl Sender {
                         message: Some(error.to_string()),
                         records: Vec::new(),
                     };
-                    self.over(queue, batch, Err(refused));
+                    self.report_delivery(queue, batch, Err(refused));
                 }
             }
         }
@@ -402,39 +402,41 @@ impl Sender {
         let started = connection.version_of::<ProduceRequest>(at_most).and_then(|version| {
             let timeout = self.cluster.options().request_timeout;
             match self.options.acks {
-                Acks::None => connection.start_unanswered(&request, version).map(Started::Unanswered),
-                _ => connection.start(&request, version, timeout).map(Started::Answered),
+                Acks::None => connection.start_unanswered(&request, version).map(Started::NoResponse),
+                _ => connection.start(&request, version, timeout).map(Started::Response),
             }
         });
-        let link = self.links.entry(broker).or_default();
-        link.in_flight += 1;
+        let broker_state = self.brokers.entry(broker).or_default();
+        broker_state.in_flight += 1;
         let waiting = match started {
             Ok(waiting) => waiting,
-            Err(error) => return self.answered(broker, &sent, Err(error.into())),
+            Err(error) => return self.on_response(broker, &sent, Err(error.into())),
         };
-        let (is_heard, heard) = oneshot::channel::<()>();
-        let before = link.newest.replace(heard);
+        let (is_handled, handled) = oneshot::channel::<()>();
+        let before = broker_state.newest.replace(handled);
         let Some(events) = self.events.upgrade() else { return };
         let (cluster, connection) = (self.cluster.clone(), connection.clone());
         task::spawn(async move {
             let answer = match waiting {
-                Started::Answered(pending) => cluster.answer((broker, &connection), pending.answer()).await,
-                Started::Unanswered(written) => written.done().await.map(|()| ProduceResponse::default()),
+                Started::Response(pending) => {
+                    cluster.await_response((broker, &connection), pending.answer()).await
+                }
+                Started::NoResponse(written) => written.done().await.map(|()| ProduceResponse::default()),
             };
             if let Some(before) = before {
                 let _ = before.await;
             }
-            let _ = events.send(Event::Answered { broker, sent, answer: answer.map_err(ClientError::from) });
-            drop(is_heard);
+            let _ = events.send(Event::Response { broker, sent, answer: answer.map_err(ClientError::from) });
+            drop(is_handled);
         });
     }
 
     fn request(&self, batches: Vec<(usize, u64, bytes::Bytes)>) -> ProduceRequest {
         let mut by_topic: BTreeMap<usize, Vec<PartitionProduceData>> = BTreeMap::new();
         for (queue, _, bytes) in batches {
-            let road = &self.roads[queue];
-            by_topic.entry(road.topic).or_default().push(PartitionProduceData {
-                index: road.partition,
+            let route = &self.routes[queue];
+            by_topic.entry(route.topic).or_default().push(PartitionProduceData {
+                index: route.partition,
                 records: Some(Records::Inline(bytes)),
                 ..Default::default()
             });
@@ -461,33 +463,33 @@ impl Sender {
     // --- time ---
 
     fn expire(&mut self) {
-        let (now, patience) = (self.now(), self.options.delivery_timeout);
+        let (now, timeout) = (self.now(), self.options.delivery_timeout);
         let active: Vec<usize> = self.active.iter().copied().collect();
         for queue in active {
-            while let Some(batch) = self.roads[queue].queue.expire(now, patience) {
-                self.over(queue, batch, Err(DeliveryCause::GaveUp { after: patience, last: None }));
+            while let Some(batch) = self.routes[queue].queue.expire(now, timeout) {
+                self.report_delivery(queue, batch, Err(DeliveryCause::GaveUp { after: timeout, last: None }));
             }
         }
     }
 
     /// When something is to be done though nothing is heard.
     fn wake_at(&self) -> Option<Duration> {
-        let now = self.looked_at;
-        let roads = self.active.iter().map(|&queue| &self.roads[queue]);
+        let now = self.checked_at;
+        let routes = self.active.iter().map(|&queue| &self.routes[queue]);
         let mut wakes: Vec<Duration> = Vec::new();
-        for road in roads {
-            wakes.extend(road.queue.expires_at(self.options.delivery_timeout));
-            let send_at = road.queue.send_at(&self.rules);
-            match road.leader {
+        for route in routes {
+            wakes.extend(route.queue.expires_at(self.options.delivery_timeout));
+            let send_at = route.queue.send_at(&self.rules);
+            match route.leader {
                 // What could be sent by now waits for an answer or a connection, which are heard.
                 Some(_) => wakes.extend(send_at.filter(|&at| at > now)),
-                None if self.topics[road.topic].is_refreshing => {}
-                None => wakes.extend(send_at.map(|at| at.max(self.topics[road.topic].refresh_at))),
+                None if self.topics[route.topic].is_refreshing => {}
+                None => wakes.extend(send_at.map(|at| at.max(self.topics[route.topic].refresh_at))),
             }
-            if let (true, IdentityState::Idle { ask_at, .. }) =
-                (road.queue.wants_identity(&self.rules), &self.identity)
+            if let (true, ProducerIdState::Idle { request_at, .. }) =
+                (route.queue.needs_producer_id(&self.rules), &self.identity)
             {
-                wakes.push(*ask_at);
+                wakes.push(*request_at);
             }
         }
         let idle = self.topics.iter().filter(|topic| !topic.is_refreshing);
@@ -497,6 +499,6 @@ impl Sender {
 }
 
 enum Started {
-    Answered(Pending<ProduceRequest>),
-    Unanswered(Written),
+    Response(Pending<ProduceRequest>),
+    NoResponse(Written),
 }

@@ -22,19 +22,19 @@ pub(super) const PARTITION_OVERHEAD_BYTES: usize = 300;
 /// Batches above this are rare enough to be worth a question in advance.
 const LARGE_BYTES: usize = 2 << 20;
 /// One closed connection is a restart of the broker; so many for one batch may have to do with the batch.
-const DROPS_SUSPECT: u32 = 2;
+const DISCONNECTS_SUSPECT: u32 = 2;
 /// Where the broker keeps its limit to itself, a batch of at least this size is too large after so many.
-const DROPS_CONVINCING: u32 = 6;
+const DISCONNECTS_CONCLUSIVE: u32 = 6;
 const SUSPECT_BYTES: usize = 64 << 10;
 
 /// What is known of the limit behind one connection.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(in super::super) enum RequestLimit {
     #[default]
-    Unasked,
-    Asking,
+    NotRequested,
+    Requesting,
     /// The client may not describe the broker's configuration.
-    Untold,
+    Unavailable,
     Bytes(usize),
 }
 
@@ -47,14 +47,14 @@ impl RequestLimit {
         }
     }
 
-    /// Why a batch of `size` bytes, whose connection was closed `drops` times, is not to be sent.
-    pub(super) fn refusal(self, size: usize, drops: u32) -> Option<DeliveryCause> {
-        let is_suspect = drops >= DROPS_SUSPECT;
+    /// Why a batch of `size` bytes, whose connection was closed `disconnects` times, is not to be sent.
+    pub(super) fn rejection(self, size: usize, disconnects: u32) -> Option<DeliveryCause> {
+        let is_suspect = disconnects >= DISCONNECTS_SUSPECT;
         let (is_beyond, limit) = match self {
             Self::Bytes(limit) => (size > limit || (is_suspect && size > self.room()), Some(limit)),
-            Self::Untold if size > DEFAULT_BYTES => (is_suspect, None),
-            Self::Untold => (size > SUSPECT_BYTES && drops >= DROPS_CONVINCING, None),
-            Self::Unasked | Self::Asking => (false, None),
+            Self::Unavailable if size > DEFAULT_BYTES => (is_suspect, None),
+            Self::Unavailable => (size > SUSPECT_BYTES && disconnects >= DISCONNECTS_CONCLUSIVE, None),
+            Self::NotRequested | Self::Requesting => (false, None),
         };
         is_beyond.then_some(DeliveryCause::RequestTooLarge { size, limit })
     }
@@ -62,31 +62,33 @@ impl RequestLimit {
 
 impl Sender {
     /// Asks for the limit if the next batch of one of the `queues` calls for it; whether sending has to wait for that.
-    pub(super) fn asks_for_limit(
+    pub(super) fn requests_limit(
         &mut self,
         broker: BrokerId,
         connection: &Connection,
         queues: &[usize],
     ) -> bool {
-        let calls_for_it = |&queue: &usize| {
-            let queue = &self.roads[queue].queue;
-            queue.next_weight() > LARGE_BYTES || queue.next_drops() >= DROPS_SUSPECT
+        let needs_limit = |&queue: &usize| {
+            let queue = &self.routes[queue].queue;
+            queue.next_weight() > LARGE_BYTES || queue.next_disconnects() >= DISCONNECTS_SUSPECT
         };
-        let link = self.links.entry(broker).or_default();
-        if link.limit != RequestLimit::Unasked || !queues.iter().any(calls_for_it) {
+        let broker_state = self.brokers.entry(broker).or_default();
+        if broker_state.limit != RequestLimit::NotRequested || !queues.iter().any(needs_limit) {
             return false;
         }
-        link.limit = RequestLimit::Asking;
+        broker_state.limit = RequestLimit::Requesting;
         let connection = connection.clone();
-        self.beside(async move {
-            let limit = ask(broker, &connection).await.map_or(RequestLimit::Untold, RequestLimit::Bytes);
-            Event::Limited { broker, limit }
+        self.spawn_task(async move {
+            let limit = describe_limit(broker, &connection)
+                .await
+                .map_or(RequestLimit::Unavailable, RequestLimit::Bytes);
+            Event::LimitReceived { broker, limit }
         });
         true
     }
 }
 
-async fn ask(broker: BrokerId, connection: &Connection) -> Option<usize> {
+async fn describe_limit(broker: BrokerId, connection: &Connection) -> Option<usize> {
     let resource = DescribeConfigsResource {
         resource_type: BROKER_RESOURCE,
         resource_name: broker.to_string().as_str().into(),
@@ -105,11 +107,12 @@ mod tests {
 
     #[test]
     fn a_batch_is_refused_by_a_known_limit_at_once_and_by_an_unknown_one_only_after_closed_connections() {
-        let is_refused = |limit: RequestLimit, size, drops| limit.refusal(size, drops).is_some();
+        let is_refused =
+            |limit: RequestLimit, size, disconnects| limit.rejection(size, disconnects).is_some();
         let known = RequestLimit::Bytes(100_000);
         assert!(is_refused(known, 100_001, 0) && !is_refused(known, 90_000, 50));
         assert!(!is_refused(known, 99_900, 0) && is_refused(known, 99_900, 2));
-        let untold = RequestLimit::Untold;
+        let untold = RequestLimit::Unavailable;
         assert!(!is_refused(untold, 200 << 20, 1) && is_refused(untold, 200 << 20, 2));
         assert!(!is_refused(untold, 1 << 20, 5) && is_refused(untold, 1 << 20, 6));
         assert!(!is_refused(untold, 1_000, 50));

@@ -16,7 +16,7 @@ impl Sender {
     /// What memory holds of these queues' topics is stale.
     pub(super) fn forget(&self, sent: &[(usize, u64)]) {
         for &(queue, _) in sent {
-            self.cluster.forget_topic(&self.topics[self.roads[queue].topic].name);
+            self.cluster.forget_topic(&self.topics[self.routes[queue].topic].name);
         }
     }
 
@@ -27,13 +27,13 @@ impl Sender {
         }
         state.is_refreshing = true;
         let (cluster, name) = (self.cluster.clone(), Arc::clone(&state.name));
-        self.beside(async move {
+        self.spawn_task(async move {
             cluster.forget_topic(&name);
             Event::Refreshed { topic, metadata: cluster.topic(&name, false).await }
         });
     }
 
-    pub(super) fn refresh_what_is_stale(&mut self) {
+    pub(super) fn refresh_stale(&mut self) {
         let now = self.now();
         for topic in 0..self.topics.len() {
             if self.topics[topic].stale_at <= now {
@@ -56,9 +56,9 @@ impl Sender {
                 for partition in &metadata.partitions {
                     let number = usize::try_from(partition.partition).unwrap_or(usize::MAX);
                     let Some(&queue) = topic.queues.get(number) else { continue };
-                    let road = &mut self.roads[queue];
-                    road.leader = partition.leader;
-                    all_led &= road.leader.is_some();
+                    let route = &mut self.routes[queue];
+                    route.leader = partition.leader;
+                    all_led &= route.leader.is_some();
                 }
                 if all_led {
                     topic.failures = 0;
@@ -67,25 +67,25 @@ impl Sender {
                 self.check_leaders(index, &metadata);
             }
             Err(error) if error.is_retriable() => {}
-            Err(error) => self.give_up(|topic| topic == index, &DeliveryCause::Client(error)),
+            Err(error) => self.fail_waiting(|topic| topic == index, &DeliveryCause::Client(error)),
         }
     }
 
     pub(super) fn connected(&mut self, broker: BrokerId, connection: Result<Connection, ClientError>) {
-        let link = self.links.entry(broker).or_default();
-        link.is_connecting = false;
+        let broker_state = self.brokers.entry(broker).or_default();
+        broker_state.is_connecting = false;
         match connection {
-            Ok(connection) => link.connection = Some(connection),
+            Ok(connection) => broker_state.connection = Some(connection),
             // A directory has one broker: nobody else could lead.
             Err(error) if error.is_fatal() && matches!(self.cluster.bootstrap(), Bootstrap::Dial(_)) => {
-                self.give_up(|_| true, &DeliveryCause::Client(error));
+                self.fail_waiting(|_| true, &DeliveryCause::Client(error));
             }
             Err(_) => {
                 // Perhaps it is gone for good: ask who leads now, after a pause.
                 let now = self.now();
-                for road in self.roads.iter_mut().filter(|road| road.leader == Some(broker)) {
-                    road.leader = None;
-                    let topic = &mut self.topics[road.topic];
+                for route in self.routes.iter_mut().filter(|route| route.leader == Some(broker)) {
+                    route.leader = None;
+                    let topic = &mut self.topics[route.topic];
                     if topic.refresh_at <= now {
                         topic.failures += 1;
                         topic.refresh_at = now + self.rules.backoff.after(topic.failures);

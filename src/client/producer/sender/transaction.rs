@@ -4,16 +4,16 @@
 use std::collections::BTreeSet;
 
 use super::super::delivery::{DeliveryCause, DeliveryError};
-use super::super::queue::Identity;
-use super::super::transactions::Adder;
+use super::super::queue::ProducerIdAndEpoch;
+use super::super::transactions::PartitionAdder;
 use super::{Event, Sender};
 use crate::error::ClientError;
 
 /// The transaction that records are sent in.
 pub(super) struct Transaction {
-    identity: Identity,
+    identity: ProducerIdAndEpoch,
     /// Tells the coordinator of partitions, where their leaders do not (before transaction.version 2).
-    adder: Option<Adder>,
+    adder: Option<PartitionAdder>,
     /// The queues whose partitions it knows.
     added: BTreeSet<usize>,
     is_adding: bool,
@@ -25,7 +25,7 @@ pub(super) struct Transaction {
 
 /// What a transaction has come to when nothing of it is on its way.
 #[derive(Debug, Default)]
-pub(in super::super) struct Settled {
+pub(in super::super) struct FlushResult {
     /// Whether the coordinator may know of anything to end.
     pub(in super::super) is_known: bool,
     pub(in super::super) failure: Option<DeliveryError>,
@@ -33,9 +33,9 @@ pub(in super::super) struct Settled {
 
 impl Sender {
     /// The records that come next are of a new transaction. Nothing is on its way.
-    pub(super) fn begin(&mut self, identity: Identity, adder: Option<Adder>) {
-        for road in &mut self.roads {
-            road.queue.renounce(identity);
+    pub(super) fn begin(&mut self, identity: ProducerIdAndEpoch, adder: Option<PartitionAdder>) {
+        for route in &mut self.routes {
+            route.queue.expect_producer_id(identity);
         }
         let added = BTreeSet::new();
         self.transaction =
@@ -45,13 +45,13 @@ impl Sender {
     /// What waits is of no use any more.
     pub(super) fn abandon(&mut self) {
         if let Some(transaction) = &mut self.transaction {
-            let cause = DeliveryCause::TakenBack;
+            let cause = DeliveryCause::TransactionAborted;
             transaction.failure.get_or_insert(DeliveryError { cause, maybe_written: false });
         }
     }
 
-    pub(super) fn settled(&self) -> Settled {
-        self.transaction.as_ref().map_or_else(Settled::default, |transaction| Settled {
+    pub(super) fn flushed(&self) -> FlushResult {
+        self.transaction.as_ref().map_or_else(FlushResult::default, |transaction| FlushResult {
             is_known: transaction.is_known,
             failure: transaction.failure.clone(),
         })
@@ -65,19 +65,19 @@ impl Sender {
     }
 
     /// Whether the transaction has failed. Then everything that waits is given up.
-    pub(super) fn has_given_up(&mut self) -> bool {
+    pub(super) fn has_transaction_failed(&mut self) -> bool {
         if self.transaction.as_ref().is_none_or(|transaction| transaction.failure.is_none()) {
             return false;
         }
-        self.give_up(|_| true, &DeliveryCause::TakenBack);
+        self.fail_waiting(|_| true, &DeliveryCause::TransactionAborted);
         true
     }
 
     /// Gives the transaction's identity to every queue that has none; false outside of transactions.
-    pub(super) fn identify_by_transaction(&mut self) -> bool {
+    pub(super) fn use_transaction_producer_id(&mut self) -> bool {
         let Some(transaction) = &self.transaction else { return false };
-        for road in self.roads.iter_mut().filter(|road| road.queue.wants_identity(&self.rules)) {
-            road.queue.set_identity(transaction.identity);
+        for route in self.routes.iter_mut().filter(|route| route.queue.needs_producer_id(&self.rules)) {
+            route.queue.set_producer_id(transaction.identity);
         }
         true
     }
@@ -114,11 +114,13 @@ impl Sender {
         (transaction.is_adding, transaction.is_known) = (true, true);
         let identity = transaction.identity;
         let name = |queue: &usize| {
-            let road = &self.roads[*queue];
-            (self.topics[road.topic].name.to_string(), road.partition)
+            let route = &self.routes[*queue];
+            (self.topics[route.topic].name.to_string(), route.partition)
         };
         let partitions: Vec<(String, i32)> = queues.iter().map(name).collect();
-        self.beside(async move { Event::Added { queues, outcome: adder.add(identity, &partitions).await } });
+        self.spawn_task(
+            async move { Event::Added { queues, outcome: adder.add(identity, &partitions).await } },
+        );
     }
 
     pub(super) fn added(&mut self, queues: Vec<usize>, outcome: Result<(), ClientError>) {

@@ -35,13 +35,13 @@ use thiserror::Error;
 
 use super::Producer;
 use super::delivery::DeliveryError;
-use super::queue::Identity;
+use super::queue::ProducerIdAndEpoch;
 use super::sender::Event;
 use crate::cluster::{Cluster, Lane};
 use crate::config::ProducerOptions;
 use crate::coordinator::Coordinator;
 use crate::error::{BrokerError, ClientError};
-use crate::membership::{Committed, Group, Identity as Member};
+use crate::membership::{Committed, Group, Identity};
 use crate::transaction_versions::{ADD_PARTITIONS_MAX, END_EXPLICIT_MAX, FEATURE, IMPLICIT_FROM};
 
 /// The last TxnOffsetCommit below the level from which on brokers add partitions themselves.
@@ -66,7 +66,7 @@ pub enum TransactionError {
     NotWritten(DeliveryError),
     /// The group does not take offsets from this member any more: its partitions are others'.
     #[error("group {group} rejected the offsets because of a rebalance: {} ({})", .code.message(), .code.name())]
-    MovedOn {
+    Rebalanced {
         group: String,
         /// Its words.
         code: ErrorCode,
@@ -84,7 +84,7 @@ impl TransactionError {
     #[must_use]
     pub fn is_final(&self) -> bool {
         match self {
-            Self::Fenced { .. } | Self::MovedOn { .. } => false,
+            Self::Fenced { .. } | Self::Rebalanced { .. } => false,
             Self::NotWritten(error) => error.code().is_some_and(is_final),
             Self::Refused(error) | Self::Unknown(error) => {
                 let is_too_old =
@@ -115,7 +115,7 @@ pub(super) struct Transactions {
     /// Whether partitions are added by brokers, and each transaction has its epoch.
     is_implicit: bool,
     /// `None` before the first one, and where the id is to be taken anew from whoever has it.
-    identity: Option<Identity>,
+    identity: Option<ProducerIdAndEpoch>,
     /// The identity must be renewed: it is not known what its last sequences were.
     is_stale: bool,
     has_offsets: bool,
@@ -123,7 +123,7 @@ pub(super) struct Transactions {
 
 /// Tells the coordinator which partitions a transaction writes to.
 #[derive(Clone)]
-pub(super) struct Adder {
+pub(super) struct PartitionAdder {
     coordinator: Coordinator,
 }
 
@@ -142,11 +142,11 @@ impl Transactions {
     }
 
     /// Who writes the next transaction.
-    async fn identity(&mut self) -> Result<Identity, TransactionError> {
+    async fn identity(&mut self) -> Result<ProducerIdAndEpoch, TransactionError> {
         match self.identity {
             Some(identity) if !self.is_stale => Ok(identity),
             known => {
-                let identity = self.take_id(known).await?;
+                let identity = self.init_producer_id(known).await?;
                 (self.identity, self.is_stale) = (Some(identity), false);
                 Ok(identity)
             }
@@ -154,7 +154,10 @@ impl Transactions {
     }
 
     /// Takes the transactional id; as who had it before, where that is known, so that nobody else is shut out.
-    async fn take_id(&mut self, known: Option<Identity>) -> Result<Identity, TransactionError> {
+    async fn init_producer_id(
+        &mut self,
+        known: Option<ProducerIdAndEpoch>,
+    ) -> Result<ProducerIdAndEpoch, TransactionError> {
         let request = |version| {
             let known = known.filter(|_| version >= INIT_KNOWN_FROM);
             InitProducerIdRequest {
@@ -175,7 +178,10 @@ impl Transactions {
         let versions = connection.versions();
         self.is_implicit =
             versions.finalized_features().any(|(name, _, level)| name == FEATURE && level >= IMPLICIT_FROM);
-        Ok(Identity { id: ProducerId(response.producer_id), epoch: ProducerEpoch(response.producer_epoch) })
+        Ok(ProducerIdAndEpoch {
+            id: ProducerId(response.producer_id),
+            epoch: ProducerEpoch(response.producer_epoch),
+        })
     }
 
     fn check(&self, code: i16) -> Result<(), TransactionError> {
@@ -223,12 +229,12 @@ impl Transactions {
         }
         if self.is_implicit && response.producer_id >= 0 {
             let (id, epoch) = (ProducerId(response.producer_id), ProducerEpoch(response.producer_epoch));
-            self.identity = Some(Identity { id, epoch });
+            self.identity = Some(ProducerIdAndEpoch { id, epoch });
         }
         Ok(())
     }
 
-    async fn add_offsets(&self, identity: Identity, group: &str) -> Result<(), TransactionError> {
+    async fn add_offsets(&self, identity: ProducerIdAndEpoch, group: &str) -> Result<(), TransactionError> {
         let request = |_| AddOffsetsToTxnRequest {
             transactional_id: self.id.as_str().into(),
             producer_id: identity.id.0,
@@ -246,7 +252,7 @@ impl Transactions {
     async fn commit_offsets(
         &self,
         group: &Group,
-        member: &Member,
+        member: &Identity,
         offsets: &BTreeMap<TopicPartition, Committed>,
         topic_ids: &BTreeMap<TopicName, Uuid>,
     ) -> Result<(), TransactionError> {
@@ -273,9 +279,9 @@ impl Transactions {
             ..Default::default()
         };
         let response =
-            group.ask(request, version_max, first_refusal).await.map_err(TransactionError::Refused)?;
+            group.ask(request, version_max, first_error).await.map_err(TransactionError::Refused)?;
         let group = group.id();
-        BrokerError::check(first_refusal(&response), || format!("group {group}"), None).map_err(|error| {
+        BrokerError::check(first_error(&response), || format!("group {group}"), None).map_err(|error| {
             match error.code {
                 ErrorCode::ProducerFenced | ErrorCode::InvalidProducerEpoch => self.fenced(),
                 code @ (ErrorCode::IllegalGeneration
@@ -284,7 +290,7 @@ impl Transactions {
                 | ErrorCode::FencedMemberEpoch
                 | ErrorCode::StaleMemberEpoch
                 | ErrorCode::RebalanceInProgress) => {
-                    TransactionError::MovedOn { group: group.to_owned(), code }
+                    TransactionError::Rebalanced { group: group.to_owned(), code }
                 }
                 _ => TransactionError::Refused(error.into()),
             }
@@ -315,15 +321,15 @@ fn topics_of(
     topics.into_iter().map(topic).collect()
 }
 
-fn first_refusal(response: &TxnOffsetCommitResponse) -> i16 {
+fn first_error(response: &TxnOffsetCommitResponse) -> i16 {
     let mut codes = response.topics.iter().flat_map(|topic| &topic.partitions).map(|one| one.error_code);
     codes.find(|&code| code != 0).unwrap_or(0)
 }
 
-impl Adder {
+impl PartitionAdder {
     pub(super) async fn add(
         &self,
-        identity: Identity,
+        identity: ProducerIdAndEpoch,
         partitions: &[(String, i32)],
     ) -> Result<(), ClientError> {
         let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
@@ -369,9 +375,9 @@ impl Producer {
         let Some(transactions) = &mut self.transactions else { return Ok(()) };
         let identity = transactions.identity().await?;
         transactions.has_offsets = false;
-        let adder = Adder { coordinator: transactions.coordinator.clone() };
+        let adder = PartitionAdder { coordinator: transactions.coordinator.clone() };
         let adder = (!transactions.is_implicit).then_some(adder);
-        self.tell(Event::Begin { identity, adder });
+        self.send_event(Event::Begin { identity, adder });
         Ok(())
     }
 
@@ -379,12 +385,12 @@ impl Producer {
     /// topics that they count in, where that is known.
     ///
     /// # Errors
-    /// [`TransactionError::MovedOn`] where the group has given the partitions to others; the transaction is then to be
+    /// [`TransactionError::Rebalanced`] where the group has given the partitions to others; the transaction is then to be
     /// aborted, as after any error.
     pub async fn commit_offsets(
         &mut self,
         group: &Group,
-        member: &Member,
+        member: &Identity,
         offsets: &BTreeMap<TopicPartition, Committed>,
         topic_ids: &BTreeMap<TopicName, Uuid>,
     ) -> Result<(), TransactionError> {
@@ -399,15 +405,15 @@ impl Producer {
     /// Why they do not; but for [`TransactionError::Unknown`], certainly none does.
     pub async fn commit(&mut self) -> Result<(), TransactionError> {
         self.send_open();
-        let settled = self.settled().await;
+        let flushed = self.flushed().await;
         let Some(transactions) = &mut self.transactions else { return Ok(()) };
-        if let Some(failure) = settled.failure {
+        if let Some(failure) = flushed.failure {
             return Err(match failure.code() {
                 Some(ErrorCode::ProducerFenced | ErrorCode::InvalidProducerEpoch) => transactions.fenced(),
                 _ => TransactionError::NotWritten(failure),
             });
         }
-        if settled.is_known || transactions.has_offsets { transactions.end(true).await } else { Ok(()) }
+        if flushed.is_known || transactions.has_offsets { transactions.end(true).await } else { Ok(()) }
     }
 
     /// Takes the transaction back: none of its records counts. What was not sent is not sent.
@@ -415,11 +421,11 @@ impl Producer {
     /// # Errors
     /// Where the coordinator does not answer, or has ended it before; it counts for nothing all the same.
     pub async fn abort(&mut self) -> Result<(), TransactionError> {
-        self.tell(Event::Abandon);
+        self.send_event(Event::AbortTransaction);
         self.send_open();
-        let settled = self.settled().await;
+        let flushed = self.flushed().await;
         let Some(transactions) = &mut self.transactions else { return Ok(()) };
-        if !settled.is_known && !transactions.has_offsets {
+        if !flushed.is_known && !transactions.has_offsets {
             return Ok(());
         }
         // Without an epoch of its own the next transaction would go on behind sequences that may be missing.

@@ -209,7 +209,7 @@ impl Client {
         let partition = TopicPartition::new(TopicName::new("t").unwrap(), 0);
         let ids = BTreeMap::from([(partition.topic.clone(), TOPIC_ID)]);
         let offsets = BTreeMap::from([(partition, Committed { offset: 3, ..Default::default() })]);
-        let member = Member { member_id: "m".into(), generation_or_epoch: 4, instance_id: None };
+        let member = Identity { member_id: "m".into(), generation_or_epoch: 4, instance_id: None };
         self.producer.commit_offsets(&group, &member, &offsets, &ids).await
     }
 
@@ -310,7 +310,7 @@ async fn a_group_that_has_moved_on_takes_no_offsets() {
     client.refuse(ApiKey::TxnOffsetCommit, ErrorCode::IllegalGeneration);
     client.producer.begin().await.unwrap();
     let error = client.offsets().await.unwrap_err();
-    assert!(matches!(error, TransactionError::MovedOn { .. }), "{error}");
+    assert!(matches!(error, TransactionError::Rebalanced { .. }), "{error}");
     client.producer.abort().await.unwrap();
     client.transaction().await.unwrap();
 }

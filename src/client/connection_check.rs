@@ -85,52 +85,52 @@ impl Approach {
     /// Goes to `address` as a client with these options does. No step takes longer than
     /// [`ClientOptions::bootstrap_timeout`].
     pub async fn to(address: &Address, options: &ClientOptions) -> Self {
-        let mut walker = Walker { address, options, taken: Vec::new() };
-        let end = walker.walk().await;
-        Self { taken: walker.taken, end }
+        let mut checker = Checker { address, options, taken: Vec::new() };
+        let end = checker.run_steps().await;
+        Self { taken: checker.taken, end }
     }
 }
 
-struct Walker<'a> {
+struct Checker<'a> {
     address: &'a Address,
     options: &'a ClientOptions,
     taken: Vec<Taken>,
 }
 
-impl Walker<'_> {
-    async fn walk(&mut self) -> Result<Arrival, Obstacle> {
+impl Checker<'_> {
+    async fn run_steps(&mut self) -> Result<Arrival, Obstacle> {
         let tcp = self.connect().await?;
         if let (Some(tls), Some(tcp), Address::Tcp { host, .. }) = (&self.options.tls, tcp, self.address) {
             self.encrypt(tls, host, tcp).await?;
         }
-        let stranger = self.open(None).await;
-        let stranger = match stranger {
+        let unauthenticated = self.open(None).await;
+        let unauthenticated = match unauthenticated {
             Ok(connection) => connection,
-            Err(error) => return Err(obstacle(Step::Versions, self.explain_silence(&error).await)),
+            Err(error) => return Err(failed_step(Step::Versions, self.explain_no_response(&error).await)),
         };
-        self.take(Step::Versions, format!("{} APIs", stranger.versions().ranges().count()));
+        self.pass(Step::Versions, format!("{} APIs", unauthenticated.versions().ranges().count()));
         let connection = match &self.options.login {
-            None => stranger,
-            Some(login) => self.log_in(login, &stranger).await?,
+            None => unauthenticated,
+            Some(login) => self.authenticate(login, &unauthenticated).await?,
         };
         let response = match connection.call::<MetadataRequest>(&Topics::None.to_request()).await {
             Ok(response) => response,
             Err(error) => {
-                let asked_for = self.login_asked_for().await;
-                return Err(obstacle(Step::Metadata, asked_for.unwrap_or_else(|| reason(&error))));
+                let missing = self.missing_authentication().await;
+                return Err(failed_step(Step::Metadata, missing.unwrap_or_else(|| reason(&error))));
             }
         };
         let code = ErrorCode::from_wire(response.error_code);
         if code != ErrorCode::None {
-            return Err(obstacle(Step::Metadata, in_words(code)));
+            return Err(failed_step(Step::Metadata, describe_code(code)));
         }
         let metadata = ClusterMetadata::new(&response);
         let cluster = metadata.cluster_id.as_deref().unwrap_or("without an id");
-        self.take(Step::Metadata, format!("cluster {cluster}, {} broker(s)", metadata.brokers.len()));
+        self.pass(Step::Metadata, format!("cluster {cluster}, {} broker(s)", metadata.brokers.len()));
         Ok(Arrival { connection, metadata })
     }
 
-    fn take(&mut self, step: Step, found: String) {
+    fn pass(&mut self, step: Step, found: String) {
         self.taken.push(Taken { step, found });
     }
 
@@ -139,7 +139,7 @@ impl Walker<'_> {
     }
 
     /// What `work` comes to, if it comes to anything in time.
-    async fn in_time<T>(&self, work: impl Future<Output = io::Result<T>>) -> Result<T, String> {
+    async fn with_timeout<T>(&self, work: impl Future<Output = io::Result<T>>) -> Result<T, String> {
         tokio::select! {
             outcome = work => outcome.map_err(|error| error.to_string()),
             () = self.options.clock.wait(self.limit()) => Err("timed out".to_owned()),
@@ -150,19 +150,19 @@ impl Walker<'_> {
     async fn connect(&mut self) -> Result<Option<TcpStream>, Obstacle> {
         let (host, port) = match self.address {
             Address::Unix(path) => {
-                let made = self.in_time(UnixStream::connect(path)).await;
-                made.map_err(|why| obstacle(Step::Port, format!("{}: {why}", self.address)))?;
-                self.take(Step::Port, self.address.to_string());
+                let made = self.with_timeout(UnixStream::connect(path)).await;
+                made.map_err(|why| failed_step(Step::Port, format!("{}: {why}", self.address)))?;
+                self.pass(Step::Port, self.address.to_string());
                 return Ok(None);
             }
             Address::Tcp { host, port } => (host.as_str(), *port),
         };
-        let found = self.in_time(tokio::net::lookup_host((host, port))).await;
+        let found = self.with_timeout(tokio::net::lookup_host((host, port))).await;
         let found: Vec<SocketAddr> =
-            found.map_err(|why| obstacle(Step::Name, format!("cannot resolve {host}: {why}")))?.collect();
+            found.map_err(|why| failed_step(Step::Name, format!("cannot resolve {host}: {why}")))?.collect();
         if host.parse::<IpAddr>().is_err() {
             let addresses: Vec<String> = found.iter().map(|address| address.ip().to_string()).collect();
-            self.take(Step::Name, format!("{host} is {}", addresses.join(", ")));
+            self.pass(Step::Name, format!("{host} is {}", addresses.join(", ")));
         }
         let mut attempts = JoinSet::new();
         for address in found {
@@ -180,27 +180,27 @@ impl Walker<'_> {
             }
             Err(io::ErrorKind::ConnectionRefused.into())
         };
-        let outcome = self.in_time(all).await;
+        let outcome = self.with_timeout(all).await;
         let except = match refused.is_empty() {
             true => String::new(),
             false => format!(", but not {}", refused.join(", ")),
         };
         match (outcome, made) {
             (Ok(address), Some((_, tcp))) => {
-                self.take(Step::Port, format!("{address}{except}"));
+                self.pass(Step::Port, format!("{address}{except}"));
                 Ok(Some(tcp))
             }
             (Err(why), _) if refused.is_empty() => {
-                Err(obstacle(Step::Port, format!("{}: {why}", self.address)))
+                Err(failed_step(Step::Port, format!("{}: {why}", self.address)))
             }
-            _ => Err(obstacle(Step::Port, refused.join(", "))),
+            _ => Err(failed_step(Step::Port, refused.join(", "))),
         }
     }
 
     async fn encrypt(&mut self, tls: &TlsClient, host: &str, tcp: TcpStream) -> Result<(), Obstacle> {
-        match self.in_time(tls.connect(host, tcp)).await {
+        match self.with_timeout(tls.connect(host, tcp)).await {
             Ok(_) => {
-                self.take(Step::Tls, "the connection is encrypted".to_owned());
+                self.pass(Step::Tls, "the connection is encrypted".to_owned());
                 Ok(())
             }
             Err(why) => {
@@ -208,7 +208,7 @@ impl Walker<'_> {
                     Some(properties) => format!("this listener does not use TLS: set {properties}"),
                     None => why,
                 };
-                Err(obstacle(Step::Tls, why))
+                Err(failed_step(Step::Tls, why))
             }
         }
     }
@@ -219,7 +219,7 @@ impl Walker<'_> {
             connect_timeout: limit,
             request_timeout: limit,
             login,
-            ..self.options.of_connection()
+            ..self.options.connection_options()
         }
     }
 
@@ -228,18 +228,18 @@ impl Walker<'_> {
     }
 
     /// Why nobody answers as a broker: a listener that speaks TLS does not say so to who does not.
-    async fn explain_silence(&self, error: &ConnectionError) -> String {
+    async fn explain_no_response(&self, error: &ConnectionError) -> String {
         let Address::Tcp { host, port } = self.address else { return reason(error) };
         if self.options.tls.is_some() {
             return reason(error);
         }
         let settings = TlsSettings { server_check: ServerCheck::Nothing, ..TlsSettings::default() };
         let Ok(tls) = TlsClient::new(&settings, &|path| std::fs::read(path)) else { return reason(error) };
-        let shaken = async {
+        let tls_handshake = async {
             let tcp = TcpStream::connect((host.as_str(), *port)).await?;
             tls.connect(host, tcp).await
         };
-        if self.in_time(shaken).await.is_err() {
+        if self.with_timeout(tls_handshake).await.is_err() {
             return reason(error);
         }
         let properties = self.properties_for(Some(Arc::new(tls))).await;
@@ -256,8 +256,8 @@ impl Walker<'_> {
     async fn properties_for(&self, tls: Option<Arc<TlsClient>>) -> Option<String> {
         let has_tls = tls.is_some();
         let options = ConnectionOptions { tls, ..self.connection_options(None) };
-        let stranger = Connection::connect(self.address, &options).await.ok()?;
-        let offered = mechanisms(&stranger).await.unwrap_or_default();
+        let unauthenticated = Connection::connect(self.address, &options).await.ok()?;
+        let offered = mechanisms(&unauthenticated).await.unwrap_or_default();
         let protocol = match (has_tls, offered.is_empty()) {
             (true, true) => "SSL",
             (true, false) => "SASL_SSL",
@@ -273,14 +273,18 @@ impl Walker<'_> {
         Some(format!("security.protocol={protocol}{login}"))
     }
 
-    async fn log_in(&mut self, login: &Arc<Login>, stranger: &Connection) -> Result<Connection, Obstacle> {
+    async fn authenticate(
+        &mut self,
+        login: &Arc<Login>,
+        unauthenticated: &Connection,
+    ) -> Result<Connection, Obstacle> {
         let mechanism = login.mechanism().name();
-        let asked = stranger.call(&SaslHandshakeRequest { mechanism: mechanism.into() }).await;
-        let asked = asked.map_err(|error| obstacle(Step::Mechanism, reason(&error)))?;
-        let offered: Vec<&str> = asked.mechanisms.iter().map(|name| &**name).collect();
+        let handshake = unauthenticated.call(&SaslHandshakeRequest { mechanism: mechanism.into() }).await;
+        let handshake = handshake.map_err(|error| failed_step(Step::Mechanism, reason(&error)))?;
+        let offered: Vec<&str> = handshake.mechanisms.iter().map(|name| &**name).collect();
         let offered = offered.join(", ");
         let protocol = if self.options.tls.is_some() { "SSL" } else { "PLAINTEXT" };
-        let refused = match ErrorCode::from_wire(asked.error_code) {
+        let refused = match ErrorCode::from_wire(handshake.error_code) {
             ErrorCode::None => None,
             ErrorCode::UnsupportedSaslMechanism => Some(format!(
                 "SASL mechanism {mechanism} is not enabled on this listener: set sasl.mechanism to one of {offered}"
@@ -288,25 +292,25 @@ impl Walker<'_> {
             ErrorCode::IllegalSaslState => Some(format!(
                 "this listener does not use SASL authentication: set security.protocol={protocol}"
             )),
-            code => Some(in_words(code)),
+            code => Some(describe_code(code)),
         };
         if let Some(why) = refused {
-            return Err(obstacle(Step::Mechanism, why));
+            return Err(failed_step(Step::Mechanism, why));
         }
-        self.take(Step::Mechanism, format!("{mechanism} is among {offered}"));
+        self.pass(Step::Mechanism, format!("{mechanism} is among {offered}"));
         let connection = self.open(Some(Arc::clone(login))).await;
-        let connection = connection.map_err(|error| obstacle(Step::Login, reason(&error)))?;
-        self.take(Step::Login, login.described());
+        let connection = connection.map_err(|error| failed_step(Step::Login, reason(&error)))?;
+        self.pass(Step::Login, login.described());
         Ok(connection)
     }
 
     /// What a listener wants that breaks off because nobody has logged in.
-    async fn login_asked_for(&self) -> Option<String> {
+    async fn missing_authentication(&self) -> Option<String> {
         if self.options.login.is_some() {
             return None;
         }
-        let stranger = self.open(None).await.ok()?;
-        let offered = mechanisms(&stranger).await.filter(|offered| !offered.is_empty())?;
+        let unauthenticated = self.open(None).await.ok()?;
+        let offered = mechanisms(&unauthenticated).await.filter(|offered| !offered.is_empty())?;
         let protocol = if self.options.tls.is_some() { "SASL_SSL" } else { "SASL_PLAINTEXT" };
         Some(format!(
             "this listener requires SASL authentication: set security.protocol={protocol}, sasl.mechanism to one of \
@@ -316,18 +320,18 @@ impl Walker<'_> {
 }
 
 /// How one may log in there; empty where nobody has to.
-async fn mechanisms(stranger: &Connection) -> Option<String> {
+async fn mechanisms(unauthenticated: &Connection) -> Option<String> {
     // Any listener with logins answers with all that it accepts.
-    let asked = stranger.call(&SaslHandshakeRequest { mechanism: "PLAIN".into() }).await.ok()?;
-    let offered: Vec<&str> = asked.mechanisms.iter().map(|name| &**name).collect();
+    let handshake = unauthenticated.call(&SaslHandshakeRequest { mechanism: "PLAIN".into() }).await.ok()?;
+    let offered: Vec<&str> = handshake.mechanisms.iter().map(|name| &**name).collect();
     Some(offered.join(", "))
 }
 
-fn obstacle(step: Step, why: String) -> Obstacle {
+fn failed_step(step: Step, why: String) -> Obstacle {
     Obstacle { step, why }
 }
 
-fn in_words(code: ErrorCode) -> String {
+fn describe_code(code: ErrorCode) -> String {
     format!("{} ({})", code.message(), code.name())
 }
 

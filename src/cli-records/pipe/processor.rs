@@ -21,10 +21,10 @@ use klamm_client::{
 use klamm_record::HeaderRef;
 use klamm_types::{Clock, TopicPartition, print_duration};
 
-use super::command::{Running, Said, complaint};
-use super::shares::{Batch, Pace, Shares, Start};
+use super::command::{CommandEvent, Running, failure_message};
+use super::partitions::{Batch, BatchPolicy, Partitions, Start};
 use super::starts;
-use crate::consume::{Interrupt, Look, Notices, membership_failure, next_event};
+use crate::consume::{Interrupt, Notices, RecordFormat, membership_failure, next_event};
 
 /// So much of a command's output is held back before a transaction is opened for it.
 const HELD_BYTES_MAX: usize = 16 << 20;
@@ -33,7 +33,7 @@ const COMMAND_BACKOFF: Backoff = Backoff { first: Duration::from_secs(1), max: D
 const CLUSTER_BACKOFF: Backoff = Backoff { first: Duration::from_millis(100), max: Duration::from_secs(5) };
 
 /// How often a member without partitions looks whether the others are done, with `-e`.
-const LOOK_AT_OTHERS: Duration = Duration::from_secs(1);
+const GROUP_PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// What follows a command that fails.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -48,17 +48,17 @@ pub(super) enum OnError {
 pub(super) struct Plan {
     pub(super) command: Vec<OsString>,
     /// What the command reads and writes.
-    pub(super) look: Look,
+    pub(super) input_format: RecordFormat,
     pub(super) splitter: Splitter,
-    pub(super) pace: Pace,
+    pub(super) policy: BatchPolicy,
     pub(super) on_error: OnError,
     pub(super) ends: bool,
 }
 
 /// Why a batch was taken back.
-enum Trouble {
+enum AbortReason {
     /// It is not ours any more, or the pipe shall end.
-    Gone,
+    Cancelled,
     /// The command, or what it wrote.
     Command(String),
     Cluster(TransactionError),
@@ -66,21 +66,21 @@ enum Trouble {
     Fatal(anyhow::Error),
 }
 
-impl From<TransactionError> for Trouble {
+impl From<TransactionError> for AbortReason {
     fn from(error: TransactionError) -> Self {
         Self::Cluster(error)
     }
 }
 
-impl From<anyhow::Error> for Trouble {
+impl From<anyhow::Error> for AbortReason {
     fn from(error: anyhow::Error) -> Self {
         Self::Fatal(error)
     }
 }
 
-type Beginning = Pin<Box<dyn Future<Output = anyhow::Result<Vec<Start>>> + Send>>;
+type PendingStarts = Pin<Box<dyn Future<Output = anyhow::Result<Vec<Start>>> + Send>>;
 
-pub(super) struct Work<'a> {
+pub(super) struct Processor<'a> {
     pub(super) plan: Plan,
     pub(super) config: ClientConfig,
     pub(super) cluster: Cluster,
@@ -99,12 +99,12 @@ pub(super) struct Work<'a> {
 /// What changes.
 #[derive(Default)]
 pub(super) struct State {
-    shares: Shares,
+    assigned: Partitions,
     /// Partitions that are ours and whose begin is not known yet.
-    unbegun: BTreeSet<TopicPartition>,
-    beginning: Option<Beginning>,
+    initializing: BTreeSet<TopicPartition>,
+    pending_starts: Option<PendingStarts>,
     consumer: Option<Consumer>,
-    has_settled: bool,
+    has_assignment: bool,
     /// Where partitions ended when this member had none, with `-e`.
     others_end: Option<BTreeMap<TopicPartition, i64>>,
     /// When offsets are committed next that no batch has committed.
@@ -117,17 +117,17 @@ pub(super) struct State {
 
 enum Next {
     Event(MembershipEvent),
-    Begun(anyhow::Result<Vec<Start>>),
+    Initialized(anyhow::Result<Vec<Start>>),
     Pulled(Pulled),
     Time,
 }
 
-impl Work<'_> {
+impl Processor<'_> {
     /// Works until everything is done, or somebody wants it to end.
     pub(super) async fn run(mut self) -> anyhow::Result<Exit> {
         let outcome = self.all().await;
         self.state.consumer = None;
-        self.commit_passed(|_| true).await;
+        self.commit_positions(|_| true).await;
         self.membership.leave().await;
         outcome.map(|()| self.notices.exit())
     }
@@ -135,10 +135,10 @@ impl Work<'_> {
     async fn all(&mut self) -> anyhow::Result<()> {
         while !self.interrupt.is_set() && !self.state.is_over {
             while let Some(event) = self.membership.try_next() {
-                self.heed(event).await?;
+                self.handle_rebalance(event).await?;
             }
             let now = self.clock.elapsed();
-            let mut wake_at = match self.state.shares.due(self.plan.pace, now) {
+            let mut wake_at = match self.state.assigned.due(self.plan.policy, now) {
                 Ok(partition) => {
                     self.batch(&partition).await?;
                     continue;
@@ -149,14 +149,14 @@ impl Work<'_> {
                 return Ok(());
             }
             if self.state.others_end.is_some() {
-                wake_at = Some(now + LOOK_AT_OTHERS);
+                wake_at = Some(now + GROUP_PROGRESS_INTERVAL);
             }
             match self.next(wake_at).await {
-                Next::Event(event) => self.heed(event).await?,
-                Next::Begun(starts) => self.start_with(starts)?,
+                Next::Event(event) => self.handle_rebalance(event).await?,
+                Next::Initialized(starts) => self.start_with(starts)?,
                 Next::Pulled(pulled) => self.take(pulled)?,
                 Next::Time if self.clock.elapsed() >= self.state.commit_at => {
-                    self.commit_passed(|_| true).await;
+                    self.commit_positions(|_| true).await;
                 }
                 Next::Time => {}
             }
@@ -168,18 +168,18 @@ impl Work<'_> {
     /// of it can be read on.
     async fn is_done(&mut self) -> anyhow::Result<bool> {
         let state = &mut self.state;
-        if !state.has_settled || !state.unbegun.is_empty() || !state.shares.are_done() {
+        if !state.has_assignment || !state.initializing.is_empty() || !state.assigned.are_done() {
             return Ok(false);
         }
-        if !state.shares.is_empty() || !self.plan.ends {
-            return Ok(!state.shares.is_empty());
+        if !state.assigned.is_empty() || !self.plan.ends {
+            return Ok(!state.assigned.is_empty());
         }
         let options = &self.config.consumer;
         let ends = match state.others_end.take() {
             Some(ends) => ends,
             None => starts::ends_of_all(&self.cluster, &self.subscription, options).await?,
         };
-        let is_done = starts::is_behind(&self.group, &ends, options).await?;
+        let is_done = starts::has_reached(&self.group, &ends, options).await?;
         state.others_end = Some(ends);
         Ok(is_done)
     }
@@ -189,63 +189,63 @@ impl Work<'_> {
         if self.state.commit_at <= now {
             self.state.commit_at = now + self.config.group.commit_interval;
         }
-        let has_passed = !self.state.shares.passed(|_| true).is_empty();
+        let has_passed = !self.state.assigned.uncommitted_positions(|_| true).is_empty();
         let commit_at = has_passed.then_some(self.state.commit_at);
         let until = [wake_at, commit_at].into_iter().flatten().min().unwrap_or(Duration::MAX);
         self.state.consumer.take_if(|consumer| consumer.is_over());
-        let is_full = self.state.shares.are_full();
-        let State { beginning, consumer, .. } = &mut self.state;
+        let is_full = self.state.assigned.are_full();
+        let State { pending_starts, consumer, .. } = &mut self.state;
         tokio::select! {
             biased;
             event = self.membership.next() => Next::Event(event),
-            () = self.interrupt.came() => Next::Time,
-            starts = begun(beginning) => Next::Begun(starts),
+            () = self.interrupt.wait() => Next::Time,
+            starts = await_starts(pending_starts) => Next::Initialized(starts),
             pulled = next_event(consumer), if !is_full => Next::Pulled(pulled),
             () = self.clock.wait_until(until) => Next::Time,
         }
     }
 
-    async fn heed(&mut self, event: MembershipEvent) -> anyhow::Result<()> {
+    async fn handle_rebalance(&mut self, event: MembershipEvent) -> anyhow::Result<()> {
         match event {
             MembershipEvent::Assigned(partitions) => {
-                (self.state.has_settled, self.state.others_end) = (true, None);
-                self.state.unbegun.extend(partitions);
+                (self.state.has_assignment, self.state.others_end) = (true, None);
+                self.state.initializing.extend(partitions);
                 self.begin();
             }
             MembershipEvent::Revoked(partitions) => {
-                self.commit_passed(|partition| partitions.contains(partition)).await;
-                self.give_up(&partitions);
+                self.commit_positions(|partition| partitions.contains(partition)).await;
+                self.drop_partitions(&partitions);
                 self.membership.released();
             }
-            MembershipEvent::Lost(partitions) => self.give_up(&partitions),
+            MembershipEvent::Lost(partitions) => self.drop_partitions(&partitions),
             MembershipEvent::Failed(error) => return Err(membership_failure(&self.group, error)),
         }
         Ok(())
     }
 
-    fn give_up(&mut self, partitions: &[TopicPartition]) {
-        self.state.shares.remove(partitions);
-        self.state.unbegun.retain(|partition| !partitions.contains(partition));
+    fn drop_partitions(&mut self, partitions: &[TopicPartition]) {
+        self.state.assigned.remove(partitions);
+        self.state.initializing.retain(|partition| !partitions.contains(partition));
         self.begin();
         self.restart();
     }
 
     /// Finds out where the new partitions begin, beside everything else: it may have to wait for a transaction to end.
     fn begin(&mut self) {
-        let partitions: Vec<TopicPartition> = self.state.unbegun.iter().cloned().collect();
-        self.state.beginning = (!partitions.is_empty()).then(|| {
+        let partitions: Vec<TopicPartition> = self.state.initializing.iter().cloned().collect();
+        self.state.pending_starts = (!partitions.is_empty()).then(|| {
             let (group, options) = (self.group.clone(), self.config.consumer.clone());
             let ends = self.plan.ends;
-            Box::pin(async move { starts::find(&group, &partitions, &options, ends).await }) as Beginning
+            Box::pin(async move { starts::find(&group, &partitions, &options, ends).await }) as PendingStarts
         });
     }
 
     fn start_with(&mut self, starts: anyhow::Result<Vec<Start>>) -> anyhow::Result<()> {
         match starts {
             Ok(starts) => {
-                (self.state.beginning, self.state.unbegun) = (None, BTreeSet::new());
+                (self.state.pending_starts, self.state.initializing) = (None, BTreeSet::new());
                 self.state.has_warned = false;
-                starts.into_iter().for_each(|start| self.state.shares.add(start));
+                starts.into_iter().for_each(|start| self.state.assigned.add(start));
                 self.restart();
             }
             // That took its time already.
@@ -264,80 +264,86 @@ impl Work<'_> {
     fn restart(&mut self) {
         // The old one first: it holds connections that the new one uses.
         self.state.consumer = None;
-        let assignments = self.state.shares.assignments();
+        let assignments = self.state.assigned.assignments();
         if !assignments.is_empty() {
             self.state.consumer = Some(Consumer::start(&self.cluster, &self.config.consumer, assignments));
         }
     }
 
     fn take(&mut self, pulled: Pulled) -> anyhow::Result<()> {
-        self.notices.say(&pulled, self.output);
-        let shares = &mut self.state.shares;
+        self.notices.report(&pulled, self.output);
+        let assigned = &mut self.state.assigned;
         match pulled {
             Pulled::Data(fetched) => {
                 let about = format!("{}-{}", fetched.topic, fetched.partition);
-                let kept = shares.keep(fetched, self.clock.elapsed());
+                let kept = assigned.keep(fetched, self.clock.elapsed());
                 kept.map_err(|(offset, error)| {
                     anyhow::anyhow!("{about}: the batch at offset {offset} is corrupt: {error}")
                 })?;
             }
-            Pulled::Ended(partition) | Pulled::Failed(partition, _) => shares.ended(&partition),
-            Pulled::Jumped { partition, to, .. } => shares.jumped(&partition, to),
+            Pulled::Ended(partition) | Pulled::Failed(partition, _) => assigned.ended(&partition),
+            Pulled::Jumped { partition, to, .. } => assigned.jumped(&partition, to),
             Pulled::MadeAgain { partition, topic_id } => {
-                shares.begin_anew(&partition, topic_id);
-                self.membership.look();
+                assigned.restart_for_new_topic(&partition, topic_id);
+                self.membership.refresh_topics();
             }
-            _ => self.membership.look(),
+            _ => self.membership.refresh_topics(),
         }
         Ok(())
     }
 
     /// Commits what was passed without a record in it; in vain where others have the partitions by now.
-    async fn commit_passed(&mut self, meant: impl Fn(&TopicPartition) -> bool) {
-        let due = self.state.shares.passed(meant);
+    async fn commit_positions(&mut self, selected: impl Fn(&TopicPartition) -> bool) {
+        let due = self.state.assigned.uncommitted_positions(selected);
         let identity = self.membership.identity();
         if due.is_empty() || !identity.is_member() {
             return;
         }
-        let topic_ids = self.state.shares.topic_ids();
+        let topic_ids = self.state.assigned.topic_ids();
         let committed = tokio::select! {
             committed = self.group.commit(&identity, &due, &topic_ids) => committed.unwrap_or_default(),
             () = self.clock.wait(self.config.group.commit_interval) => return,
         };
         for (partition, _) in committed.into_iter().filter(|(_, code)| code.code() == 0) {
             if let Some(offset) = due.get(&partition).map(|one| one.offset) {
-                self.state.shares.committed(&partition, offset);
+                self.state.assigned.committed(&partition, offset);
             }
         }
     }
 
     /// One batch: through the command and into the destination, or as if nothing had been.
     async fn batch(&mut self, partition: &TopicPartition) -> anyhow::Result<()> {
-        let mut batch = self.state.shares.batch(partition, self.plan.pace.records_max, &self.plan.look)?;
+        let mut batch =
+            self.state.assigned.batch(partition, self.plan.policy.records_max, &self.plan.input_format)?;
         let (input, batch) = (std::mem::take(&mut batch.input), &batch);
         if batch.records == 0 {
-            self.state.shares.advance(partition, batch, false, self.clock.elapsed());
+            self.state.assigned.advance(partition, batch, false, self.clock.elapsed());
             return Ok(());
         }
         match self.process(partition, batch, input).await {
-            Ok(()) => self.state.shares.advance(partition, batch, true, self.clock.elapsed()),
-            Err(trouble) => {
+            Ok(()) => self.state.assigned.advance(partition, batch, true, self.clock.elapsed()),
+            Err(reason) => {
                 if self.producer.abort().await.is_err() {
                     self.producer.take_over();
                 }
-                self.judge(partition, batch, trouble)?;
+                self.handle_abort(partition, batch, reason)?;
             }
         }
         Ok(())
     }
 
-    fn judge(&mut self, partition: &TopicPartition, batch: &Batch, trouble: Trouble) -> anyhow::Result<()> {
+    fn handle_abort(
+        &mut self,
+        partition: &TopicPartition,
+        batch: &Batch,
+        reason: AbortReason,
+    ) -> anyhow::Result<()> {
         let (first, last) = batch.offsets;
-        let (shares, now) = (&mut self.state.shares, self.clock.elapsed());
-        match trouble {
-            Trouble::Gone => {}
-            Trouble::Fatal(error) => return Err(error),
-            Trouble::Command(why) => {
+        let (assigned, now) = (&mut self.state.assigned, self.clock.elapsed());
+        match reason {
+            AbortReason::Cancelled => {}
+            AbortReason::Fatal(error) => return Err(error),
+            AbortReason::Command(why) => {
                 let what = format!("{partition}, offsets {first} to {last}: the command {why}");
                 if self.plan.on_error == OnError::Stop {
                     self.notices.fail();
@@ -345,24 +351,24 @@ impl Work<'_> {
                     self.output
                         .error(format_args!("{what}; batch aborted: no records or offsets were committed"));
                 } else {
-                    let pause = shares.failed(partition, now, |failures| COMMAND_BACKOFF.after(failures));
+                    let pause = assigned.failed(partition, now, |failures| COMMAND_BACKOFF.after(failures));
                     let pause = print_duration(pause);
                     self.output.warn(format_args!("{what}; retrying in {pause}"));
                 }
             }
             // Between two generations the group takes nothing; whose the partition is, is said next.
-            Trouble::Cluster(TransactionError::MovedOn { .. }) => {
-                shares.failed(partition, now, |_| CLUSTER_BACKOFF.first);
+            AbortReason::Cluster(TransactionError::Rebalanced { .. }) => {
+                assigned.failed(partition, now, |_| CLUSTER_BACKOFF.first);
             }
-            Trouble::Cluster(error) if error.is_final() => return Err(error.into()),
-            Trouble::Cluster(error) => {
+            AbortReason::Cluster(error) if error.is_final() => return Err(error.into()),
+            AbortReason::Cluster(error) => {
                 self.output.warn(format_args!(
                     "{partition}, offsets {first} to {last}: {error}; resuming from the group's committed offset"
                 ));
                 self.producer.take_over();
                 // Whether the batch counts, the group's offsets say.
-                shares.remove(std::slice::from_ref(partition));
-                self.state.unbegun.insert(partition.clone());
+                assigned.remove(std::slice::from_ref(partition));
+                self.state.initializing.insert(partition.clone());
                 self.begin();
                 self.restart();
             }
@@ -375,7 +381,7 @@ impl Work<'_> {
         partition: &TopicPartition,
         batch: &Batch,
         input: Vec<u8>,
-    ) -> Result<(), Trouble> {
+    ) -> Result<(), AbortReason> {
         let variables = [
             ("KLAMM_TOPIC", partition.topic.to_string()),
             ("KLAMM_PARTITION", partition.partition.to_string()),
@@ -388,67 +394,67 @@ impl Work<'_> {
             anyhow::anyhow!("{program} cannot be started: {error}")
         })?;
         let deadline = self.clock.elapsed().saturating_add(self.config.group.poll_interval_max);
-        let mut sending = Sending::default();
+        let mut pending = PendingOutput::default();
         let status = loop {
-            let said = tokio::select! {
+            let event = tokio::select! {
                 biased;
-                () = self.interrupt.came() => Err(Trouble::Gone),
+                () = self.interrupt.wait() => Err(AbortReason::Cancelled),
                 event = self.membership.next() => {
-                    self.heed(event).await?;
-                    if self.state.shares.has(partition) { continue }
-                    Err(Trouble::Gone)
+                    self.handle_rebalance(event).await?;
+                    if self.state.assigned.has(partition) { continue }
+                    Err(AbortReason::Cancelled)
                 }
-                () = self.clock.wait_until(deadline) => Err(Trouble::Command(format!(
+                () = self.clock.wait_until(deadline) => Err(AbortReason::Command(format!(
                     "did not exit within {} (max.poll.interval.ms)",
                     print_duration(self.config.group.poll_interval_max)
                 ))),
-                said = running.next() => Ok(said),
+                event = running.next() => Ok(event),
             };
-            let sent = match said {
-                Ok(Said::Ended(status)) => break status,
-                Ok(Said::Output(piece)) => {
-                    sending.held.extend(piece);
-                    match sending.held.len() > HELD_BYTES_MAX {
-                        true => self.send(&mut sending, partition, false).await,
+            let sent = match event {
+                Ok(CommandEvent::Ended(status)) => break status,
+                Ok(CommandEvent::Output(piece)) => {
+                    pending.held.extend(piece);
+                    match pending.held.len() > HELD_BYTES_MAX {
+                        true => self.send(&mut pending, partition, false).await,
                         false => Ok(()),
                     }
                 }
-                Err(trouble) => Err(trouble),
+                Err(reason) => Err(reason),
             };
-            if let Err(trouble) = sent {
+            if let Err(reason) = sent {
                 running.stop(&self.clock).await;
-                return Err(trouble);
+                return Err(reason);
             }
         };
-        if let Some(why) = complaint(status.map_err(anyhow::Error::from)?) {
-            return Err(Trouble::Command(why));
+        if let Some(why) = failure_message(status.map_err(anyhow::Error::from)?) {
+            return Err(AbortReason::Command(why));
         }
-        self.send(&mut sending, partition, true).await?;
+        self.send(&mut pending, partition, true).await?;
         self.commit(partition, batch).await
     }
 
     /// Sends the whole records of what the command has written.
     async fn send(
         &mut self,
-        sending: &mut Sending,
+        pending: &mut PendingOutput,
         partition: &TopicPartition,
         is_last: bool,
-    ) -> Result<(), Trouble> {
-        if !std::mem::replace(&mut sending.has_begun, true) {
+    ) -> Result<(), AbortReason> {
+        if !std::mem::replace(&mut pending.has_begun, true) {
             self.producer.begin().await?;
         }
         let count = i32::try_from(self.producer.partition_count(self.destination)).unwrap_or(i32::MAX);
         let now_ms = self.clock.now_ms();
         let mut at = 0;
-        while at < sending.held.len() {
-            let (taken, record) = match self.plan.splitter.take(&sending.held[at..], is_last) {
+        while at < pending.held.len() {
+            let (taken, record) = match self.plan.splitter.take(&pending.held[at..], is_last) {
                 Take::More => break,
                 Take::Skip(taken) => {
                     at += taken;
                     continue;
                 }
                 Take::Wrong(_, why) => {
-                    return Err(Trouble::Command(format!("wrote a malformed record: {why}")));
+                    return Err(AbortReason::Command(format!("wrote a malformed record: {why}")));
                 }
                 Take::Record(taken, record) => (taken, record),
             };
@@ -467,19 +473,20 @@ impl Work<'_> {
             };
             let headers = record.headers.iter().map(|h| HeaderRef { key: &h.key, value: h.value.as_deref() });
             let headers: Vec<HeaderRef<'_>> = headers.collect();
-            let appended = self.producer.append(self.destination, new, &headers, sending.records);
-            appended
-                .map_err(|error| Trouble::Command(format!("wrote a record that cannot be sent: {error}")))?;
-            sending.records += 1;
+            let appended = self.producer.append(self.destination, new, &headers, pending.records);
+            appended.map_err(|error| {
+                AbortReason::Command(format!("wrote a record that cannot be sent: {error}"))
+            })?;
+            pending.records += 1;
             at += taken;
             if !self.producer.has_room() {
                 self.producer.room().await;
             }
         }
-        sending.held.drain(..at);
+        pending.held.drain(..at);
         let record_max = HELD_BYTES_MAX.max(self.config.producer.request_bytes_max);
-        if !is_last && sending.held.len() > record_max {
-            return Err(Trouble::Command(
+        if !is_last && pending.held.len() > record_max {
+            return Err(AbortReason::Command(
                 "wrote an unterminated record that exceeds the size limit".to_owned(),
             ));
         }
@@ -487,19 +494,19 @@ impl Work<'_> {
     }
 
     /// The batch's records and its offsets count together from now on.
-    async fn commit(&mut self, partition: &TopicPartition, batch: &Batch) -> Result<(), Trouble> {
+    async fn commit(&mut self, partition: &TopicPartition, batch: &Batch) -> Result<(), AbortReason> {
         // First the name, then the news: a name that is newer than the news would commit for others.
         let identity = self.membership.identity();
         while let Some(event) = self.membership.try_next() {
-            self.heed(event).await?;
+            self.handle_rebalance(event).await?;
         }
-        if !self.state.shares.has(partition) || self.interrupt.is_set() {
-            return Err(Trouble::Gone);
+        if !self.state.assigned.has(partition) || self.interrupt.is_set() {
+            return Err(AbortReason::Cancelled);
         }
         let (offset, leader_epoch) = batch.next;
         let committed = Committed { offset, leader_epoch, ..Default::default() };
         let offsets = BTreeMap::from([(partition.clone(), committed)]);
-        let topic_ids = self.state.shares.topic_ids();
+        let topic_ids = self.state.assigned.topic_ids();
         self.producer.commit_offsets(&self.group, &identity, &offsets, &topic_ids).await?;
         Ok(self.producer.commit().await?)
     }
@@ -507,16 +514,16 @@ impl Work<'_> {
 
 /// What a command has written, on its way.
 #[derive(Default)]
-struct Sending {
+struct PendingOutput {
     has_begun: bool,
     held: Vec<u8>,
     records: u64,
 }
 
 /// Where new partitions begin; never where there are none.
-async fn begun(beginning: &mut Option<Beginning>) -> anyhow::Result<Vec<Start>> {
-    match beginning {
-        Some(beginning) => beginning.await,
+async fn await_starts(pending_starts: &mut Option<PendingStarts>) -> anyhow::Result<Vec<Start>> {
+    match pending_starts {
+        Some(pending_starts) => pending_starts.await,
         None => std::future::pending().await,
     }
 }

@@ -7,13 +7,13 @@ const EPOCHS_MAX: usize = 64;
 
 /// Epochs in ascending order, each with the offset of its first record that was read.
 #[derive(Debug, Clone, Default)]
-pub(super) struct History {
+pub(super) struct EpochHistory {
     epochs: Vec<(i32, i64)>,
     /// Reading never steps back behind this offset.
     floor: i64,
 }
 
-impl History {
+impl EpochHistory {
     /// The epoch of the last record, -1 where it is not known.
     pub(super) fn last_epoch(&self) -> i32 {
         self.epochs.last().map_or(-1, |(epoch, _)| *epoch)
@@ -37,7 +37,7 @@ impl History {
     /// Where to go on from `position`, in a log that has nothing of a later epoch than `epoch` that we have, and of that
     /// one nothing from `end` on. What is left is remembered, so that the next answer may lead back further still; the
     /// steps come to an end, as each forgets an epoch or goes back.
-    pub(super) fn step_back(&mut self, position: i64, (epoch, end): (i32, i64)) -> i64 {
+    pub(super) fn rewind(&mut self, position: i64, (epoch, end): (i32, i64)) -> i64 {
         let later = self.epochs.iter().find(|(own, _)| *own > epoch).map_or(position, |(_, first)| *first);
         let to = end.min(later).max(self.floor).min(position);
         self.epochs.retain(|(own, first)| *own <= epoch && *first < to);
@@ -45,7 +45,7 @@ impl History {
     }
 }
 
-impl From<&Assignment> for History {
+impl From<&Assignment> for EpochHistory {
     /// Who begins at an offset of its own choice knows nothing of what stands before it, and does not want it.
     fn from(assignment: &Assignment) -> Self {
         match assignment.start_epoch {
@@ -61,10 +61,10 @@ mod tests {
 
     use super::*;
 
-    fn history(start: i64, start_epoch: Option<i32>) -> History {
+    fn history(start: i64, start_epoch: Option<i32>) -> EpochHistory {
         let partition = TopicPartition::new(TopicName::new("t").unwrap(), 0);
         let topic_id = klamm_types::Uuid::ZERO;
-        History::from(&Assignment { partition, topic_id, start, start_epoch, end: None })
+        EpochHistory::from(&Assignment { partition, topic_id, start, start_epoch, end: None })
     }
 
     #[test]
@@ -75,17 +75,17 @@ mod tests {
         }
         assert_eq!(history.last_epoch(), 5);
         // The leader has epochs 1, up to 13, and 3.
-        assert_eq!((history.step_back(25, (3, 40)), history.last_epoch()), (20, 2));
-        assert_eq!((history.step_back(20, (1, 13)), history.last_epoch()), (13, 1));
+        assert_eq!((history.rewind(25, (3, 40)), history.last_epoch()), (20, 2));
+        assert_eq!((history.rewind(20, (1, 13)), history.last_epoch()), (13, 1));
         // Nothing before what was asked for is read.
-        assert_eq!((history.step_back(13, (1, 4)), history.last_epoch()), (10, -1));
+        assert_eq!((history.rewind(13, (1, 4)), history.last_epoch()), (10, -1));
     }
 
     #[test]
     fn a_committed_offset_that_was_taken_back_leads_to_the_end_of_its_epoch() {
         let mut shorter = history(100, Some(4));
-        assert_eq!((shorter.step_back(100, (4, 90)), shorter.last_epoch()), (90, -1));
+        assert_eq!((shorter.rewind(100, (4, 90)), shorter.last_epoch()), (90, -1));
         let mut without_the_epoch = history(100, Some(4));
-        assert_eq!((without_the_epoch.step_back(100, (3, 200)), without_the_epoch.last_epoch()), (100, -1));
+        assert_eq!((without_the_epoch.rewind(100, (3, 200)), without_the_epoch.last_epoch()), (100, -1));
     }
 }

@@ -10,7 +10,7 @@ use klamm_protocol::messages::produce_response::{PartitionProduceResponse, Produ
 use klamm_types::BrokerId;
 
 use super::super::delivery::{Delivered, Delivery, DeliveryCause, DeliveryError};
-use super::super::judgement::{NO_ROOM, is_disk_full, judge, leader_is_elsewhere};
+use super::super::error_codes::{DISK_FULL, classify, is_disk_full, is_stale_metadata};
 use super::super::queue::{Batch, Outcome, Verdict};
 use super::halt::Halt;
 use super::{Sender, Topic};
@@ -19,28 +19,28 @@ use crate::config::Acks;
 use crate::error::{BrokerError, ClientError};
 
 impl Sender {
-    pub(super) fn answered(
+    pub(super) fn on_response(
         &mut self,
         broker: BrokerId,
         sent: &[(usize, u64)],
         answer: Result<ProduceResponse, ClientError>,
     ) {
-        if let Some(link) = self.links.get_mut(&broker) {
-            link.in_flight -= 1;
+        if let Some(broker_state) = self.brokers.get_mut(&broker) {
+            broker_state.in_flight -= 1;
         }
         match answer {
             Ok(_) if self.options.acks == Acks::None => {
                 for &(queue, id) in sent {
                     let nowhere = Delivered { base_offset: None, log_append_time_ms: None };
-                    self.settle(queue, id, Outcome::Written, Ok(nowhere));
+                    self.finish_attempt(queue, id, Outcome::Written, Ok(nowhere));
                 }
             }
             Ok(response) => {
                 let mut partitions = self.by_partition(response);
                 for &(queue, id) in sent {
-                    let road = &self.roads[queue];
-                    match partitions.remove(&(road.topic, road.partition)) {
-                        Some(partition) => self.partition_answered(queue, id, partition),
+                    let route = &self.routes[queue];
+                    match partitions.remove(&(route.topic, route.partition)) {
+                        Some(partition) => self.on_partition_response(queue, id, partition),
                         None => {
                             let why = "the partition is missing from the Produce response".to_owned();
                             self.retry(queue, id, Outcome::Retry { maybe_written: true, why });
@@ -53,10 +53,10 @@ impl Sender {
                 let is_dropped =
                     matches!(error, ClientError::Connection(ConnectionError::Disconnected { .. }));
                 for &(queue, id) in sent {
-                    if let Some(batch) = self.roads[queue].queue.flying(id) {
-                        batch.drops += u32::from(is_dropped);
+                    if let Some(batch) = self.routes[queue].queue.in_flight_batch(id) {
+                        batch.disconnects += u32::from(is_dropped);
                     }
-                    self.roads[queue].leader = None;
+                    self.routes[queue].leader = None;
                     self.retry(queue, id, Outcome::Retry { maybe_written, why: error.to_string() });
                 }
                 self.forget(sent);
@@ -71,10 +71,10 @@ impl Sender {
 
     /// An attempt failed in a way that another one would too.
     fn fail(&mut self, queue: usize, id: u64, cause: DeliveryCause, maybe_written: bool) {
-        if let Some(batch) = self.roads[queue].queue.flying(id) {
+        if let Some(batch) = self.routes[queue].queue.in_flight_batch(id) {
             batch.maybe_written |= maybe_written;
         }
-        self.settle(queue, id, Outcome::Refused, Err(cause));
+        self.finish_attempt(queue, id, Outcome::Refused, Err(cause));
     }
 
     pub(super) fn by_partition(
@@ -92,42 +92,42 @@ impl Sender {
         found
     }
 
-    pub(super) fn partition_answered(&mut self, queue: usize, id: u64, answer: PartitionProduceResponse) {
+    pub(super) fn on_partition_response(&mut self, queue: usize, id: u64, answer: PartitionProduceResponse) {
         let code = ErrorCode::from_wire(answer.error_code);
         let message = answer.error_message.as_ref().map(ToString::to_string);
         if self.halt != Halt::Never
             && let Some(words) = message.as_ref().filter(|words| is_disk_full(code, words))
         {
-            return self.fail(queue, id, DeliveryCause::DiskFull(words.clone()), !words.contains(NO_ROOM));
+            return self.fail(queue, id, DeliveryCause::DiskFull(words.clone()), !words.contains(DISK_FULL));
         }
         // A directory has no other replica that could take over.
         if self.halt != Halt::Never
             && code == ErrorCode::KafkaStorageError
             && matches!(self.cluster.bootstrap(), Bootstrap::Dial(dial) if dial.has_successors())
         {
-            let road = &self.roads[queue];
-            let about = format!("{}-{}", self.topics[road.topic].name, road.partition);
+            let route = &self.routes[queue];
+            let about = format!("{}-{}", self.topics[route.topic].name, route.partition);
             let cause = DeliveryCause::Unavailable(BrokerError { code, about, message }.into());
             return self.fail(queue, id, cause, true);
         }
-        if leader_is_elsewhere(code) {
-            self.roads[queue].leader = None;
+        if is_stale_metadata(code) {
+            self.routes[queue].leader = None;
             self.forget(&[(queue, id)]);
         }
-        match judge(code, message.as_deref()) {
+        match classify(code, message.as_deref()) {
             // A new identity would be another transaction's.
             Outcome::WrongSequence { .. }
-                if self.rules.is_transactional && self.roads[queue].queue.is_first(id) =>
+                if self.rules.is_transactional && self.routes[queue].queue.is_first(id) =>
             {
                 let refused = DeliveryCause::Refused { code, message, records: Vec::new() };
-                self.settle(queue, id, Outcome::Refused, Err(refused));
+                self.finish_attempt(queue, id, Outcome::Refused, Err(refused));
             }
             Outcome::Written => {
                 let delivered = Delivered {
                     base_offset: (answer.base_offset >= 0).then_some(answer.base_offset),
                     log_append_time_ms: (answer.log_append_time_ms >= 0).then_some(answer.log_append_time_ms),
                 };
-                self.settle(queue, id, Outcome::Written, Ok(delivered));
+                self.finish_attempt(queue, id, Outcome::Written, Ok(delivered));
             }
             outcome @ (Outcome::Refused | Outcome::TooLarge) => {
                 let records = answer.record_errors.into_iter().map(|error| {
@@ -135,7 +135,7 @@ impl Sender {
                     (usize::try_from(error.batch_index).unwrap_or(0), words.unwrap_or_default())
                 });
                 let refused = DeliveryCause::Refused { code, message, records: records.collect() };
-                self.settle(queue, id, outcome, Err(refused));
+                self.finish_attempt(queue, id, outcome, Err(refused));
             }
             outcome => self.retry(queue, id, outcome),
         }
@@ -144,10 +144,10 @@ impl Sender {
     /// An attempt failed; where no further one is allowed, the batch has.
     pub(super) fn retry(&mut self, queue: usize, id: u64, outcome: Outcome) {
         let gave_up = DeliveryCause::GaveUp { after: Duration::ZERO, last: None };
-        self.settle(queue, id, outcome, Err(gave_up));
+        self.finish_attempt(queue, id, outcome, Err(gave_up));
     }
 
-    pub(super) fn settle(
+    pub(super) fn finish_attempt(
         &mut self,
         queue: usize,
         id: u64,
@@ -155,18 +155,24 @@ impl Sender {
         end: Result<Delivered, DeliveryCause>,
     ) {
         let now = self.now();
-        if let Verdict::Over(batch) = self.roads[queue].queue.answered(id, outcome, &self.rules, now) {
-            self.over(queue, batch, end);
+        if let Verdict::Completed(batch) = self.routes[queue].queue.on_response(id, outcome, &self.rules, now)
+        {
+            self.report_delivery(queue, batch, end);
         }
     }
 
     /// Reports a batch, frees its share of the memory.
-    pub(super) fn over(&mut self, queue: usize, batch: Batch, end: Result<Delivered, DeliveryCause>) {
-        let after = self.now().saturating_sub(batch.born);
+    pub(super) fn report_delivery(
+        &mut self,
+        queue: usize,
+        batch: Batch,
+        end: Result<Delivered, DeliveryCause>,
+    ) {
+        let after = self.now().saturating_sub(batch.created_at);
         let maybe_written = batch.maybe_written;
         let outcome = end.map_err(|cause| match cause {
             DeliveryCause::GaveUp { .. } => {
-                let leaderless = self.roads[queue].leaderless.as_ref().map(|wait| wait.why.to_string());
+                let leaderless = self.routes[queue].leaderless.as_ref().map(|wait| wait.why.to_string());
                 let cause = DeliveryCause::GaveUp { after, last: batch.last_failure.clone().or(leaderless) };
                 DeliveryError { cause, maybe_written }
             }
@@ -176,25 +182,25 @@ impl Sender {
             self.transaction_failed(error);
             self.halt_if_fatal(error);
         }
-        self.budget.give_back(batch.weight);
-        let road = &self.roads[queue];
+        self.budget.release(batch.weight);
+        let route = &self.routes[queue];
         // Nobody listening is nobody interested.
         let _ = self.deliveries.send(Delivery {
-            topic: Arc::clone(&self.topics[road.topic].name),
-            partition: road.partition,
+            topic: Arc::clone(&self.topics[route.topic].name),
+            partition: route.partition,
             batch: batch.bytes(),
             tags: batch.tags,
             outcome,
         });
-        if self.roads[queue].queue.is_empty() {
+        if self.routes[queue].queue.is_empty() {
             self.active.remove(&queue);
         }
     }
 
-    pub(super) fn answer_flushes(&mut self) {
+    pub(super) fn complete_flushes(&mut self) {
         if self.active.is_empty() && !self.is_adding_partitions() {
             for done in std::mem::take(&mut self.flushes) {
-                let _ = done.send(self.settled());
+                let _ = done.send(self.flushed());
             }
         }
     }

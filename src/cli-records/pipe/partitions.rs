@@ -11,7 +11,7 @@ use klamm_client::{Assignment, Committed, Fetched, Reading};
 use klamm_record::BatchError;
 use klamm_types::{TopicName, TopicPartition, Uuid};
 
-use crate::consume::Look;
+use crate::consume::RecordFormat;
 
 /// So much input a command gets at most, but for a single record that is larger.
 const BATCH_BYTES_MAX: usize = 32 << 20;
@@ -20,7 +20,7 @@ const KEPT_BYTES_MAX: usize = 64 << 20;
 
 /// When a batch is due.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Pace {
+pub(super) struct BatchPolicy {
     /// `--batch`.
     pub(super) records_max: u64,
     pub(super) every: Duration,
@@ -49,7 +49,7 @@ pub(super) struct Batch {
     pub(super) next: (i64, i32),
 }
 
-struct Share {
+struct PartitionState {
     topic_id: Uuid,
     position: (i64, i32),
     committed: Option<i64>,
@@ -68,14 +68,14 @@ struct Share {
 
 /// The partitions that are ours.
 #[derive(Default)]
-pub(super) struct Shares {
-    of: BTreeMap<TopicPartition, Share>,
+pub(super) struct Partitions {
+    of: BTreeMap<TopicPartition, PartitionState>,
     reading: Reading,
 }
 
-impl Shares {
+impl Partitions {
     pub(super) fn add(&mut self, start: Start) {
-        let share = Share {
+        let state = PartitionState {
             topic_id: start.topic_id,
             position: start.position,
             committed: start.committed,
@@ -88,7 +88,7 @@ impl Shares {
             retry_at: Duration::ZERO,
             failures: 0,
         };
-        self.of.insert(start.partition, share);
+        self.of.insert(start.partition, state);
     }
 
     pub(super) fn remove(&mut self, partitions: &[TopicPartition]) {
@@ -105,18 +105,18 @@ impl Shares {
 
     /// Whether every partition has come to its end, and everything before it went through the command.
     pub(super) fn are_done(&self) -> bool {
-        self.of.values().all(|share| share.has_ended && share.fetched.is_empty())
+        self.of.values().all(|state| state.has_ended && state.fetched.is_empty())
     }
 
     /// What is still to be fetched, from where.
     pub(super) fn assignments(&self) -> Vec<Assignment> {
-        let open = self.of.iter().filter(|(_, share)| !share.has_ended);
-        open.map(|(partition, share)| Assignment {
+        let open = self.of.iter().filter(|(_, state)| !state.has_ended);
+        open.map(|(partition, state)| Assignment {
             partition: partition.clone(),
-            topic_id: share.topic_id,
-            start: share.fetched_to.0,
-            start_epoch: Some(share.fetched_to.1).filter(|epoch| *epoch >= 0),
-            end: share.end,
+            topic_id: state.topic_id,
+            start: state.fetched_to.0,
+            start_epoch: Some(state.fetched_to.1).filter(|epoch| *epoch >= 0),
+            end: state.end,
         })
         .collect()
     }
@@ -124,7 +124,7 @@ impl Shares {
     /// Keeps what was fetched.
     pub(super) fn keep(&mut self, fetched: Fetched, now: Duration) -> Result<(), (i64, BatchError)> {
         let Ok(topic) = TopicName::new(&fetched.topic) else { return Ok(()) };
-        let Some(share) = self.of.get_mut(&TopicPartition::new(topic, fetched.partition)) else {
+        let Some(state) = self.of.get_mut(&TopicPartition::new(topic, fetched.partition)) else {
             return Ok(());
         };
         let mut records = 0;
@@ -132,35 +132,35 @@ impl Shares {
             records += 1;
             Ok::<_, (i64, BatchError)>(ControlFlow::Continue(()))
         })?;
-        if share.records == 0 {
-            share.since = now;
+        if state.records == 0 {
+            state.since = now;
         }
-        share.records += records;
-        share.fetched_to = fetched.next_position();
-        share.fetched.push_back(fetched);
+        state.records += records;
+        state.fetched_to = fetched.next_position();
+        state.fetched.push_back(fetched);
         Ok(())
     }
 
     /// A partition gives no more.
     pub(super) fn ended(&mut self, partition: &TopicPartition) {
-        if let Some(share) = self.of.get_mut(partition) {
-            share.has_ended = true;
+        if let Some(state) = self.of.get_mut(partition) {
+            state.has_ended = true;
         }
     }
 
     /// Offsets are missing: reading goes on at another one.
     pub(super) fn jumped(&mut self, partition: &TopicPartition, to: i64) {
-        if let Some(share) = self.of.get_mut(partition) {
-            share.fetched_to = (to, -1);
-            if share.fetched.is_empty() {
-                share.position = (to, -1);
+        if let Some(state) = self.of.get_mut(partition) {
+            state.fetched_to = (to, -1);
+            if state.fetched.is_empty() {
+                state.position = (to, -1);
             }
         }
     }
 
     /// The topic was made again: nothing that is kept is of the new one.
-    pub(super) fn begin_anew(&mut self, partition: &TopicPartition, topic_id: Uuid) {
-        if let Some(end) = self.of.get(partition).map(|share| share.end) {
+    pub(super) fn restart_for_new_topic(&mut self, partition: &TopicPartition, topic_id: Uuid) {
+        if let Some(end) = self.of.get(partition).map(|state| state.end) {
             let partition = partition.clone();
             self.add(Start { partition, topic_id, position: (0, -1), committed: None, end });
         }
@@ -168,21 +168,22 @@ impl Shares {
 
     /// Whether so much is kept that nothing more is to be fetched.
     pub(super) fn are_full(&self) -> bool {
-        let all = self.of.values().flat_map(|share| &share.fetched);
+        let all = self.of.values().flat_map(|state| &state.fetched);
         all.map(|fetched| fetched.batches.len()).sum::<usize>() >= KEPT_BYTES_MAX
     }
 
     /// The partition whose batch has been due for the longest, or else when one will be.
-    pub(super) fn due(&self, pace: Pace, now: Duration) -> Result<TopicPartition, Option<Duration>> {
+    pub(super) fn due(&self, policy: BatchPolicy, now: Duration) -> Result<TopicPartition, Option<Duration>> {
         let are_full = self.are_full();
-        let due_at = |share: &Share| {
+        let due_at = |state: &PartitionState| {
             // What holds no record is passed at once.
-            let is_whole = share.records == 0 || share.records >= pace.records_max || share.has_ended;
-            let due = if is_whole || are_full { share.since } else { share.since.saturating_add(pace.every) };
-            due.max(share.retry_at)
+            let is_whole = state.records == 0 || state.records >= policy.records_max || state.has_ended;
+            let due =
+                if is_whole || are_full { state.since } else { state.since.saturating_add(policy.every) };
+            due.max(state.retry_at)
         };
-        let waiting = self.of.iter().filter(|(_, share)| !share.fetched.is_empty());
-        match waiting.map(|(partition, share)| (due_at(share), partition)).min() {
+        let waiting = self.of.iter().filter(|(_, state)| !state.fetched.is_empty());
+        match waiting.map(|(partition, state)| (due_at(state), partition)).min() {
             Some((at, partition)) if at <= now => Ok(partition.clone()),
             next => Err(next.map(|(at, _)| at)),
         }
@@ -193,19 +194,19 @@ impl Shares {
         &mut self,
         partition: &TopicPartition,
         records_max: u64,
-        look: &Look,
+        input_format: &RecordFormat,
     ) -> anyhow::Result<Batch> {
         let mut batch = Batch::default();
-        let Some(share) = self.of.get(partition) else { return Ok(batch) };
-        batch.next = share.position;
-        for fetched in &share.fetched {
+        let Some(state) = self.of.get(partition) else { return Ok(batch) };
+        batch.next = state.position;
+        for fetched in &state.fetched {
             let whole = fetched.read(&mut self.reading, |header, record| {
                 let is_full = batch.records >= records_max || batch.input.len() >= BATCH_BYTES_MAX;
                 if is_full {
                     return Ok(ControlFlow::Break(()));
                 }
                 let offset = record.offset.0;
-                let written = look.write((fetched, header, record), batch.records, &mut batch.input);
+                let written = input_format.write((fetched, header, record), batch.records, &mut batch.input);
                 written.map_err(|why| {
                     anyhow::anyhow!("the record at offset {offset} does not fit the format: {why}")
                 })?;
@@ -230,19 +231,19 @@ impl Shares {
         is_committed: bool,
         now: Duration,
     ) {
-        let Some(share) = self.of.get_mut(partition) else { return };
+        let Some(state) = self.of.get_mut(partition) else { return };
         let next = batch.next.0;
-        while share.fetched.front().is_some_and(|fetched| fetched.next_position().0 <= next) {
-            share.fetched.pop_front();
+        while state.fetched.front().is_some_and(|fetched| fetched.next_position().0 <= next) {
+            state.fetched.pop_front();
         }
-        if let Some(first) = share.fetched.front_mut() {
+        if let Some(first) = state.fetched.front_mut() {
             first.from = first.from.max(next);
         }
-        share.position = batch.next;
-        share.records = share.records.saturating_sub(batch.records);
-        (share.failures, share.since) = (0, now);
+        state.position = batch.next;
+        state.records = state.records.saturating_sub(batch.records);
+        (state.failures, state.since) = (0, now);
         if is_committed {
-            share.committed = Some(next);
+            state.committed = Some(next);
         }
     }
 
@@ -253,38 +254,38 @@ impl Shares {
         now: Duration,
         after: impl Fn(u32) -> Duration,
     ) -> Duration {
-        let Some(share) = self.of.get_mut(partition) else { return Duration::ZERO };
-        share.failures += 1;
-        let pause = after(share.failures);
-        share.retry_at = now + pause;
+        let Some(state) = self.of.get_mut(partition) else { return Duration::ZERO };
+        state.failures += 1;
+        let pause = after(state.failures);
+        state.retry_at = now + pause;
         pause
     }
 
     /// Offsets that no transaction has committed: there was nothing in front of them, or the group has none yet.
-    pub(super) fn passed(
+    pub(super) fn uncommitted_positions(
         &self,
-        meant: impl Fn(&TopicPartition) -> bool,
+        selected: impl Fn(&TopicPartition) -> bool,
     ) -> BTreeMap<TopicPartition, Committed> {
         let due = self
             .of
             .iter()
-            .filter(|(partition, share)| share.committed != Some(share.position.0) && meant(partition));
-        due.map(|(partition, share)| {
-            let (offset, leader_epoch) = share.position;
+            .filter(|(partition, state)| state.committed != Some(state.position.0) && selected(partition));
+        due.map(|(partition, state)| {
+            let (offset, leader_epoch) = state.position;
             (partition.clone(), Committed { offset, leader_epoch, ..Default::default() })
         })
         .collect()
     }
 
     pub(super) fn committed(&mut self, partition: &TopicPartition, offset: i64) {
-        if let Some(share) = self.of.get_mut(partition) {
-            share.committed = Some(offset);
+        if let Some(state) = self.of.get_mut(partition) {
+            state.committed = Some(offset);
         }
     }
 
     /// The topics that the partitions' offsets count in.
     pub(super) fn topic_ids(&self) -> BTreeMap<TopicName, Uuid> {
-        self.of.iter().map(|(partition, share)| (partition.topic.clone(), share.topic_id)).collect()
+        self.of.iter().map(|(partition, state)| (partition.topic.clone(), state.topic_id)).collect()
     }
 }
 

@@ -11,45 +11,48 @@ use klamm_protocol::messages::list_offsets_request::ListOffsetsRequest;
 use klamm_types::TopicPartition;
 
 use super::ConsumeError;
-use super::place::Place;
-use super::puller::{Setting, look_up};
+use super::fetcher::{FetchContext, list_offset};
+use super::partition_state::PartitionState;
 use crate::cluster::{Cluster, Lane};
 use crate::error::ClientError;
 
 /// So many answers in a row prove something; all but the first had [`super::ConsumerOptions::fetch_wait_max`].
-const SILENCES_MIN: u32 = 3;
+const EMPTY_FETCHES_MIN: u32 = 3;
 /// `ListOffsets`: the first offset that the broker has on its own disk, and the first version that can ask for it.
 const EARLIEST_LOCAL: i64 = -4;
 const EARLIEST_LOCAL_FROM: i16 = 8;
 
 /// What an answer without records says.
-pub(super) enum Silence {
+pub(super) enum EmptyFetch {
     /// Nothing stands before this offset.
-    Hole(i64),
+    Gap(i64),
     /// Nothing yet: it is asked again.
-    Unproven,
+    Inconclusive,
     /// Enough: what is there does not come.
-    Endless(ConsumeError),
+    TimedOut(ConsumeError),
 }
 
 /// One more answer without records at the place's position, though its end is shown.
-pub(super) async fn judge(setting: &Setting, place: &mut Place) -> Result<Silence, ClientError> {
-    let options = setting.cluster.options();
+pub(super) async fn classify(
+    context: &FetchContext,
+    state: &mut PartitionState,
+) -> Result<EmptyFetch, ClientError> {
+    let options = context.cluster.options();
     let now = options.clock.elapsed();
-    if place.silences == 0 {
-        place.silent_since = now;
+    if state.empty_fetches == 0 {
+        state.empty_since = now;
     }
-    place.silences += 1;
-    if !place.silences.is_multiple_of(SILENCES_MIN) {
-        return Ok(Silence::Unproven);
+    state.empty_fetches += 1;
+    if !state.empty_fetches.is_multiple_of(EMPTY_FETCHES_MIN) {
+        return Ok(EmptyFetch::Inconclusive);
     }
-    if !is_remote(&setting.cluster, &place.assignment.partition, place.position).await? {
-        return Ok(Silence::Hole(place.assignment.end.unwrap_or(place.position)));
+    if !is_remote(&context.cluster, &state.assignment.partition, state.position).await? {
+        return Ok(EmptyFetch::Gap(state.assignment.end.unwrap_or(state.position)));
     }
-    let after: Duration = now.saturating_sub(place.silent_since);
+    let after: Duration = now.saturating_sub(state.empty_since);
     Ok(match after >= options.api_timeout {
-        true => Silence::Endless(ConsumeError::Undelivered { offset: place.position, after }),
-        false => Silence::Unproven,
+        true => EmptyFetch::TimedOut(ConsumeError::Undelivered { offset: state.position, after }),
+        false => EmptyFetch::Inconclusive,
     })
 }
 
@@ -65,5 +68,5 @@ pub(crate) async fn is_remote(
     if connection.version_of::<ListOffsetsRequest>(i16::MAX)? < EARLIEST_LOCAL_FROM {
         return Ok(false);
     }
-    Ok(look_up(cluster, partition, EARLIEST_LOCAL).await? > offset)
+    Ok(list_offset(cluster, partition, EARLIEST_LOCAL).await? > offset)
 }

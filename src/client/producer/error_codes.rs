@@ -5,10 +5,10 @@ use klamm_protocol::ErrorCode;
 use super::queue::Outcome;
 
 /// What klamm's brokers say when they refuse a batch for lack of room, before writing any of it.
-pub(super) const NO_ROOM: &str = "disk is full";
+pub(super) const DISK_FULL: &str = "disk is full";
 
 /// What an answer's code means for the batch.
-pub(super) fn judge(code: ErrorCode, message: Option<&str>) -> Outcome {
+pub(super) fn classify(code: ErrorCode, message: Option<&str>) -> Outcome {
     let why = || format!("{} ({})", message.unwrap_or(code.message()), code.name());
     match code {
         ErrorCode::None | ErrorCode::DuplicateSequenceNumber => Outcome::Written,
@@ -30,13 +30,13 @@ pub(super) fn judge(code: ErrorCode, message: Option<&str>) -> Outcome {
 /// klamm's own, or the system's.
 pub(super) fn is_disk_full(code: ErrorCode, message: &str) -> bool {
     code == ErrorCode::KafkaStorageError
-        && [NO_ROOM, "no space left", "quota exceeded"]
+        && [DISK_FULL, "no space left", "quota exceeded"]
             .iter()
             .any(|words| message.to_lowercase().contains(words))
 }
 
 /// Whether somebody else has to be asked, who is to be found first.
-pub(super) fn leader_is_elsewhere(code: ErrorCode) -> bool {
+pub(super) fn is_stale_metadata(code: ErrorCode) -> bool {
     matches!(
         code,
         ErrorCode::NotLeaderOrFollower

@@ -38,7 +38,7 @@ pub(super) enum Verdict {
     /// More were consumed than produced.
     More(u64),
     /// As many, but not the same: some are missing, and as many were read twice or not counted.
-    Exchanged,
+    Mismatch,
     /// Nobody counts what is consumed of the topic.
     NotConsumed,
     /// From before anybody counted what is produced.
@@ -55,7 +55,7 @@ impl Verdict {
             Self::NotKnown => "not known",
             Self::Missing(_) => "missing",
             Self::More(_) => "more",
-            Self::Exchanged => "exchanged",
+            Self::Mismatch => "exchanged",
             Self::NotConsumed => "not consumed",
             Self::NotProduced => "not produced",
             Self::Open => "open",
@@ -63,17 +63,17 @@ impl Verdict {
     }
 
     pub(super) fn is_difference(self) -> bool {
-        matches!(self, Self::Missing(_) | Self::More(_) | Self::Exchanged)
+        matches!(self, Self::Missing(_) | Self::More(_) | Self::Mismatch)
     }
 
-    pub(super) fn is_unjudged(self) -> bool {
+    pub(super) fn is_inconclusive(self) -> bool {
         matches!(self, Self::NotKnown | Self::NotConsumed)
     }
 }
 
 /// A session of which the last word was not heard.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Silent {
+pub(super) struct SilentSession {
     pub(super) side: Side,
     pub(super) name: String,
     pub(super) session: String,
@@ -82,7 +82,7 @@ pub(super) struct Silent {
 
 /// All that was said in the monitoring topic.
 #[derive(Debug, Default)]
-pub(super) struct Book {
+pub(super) struct Ledger {
     sessions: BTreeMap<String, Session>,
     /// By topic, bucket and session: what was said last.
     buckets: BTreeMap<(String, i64), BTreeMap<String, Bucket>>,
@@ -104,20 +104,20 @@ struct Sum {
     unknown: u64,
     late: u64,
     digest: u64,
-    has_places: bool,
+    has_offsets: bool,
     offsets: BTreeMap<i32, Vec<(i64, i64, u64)>>,
 }
 
 impl Sum {
     fn of<'a>(buckets: impl IntoIterator<Item = &'a Bucket>) -> Self {
-        let mut sum = Self { has_places: true, ..Self::default() };
+        let mut sum = Self { has_offsets: true, ..Self::default() };
         for bucket in buckets {
             sum.count = sum.count.saturating_add(bucket.count);
             sum.unknown = sum.unknown.saturating_add(bucket.unknown);
             sum.late = sum.late.saturating_add(bucket.late);
             match bucket.digest.as_deref().and_then(|digest| u64::from_str_radix(digest, 16).ok()) {
                 Some(digest) => sum.digest = sum.digest.wrapping_add(digest),
-                None => sum.has_places = false,
+                None => sum.has_offsets = false,
             }
             for (partition, span) in &bucket.offsets {
                 sum.offsets.entry(*partition).or_default().push(*span);
@@ -150,7 +150,7 @@ impl Sum {
     }
 }
 
-impl Book {
+impl Ledger {
     /// Takes a record of the monitoring topic.
     pub(super) fn take(&mut self, count: Count) {
         let Count { side, name, session: id, since, at, closed, counted, .. } = count;
@@ -167,20 +167,20 @@ impl Book {
             let sessions = self.buckets.entry((counted.topic, counted.bucket)).or_default();
             // What a session counts only grows: a record that comes out of order says less.
             let known = sessions.entry(id).or_default();
-            let said = counted.bucket_counts;
-            if said.size() >= known.size() {
-                *known = said;
+            let reported = counted.bucket_counts;
+            if reported.size() >= known.size() {
+                *known = reported;
             }
         }
     }
 
     /// Sessions that have fallen silent without having ended.
-    pub(super) fn silent(&self, now_ms: i64) -> Vec<Silent> {
+    pub(super) fn silent(&self, now_ms: i64) -> Vec<SilentSession> {
         let is_silent =
             |session: &Session| !session.closed && now_ms.saturating_sub(session.last_at) > SILENCE_MAX_MS;
         let silent = self.sessions.iter().filter(|(_, session)| is_silent(session));
         silent
-            .map(|(id, session)| Silent {
+            .map(|(id, session)| SilentSession {
                 side: session.side,
                 name: session.name.clone(),
                 session: id.clone(),
@@ -252,9 +252,9 @@ fn verdict(produced: &Sum, consumed: &Sum) -> Verdict {
         count if count < produced.count => Verdict::Missing(produced.count - count),
         count if count > most => Verdict::More(count - most),
         _ if produced.unknown > 0 => Verdict::NotKnown,
-        _ if !produced.has_places || !consumed.has_places => Verdict::AsMany,
+        _ if !produced.has_offsets || !consumed.has_offsets => Verdict::AsMany,
         _ if produced.digest == consumed.digest => Verdict::Same,
-        _ => Verdict::Exchanged,
+        _ => Verdict::Mismatch,
     }
 }
 
@@ -265,7 +265,7 @@ mod tests {
 
     const LATER: i64 = 10 * BUCKET_MS;
 
-    fn said(book: &mut Book, side: Side, name: &str, session: &str, offsets: &[i64]) {
+    fn reported(ledger: &mut Ledger, side: Side, name: &str, session: &str, offsets: &[i64]) {
         let mut tally = Tally::default();
         for offset in offsets {
             tally.count("t", (0, Some(*offset)), 1, 1);
@@ -282,21 +282,21 @@ mod tests {
             closed,
             counted,
         };
-        book.take(count(false, tally.changed().pop()));
+        ledger.take(count(false, tally.changed().pop()));
         if !session.contains("killed") {
-            book.take(count(true, None));
+            ledger.take(count(true, None));
         }
     }
 
     fn judged(produced: &[(&str, &[i64])], consumed: &[(&str, &[i64])]) -> Row {
-        let mut book = Book::default();
+        let mut ledger = Ledger::default();
         for (session, offsets) in produced {
-            said(&mut book, Side::Produced, "p", session, offsets);
+            reported(&mut ledger, Side::Produced, "p", session, offsets);
         }
         for (session, offsets) in consumed {
-            said(&mut book, Side::Consumed, "c", session, offsets);
+            reported(&mut ledger, Side::Consumed, "c", session, offsets);
         }
-        book.rows(LATER, 0).remove(0)
+        ledger.rows(LATER, 0).remove(0)
     }
 
     #[test]
@@ -308,7 +308,7 @@ mod tests {
         let again = judged(all, &[("x", &[0, 1, 2]), ("y", &[2, 3])]);
         assert_eq!((again.verdict, again.twice), (Verdict::More(1), 1));
         let lost = judged(all, &[("x", &[0, 1, 2]), ("y", &[2])]);
-        assert_eq!((lost.verdict, lost.twice), (Verdict::Exchanged, 1));
+        assert_eq!((lost.verdict, lost.twice), (Verdict::Mismatch, 1));
     }
 
     #[test]
@@ -331,24 +331,24 @@ mod tests {
             u64::MAX,
             i64::MIN
         );
-        let mut book = Book::default();
+        let mut ledger = Ledger::default();
         for session in ["one", "two"] {
             let mut count: Count = serde_json::from_str(&text).unwrap();
             session.clone_into(&mut count.session);
-            book.take(count.clone());
-            book.take(count);
+            ledger.take(count.clone());
+            ledger.take(count);
         }
-        assert_eq!(book.rows(LATER, 0)[0].verdict, Verdict::Open);
+        assert_eq!(ledger.rows(LATER, 0)[0].verdict, Verdict::Open);
     }
 
     #[test]
     fn a_session_that_was_killed_is_named_and_a_fresh_bucket_is_open() {
-        let mut book = Book::default();
-        said(&mut book, Side::Produced, "p", "killed", &[0]);
-        said(&mut book, Side::Produced, "p", "whole", &[1]);
-        assert_eq!(book.silent(100), []);
-        let silent = book.silent(LATER);
+        let mut ledger = Ledger::default();
+        reported(&mut ledger, Side::Produced, "p", "killed", &[0]);
+        reported(&mut ledger, Side::Produced, "p", "whole", &[1]);
+        assert_eq!(ledger.silent(100), []);
+        let silent = ledger.silent(LATER);
         assert_eq!(silent.iter().map(|one| one.session.as_str()).collect::<Vec<_>>(), ["killed"]);
-        assert_eq!(book.rows(BUCKET_MS, 1)[0].verdict, Verdict::Open);
+        assert_eq!(ledger.rows(BUCKET_MS, 1)[0].verdict, Verdict::Open);
     }
 }

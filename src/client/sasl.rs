@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use Property::{Nothing, Sets};
+use Property::{Ignored, Sets};
 use klamm_net::outgoing::Login;
 use klamm_security::client::Proof;
 use klamm_security::jaas::{self, Entry, Module};
@@ -14,7 +14,7 @@ use crate::config::{ClientConfig, ConfigError};
 use crate::properties::{Property, boolean};
 
 const KERBEROS: &str = "klamm does not support Kerberos (GSSAPI)";
-const TOKENS_COME_FROM_ELSEWHERE: &str = "klamm reads tokens from a file and does not refresh them";
+const NO_TOKEN_REFRESH: &str = "klamm reads tokens from a file and does not refresh them";
 const MECHANISMS: &str = "expected SCRAM-SHA-512, SCRAM-SHA-256, PLAIN or OAUTHBEARER";
 
 /// How long a token lives that nobody signs: Kafka's default.
@@ -22,7 +22,7 @@ const UNSECURED_LIFETIME: Duration = Duration::from_secs(3_600);
 
 /// What was set.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct LoginOptions {
+pub(crate) struct SaslOptions {
     mechanism: Option<Mechanism>,
     jaas: Vec<Entry>,
     username: Option<String>,
@@ -35,7 +35,7 @@ pub(crate) struct LoginOptions {
 }
 
 /// See [`crate::properties`].
-pub(crate) const LOGIN: &[(&[&str], Property)] = &[
+pub(crate) const SASL_PROPERTIES: &[(&[&str], Property)] = &[
     (&["sasl.mechanism", "sasl.mechanisms"], Sets(|c, v| mechanism(v).map(|m| c.login.mechanism = Some(m)))),
     (
         &["sasl.jaas.config"],
@@ -63,7 +63,7 @@ pub(crate) const LOGIN: &[(&[&str], Property)] = &[
             "sasl.kerberos.ticket.renew.jitter",
             "sasl.kerberos.ticket.renew.window.factor",
         ],
-        Nothing(KERBEROS),
+        Ignored(KERBEROS),
     ),
     (
         &[
@@ -85,7 +85,7 @@ pub(crate) const LOGIN: &[(&[&str], Property)] = &[
             "sasl.oauthbearer.scope.claim.name",
             "sasl.oauthbearer.sub.claim.name",
         ],
-        Nothing(TOKENS_COME_FROM_ELSEWHERE),
+        Ignored(NO_TOKEN_REFRESH),
     ),
 ];
 
@@ -133,9 +133,9 @@ impl ClientConfig {
     }
 }
 
-impl LoginOptions {
+impl SaslOptions {
     /// Whether anything says who logs in.
-    pub(crate) fn names_somebody(&self) -> bool {
+    pub(crate) fn has_credentials(&self) -> bool {
         self.username.is_some() || !self.jaas.is_empty()
     }
 
@@ -148,22 +148,23 @@ impl LoginOptions {
     }
 
     fn resolve(&self) -> Result<Login, &'static str> {
-        let by_line = |module: Module| self.jaas.iter().find(|entry| entry.module == module);
+        let jaas_entry = |module: Module| self.jaas.iter().find(|entry| entry.module == module);
         let mechanism = match self.mechanism {
             Some(mechanism) => mechanism,
-            None if by_line(Module::Plain).is_some() => Mechanism::Plain,
+            None if jaas_entry(Module::Plain).is_some() => Mechanism::Plain,
             None => {
                 return Err("sasl.mechanism is missing: SCRAM-SHA-512, SCRAM-SHA-256, PLAIN or OAUTHBEARER");
             }
         };
         let line = match mechanism {
-            Mechanism::Plain => by_line(Module::Plain),
-            Mechanism::Scram(_) => by_line(Module::Scram),
-            Mechanism::OAuthBearer => return self.bearer(by_line(Module::OAuthBearer)),
+            Mechanism::Plain => jaas_entry(Module::Plain),
+            Mechanism::Scram(_) => jaas_entry(Module::Scram),
+            Mechanism::OAuthBearer => return self.bearer(jaas_entry(Module::OAuthBearer)),
         };
-        let of_line = |name: &str| line.and_then(|line| line.option(name));
-        let user = self.username.clone().or_else(|| of_line("username").map(|name| name.reveal().to_owned()));
-        let password = self.password.clone().or_else(|| of_line("password").cloned());
+        let from_jaas = |name: &str| line.and_then(|line| line.option(name));
+        let user =
+            self.username.clone().or_else(|| from_jaas("username").map(|name| name.reveal().to_owned()));
+        let password = self.password.clone().or_else(|| from_jaas("password").cloned());
         let (Some(user), Some(password)) = (user, password) else {
             return Err(
                 "the user name or password is missing: set sasl.username and sasl.password, or sasl.jaas.config",
@@ -181,14 +182,14 @@ impl LoginOptions {
             return Ok(Login::TokenFile { path: path.clone(), extensions: self.extensions.clone() });
         }
         // Java's words for a token that nobody signs, and librdkafka's.
-        let of_line = line.map(|line| {
+        let from_jaas = line.map(|line| {
             let claims = line.prefixed("unsecuredLoginStringClaim_").collect();
             let seconds = line.option("unsecuredLoginLifetimeSeconds").map(|value| value.reveal().to_owned());
             (claims, seconds, line.prefixed("unsecuredLoginExtension_").collect())
         });
-        let (claims, seconds, extensions): (Vec<(String, String)>, _, Vec<_>) = match of_line {
-            Some(of_line) if !self.is_unsecured => of_line,
-            _ => self.words_of_librdkafka()?,
+        let (claims, seconds, extensions): (Vec<(String, String)>, _, Vec<_>) = match from_jaas {
+            Some(from_jaas) if !self.is_unsecured => from_jaas,
+            _ => self.librdkafka_unsecured_token()?,
         };
         if claims.is_empty() {
             return Err("the token is missing: set sasl.oauthbearer.token.endpoint.url=file:///PATH");
@@ -204,7 +205,7 @@ impl LoginOptions {
 
     /// `sasl.oauthbearer.config`: `principal=anna scope=read lifeSeconds=60 extension_a=b`
     #[allow(clippy::type_complexity, reason = "the only caller destructures the tuple")]
-    fn words_of_librdkafka(
+    fn librdkafka_unsecured_token(
         &self,
     ) -> Result<(Vec<(String, String)>, Option<String>, Vec<(String, String)>), &'static str> {
         let words = pairs(&self.unsecured, ' ').map_err(|_| "sasl.oauthbearer.config: expected KEY=VALUE")?;

@@ -5,10 +5,10 @@
 use klamm_record::{BatchError, BatchRef, batches};
 
 use super::ConsumeError;
-use super::place::Place;
+use super::partition_state::PartitionState;
 
 /// The sound batches at the front of an answer.
-pub(super) struct Sound {
+pub(super) struct ValidPrefix {
     /// Their length.
     pub(super) bytes: usize,
     /// What stands behind them, where that is damaged.
@@ -16,17 +16,22 @@ pub(super) struct Sound {
 }
 
 /// Takes whole batches up to the end that is wanted, and moves the position behind the last one.
-pub(super) fn take(place: &mut Place, bytes: &[u8], high_watermark: i64, checks_crcs: bool) -> Sound {
-    let mut sound = Sound { bytes: 0, damage: None };
+pub(super) fn valid_prefix(
+    state: &mut PartitionState,
+    bytes: &[u8],
+    high_watermark: i64,
+    checks_crcs: bool,
+) -> ValidPrefix {
+    let mut valid = ValidPrefix { bytes: 0, damage: None };
     let (mut all, mut previous_end) = (batches(bytes).peekable(), i64::MIN);
     while let Some(batch) = all.next() {
-        let offset = place.position;
+        let offset = state.position;
         let batch = match batch {
             Ok(batch) => batch,
             // The broker cuts an answer where its size is reached.
             Err(BatchError::Truncated { .. }) => break,
             Err(error) => {
-                sound.damage = Some(ConsumeError::Corrupt { offset, next: None, why: error.to_string() });
+                valid.damage = Some(ConsumeError::Corrupt { offset, next: None, why: error.to_string() });
                 break;
             }
         };
@@ -44,20 +49,20 @@ pub(super) fn take(place: &mut Place, bytes: &[u8], high_watermark: i64, checks_
         };
         if let Some(why) = why {
             let next = next_offset(&batch, offset, following, high_watermark);
-            sound.damage = Some(ConsumeError::Corrupt { offset, next, why });
+            valid.damage = Some(ConsumeError::Corrupt { offset, next, why });
             break;
         }
-        (sound.bytes, previous_end) = (sound.bytes + batch.bytes.len(), end);
+        (valid.bytes, previous_end) = (valid.bytes + batch.bytes.len(), end);
         // A batch before the position is what a broker may send along, and moves nothing.
         if end > offset {
-            place.history.read(offset, batch.header.leader_epoch.0);
-            place.position = end;
+            state.history.read(offset, batch.header.leader_epoch.0);
+            state.position = end;
         }
-        if place.is_at_end() {
+        if state.is_at_end() {
             break;
         }
     }
-    sound
+    valid
 }
 
 /// Behind a damaged batch at `offset`: where the following one begins, else where its own header says, if that can be.

@@ -5,30 +5,30 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Rings once however often it is pulled, until it is silenced.
-pub(super) struct Bell {
+pub(super) struct Waker {
     read: PipeReader,
     write: PipeWriter,
     /// Whether the one byte is in the pipe, so that it can never be full.
-    is_ringing: AtomicBool,
+    is_woken: AtomicBool,
 }
 
-impl Bell {
+impl Waker {
     pub(super) fn new() -> io::Result<Self> {
         let (read, write) = io::pipe()?;
-        Ok(Self { read, write, is_ringing: AtomicBool::new(false) })
+        Ok(Self { read, write, is_woken: AtomicBool::new(false) })
     }
 
-    pub(super) fn ring(&self) {
-        if !self.is_ringing.swap(true, Ordering::SeqCst) {
+    pub(super) fn wake(&self) {
+        if !self.is_woken.swap(true, Ordering::SeqCst) {
             // Both ends are ours: the write cannot fail.
             let _ = (&self.write).write_all(&[0]);
         }
     }
 
-    /// After [`Bell::as_fd`] became readable: whoever rings from now on is heard again.
-    pub(super) fn silence(&self) -> io::Result<()> {
+    /// After [`Waker::as_fd`] became readable: whoever rings from now on is heard again.
+    pub(super) fn reset(&self) -> io::Result<()> {
         (&self.read).read_exact(&mut [0])?;
-        self.is_ringing.store(false, Ordering::SeqCst);
+        self.is_woken.store(false, Ordering::SeqCst);
         Ok(())
     }
 

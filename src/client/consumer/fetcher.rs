@@ -1,0 +1,462 @@
+//! Fetches from one broker, always one request ahead of the caller.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use klamm_net::outgoing::{Connection, Pending};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
+use klamm_protocol::messages::fetch_response::{FetchResponse, PartitionData};
+use klamm_protocol::messages::list_offsets_request::{
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
+};
+use klamm_record::BatchError;
+use klamm_types::{BrokerId, TopicPartition};
+use tokio::sync::mpsc;
+
+use super::empty_fetch::{self, EmptyFetch};
+use super::fetched::Fetched;
+use super::legacy;
+use super::partition_state::{PartitionState, TopicMatch};
+use super::validation;
+use super::{ConsumeError, Pulled};
+use crate::cluster::Cluster;
+use crate::config::{ConsumerOptions, IsolationLevel, OffsetReset};
+use crate::error::{BrokerError, ClientError};
+
+/// The first Fetch version that names topics by their ids alone.
+const TOPIC_IDS_FROM: i16 = 13;
+/// From this Fetch version on a leader compares the epoch of what was read last with its own log.
+const DIVERGENCE_FROM: i16 = 12;
+/// `ListOffsets`: the log's end, and its start.
+const LATEST: i64 = -1;
+const EARLIEST: i64 = -2;
+
+/// After so many answers with part of a batch, each with twice the room of the one before, no more of it will come.
+const PARTIAL_RESPONSES_MAX: u32 = 32;
+
+/// A topic by its id or its name, whichever an answer has, and a partition.
+type Key<'a> = (&'a [u8], i32);
+
+/// What every puller of a consumer shares.
+#[derive(Clone)]
+pub(super) struct FetchContext {
+    pub(super) cluster: Cluster,
+    pub(super) options: ConsumerOptions,
+    pub(super) events: mpsc::Sender<Pulled>,
+    /// Partitions whose leader is elsewhere.
+    pub(super) returned: mpsc::UnboundedSender<PartitionState>,
+}
+
+/// What becomes of a partition after an answer.
+#[allow(clippy::large_enum_variant, reason = "a short-lived return value, one per response")]
+enum Next {
+    /// It is fetched on.
+    Continue(PartitionState),
+    /// It is done with here.
+    Removed,
+}
+
+/// Nobody listens any more.
+struct ConsumerClosed;
+
+/// Fetches until the broker fails or nobody listens.
+pub(super) async fn run(
+    context: FetchContext,
+    (broker, connection): (BrokerId, Connection),
+    mut inbox: mpsc::UnboundedReceiver<Vec<PartitionState>>,
+) {
+    let mut states: Vec<PartitionState> = Vec::new();
+    loop {
+        while let Ok(more) = inbox.try_recv() {
+            states.extend(more);
+        }
+        if states.is_empty() {
+            match inbox.recv().await {
+                Some(more) => states.extend(more),
+                None => return,
+            }
+        }
+        let data = match start_fetch(&context, &connection, &states) {
+            Ok(pending) => tokio::select! {
+                data = context.cluster.await_response((broker, &connection), pending.answer()) => data.map_err(ClientError::from),
+                () = context.events.closed() => return,
+            },
+            Err(error) => Err(error),
+        };
+        let outcome = match data.and_then(check) {
+            Ok(response) => handle_response(&context, &mut states, response).await,
+            Err(error) => {
+                states.drain(..).for_each(|state| retry_elsewhere(&context, state, &error));
+                if connection.broken().is_some() {
+                    return return_all(&context, inbox, &error).await;
+                }
+                Ok(())
+            }
+        };
+        if outcome.is_err() {
+            return;
+        }
+    }
+}
+
+/// Returns everything that is handed over: the broker cannot be reached.
+pub(super) async fn return_all(
+    context: &FetchContext,
+    mut inbox: mpsc::UnboundedReceiver<Vec<PartitionState>>,
+    error: &ClientError,
+) {
+    inbox.close();
+    while let Some(states) = inbox.recv().await {
+        states.into_iter().for_each(|state| retry_elsewhere(context, state, error));
+    }
+}
+
+fn retry_elsewhere(context: &FetchContext, mut state: PartitionState, error: &ClientError) {
+    state.failures += 1;
+    state.last_failure = Some(error.clone());
+    reroute(context, state);
+}
+
+fn reroute(context: &FetchContext, state: PartitionState) {
+    // Without a router there is nobody to read for.
+    let _ = context.returned.send(PartitionState { preferred_replica: None, ..state });
+}
+
+fn check(response: FetchResponse) -> Result<FetchResponse, ClientError> {
+    BrokerError::check(response.error_code, || "fetch".to_owned(), None)?;
+    Ok(response)
+}
+
+fn start_fetch(
+    context: &FetchContext,
+    connection: &Connection,
+    states: &[PartitionState],
+) -> Result<Pending<FetchRequest>, ClientError> {
+    let options = &context.options;
+    let has_ids = states.iter().all(|state| !state.topic_id.is_zero());
+    let version =
+        connection.version_of::<FetchRequest>(if has_ids { i16::MAX } else { TOPIC_IDS_FROM - 1 })?;
+    let mut topics: Vec<FetchTopic> = Vec::new();
+    for state in states {
+        let partition = FetchPartition {
+            partition: state.assignment.partition.partition,
+            fetch_offset: state.position,
+            current_leader_epoch: state.leader_epoch,
+            last_fetched_epoch: if version >= DIVERGENCE_FROM { state.history.last_epoch() } else { -1 },
+            partition_max_bytes: state.bytes_max,
+            ..Default::default()
+        };
+        // A broker fills its answer in the order that is asked in: only neighbours stand together.
+        match topics.last_mut().filter(|last| last.topic == *state.topic && last.topic_id == state.topic_id) {
+            Some(topic) => topic.partitions.push(partition),
+            None => topics.push(FetchTopic {
+                topic: (&*state.topic).into(),
+                topic_id: state.topic_id,
+                partitions: vec![partition],
+                ..Default::default()
+            }),
+        }
+    }
+    // Where all ends are known what is wanted is there, or never will be; but who was silent gets time to find it.
+    let is_available = states.iter().all(|state| state.assignment.end.is_some() && state.empty_fetches == 0);
+    let wait = if is_available { Duration::ZERO } else { options.fetch_wait_max };
+    let request = FetchRequest {
+        max_wait_ms: i32::try_from(wait.as_millis()).unwrap_or(i32::MAX),
+        min_bytes: options.fetch_bytes_min,
+        max_bytes: options.fetch_bytes_max,
+        isolation_level: match options.isolation {
+            IsolationLevel::ReadUncommitted => 0,
+            IsolationLevel::ReadCommitted => 1,
+        },
+        topics,
+        rack_id: options.rack.as_str().into(),
+        ..Default::default()
+    };
+    Ok(connection.start(&request, version, context.cluster.options().request_timeout + wait)?)
+}
+
+/// Goes through an answer, partition by partition. Those that it had records of are asked for behind the others next
+/// time: where an answer is full before all had their turn, nobody waits for ever.
+async fn handle_response(
+    context: &FetchContext,
+    states: &mut Vec<PartitionState>,
+    response: FetchResponse,
+) -> Result<(), ConsumerClosed> {
+    let has_names = response.responses.first().is_some_and(|topic| !topic.topic.is_empty());
+    let mut by_partition: HashMap<Key<'_>, &PartitionData> = HashMap::new();
+    let mut is_empty = true;
+    for topic in &response.responses {
+        let key = if has_names { &topic.topic.as_bytes()[..] } else { &topic.topic_id.0[..] };
+        for partition in &topic.partitions {
+            is_empty &= !has_records(partition);
+            by_partition.insert((key, partition.partition_index), partition);
+        }
+    }
+    let (mut waiting, mut served) = (Vec::with_capacity(states.len()), Vec::new());
+    let mut is_stalled = is_empty;
+    for state in states.drain(..) {
+        let key = if has_names { state.topic.as_bytes() } else { &state.topic_id.0[..] };
+        let data = by_partition.get(&(key, state.assignment.partition.partition)).copied().cloned();
+        let is_served = data.as_ref().is_some_and(has_records);
+        let before = state.position;
+        match handle_partition(context, state, data, is_empty).await? {
+            Next::Continue(state) => {
+                is_stalled &= state.position == before;
+                if is_served { served.push(state) } else { waiting.push(state) }
+            }
+            Next::Removed => is_stalled = false,
+        }
+    }
+    waiting.append(&mut served);
+    *states = waiting;
+    if is_stalled && states.iter().all(|state| state.assignment.end.is_some()) {
+        // Offsets below the end that the broker does not show yet: a new leader's high watermark lags.
+        context.cluster.pause(1).await;
+    }
+    Ok(())
+}
+
+fn has_records(data: &PartitionData) -> bool {
+    data.records.as_ref().is_some_and(|records| !records.is_empty())
+}
+
+async fn handle_partition(
+    context: &FetchContext,
+    mut state: PartitionState,
+    data: Option<PartitionData>,
+    is_response_empty: bool,
+) -> Result<Next, ConsumerClosed> {
+    let Some(data) = data else { return Ok(Next::Continue(state)) };
+    match ErrorCode::from_wire(data.error_code) {
+        ErrorCode::None => {}
+        code => return handle_error(context, state, code).await,
+    }
+    (state.failures, state.is_delayed) = (0, false);
+    let now = context.cluster.options().clock.elapsed();
+    if data.preferred_read_replica >= 0 {
+        // Nothing but the name of a replica in the same rack.
+        let until = now + context.cluster.options().metadata_age_max;
+        state.preferred_replica = Some((BrokerId(data.preferred_read_replica), until));
+        let _ = context.returned.send(state);
+        return Ok(Next::Removed);
+    }
+    let is_preference_expired = state.preferred_replica.is_some_and(|(_, until)| until <= now);
+    if data.diverging_epoch.end_offset >= 0 {
+        if is_recreated(context, &state).await {
+            reroute(context, state);
+            return Ok(Next::Removed);
+        }
+        let agreed = (data.diverging_epoch.epoch, data.diverging_epoch.end_offset);
+        return rewind(context, state, agreed).await;
+    }
+    let shown = match context.options.isolation {
+        IsolationLevel::ReadCommitted if data.last_stable_offset >= 0 => data.last_stable_offset,
+        _ => data.high_watermark,
+    };
+    let (fetched, damage) = take_batches(context, &mut state, data);
+    let is_empty_fetch = fetched.is_none() && is_response_empty;
+    if let Some(fetched) = fetched {
+        (state.empty_fetches, state.resets_to_earliest) = (0, false);
+        emit(context, Pulled::Data(fetched)).await?;
+    }
+    if let Some(damage) = damage {
+        return fail(context, state, damage).await;
+    }
+    if is_empty_fetch && state.assignment.end.is_some_and(|end| (state.position + 1..=shown).contains(&end)) {
+        match empty_fetch::classify(context, &mut state).await {
+            Ok(EmptyFetch::Gap(end)) => state.position = end,
+            Ok(EmptyFetch::Inconclusive) => {}
+            Ok(EmptyFetch::TimedOut(error)) => return fail(context, state, error).await,
+            Err(error) => {
+                retry_elsewhere(context, state, &error);
+                return Ok(Next::Removed);
+            }
+        }
+    }
+    if state.is_at_end() {
+        emit(context, Pulled::Ended(state.assignment.partition)).await?;
+        return Ok(Next::Removed);
+    }
+    if is_preference_expired {
+        reroute(context, state);
+        return Ok(Next::Removed);
+    }
+    Ok(Next::Continue(state))
+}
+
+/// Handles the error code that a Fetch response has for one partition.
+async fn handle_error(
+    context: &FetchContext,
+    state: PartitionState,
+    code: ErrorCode,
+) -> Result<Next, ConsumerClosed> {
+    match code {
+        // A follower may be lagging, and a recreated topic has other offsets: the router resolves both.
+        ErrorCode::OffsetOutOfRange
+            if state.preferred_replica.is_some() || is_recreated(context, &state).await =>
+        {
+            reroute(context, state);
+            Ok(Next::Removed)
+        }
+        ErrorCode::OffsetOutOfRange => reset_offset(context, state).await,
+        ErrorCode::CorruptMessage if state.preferred_replica.is_none() => {
+            let error = corrupt(&state, "the broker cannot read it (CORRUPT_MESSAGE)");
+            fail(context, state, error).await
+        }
+        code if code.is_retriable() => {
+            let about = state.assignment.partition.to_string();
+            retry_elsewhere(context, state, &BrokerError { code, about, message: None }.into());
+            Ok(Next::Removed)
+        }
+        code => fail(context, state, ConsumeError::Refused(code)).await,
+    }
+}
+
+fn corrupt(state: &PartitionState, why: impl std::fmt::Display) -> ConsumeError {
+    ConsumeError::Corrupt { offset: state.position, next: None, why: why.to_string() }
+}
+
+/// The sound batches of an answer, and the damage behind them; the position moves behind the last one.
+fn take_batches(
+    context: &FetchContext,
+    state: &mut PartitionState,
+    data: PartitionData,
+) -> (Option<Fetched>, Option<ConsumeError>) {
+    let came = data.records.as_ref().and_then(|records| records.inline()).cloned().unwrap_or_default();
+    let from = state.position;
+    let bytes = match legacy::in_batches(&came) {
+        Ok(bytes) => bytes,
+        Err(BatchError::Truncated { .. }) => Bytes::new(),
+        Err(error) => return (None, Some(corrupt(state, error))),
+    };
+    let mut valid = validation::valid_prefix(state, &bytes, data.high_watermark, context.options.check_crcs);
+    if valid.bytes == 0 {
+        if !came.is_empty() {
+            state.bytes_max = state.bytes_max.saturating_mul(2);
+            state.partial_responses += 1;
+        }
+        if state.partial_responses >= PARTIAL_RESPONSES_MAX {
+            valid.damage = Some(corrupt(state, "its length exceeds the data that the broker has"));
+        }
+        return (None, valid.damage);
+    }
+    state.partial_responses = 0;
+    let mut aborted: Vec<(i64, i64)> = data
+        .aborted_transactions
+        .unwrap_or_default()
+        .iter()
+        .map(|aborted| (aborted.producer_id, aborted.first_offset))
+        .collect();
+    aborted.sort_unstable_by_key(|&(_, first_offset)| first_offset);
+    let fetched = Fetched {
+        topic: Arc::clone(&state.topic),
+        partition: state.assignment.partition.partition,
+        from,
+        end: state.assignment.end.unwrap_or(i64::MAX),
+        batches: bytes.slice(..valid.bytes),
+        log_start: data.log_start_offset,
+        last_stable: data.last_stable_offset,
+        high_watermark: data.high_watermark,
+        aborted,
+    };
+    (Some(fetched), valid.damage)
+}
+
+/// The offset is not there: goes where `auto.offset.reset` says.
+async fn reset_offset(context: &FetchContext, mut state: PartitionState) -> Result<Next, ConsumerClosed> {
+    let offset = state.position;
+    let timestamp = match context.options.offset_reset {
+        _ if state.resets_to_earliest => EARLIEST,
+        OffsetReset::Earliest => EARLIEST,
+        OffsetReset::Latest => LATEST,
+        OffsetReset::None => return fail(context, state, ConsumeError::OutOfRange { offset }).await,
+    };
+    match list_offset(&context.cluster, &state.assignment.partition, timestamp).await {
+        Ok(to) => {
+            (state.position, state.empty_fetches) = (to, 0);
+            state.history.forget();
+            let partition = state.assignment.partition.clone();
+            emit(context, Pulled::Jumped { partition, from: offset, to }).await?;
+            if state.is_at_end() {
+                emit(context, Pulled::Ended(state.assignment.partition)).await?;
+                return Ok(Next::Removed);
+            }
+            Ok(Next::Continue(state))
+        }
+        Err(error) if error.is_retriable() => {
+            retry_elsewhere(context, state, &error);
+            Ok(Next::Removed)
+        }
+        Err(error) => fail(context, state, error.into()).await,
+    }
+}
+
+/// Records that were read have been taken back: with the leader's log what was read agrees no further than to the end
+/// of this epoch there.
+async fn rewind(
+    context: &FetchContext,
+    mut state: PartitionState,
+    agreed: (i32, i64),
+) -> Result<Next, ConsumerClosed> {
+    let from = state.position;
+    let to = state.history.rewind(from, agreed);
+    if to < from && context.options.offset_reset == OffsetReset::None {
+        return fail(context, state, ConsumeError::LogTruncated { offset: from, agreed: to }).await;
+    }
+    state.position = to;
+    if to < from {
+        let partition = state.assignment.partition.clone();
+        emit(context, Pulled::Jumped { partition, from, to }).await?;
+    }
+    Ok(Next::Continue(state))
+}
+
+/// Whether the topic has been deleted since and made again, which who asks by names does not hear of. Where that is not
+/// known the router finds out.
+async fn is_recreated(context: &FetchContext, state: &PartitionState) -> bool {
+    context.cluster.forget_topic(&state.topic);
+    let Ok(topic) = context.cluster.topic(&state.topic, false).await else { return true };
+    let partition = topic.partition(state.assignment.partition.partition);
+    partition.is_none_or(|one| state.match_topic(topic.id, one.leader_epoch.0) != TopicMatch::Same)
+}
+
+pub(super) async fn list_offset(
+    cluster: &Cluster,
+    partition: &TopicPartition,
+    timestamp: i64,
+) -> Result<i64, ClientError> {
+    let request = ListOffsetsRequest {
+        replica_id: -1,
+        topics: vec![ListOffsetsTopic {
+            name: partition.topic.as_str().into(),
+            partitions: vec![ListOffsetsPartition {
+                partition_index: partition.partition,
+                timestamp,
+                ..Default::default()
+            }],
+            ..Default::default()
+        }],
+        ..Default::default()
+    };
+    let response = cluster.to_leader(partition, &request).await?;
+    let found = response.topics.iter().flat_map(|topic| &topic.partitions).next();
+    let code = found.map_or(ErrorCode::UnknownServerError.code(), |found| found.error_code);
+    BrokerError::check(code, || partition.to_string(), None)?;
+    Ok(found.map_or(0, |found| found.offset))
+}
+
+async fn fail(
+    context: &FetchContext,
+    state: PartitionState,
+    error: ConsumeError,
+) -> Result<Next, ConsumerClosed> {
+    emit(context, Pulled::Failed(state.assignment.partition, error)).await?;
+    Ok(Next::Removed)
+}
+
+async fn emit(context: &FetchContext, pulled: Pulled) -> Result<(), ConsumerClosed> {
+    context.events.send(pulled).await.map_err(|_| ConsumerClosed)
+}

@@ -1,0 +1,63 @@
+//! Who the broker takes the producer for: a producer id of its own, or that of a transactional id.
+
+use std::time::Duration;
+
+use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;
+use klamm_types::{ProducerEpoch, ProducerId};
+
+use super::super::delivery::DeliveryCause;
+use super::super::queue::ProducerIdAndEpoch;
+use super::{Event, ProducerIdState, Sender};
+use crate::cluster::Cluster;
+use crate::error::{BrokerError, ClientError};
+
+impl Sender {
+    pub(super) fn request_producer_id(&mut self, now: Duration) {
+        if self.use_transaction_producer_id() {
+            return;
+        }
+        let failures = match self.identity {
+            ProducerIdState::Idle { request_at, failures } if request_at <= now => failures,
+            _ => return,
+        };
+        self.identity = ProducerIdState::Requested { failures };
+        let cluster = self.cluster.clone();
+        self.spawn_task(async move { Event::ProducerIdReceived(init_producer_id(&cluster).await) });
+    }
+
+    pub(super) fn on_producer_id(&mut self, identity: Result<ProducerIdAndEpoch, ClientError>) {
+        let ProducerIdState::Requested { failures } = self.identity else { return };
+        let now = self.now();
+        self.identity = ProducerIdState::Idle { request_at: now, failures: 0 };
+        match identity {
+            Ok(identity) => {
+                for route in self.routes.iter_mut().filter(|route| route.queue.needs_producer_id(&self.rules))
+                {
+                    route.queue.set_producer_id(identity);
+                }
+            }
+            Err(error) if error.is_retriable() => {
+                let failures = failures + 1;
+                let request_at = now + self.rules.backoff.after(failures);
+                self.identity = ProducerIdState::Idle { request_at, failures };
+            }
+            Err(error) => self.fail_waiting(|_| true, &DeliveryCause::Client(error)),
+        }
+    }
+}
+
+async fn init_producer_id(cluster: &Cluster) -> Result<ProducerIdAndEpoch, ClientError> {
+    let request = InitProducerIdRequest {
+        transactional_id: None,
+        transaction_timeout_ms: i32::MAX,
+        producer_id: -1,
+        producer_epoch: -1,
+        ..Default::default()
+    };
+    let response = cluster.any(&request).await?;
+    BrokerError::check(response.error_code, || "InitProducerId".to_owned(), None)?;
+    Ok(ProducerIdAndEpoch {
+        id: ProducerId(response.producer_id),
+        epoch: ProducerEpoch(response.producer_epoch),
+    })
+}
