@@ -33,8 +33,9 @@ use klamm_observe::printable;
 
 /// Apache Kafka's core as one Unix program.
 ///
-/// One binary: a broker on Kafka's own log directories and wire protocol, and the tools around it. Commands
-/// talk to any Kafka cluster with -b. Most also work on a log directory with -d and no server at all, any number at once.
+/// One binary: a broker that uses Kafka's log directory format and wire protocol, and the tools around it. Commands
+/// connect to any Kafka cluster with -b. Most also work directly on a log directory with -d, without a server and
+/// concurrently with each other.
 #[derive(Debug, Parser)]
 #[command(
     name = "klamm",
@@ -43,10 +44,10 @@ use klamm_observe::printable;
     arg_required_else_help = true,
     disable_help_subcommand = true,
     after_help = "\
-Commands use the cluster at -b HOST:PORT[,…] (or KLAMM_BOOTSTRAP), or, where their help lists it, the log directory \
--d DIR (or KLAMM_DIR); with neither, the broker at localhost:9092.
-Exit codes: 0 done, 1 failed in whole or in part, 2 wrong usage, 3 damage or mismatch found, 4 the checked condition \
-does not hold, 130 interrupted.
+Commands use the cluster at -b HOST:PORT[,…] (or KLAMM_BOOTSTRAP) or, if their help lists it, the log directory \
+-d DIR (or KLAMM_DIR). With neither, they connect to localhost:9092.
+Exit codes: 0 success, 1 full or partial failure, 2 usage error, 3 corruption or mismatch found, 4 the checked condition \
+is not met, 130 interrupted.
 
 Examples:
   klamm topics list

@@ -1,9 +1,32 @@
 //! A node from start to stop: it opens the log directories, runs the controller and the broker, and shuts them down in order.
+//!
+//! | module | contents |
+//! |---|---|
+//! | [`embedded`] | the broker behind `-d DIR`, which commands share through a socket in the directory |
+//! | [`registry`] | the schema registry as a supervised child process |
+//! | [`bootstrap`] | what `serve --tls`, `--user` and `--topic` create, and the properties files for clients |
+//! | [`start`] | the checks and steps of a start |
+//! | [`running`] | a running node and its shutdown |
+//! | [`controller_only`] | a node with `process.roles=controller` |
+//! | [`lifecycle`] | a broker's registration, heartbeats and controlled shutdown in a cluster |
 
+mod bootstrap;
+mod controller_only;
+pub mod embedded;
+mod error;
+mod lifecycle;
 pub mod registry;
+mod running;
+mod shutdown;
+mod start;
 
-pub use klamm_server::{
-    AskedTopic, AskedTopicError, AskedUser, AuditFile, AuditLog, AuditTarget, ClientCertificate, ClientFiles,
-    ClientFilesError, ClientLogin, ClientTls, KnowSchemas, NamedSchema, NodeOptions, OwnTls, OwnTlsError,
-    OwnUsers, OwnUsersError, Reached, Ready, RunningNode, StartError, StopError, Work,
+pub use bootstrap::certificates::{OwnTls, OwnTlsError};
+pub use bootstrap::client_files::{
+    ClientCertificate, ClientFiles, ClientFilesError, ClientLogin, ClientTls, Reached,
 };
+pub use bootstrap::topics::{AskedTopic, AskedTopicError};
+pub use bootstrap::users::{AskedUser, OwnUsers, OwnUsersError};
+pub use error::{StartError, StopError};
+pub use klamm_server::{AuditFile, AuditLog, AuditTarget, KnowSchemas, NamedSchema};
+pub use running::{Ready, RunningNode};
+pub use start::NodeOptions;

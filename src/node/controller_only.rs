@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_controller::Controller;
+use klamm_server::{Certificates, ControllerListener, Watched, lifeline};
 use klamm_storage::LogDirectories;
 use klamm_types::{Boxed, Clock, task};
 use parking_lot::Mutex;
@@ -12,13 +13,9 @@ use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use tracing::{error, warn};
 
-use super::certificates::Certificates;
-use super::lifecycle::{self, Registration};
-use super::lifeline;
-use super::metrics::Watched;
-use super::quorum::door::Door;
-use super::running_node::{DRAIN_PATIENCE, StopError, mark_clean};
-use super::start::StartError;
+use crate::error::{StartError, StopError};
+use crate::lifecycle::{self, Registration};
+use crate::shutdown::{DRAIN_PATIENCE, mark_clean};
 
 /// How often the metadata log is looked at: its retention, snapshots by time, and whether its disk works.
 const METADATA_LOOK: Duration = Duration::from_secs(60);
@@ -28,10 +25,10 @@ const RETRY_PAUSE: Duration = Duration::from_millis(500);
 const NO_BROKER: i64 = -1;
 
 /// A controller alone.
-pub(super) struct LoneController {
+pub(crate) struct LoneController {
     directories: Arc<LogDirectories>,
     clock: Arc<dyn Clock>,
-    pub(super) certificates: Arc<Certificates>,
+    pub(crate) certificates: Arc<Certificates>,
     /// Empty while a new node waits for the id of its cluster.
     running: Arc<Mutex<Option<RunningController>>>,
     /// The rest of such a node's start.
@@ -40,9 +37,9 @@ pub(super) struct LoneController {
 }
 
 /// What runs once the cluster is known.
-pub(super) struct RunningController {
+pub(crate) struct RunningController {
     controller: Controller,
-    door: Door,
+    listener: ControllerListener,
     tasks: Vec<JoinHandle<()>>,
     _watched: Option<Watched>,
 }
@@ -50,11 +47,11 @@ pub(super) struct RunningController {
 impl RunningController {
     /// Begins its life: it is registered as soon as the quorum has a leader, which may need it to begin with.
     /// `background` runs as long as it.
-    pub(super) fn start(
+    pub(crate) fn start(
         registration: Registration,
         controller: Controller,
         background: impl Future<Output = ()> + Send + 'static,
-        door: Door,
+        listener: ControllerListener,
         clock: &Arc<dyn Clock>,
         watched: Option<Watched>,
     ) -> Self {
@@ -66,13 +63,13 @@ impl RunningController {
             task::spawn(lifeline::watch(controller.clone(), node_id)),
             task::spawn(background),
         ];
-        Self { controller, door, tasks, _watched: watched }
+        Self { controller, listener, tasks, _watched: watched }
     }
 }
 
 impl LoneController {
     /// One that does not run yet.
-    pub(super) fn new(
+    pub(crate) fn new(
         directories: Arc<LogDirectories>,
         clock: Arc<dyn Clock>,
         certificates: Arc<Certificates>,
@@ -87,12 +84,12 @@ impl LoneController {
         }
     }
 
-    pub(super) fn run(&self, running: RunningController) {
+    pub(crate) fn run(&self, running: RunningController) {
         *self.running.lock() = Some(running);
     }
 
     /// Finishes the start in the background.
-    pub(super) fn run_later(&mut self, start: Boxed<'static, Result<RunningController, StartError>>) {
+    pub(crate) fn run_later(&mut self, start: Boxed<'static, Result<RunningController, StartError>>) {
         let (slot, failed) = (Arc::clone(&self.running), Arc::clone(&self.start_failed));
         self.starting = Some(task::spawn(async move {
             match start.await {
@@ -106,7 +103,7 @@ impl LoneController {
     }
 
     /// Resolves when its directory has failed, or the rest of its start.
-    pub(super) async fn failed(&self) {
+    pub(crate) async fn failed(&self) {
         while self.directories.all().iter().any(|directory| directory.health().failure().is_none()) {
             tokio::select! {
                 () = self.clock.wait(METADATA_LOOK) => {}
@@ -116,12 +113,12 @@ impl LoneController {
     }
 
     /// Hands the office over, closes the log and marks the directory clean.
-    pub(super) async fn shutdown(self) -> Result<(), StopError> {
+    pub(crate) async fn shutdown(self) -> Result<(), StopError> {
         abort(self.starting).await;
         let Some(running) = self.running.lock().take() else { return Ok(()) };
         abort(running.tasks).await;
         running.controller.shutdown().await.map_err(|error| StopError::Broken(error.to_string()))?;
-        running.door.close(DRAIN_PATIENCE).await;
+        running.listener.close(DRAIN_PATIENCE).await;
         mark_clean(&self.directories, &[], NO_BROKER)
     }
 }

@@ -9,13 +9,11 @@ use klamm_net::budget::Budget;
 use klamm_net::listener::{Gate, Listener};
 use klamm_net::quotas::{ConnectionLimits, ConnectionQuotas};
 use klamm_security::quotas::AddressRates;
+use klamm_server::{Certificates, ControllerRuntime, connection_limits};
 use klamm_types::Clock;
 use tracing::info;
 
-use super::StartError;
-use crate::certificates::Certificates;
-use crate::connection_limits;
-use crate::quorum::door::DoorRuntime;
+use crate::error::StartError;
 
 /// How many connections may wait to be accepted at least. Thousands of clients come back at once after a start, and one that
 /// finds no room tries again a second later.
@@ -45,7 +43,7 @@ pub(super) struct ControllerListeners {
     addresses: Vec<(String, ListenAddress)>,
     /// Empty once a gate has taken them.
     bound: Vec<Listener>,
-    pub(super) runtime: DoorRuntime,
+    pub(super) runtime: ControllerRuntime,
 }
 
 impl ControllerListeners {
@@ -69,7 +67,7 @@ impl ControllerListeners {
                 .map(|it| (it.name.clone(), it.address.clone()))
                 .collect(),
             bound: Vec::new(),
-            runtime: DoorRuntime::new().map_err(|error| StartError::Broken(error.to_string()))?,
+            runtime: ControllerRuntime::new().map_err(|error| StartError::Broken(error.to_string()))?,
         };
         listeners.rebind(config, certificates)?;
         Ok(Some(listeners))
@@ -141,7 +139,15 @@ fn endpoint(advertised: &AdvertisedListener, bound: Option<&ListenAddress>) -> B
     BrokerEndpoint { name: advertised.name.clone(), host, port, security_protocol: advertised.protocol.id() }
 }
 
-/// This machine's name.
+/// A registered endpoint as `-b` and `bootstrap.servers` take it. Port 0 marks a Unix socket.
+pub(crate) fn endpoint_address(endpoint: &BrokerEndpoint) -> String {
+    let host = endpoint.host.clone();
+    match endpoint.port {
+        0 => ListenAddress::Unix(host.into()).to_string(),
+        port => ListenAddress::Tcp { host, port }.to_string(),
+    }
+}
+
 pub(crate) fn host_name() -> String {
     let name = nix::unistd::gethostname().ok().and_then(|name| name.into_string().ok());
     name.unwrap_or_else(|| "localhost".to_owned())

@@ -1,17 +1,19 @@
-//! Why a node does not start.
+//! Why a node does not start, or does not stop cleanly.
+
+mod incomplete;
 
 use std::time::Duration;
 
 use klamm_controller::ControllerError;
 use klamm_net::listener::BindError;
-use klamm_net::tls::TlsError;
 use klamm_protocol::ErrorCode;
+use klamm_server::connection_limits::InvalidOverride;
+use klamm_server::{BrokerError, ListenerTlsError, LoginError};
 use klamm_storage::{DirectoryError, StorageError};
 use klamm_types::print_duration;
 use thiserror::Error;
 
-use super::incomplete::Incomplete;
-use crate::login::LoginError;
+pub(crate) use self::incomplete::Incomplete;
 
 /// Why a broker does not start.
 #[derive(Debug, Error)]
@@ -23,8 +25,8 @@ pub enum StartError {
     #[error("klamm.metrics.listener (--metrics): {0}")]
     Metrics(BindError),
     /// A listener cannot speak TLS.
-    #[error("listener {listener}: {error}")]
-    Tls { listener: String, error: TlsError },
+    #[error(transparent)]
+    Tls(#[from] ListenerTlsError),
     /// Nobody could log in at a listener.
     #[error(transparent)]
     Login(#[from] LoginError),
@@ -85,9 +87,34 @@ pub enum StartError {
     #[error("no log directory is given")]
     NoDirectory,
     /// An address of `max.connections.per.ip.overrides` is none.
-    #[error("max.connections.per.ip.overrides: {0:?} is not an IP address")]
-    Override(String),
+    #[error(transparent)]
+    Override(#[from] InvalidOverride),
     /// A thread of the start has panicked, or there is no randomness.
     #[error("the broker cannot start: {0}")]
+    Broken(String),
+}
+
+impl From<BrokerError> for StartError {
+    fn from(error: BrokerError) -> Self {
+        match error {
+            BrokerError::Storage(error) => Self::Storage(error),
+            BrokerError::Internal(why) => Self::Broken(why),
+        }
+    }
+}
+
+/// Why a directory was not left clean. The next start recovers it.
+#[derive(Debug, Error)]
+pub enum StopError {
+    /// A disk failed, or a log could not be closed.
+    #[error("{unclean} of {all} log directories could not be marked clean")]
+    Unclean {
+        /// How many.
+        unclean: usize,
+        /// Of how many.
+        all: usize,
+    },
+    /// A part of the broker has panicked.
+    #[error("the broker did not stop completely: {0}")]
     Broken(String),
 }

@@ -8,15 +8,18 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use anyhow::{anyhow, bail};
-use klamm_cli_base::directory::Directory;
+use klamm_controller::{Claimant, Controller};
+use klamm_storage::RealDisk;
 use klamm_storage::disk::{LockFile, LockState, Reservation};
-use klamm_types::{Boxed, Clock, SystemClock, print_duration, task};
+use klamm_storage::reader::DirectoryReader;
+use klamm_types::{Boxed, Clock, SystemClock, task};
 use tokio::net::UnixStream;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
+use super::error::EmbeddedError;
 use super::socket::{Request, Role, SocketDirectory, read_line};
+use crate::start::endpoint_address;
 
 /// The pause between two looks at a directory whose holder is not to be reached.
 const STEP: Duration = Duration::from_millis(20);
@@ -27,7 +30,7 @@ const PING_INTERVAL: Duration = Duration::from_millis(500);
 pub(super) struct HolderClient {
     finder: Finder,
     /// Why the last ping has failed.
-    failure: watch::Sender<Option<String>>,
+    failure: watch::Sender<Option<Arc<EmbeddedError>>>,
     pinging: OnceLock<JoinHandle<()>>,
 }
 
@@ -42,10 +45,10 @@ impl HolderClient {
     ///
     /// # Errors
     /// The holder refuses, fails or is silent, or is not one that serves commands.
-    pub(super) async fn ask(&self, request: Request) -> anyhow::Result<Option<UnixStream>> {
+    pub(super) async fn ask(&self, request: Request) -> Result<Option<UnixStream>, EmbeddedError> {
         loop {
             if let Some(failure) = &*self.failure.borrow() {
-                bail!("{failure}");
+                return Err(EmbeddedError::Shared(Arc::clone(failure)));
             }
             let Some(mut stream) = self.finder.find(request).await? else { return Ok(None) };
             self.pinging.get_or_init(|| task::spawn(ping(self.finder.clone(), self.failure.clone())));
@@ -57,7 +60,10 @@ impl HolderClient {
             match answer.as_deref() {
                 Ok("ok") => return Ok(Some(stream)),
                 Ok(_) if request == Request::Release => return Err(self.finder.in_use(request, None)),
-                Ok(line) => bail!("{}: {}", self.finder.dir.display(), line.trim_start_matches("failed ")),
+                Ok(line) => {
+                    let why = line.trim_start_matches("failed ").to_owned();
+                    return Err(EmbeddedError::RequestFailed { dir: self.finder.dir.clone(), why });
+                }
                 Err(_) => self.finder.clock.wait(STEP / 4).await,
             }
         }
@@ -76,11 +82,11 @@ impl Drop for HolderClient {
     }
 }
 
-async fn ping(finder: Finder, failure: watch::Sender<Option<String>>) {
+async fn ping(finder: Finder, failure: watch::Sender<Option<Arc<EmbeddedError>>>) {
     loop {
         finder.clock.wait(PING_INTERVAL).await;
         let found = finder.find(Request::Ping).await;
-        failure.send_replace(found.err().map(|error| error.to_string()));
+        failure.send_replace(found.err().map(Arc::new));
     }
 }
 
@@ -94,7 +100,7 @@ struct Finder {
 
 impl Finder {
     /// A connection on which the holder has taken `request` and given its first answer; `None` where there is no holder.
-    async fn find(&self, request: Request) -> anyhow::Result<Option<UnixStream>> {
+    async fn find(&self, request: Request) -> Result<Option<UnixStream>, EmbeddedError> {
         let mut pid = None;
         tokio::select! {
             biased;
@@ -121,7 +127,7 @@ impl Finder {
         &self,
         request: Request,
         pid: &mut Option<i32>,
-    ) -> anyhow::Result<Option<UnixStream>> {
+    ) -> Result<Option<UnixStream>, EmbeddedError> {
         loop {
             // Whoever starts a broker there hears what is wrong with the directory.
             let Ok(lock) = LockFile::open(&self.dir) else { return Ok(None) };
@@ -147,68 +153,58 @@ impl Finder {
         request: Request,
         lock: &LockFile,
         pid: &mut Option<i32>,
-    ) -> io::Result<anyhow::Result<UnixStream>> {
+    ) -> io::Result<Result<UnixStream, EmbeddedError>> {
         let directory = SocketDirectory::open(&self.dir)?;
         let mut stream = directory.connect().await?;
-        let (peer, dir) = (stream.peer_cred()?, self.dir.display());
+        let (peer, dir) = (stream.peer_cred()?, self.dir.clone());
         *pid = peer.pid().filter(|pid| *pid > 0);
         if !directory.trusts(peer.uid()) {
-            let uid = peer.uid();
-            return Ok(Err(anyhow!(
-                "{dir}: the process at its socket{} is of uid {uid}, who may not write there",
-                pid_of(*pid)
-            )));
+            return Ok(Err(EmbeddedError::Untrusted { dir, pid: *pid, uid: peer.uid() }));
         }
         directory.send(&stream, request, lock).await?;
         Ok(match Role::parse(&read_line(&mut stream).await?) {
             Ok(Role::Command | Role::Serve) => Ok(stream),
             Ok(Role::Cluster(address)) => Err(self.in_use(request, Some(&address))),
-            Err(why) => {
-                Err(anyhow!("{dir} is in use by another process{}, which refuses: {why}", pid_of(*pid)))
-            }
+            Err(why) => Err(EmbeddedError::Rejected { dir, pid: *pid, why: why.to_owned() }),
         })
     }
 
-    /// The error for a broker that does not share the directory, and has said where it listens or not.
-    fn in_use(&self, request: Request, address: Option<&str>) -> anyhow::Error {
-        let pid = pid_of(LockFile::open(&self.dir).ok().and_then(|lock| lock.holder_pid()));
+    /// The error for a broker that does not share the directory. It may have sent the address where it listens.
+    fn in_use(&self, request: Request, address: Option<&str>) -> EmbeddedError {
+        let pid = LockFile::open(&self.dir).ok().and_then(|lock| lock.holder_pid());
         let remedy = match request {
             Request::Release => "stop that broker first, or serve another directory".to_owned(),
             _ => format!("use -b {}", self.address(address)),
         };
-        anyhow!("{} is in use by another broker{pid}: {remedy}", self.dir.display())
+        EmbeddedError::InUse { dir: self.dir.clone(), pid, remedy }
     }
 
-    fn silent(&self, request: Request, pid: Option<i32>) -> anyhow::Error {
-        let (dir, timeout) = (self.dir.display(), print_duration(self.timeout));
-        let other_way = match request {
-            Request::Release => String::new(),
-            _ => format!(", or use -b {} if it is a broker", self.address(None)),
-        };
-        anyhow!(
-            "{dir} is in use by another process{}, which has not answered for {timeout} (--timeout): it is suspended, an older \
-            klamm, or 'verify --repair'. Resume or stop it{other_way}",
-            pid_of(pid)
-        )
+    fn silent(&self, request: Request, pid: Option<i32>) -> EmbeddedError {
+        let address = (request != Request::Release).then(|| self.address(None));
+        EmbeddedError::Unresponsive { dir: self.dir.clone(), pid, timeout: self.timeout, address }
     }
 
-    /// Where the directory's broker has registered, which has the real port; else what it has `said`.
-    fn address(&self, said: Option<&str>) -> String {
-        let registered = Directory::open(&self.dir).ok().and_then(|directory| {
-            let image = directory.image()?;
-            // A controller's directory has only others.
-            let broker = image.broker(directory.node()?.0).or_else(|| image.brokers().values().next())?;
-            let endpoint = broker.endpoints.first()?;
-            Some(match (&endpoint.host, endpoint.port) {
-                (path, 0) => format!("unix:{path}"),
-                (host, port) if host.contains(':') => format!("[{host}]:{port}"),
-                (host, port) => format!("{host}:{port}"),
-            })
-        });
-        registered.unwrap_or_else(|| said.filter(|said| !said.is_empty()).unwrap_or("HOST:PORT").to_owned())
+    /// The registered address of the directory's broker, which has the real port; otherwise the one it has `sent`.
+    fn address(&self, sent: Option<&str>) -> String {
+        let sent = || sent.filter(|sent| !sent.is_empty()).unwrap_or("HOST:PORT").to_owned();
+        registered_address(&self.dir).unwrap_or_else(sent)
     }
 }
 
-fn pid_of(pid: Option<i32>) -> String {
-    pid.map(|pid| format!(" (pid {pid})")).unwrap_or_default()
+/// Reads the address of the directory's broker from its metadata log.
+fn registered_address(dir: &Path) -> Option<String> {
+    let meta = DirectoryReader::open(RealDisk::new(), dir).ok()?.meta_properties().ok()??;
+    let node_id = meta.node_id?;
+    let found = Controller::examine(&Claimant {
+        disk: RealDisk::new(),
+        metadata_dir: dir.to_owned(),
+        metadata_dir_id: meta.directory_id.unwrap_or_default(),
+        cluster_id: meta.cluster_id.unwrap_or_default(),
+        node_id,
+        has_several_voters: true,
+    })
+    .ok()?;
+    // The directory of a controller-only node knows only other brokers.
+    let broker = found.image().broker(node_id).or_else(|| found.image().brokers().values().next())?;
+    broker.endpoints.first().map(endpoint_address)
 }

@@ -10,23 +10,22 @@
 //!   node.pem                this node's key and certificate
 //! ```
 
-use std::fs::{self, OpenOptions};
-use std::io::{self, Write as _};
+use std::fs;
+use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
-use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
 use klamm_config::{BrokerConfig, ClientAuth, ListenAddress, ListenerTls, NODES, OwnCertificates, Source};
 use klamm_net::tls::{Authority, TlsError};
 use klamm_security::Secret;
-use klamm_storage::disk::open_keeping_owner;
 use klamm_types::{Clock as _, SystemClock};
 use nix::ifaddrs::getifaddrs;
 use thiserror::Error;
 use tracing::warn;
 
 use super::client_files::{ClientCertificate, ClientTls};
-use super::start::host_name;
+use super::files::{replace, write};
+use crate::start::host_name;
 
 /// Whom the certificate of clients names. Nobody gives it rights.
 const CLIENTS: &str = "klamm-client";
@@ -193,23 +192,6 @@ fn addresses_of_machine() -> Vec<IpAddr> {
     });
     // Those of a link need its name too, which no certificate has.
     addresses.filter(|it| !matches!(it, IpAddr::V6(it) if it.is_unicast_link_local())).collect()
-}
-
-/// A new file, readable as `mode` says from its first byte on.
-fn write(path: &Path, text: &str, mode: u32) -> io::Result<()> {
-    let mut options = OpenOptions::new();
-    options.write(true).truncate(true).mode(mode);
-    let mut file = open_keeping_owner(options, path)?;
-    file.set_permissions(fs::Permissions::from_mode(mode))?;
-    file.write_all(text.as_bytes())?;
-    file.sync_all()
-}
-
-/// Puts a whole file in the place of another.
-pub(super) fn replace(path: &Path, text: &str, mode: u32) -> io::Result<()> {
-    let draft = path.with_extension(format!("{}.new", std::process::id()));
-    write(&draft, text, mode)?;
-    fs::rename(&draft, path)
 }
 
 #[cfg(test)]

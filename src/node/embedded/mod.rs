@@ -5,6 +5,7 @@
 //! do with a restart.
 
 mod broker;
+mod error;
 mod holder;
 mod holder_client;
 mod preflight;
@@ -16,39 +17,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use anyhow::bail;
 use broker::{Broker, Ending};
-pub(crate) use holder::Holder;
+pub use error::EmbeddedError;
+pub use holder::Holder;
 use holder_client::HolderClient;
-use klamm_cli_base::directory::require_log_directory;
-use klamm_cli_base::embedded::StartOptions;
 use klamm_client::{Bootstrap, Dial, Dialed};
 use klamm_storage::disk::DiskSpace;
+use klamm_storage::reader::DirectoryReader;
 use klamm_storage::{Disk as _, RealDisk};
 use klamm_types::Boxed;
-pub(crate) use preflight::{check_place, unwritable_partition};
+pub use preflight::unwritable_partition;
 use socket::Request;
 use tokio::sync::Mutex;
-
-/// What [`klamm_cli_base::embedded::install`] is given.
-pub(crate) fn start(
-    options: StartOptions,
-) -> Boxed<'static, anyhow::Result<klamm_cli_base::embedded::Embedded>> {
-    Box::pin(async move {
-        let StartOptions { dir, timeout, listen } = options;
-        let (broker, address) = match listen {
-            true => {
-                Embedded::listening(&dir, timeout).await.map(|(broker, address)| (broker, Some(address)))?
-            }
-            false => (Embedded::start(&dir, timeout).await?, None),
-        };
-        Ok(klamm_cli_base::embedded::Embedded {
-            bootstrap: broker.bootstrap(),
-            address,
-            stop: Box::pin(broker.stop()),
-        })
-    })
-}
 
 /// The broker of a log directory, in this process or in another.
 pub struct Embedded {
@@ -69,8 +49,7 @@ impl Embedded {
     ///
     /// # Errors
     /// Where the directory cannot be used, or its holder is silent for `timeout`.
-    pub async fn start(dir: &Path, timeout: Duration) -> anyhow::Result<Self> {
-        prepare(dir)?;
+    pub async fn start(dir: &Path, timeout: Duration) -> Result<Self, EmbeddedError> {
         let embedded = Self::new(dir, timeout, None);
         embedded.access.connect(Broker::start).await?;
         Ok(embedded)
@@ -80,8 +59,7 @@ impl Embedded {
     ///
     /// # Errors
     /// As [`Embedded::start`], and where another broker serves the directory.
-    pub async fn listening(dir: &Path, timeout: Duration) -> anyhow::Result<(Self, String)> {
-        prepare(dir)?;
+    pub async fn listening(dir: &Path, timeout: Duration) -> Result<(Self, String), EmbeddedError> {
         let mut broker = Broker::listening(dir, timeout)?;
         let address = broker.address().await?;
         Ok((Self::new(dir, timeout, Some(broker)), address))
@@ -99,7 +77,7 @@ impl Embedded {
     }
 
     /// Has the housekeeping done, and stops the broker where it is this process's. Everything is on disk when this returns.
-    pub async fn stop(self) -> anyhow::Result<()> {
+    pub async fn stop(self) -> Result<(), EmbeddedError> {
         let Access { dir, own, other, is_stopped } = &*self.access;
         is_stopped.store(true, Ordering::Relaxed);
         let mut own = own.lock().await;
@@ -130,11 +108,14 @@ impl Drop for Embedded {
 
 impl Access {
     /// A connection to the broker, wherever it is; `start` starts it where there is none.
-    async fn connect(&self, start: fn(&Path) -> anyhow::Result<Broker>) -> anyhow::Result<Dialed> {
+    async fn connect(
+        &self,
+        start: fn(&Path) -> Result<Broker, EmbeddedError>,
+    ) -> Result<Dialed, EmbeddedError> {
         let mut own = self.own.lock().await;
         loop {
             if self.is_stopped.load(Ordering::Relaxed) {
-                bail!("the command has ended");
+                return Err(EmbeddedError::CommandEnded);
             }
             if let Some(broker) = &mut *own
                 && let Some(stream) = broker.connect().await?
@@ -152,11 +133,7 @@ impl Access {
 
 impl Dial for Access {
     fn dial(&self) -> Boxed<'_, io::Result<Dialed>> {
-        Box::pin(async {
-            self.connect(take_over)
-                .await
-                .map_err(|error| io::Error::other(klamm_cli_base::exit::in_one_line(&error)))
-        })
+        Box::pin(async { self.connect(take_over).await.map_err(io::Error::other) })
     }
 
     fn has_successors(&self) -> bool {
@@ -175,15 +152,12 @@ impl Dial for Access {
     }
 }
 
-fn prepare(dir: &Path) -> anyhow::Result<()> {
-    // A command says by itself that the disk is full.
-    klamm_observe::log_to_stderr("warn,klamm_storage::room=off");
-    check_place(dir)
-}
-
 /// Starts the broker in the place of one that has gone. A directory that was removed meanwhile is not made anew: what has been
 /// acknowledged is not in it.
-fn take_over(dir: &Path) -> anyhow::Result<Broker> {
-    require_log_directory(dir)?;
+fn take_over(dir: &Path) -> Result<Broker, EmbeddedError> {
+    let reader = DirectoryReader::open(RealDisk::new(), dir)?;
+    if reader.meta_properties()?.is_none() && reader.folders()?.is_empty() {
+        return Err(EmbeddedError::NotLogDirectory(dir.to_owned()));
+    }
     Broker::start(dir)
 }

@@ -10,13 +10,14 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use klamm_config::{ListenAddress, SecurityProtocol, properties};
+use klamm_config::{SecurityProtocol, properties};
 use klamm_metadata::BrokerEndpoint;
 use klamm_security::{Secret, jaas};
 use thiserror::Error;
 
-use super::own_tls::replace;
-use super::running_node::{Part, RunningNode};
+use super::files::replace;
+use crate::running::RunningNode;
+use crate::start::endpoint_address;
 
 /// The mechanism that the files name; the cluster's users have passwords for others, too.
 const MECHANISM: &str = "SCRAM-SHA-512";
@@ -78,14 +79,14 @@ impl Reached {
     #[must_use]
     pub fn of(node: &RunningNode, has_tls: bool, has_login: bool) -> Option<Self> {
         let protocol = SecurityProtocol::with(has_tls, has_login);
-        let Part::Broker(serving) = &node.part else { return None };
-        let (image, id) = (serving.node.image(), serving.node.id.0);
+        let core = node.broker()?.core();
+        let (image, id) = (core.image(), core.id.0);
         let endpoints = image.broker(id)?.endpoints.iter();
         let fitting = endpoints.filter(|endpoint| endpoint.security_protocol == protocol.id());
         // Not all clients know the sockets of this machine.
         let own = fitting.min_by_key(|endpoint| endpoint.port == 0)?;
         // A directory may remember a cluster that its node has left.
-        let is_alone = serving.registration.is_none();
+        let is_alone = !core.controller.is_member();
         // In the order of their ids, so that all nodes write the same.
         let brokers = image.brokers().values().filter(|broker| !is_alone || broker.id == id);
         let mut addresses: Vec<String> = Vec::new();
@@ -93,18 +94,10 @@ impl Reached {
             let is_alike = |endpoint: &&BrokerEndpoint| {
                 endpoint.name == own.name && endpoint.security_protocol == own.security_protocol
             };
-            let address = broker.endpoints.iter().find(is_alike).map(address);
+            let address = broker.endpoints.iter().find(is_alike).map(endpoint_address);
             addresses.extend(address.filter(|address| !addresses.contains(address)));
         }
         Some(Self { bootstrap: addresses.join(","), protocol, listener: own.name.clone() })
-    }
-}
-
-fn address(endpoint: &BrokerEndpoint) -> String {
-    let host = endpoint.host.clone();
-    match endpoint.port {
-        0 => ListenAddress::Unix(host.into()).to_string(),
-        port => ListenAddress::Tcp { host, port }.to_string(),
     }
 }
 

@@ -7,14 +7,14 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::path::PathBuf;
 
 use klamm_controller::{Claimant, FoundMetadata, RemovedTopics};
+use klamm_server::AbsentDirectory;
 use klamm_storage::Disk;
 use klamm_storage::checkpoint::{CLEAN_SHUTDOWN_FILE, PARTITION_METADATA_FILE};
 use klamm_storage::reader::{FolderKind, PartitionFolder};
 use klamm_types::{Offset, TopicPartition, Uuid};
 
-use super::StartError;
-use super::incomplete::{AbsentDirectory, Incomplete};
 use super::survey::{self, Survey};
+use crate::error::{Incomplete, StartError};
 
 /// As a replica's directory in the metadata: one that has failed, not known which.
 const LOST: Uuid = Uuid::ONE;

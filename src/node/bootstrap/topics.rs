@@ -14,12 +14,12 @@ use klamm_protocol::messages::create_topics_request::{
 };
 use klamm_protocol::messages::create_topics_response::CreatableTopicResult;
 use klamm_protocol::{ErrorCode, Str};
-use klamm_types::{TopicName, plural, task};
+use klamm_server::Core;
+use klamm_types::{TopicName, plural};
 use thiserror::Error;
 use tracing::{info, warn};
 
-use super::node::Node;
-use super::running_node::{Part, RunningNode};
+use crate::running::RunningNode;
 
 /// The pause before the cluster is asked again.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -46,35 +46,35 @@ pub struct AskedTopicError {
 impl RunningNode {
     /// Has the cluster make the topics that it does not have. Those that need more brokers than there are wait for them.
     pub async fn make_topics(&mut self, asked: Vec<AskedTopic>) -> Result<(), AskedTopicError> {
-        let Part::Broker(serving) = &mut self.part else { return Ok(()) };
-        let node = &serving.node;
-        let (waiting, refused) = make(node, asked).await;
+        let Some(broker) = self.broker_mut() else { return Ok(()) };
+        let core = broker.core();
+        let (waiting, refused) = make(core, asked).await;
         if let Some(error) = refused.into_iter().next() {
             return Err(error);
         }
         for topic in &waiting {
-            info!("topic {} waits until there are {} brokers", topic.name, brokers_needed(node, topic));
+            info!("topic {} waits until there are {} brokers", topic.name, brokers_needed(core, topic));
         }
         if !waiting.is_empty() {
-            serving.tasks.push(task::spawn(make_later(Arc::clone(node), waiting)));
+            broker.spawn(make_later(Arc::clone(core), waiting));
         }
         Ok(())
     }
 }
 
 /// Makes the topics; returns those that wait for brokers, and why the cluster refuses others.
-async fn make(node: &Node, asked: Vec<AskedTopic>) -> (Vec<AskedTopic>, Vec<AskedTopicError>) {
+async fn make(core: &Core, asked: Vec<AskedTopic>) -> (Vec<AskedTopic>, Vec<AskedTopicError>) {
     let (mut waiting, mut refused) = (Vec::new(), Vec::new());
     if asked.is_empty() {
         return (waiting, refused);
     }
     let topics = asked.iter().map(creatable).collect();
     let request = CreateTopicsRequest { topics, ..CreateTopicsRequest::default() };
-    let answer = node.controller.create_topics(request).await;
-    node.partitions_made().await;
+    let answer = core.controller.create_topics(request).await;
+    core.partitions_made().await;
     for topic in asked {
         let result = answer.topics.iter().find(|result| *result.name == *topic.name.as_str());
-        match result.map(|result| is_there(node, &topic, result)) {
+        match result.map(|result| is_there(core, &topic, result)) {
             None | Some(Ok(true)) => {}
             Some(Ok(false)) => waiting.push(topic),
             Some(Err(error)) => refused.push(error),
@@ -84,11 +84,11 @@ async fn make(node: &Node, asked: Vec<AskedTopic>) -> (Vec<AskedTopic>, Vec<Aske
 }
 
 /// The same as soon as there are enough brokers.
-async fn make_later(node: Arc<Node>, mut waiting: Vec<AskedTopic>) {
-    let mut changes = node.controller.changes();
+async fn make_later(core: Arc<Core>, mut waiting: Vec<AskedTopic>) {
+    let mut changes = core.controller.changes();
     while !waiting.is_empty() {
         let has_enough = |topic: &AskedTopic, image: &Image| {
-            usize::try_from(brokers_needed(&node, topic)).is_ok_and(|needed| needed <= image.brokers().len())
+            usize::try_from(brokers_needed(&core, topic)).is_ok_and(|needed| needed <= image.brokers().len())
         };
         let enough = changes.wait_for(|image| waiting.iter().any(|topic| has_enough(topic, image))).await;
         let Ok(image) = enough.map(|image| Arc::clone(&image)) else {
@@ -97,24 +97,24 @@ async fn make_later(node: Arc<Node>, mut waiting: Vec<AskedTopic>) {
         };
         let (now, later) = waiting.into_iter().partition(|topic| has_enough(topic, &image));
         waiting = later;
-        let (again, refused) = make(&node, now).await;
+        let (again, refused) = make(&core, now).await;
         for error in refused {
             warn!("{error}");
         }
         if !again.is_empty() {
             // One of the brokers is on its way down.
             waiting.extend(again);
-            node.clock.wait(RETRY_PAUSE).await;
+            core.clock.wait(RETRY_PAUSE).await;
         }
     }
 }
 
-fn brokers_needed(node: &Node, topic: &AskedTopic) -> i16 {
-    topic.replicas.unwrap_or_else(|| node.config().default_replication_factor)
+fn brokers_needed(core: &Core, topic: &AskedTopic) -> i16 {
+    topic.replicas.unwrap_or_else(|| core.config().default_replication_factor)
 }
 
 /// Whether the cluster has the topic now. `false` where it lacks brokers, and more may come.
-fn is_there(node: &Node, topic: &AskedTopic, result: &CreatableTopicResult) -> Result<bool, AskedTopicError> {
+fn is_there(core: &Core, topic: &AskedTopic, result: &CreatableTopicResult) -> Result<bool, AskedTopicError> {
     let name = &topic.name;
     match ErrorCode::from_wire(result.error_code) {
         ErrorCode::None => info!(
@@ -123,7 +123,7 @@ fn is_there(node: &Node, topic: &AskedTopic, result: &CreatableTopicResult) -> R
             result.replication_factor
         ),
         ErrorCode::TopicAlreadyExists => {
-            let has = node.image().topic(name.as_str()).map(|known| known.partitions.len());
+            let has = core.image().topic(name.as_str()).map(|known| known.partitions.len());
             if let (Some(has), Some(asked)) = (has, topic.partitions)
                 && usize::try_from(asked) != Ok(has)
             {
@@ -133,7 +133,7 @@ fn is_there(node: &Node, topic: &AskedTopic, result: &CreatableTopicResult) -> R
                 );
             }
         }
-        ErrorCode::InvalidReplicationFactor if node.controller.is_member() => return Ok(false),
+        ErrorCode::InvalidReplicationFactor if core.controller.is_member() => return Ok(false),
         code => {
             let why =
                 result.error_message.as_ref().map_or_else(|| code.message().to_owned(), ToString::to_string);

@@ -13,10 +13,9 @@ use klamm_storage::{DirectoryError, Disk, LogDirectories, StorageError};
 use klamm_types::Uuid;
 use tracing::{error, warn};
 
-use super::StartError;
 use super::checks::{Findings, LoneNode};
-use super::incomplete::Incomplete;
 use super::survey::Survey;
+use crate::error::{Incomplete, StartError};
 
 /// The node id of a directory that has none, where nobody gives one.
 const DEFAULT_NODE_ID: i32 = 1;

@@ -7,7 +7,7 @@ use klamm_net::outgoing::ConnectionOptions;
 use klamm_types::Uuid;
 
 /// An id that depends on the set of voters alone, not on the order in which they are listed.
-pub fn of_voters(voters: &[(i32, ControllerAddress)]) -> Uuid {
+pub(super) fn of_voters(voters: &[(i32, ControllerAddress)]) -> Uuid {
     let mut names: Vec<String> =
         voters.iter().map(|(id, address)| format!("{id}@{}:{}", address.host, address.port)).collect();
     names.sort_unstable();
@@ -39,7 +39,7 @@ fn hash(text: &str, salt: u64) -> u64 {
 }
 
 /// What the quorum's thread is started with.
-pub fn member(
+pub(super) fn member_options(
     quorum: &QuorumConfig,
     config: &BrokerConfig,
     calls: ConnectionOptions,

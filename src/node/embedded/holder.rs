@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_config::BrokerConfig;
-use klamm_node::{NodeOptions, RunningNode, StartError};
 use klamm_storage::disk::{LockError, Reservation};
 use klamm_storage::{DirectoryError, RealDisk};
 use klamm_types::{Clock, SystemClock, task};
@@ -18,8 +17,12 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::task::JoinHandle;
 use tracing::{debug, warn};
 
+use super::error::EmbeddedError;
 use super::holder_client::HolderClient;
 use super::socket::{Request, Role, SocketDirectory, write_line};
+use crate::error::StartError;
+use crate::running::RunningNode;
+use crate::start::NodeOptions;
 
 /// How long a connection may take to make its request.
 const REQUEST_WAIT: Duration = Duration::from_secs(10);
@@ -29,7 +32,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(200);
 const TAKEOVER_RETRIES: u32 = 50;
 
 /// The requests of other commands. Those that wait when it is dropped are made again to the next holder.
-pub(crate) struct Holder {
+pub struct Holder {
     role: Role,
     requests: UnboundedReceiver<Incoming>,
     /// The connections of those who wait for the lock.
@@ -37,7 +40,7 @@ pub(crate) struct Holder {
 }
 
 /// A request of somebody who may write the directory.
-pub(crate) struct Incoming {
+pub struct Incoming {
     request: Request,
     stream: UnixStream,
     uid: u32,
@@ -56,10 +59,10 @@ impl Holder {
     ///
     /// # Errors
     /// Another broker runs there, a holder is silent for `timeout`, or why the broker cannot start.
-    pub(crate) async fn take_over(
+    pub async fn take_over(
         options: impl Fn() -> NodeOptions,
         timeout: Duration,
-    ) -> anyhow::Result<(RunningNode, Self)> {
+    ) -> Result<(RunningNode, Self), EmbeddedError> {
         let mut retries = TAKEOVER_RETRIES;
         loop {
             let options = options();
@@ -95,7 +98,7 @@ impl Holder {
     }
 
     /// The next request.
-    pub(crate) async fn next(&mut self) -> Incoming {
+    pub async fn next(&mut self) -> Incoming {
         match self.requests.recv().await {
             Some(incoming) => incoming,
             None => pending().await,
@@ -103,7 +106,7 @@ impl Holder {
     }
 
     /// Has `node` do what is asked for; waits for nothing.
-    pub(crate) fn handle(&mut self, incoming: Incoming, node: &mut RunningNode) {
+    pub fn handle(&mut self, incoming: Incoming, node: &mut RunningNode) {
         let Incoming { request, mut stream, uid } = incoming;
         match request {
             // The socket has room for these lines, unless the command is gone.

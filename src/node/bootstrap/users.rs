@@ -13,13 +13,13 @@ use klamm_protocol::messages::alter_user_scram_credentials_request::{
 };
 use klamm_security::Secret;
 use klamm_security::scram::{Credential, Hash, ITERATIONS, salted_password};
+use klamm_server::RunningBroker;
 use klamm_types::random;
 use thiserror::Error;
 use tracing::{info, warn};
 
 use super::client_files::{ClientFiles, ClientFilesError, ClientLogin, ClientTls, Reached};
-use super::handlers::decided::AsksController as _;
-use super::running_node::{Part, RunningNode};
+use crate::running::RunningNode;
 
 /// A user as the start names it.
 #[derive(Debug, Clone)]
@@ -83,11 +83,10 @@ impl OwnUsers {
 
     /// Has the cluster know them.
     pub async fn add_to(&mut self, node: &RunningNode) -> Result<(), OwnUsersError> {
-        let Part::Broker(serving) = &node.part else { return Ok(()) };
-        let node = &serving.node;
+        let Some(core) = node.broker().map(RunningBroker::core) else { return Ok(()) };
         let mut has_changed = false;
         for user in &mut self.users {
-            let image = node.image();
+            let image = core.image();
             let credential = |hash: Hash| image.scram_credential(hash.id(), &user.login.user);
             let ClientLogin { user: name, password } = &user.login;
             let fits = |hash: Hash| {
@@ -113,7 +112,7 @@ impl OwnUsers {
             }
             for hash in Hash::ALL {
                 let request = upsertion(&user.login, hash);
-                let answer = node.controller.alter_user_scram_credentials(request).await;
+                let answer = core.controller.alter_user_scram_credentials(request).await;
                 let refused = answer.results.into_iter().find(|result| result.error_code != 0);
                 if let Some(refused) = refused {
                     let code = ErrorCode::from_wire(refused.error_code);
@@ -126,7 +125,7 @@ impl OwnUsers {
             info!("user {name} can log in");
         }
         if has_changed {
-            node.carried_out().await;
+            core.partitions_made().await;
         }
         Ok(())
     }

@@ -6,35 +6,31 @@ mod broker;
 mod checks;
 mod cluster_id;
 mod directories;
-mod error;
-mod follow;
-mod incomplete;
 mod listeners;
 mod metadata;
+mod quorum;
 mod survey;
 
 use std::sync::Arc;
 
-pub use error::StartError;
 use klamm_config::BrokerConfig;
 use klamm_metadata::BrokerEndpoint;
+use klamm_server::{
+    Calls, Certificates, ControllerListener, ControllerService, Rules, Subject, Watched, connection_limits,
+    leaderless,
+};
 use klamm_storage::{Disk, LogDirectories, RealDisk};
 use klamm_types::{Boxed, Clock, SystemClock};
-pub(crate) use listeners::host_name;
+pub(crate) use listeners::{endpoint_address, host_name};
 use tokio::task::spawn_blocking;
 
 use self::cluster_id::Inquiry;
 use self::directories::Examined;
 use self::listeners::ControllerListeners;
 use self::metadata::Opened;
-use super::certificates::{Calls, Certificates};
-use super::lone_controller::{LoneController, RunningController};
-use super::metrics::{Subject, Watched};
-use super::quorum::QuorumService;
-use super::quorum::door::Door;
-use super::running_node::{Part, Ready, RunningNode};
-use super::tasks::leaderless;
-use super::{connection_limits, login};
+use crate::controller_only::{LoneController, RunningController};
+use crate::error::StartError;
+use crate::running::{Part, Ready, RunningNode, Serving};
 
 /// What a broker is started with.
 pub struct NodeOptions {
@@ -70,7 +66,7 @@ struct Prepared {
     clock: Arc<dyn Clock>,
     /// What clients are told.
     endpoints: Vec<BrokerEndpoint>,
-    rules: login::Rules,
+    rules: Rules,
     certificates: Arc<Certificates>,
     calls: Calls,
     directories: Arc<LogDirectories>,
@@ -90,7 +86,7 @@ impl RunningNode {
         } else {
             (config, None)
         };
-        let rules = login::Rules::read(&config)?;
+        let rules = Rules::read(&config)?;
         let certificates = Arc::new(Certificates::load(&config)?);
         let (listeners, controllers) = if listens {
             (
@@ -122,12 +118,13 @@ impl RunningNode {
             let controller = start_controller(inquiry, watched).await?;
             return Ok(Self { part: Part::Controller(Box::new(controller)), ready, watched: None });
         }
-        let (opened, quorum) = open_metadata(inquiry).await?;
-        let parts = broker::Parts { listeners, quorum, connection_limits, awaits_schemas };
-        let serving = broker::start(opened, parts).await?;
+        let (opened, controller_listener) = open_metadata(inquiry).await?;
+        let parts = broker::Parts { listeners, connection_limits, awaits_schemas };
+        let (broker, registration) = broker::start(opened, parts).await?;
         if let Some(watched) = &watched {
-            watched.show(broker::subject_of(&serving.node));
+            watched.show(broker.metrics_subject());
         }
+        let serving = Serving { broker, controller_listener, registration };
         Ok(Self { part: Part::Broker(Box::new(serving)), ready, watched })
     }
 }
@@ -142,15 +139,15 @@ async fn blocking<T: Send + 'static>(
 
 /// Waits for the cluster's id, starts the controller and opens its listeners: the others of the quorum must get in
 /// before this node can be registered.
-async fn open_metadata(inquiry: Inquiry) -> Result<(Opened, Option<Door>), StartError> {
+async fn open_metadata(inquiry: Inquiry) -> Result<(Opened, Option<ControllerListener>), StartError> {
     let (prepared, controllers, cluster_id) = inquiry.finish().await?;
     let opened = blocking(move || metadata::open(prepared, cluster_id)).await?;
     let Opened { controller, cluster_id, node_id, config, logins, clock, .. } = &opened;
-    let door = controllers.map(|mut listeners| {
-        let service = QuorumService::new(controller, cluster_id, *node_id, config, logins);
-        Door { gate: listeners.serve(service, config, clock), runtime: listeners.runtime }
+    let listener = controllers.map(|mut listeners| {
+        let service = ControllerService::new(controller, cluster_id, *node_id, config, logins);
+        ControllerListener { gate: listeners.serve(service, config, clock), runtime: listeners.runtime }
     });
-    Ok((opened, door))
+    Ok((opened, listener))
 }
 
 /// A node that is no broker is ready once it listens, even without a cluster id: the other voters may be started only
@@ -168,18 +165,18 @@ async fn start_controller(inquiry: Inquiry, watched: Option<Watched>) -> Result<
 }
 
 async fn run_controller(inquiry: Inquiry, watched: Option<Watched>) -> Result<RunningController, StartError> {
-    let (opened, door) = open_metadata(inquiry).await?;
-    let door = door.ok_or_else(|| StartError::Broken("the controller has no listener".to_owned()))?;
+    let (opened, listener) = open_metadata(inquiry).await?;
+    let listener = listener.ok_or_else(|| StartError::Broken("the controller has no listener".to_owned()))?;
     let registration = metadata::registration(&opened);
     let Opened { node_id, config, controller, directories, clock, certificates, calls, logins, .. } = opened;
     if let Some(watched) = &watched {
         let (controller, certificates) = (controller.clone(), Arc::clone(&certificates));
-        watched.show(Subject { id: node_id, controller, directories, certificates, broker: None });
+        watched.show(Subject::of_controller(node_id, controller, directories, certificates));
     }
     let waiting = leaderless::watch(controller.clone(), config, calls.controllers);
     let certificates = certificates.watch(Arc::clone(&clock));
     let background = async move {
         tokio::join!(waiting, logins.keep_keys(), certificates);
     };
-    Ok(RunningController::start(registration, controller, background, door, &clock, watched))
+    Ok(RunningController::start(registration, controller, background, listener, &clock, watched))
 }

@@ -1,13 +1,10 @@
 //! How a node's directories can fall short of what it had, each with its remedy.
 
-use std::fmt;
 use std::path::PathBuf;
 
+use klamm_server::{AbsentDirectory, abbreviated_list};
 use klamm_types::{Offset, TopicPartition, Uuid};
 use thiserror::Error;
-
-/// How many things of a kind a message names.
-const NAMED_MAX: usize = 8;
 
 /// Why serving the directories would lose or hide records.
 #[derive(Debug, Error)]
@@ -59,14 +56,14 @@ pub enum Incomplete {
     #[error(
         "{}. Mount its disk, and give all directories of the node to 'klamm serve' (-d FIRST -d SECOND …); commands \
         then take -b HOST:PORT",
-        listed(.0.iter())
+        abbreviated_list(.0.iter())
     )]
     AbsentDirectories(Vec<AbsentDirectory>),
     /// Partitions are on a disk that is not there, and the node has no other for records.
     #[error(
         "{}. No log directory is left, since nothing is in {}, and records written there would be hidden once the disk \
         is back. Mount it. If it is lost for good, create an empty folder there for each of its partitions",
-        listed(absent.iter()),
+        abbreviated_list(absent.iter()),
         paths(empty)
     )]
     NoLogDirectory { empty: Vec<PathBuf>, absent: Vec<AbsentDirectory> },
@@ -83,7 +80,7 @@ pub enum Incomplete {
     #[error(
         "none of the given directories has {}, and a log directory of this node seems to be missing{}. Mount its disk, \
         and give all directories to 'klamm serve'. If it is lost for good, create an empty folder for each such partition",
-        listed(partitions.iter()),
+        abbreviated_list(partitions.iter()),
         directories.iter().map(|id| format!(" (directory.id={id})")).collect::<String>()
     )]
     Unlocated { partitions: Vec<TopicPartition>, directories: Vec<Uuid> },
@@ -97,29 +94,6 @@ pub enum Incomplete {
     Vanished { folders: Vec<PathBuf>, checkpoints: Vec<PathBuf> },
 }
 
-/// A log directory that the metadata has partitions in, and that the node was not started with.
-#[derive(Debug)]
-pub struct AbsentDirectory {
-    pub(super) id: Uuid,
-    pub(super) partitions: Vec<TopicPartition>,
-}
-
-impl fmt::Display for AbsentDirectory {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (id, partitions) = (self.id, listed(self.partitions.iter()));
-        write!(
-            f,
-            "the log directory with directory.id={id} in its meta.properties is missing; it holds {partitions}"
-        )
-    }
-}
-
 fn paths(paths: &[PathBuf]) -> String {
-    listed(paths.iter().map(|path| path.display()))
-}
-
-fn listed(things: impl ExactSizeIterator<Item = impl fmt::Display>) -> String {
-    let more = things.len().saturating_sub(NAMED_MAX);
-    let named = things.take(NAMED_MAX).map(|thing| thing.to_string()).collect::<Vec<_>>().join(", ");
-    if more == 0 { named } else { format!("{named} and {more} more") }
+    abbreviated_list(paths.iter().map(|path| path.display()))
 }

@@ -5,17 +5,17 @@ use std::sync::Arc;
 use klamm_config::BrokerConfig;
 use klamm_controller::{Controller, ControllerOptions, mark_incarnation};
 use klamm_metadata::{BrokerEndpoint, Image};
+use klamm_server::{Calls, Certificates, Logins};
 use klamm_storage::LogDirectories;
 use klamm_types::{Clock, random};
 use tracing::warn;
 
+use super::Prepared;
 use super::directories::Examined;
 use super::listeners::controller_endpoint;
-use super::{Prepared, StartError};
-use crate::certificates::{Calls, Certificates};
+use super::quorum::member_options;
+use crate::error::StartError;
 use crate::lifecycle::Registration;
-use crate::login::Logins;
-use crate::quorum::cluster;
 
 /// The metadata, open; the logs are not yet.
 pub(super) struct Opened {
@@ -59,7 +59,7 @@ pub(super) fn open(prepared: Prepared, cluster_id: String) -> Result<Opened, Sta
         controller_endpoint: controller_endpoint(&config),
         clean_broker_epoch: directories.clean_broker_epoch(),
     };
-    let member = |quorum| cluster::member(quorum, &config, calls.controllers.clone(), has_lost_metadata);
+    let member = |quorum| member_options(quorum, &config, calls.controllers.clone(), has_lost_metadata);
     let controller = Controller::start_on(&found, options, config.quorum.as_ref().map(member))?;
     let logins = Logins::new(rules, controller.clone(), Arc::clone(&clock));
     Ok(Opened {

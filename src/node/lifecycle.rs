@@ -15,11 +15,12 @@ use klamm_protocol::messages::broker_registration_request::{BrokerRegistrationRe
 use klamm_protocol::messages::controller_registration_request::{
     ControllerRegistrationRequest, Feature as ControllerFeature, Listener as ControllerListener,
 };
+use klamm_server::Core;
 use klamm_types::{Clock, Uuid, duration_of_ms};
+use tokio::sync::watch;
 use tracing::{info, warn};
 
-use super::node::Node;
-use super::start::StartError;
+use crate::error::StartError;
 
 /// The pause before a registration that was refused for now is tried again.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
@@ -32,7 +33,7 @@ const LAST_WORD_MAX: Duration = Duration::from_secs(2);
 
 /// What a broker says of itself when it registers.
 #[derive(Clone, Debug)]
-pub(super) struct Registration {
+pub(crate) struct Registration {
     pub node_id: i32,
     pub cluster_id: String,
     pub incarnation_id: Uuid,
@@ -102,7 +103,7 @@ impl Registration {
 ///
 /// # Errors
 /// The cluster refuses this broker, or nobody answered in time.
-pub(super) async fn register(
+pub(crate) async fn register(
     controller: &Controller,
     registration: &Registration,
     config: &BrokerConfig,
@@ -166,13 +167,13 @@ fn given_up(code: ErrorCode, patience: Duration) -> StartError {
     }
 }
 
-/// Whether nobody was there to answer: [`super::tasks::leaderless`] says so.
-pub(super) fn has_no_leader(code: ErrorCode) -> bool {
+/// Whether nobody was there to answer: [`klamm_server::leaderless`] says so.
+pub(crate) fn has_no_leader(code: ErrorCode) -> bool {
     matches!(code, ErrorCode::NotController | ErrorCode::RequestTimedOut)
 }
 
 /// A controller is known by its registration too. A node that is none has nothing to say.
-pub(super) async fn register_controller(
+pub(crate) async fn register_controller(
     controller: &Controller,
     registration: &Registration,
 ) -> Result<(), ErrorCode> {
@@ -185,60 +186,60 @@ pub(super) async fn register_controller(
 }
 
 /// Tells the controller that this broker lives, until it stops.
-pub(super) async fn run(node: Arc<Node>, mut registration: Registration) {
-    let mut failed_directories = node.failures.known.subscribe();
-    let mut leader = node.controller.leader();
+pub(crate) async fn run(core: Arc<Core>, mut registration: Registration, unfenced: watch::Sender<bool>) {
+    let mut failed_directories = core.failures.subscribe_count();
+    let mut leader = core.controller.leader();
     loop {
         failed_directories.mark_unchanged();
         leader.mark_unchanged();
         let answer = tokio::select! {
-            answer = node.controller.heartbeat(heartbeat(&node, &registration, false)) => answer,
-            () = node.stopping() => return,
+            answer = core.controller.heartbeat(heartbeat(&core, &registration, false)) => answer,
+            () = core.stopping() => return,
         };
         match ErrorCode::from_wire(answer.error_code) {
             ErrorCode::None => {
                 let opens = !answer.is_fenced;
-                if node.unfenced.send_replace(opens) != opens {
+                if unfenced.send_replace(opens) != opens {
                     let state = if opens { "unfenced" } else { "fenced" };
                     info!("the controller has {state} this broker");
                 }
             }
             ErrorCode::StaleBrokerEpoch | ErrorCode::BrokerIdNotRegistered => {
-                registration.previous_broker_epoch = node.controller.broker_epoch();
-                let config = node.config();
-                let again = register(&node.controller, &registration, &config, &*node.clock);
+                registration.previous_broker_epoch = core.controller.broker_epoch();
+                let config = core.config();
+                let again = register(&core.controller, &registration, &config, &*core.clock);
                 tokio::select! {
                     outcome = again => if let Err(error) = outcome {
                         warn!(%error, "this broker lost its registration and cannot register again");
                     },
-                    () = node.stopping() => return,
+                    () = core.stopping() => return,
                 }
             }
             code => warn!(code = code.name(), "the controller refuses this broker's heartbeat"),
         }
-        let interval_ms = u64::try_from(node.config().cluster.heartbeat_interval_ms).unwrap_or(1);
-        let is_open = *node.unfenced.borrow();
+        let interval_ms = u64::try_from(core.config().cluster.heartbeat_interval_ms).unwrap_or(1);
+        let is_open = *unfenced.borrow();
         let pause = if is_open { Duration::from_millis(interval_ms) } else { CATCH_UP_PAUSE };
         tokio::select! {
-            () = node.clock.wait(pause) => {}
+            () = core.clock.wait(pause) => {}
             // The leaderships in one that has failed do not wait; the sender lives in this node.
             Ok(()) = failed_directories.changed() => {}
             // A new controller notices at once that this broker is gone only if it has heard from it.
             Ok(()) = leader.changed() => {}
-            () = node.stopping() => return,
+            () = core.stopping() => return,
         }
     }
 }
 
-fn heartbeat(node: &Node, registration: &Registration, want_shut_down: bool) -> BrokerHeartbeatRequest {
-    let online = node.directories.all().iter().filter(|directory| directory.health().failure().is_none());
+fn heartbeat(core: &Core, registration: &Registration, want_shut_down: bool) -> BrokerHeartbeatRequest {
+    let online = core.directories.all().iter().filter(|directory| directory.health().failure().is_none());
     let online: BTreeSet<Uuid> = online.filter_map(|directory| directory.id()).collect();
     let offline = registration.log_dir_ids.iter().filter(|id| !online.contains(id)).copied();
     BrokerHeartbeatRequest {
-        broker_id: node.id.0,
-        broker_epoch: node.controller.broker_epoch(),
+        broker_id: core.id.0,
+        broker_epoch: core.controller.broker_epoch(),
         // What the broker's logs have followed, not what is merely known.
-        current_metadata_offset: node.partitions.applied().borrow().0 - 1,
+        current_metadata_offset: core.partitions.applied().borrow().0 - 1,
         want_shut_down,
         offline_log_dirs: offline.collect(),
         ..BrokerHeartbeatRequest::default()
@@ -246,18 +247,18 @@ fn heartbeat(node: &Node, registration: &Registration, want_shut_down: bool) -> 
 }
 
 /// Hands the leaderships over: returns when the controller says that the broker may go, or will not say it in time.
-pub(super) async fn hand_over(node: &Node, registration: &Registration) {
-    let deadline = node.clock.elapsed() + HAND_OVER_MAX;
-    while node.clock.elapsed() < deadline {
-        let asking = node.controller.heartbeat(heartbeat(node, registration, true));
+pub(crate) async fn hand_over(core: &Core, registration: &Registration) {
+    let deadline = core.clock.elapsed() + HAND_OVER_MAX;
+    while core.clock.elapsed() < deadline {
+        let asking = core.controller.heartbeat(heartbeat(core, registration, true));
         let answer = tokio::select! {
             answer = asking => answer,
-            () = node.clock.wait(LAST_WORD_MAX) => break,
+            () = core.clock.wait(LAST_WORD_MAX) => break,
         };
         if answer.should_shut_down || answer.error_code != 0 {
             return;
         }
-        node.clock.wait(CATCH_UP_PAUSE).await;
+        core.clock.wait(CATCH_UP_PAUSE).await;
     }
     warn!("the controller did not move all leaderships to other brokers in time");
 }

@@ -4,20 +4,25 @@
 use std::future::pending;
 use std::os::unix::net::UnixStream as StdUnixStream;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use anyhow::{anyhow, bail};
-use klamm_cli_base::runtime::Runtime;
 use klamm_config::{BrokerConfig, Layers, STANDARD_AUTHORIZER};
-use klamm_node::{NodeOptions, RunningNode, StartError, Work};
+use klamm_server::Work;
 use klamm_storage::disk::{LockFile, LockState};
 use nix::unistd::geteuid;
 use tokio::net::UnixStream;
+use tokio::runtime::Builder;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::watch;
 
+use super::error::EmbeddedError;
 use super::holder::Holder;
+use super::preflight::unwritable_partition;
+use crate::error::StartError;
+use crate::running::RunningNode;
+use crate::start::NodeOptions;
 
 /// A broker in this process, from its start to its end. Dropping it stops it in order.
 pub(super) struct Broker {
@@ -39,7 +44,7 @@ enum State {
     /// With its address, where it listens.
     Serving(String),
     /// It does not hold the lock any longer.
-    Ended(Result<Ending, String>),
+    Ended(Result<Ending, Arc<EmbeddedError>>),
 }
 
 /// Why a broker has ended well.
@@ -51,13 +56,13 @@ pub(super) enum Ending {
     Replaced,
 }
 
-type Started = anyhow::Result<Option<(RunningNode, Holder)>>;
+type Started = Result<Option<(RunningNode, Holder)>, EmbeddedError>;
 
 impl Broker {
     /// Begins to start one without a port, unless another process gets the lock first.
-    pub(super) fn start(dir: &Path) -> anyhow::Result<Self> {
-        if let Some(why) = super::unwritable_partition(dir) {
-            bail!(why);
+    pub(super) fn start(dir: &Path) -> Result<Self, EmbeddedError> {
+        if let Some(unwritable) = unwritable_partition(dir) {
+            return Err(unwritable.into());
         }
         let (options, dir) = (NodeOptions::new(config(dir, Layers::default())?), dir.to_owned());
         Self::spawn(async move || {
@@ -68,17 +73,18 @@ impl Broker {
     }
 
     /// Begins to start one with a port, in place of a command that holds the directory.
-    pub(super) fn listening(dir: &Path, timeout: Duration) -> anyhow::Result<Self> {
+    pub(super) fn listening(dir: &Path, timeout: Duration) -> Result<Self, EmbeddedError> {
         let config = config(dir, Layers { listen: vec!["127.0.0.1:0".to_owned()], ..Layers::default() })?;
         Self::spawn(async move || {
             Holder::take_over(|| NodeOptions::new(config.clone()), timeout).await.map(Some)
         })
     }
 
-    fn spawn(start: impl AsyncFnOnce() -> Started + Send + 'static) -> anyhow::Result<Self> {
+    fn spawn(start: impl AsyncFnOnce() -> Started + Send + 'static) -> Result<Self, EmbeddedError> {
         let ((orders, received), (states, state)) = (unbounded_channel(), watch::channel(State::Starting));
         let thread = thread::Builder::new().name("broker".to_owned()).spawn(move || {
-            let ending = Runtime::new(2).map_err(anyhow::Error::from).and_then(|runtime| {
+            let runtime = Builder::new_multi_thread().worker_threads(2).enable_all().build();
+            let ending = runtime.map_err(EmbeddedError::from).and_then(|runtime| {
                 runtime.block_on(async {
                     let Some((node, holder)) = start().await? else { return Ok(Ending::Replaced) };
                     let address = node.ready().listeners.first().map(ToString::to_string);
@@ -86,21 +92,21 @@ impl Broker {
                     serve(node, holder, received).await
                 })
             });
-            states.send_replace(State::Ended(ending.map_err(|error| crate::in_one_line(&error))));
+            states.send_replace(State::Ended(ending.map_err(Arc::new)));
         })?;
         Ok(Self { orders, state, thread: Some(thread) })
     }
 
     /// Where it listens, once it does.
-    pub(super) async fn address(&mut self) -> anyhow::Result<String> {
+    pub(super) async fn address(&mut self) -> Result<String, EmbeddedError> {
         match self.wait_for(|state| !matches!(state, State::Starting)).await? {
             State::Serving(address) => Ok(address),
-            _ => bail!("the broker has stopped"),
+            _ => Err(EmbeddedError::Stopped),
         }
     }
 
     /// A new connection; `None` where another process has taken its place.
-    pub(super) async fn connect(&mut self) -> anyhow::Result<Option<UnixStream>> {
+    pub(super) async fn connect(&mut self) -> Result<Option<UnixStream>, EmbeddedError> {
         self.wait_for(|state| !matches!(state, State::Starting)).await?;
         let (ours, theirs) = UnixStream::pair()?;
         match self.orders.send(Order::Attach(theirs.into_std()?)) {
@@ -113,24 +119,24 @@ impl Broker {
     ///
     /// # Errors
     /// Why it did not start, or did not leave the directory clean.
-    pub(super) async fn finish(&mut self) -> anyhow::Result<Ending> {
+    pub(super) async fn finish(&mut self) -> Result<Ending, EmbeddedError> {
         // One that takes no more orders is ending by itself.
         let _ = self.orders.send(Order::Finish);
         self.ended().await
     }
 
-    async fn ended(&mut self) -> anyhow::Result<Ending> {
+    async fn ended(&mut self) -> Result<Ending, EmbeddedError> {
         let State::Ended(Ok(ending)) = self.wait_for(|state| matches!(state, State::Ended(_))).await? else {
             unreachable!("a failure is an error, and no other state is waited for")
         };
         Ok(ending)
     }
 
-    async fn wait_for(&mut self, wanted: impl FnMut(&State) -> bool) -> anyhow::Result<State> {
+    async fn wait_for(&mut self, wanted: impl FnMut(&State) -> bool) -> Result<State, EmbeddedError> {
         match self.state.wait_for(wanted).await.map(|state| state.clone()) {
-            Ok(State::Ended(Err(failure))) => Err(anyhow!(failure)),
+            Ok(State::Ended(Err(failure))) => Err(EmbeddedError::Shared(failure)),
             Ok(state) => Ok(state),
-            Err(_) => bail!("the broker has panicked"),
+            Err(_) => Err(EmbeddedError::Panicked),
         }
     }
 }
@@ -152,7 +158,7 @@ async fn serve(
     mut node: RunningNode,
     mut holder: Holder,
     mut orders: UnboundedReceiver<Order>,
-) -> anyhow::Result<Ending> {
+) -> Result<Ending, EmbeddedError> {
     let mut housekeeping: Work<()> = Box::pin(pending());
     let ending = loop {
         tokio::select! {
@@ -184,13 +190,13 @@ fn refused(dir: &Path, error: StartError) -> Started {
     match error {
         // They name the directory themselves.
         StartError::Directory(_) | StartError::Incomplete(_) => Err(error.into()),
-        error => Err(anyhow::Error::from(error).context(dir.display().to_string())),
+        source => Err(EmbeddedError::StartIn { dir: dir.to_owned(), source }),
     }
 }
 
 /// Whoever serves the directory may keep by a file what this process would delete by default: it deletes nothing. Whoever
 /// can write to the directory may do everything, the ACLs of the cluster included. A group has no other members to wait for.
-fn config(dir: &Path, layers: Layers) -> anyhow::Result<BrokerConfig> {
+fn config(dir: &Path, layers: Layers) -> Result<BrokerConfig, EmbeddedError> {
     let flags = [
         ("authorizer.class.name", STANDARD_AUTHORIZER),
         ("super.users", "User:ANONYMOUS"),

@@ -21,16 +21,16 @@ use klamm_net::{Answer, Peer, Reply, Service, Stranger};
 use klamm_protocol::messages::api_versions_response::ApiVersionsResponse;
 use klamm_protocol::messages::vote_request::VoteRequest;
 use klamm_protocol::{ApiKey, ErrorCode};
+use klamm_server::{Call, leaderless};
 use klamm_types::{duration_of_ms, random};
 use tokio::task::JoinSet;
 use tracing::{info, warn};
 
+use super::Prepared;
 use super::listeners::ControllerListeners;
-use super::{Prepared, StartError};
-use crate::call::Call;
-use crate::quorum::cluster::of_voters;
-use crate::running_node::DRAIN_PATIENCE;
-use crate::tasks::leaderless;
+use super::quorum::of_voters;
+use crate::error::StartError;
+use crate::shutdown::DRAIN_PATIENCE;
 
 /// The answer to ApiVersions of a controller without a cluster id.
 const NO_ID: ErrorCode = ErrorCode::BrokerNotAvailable;

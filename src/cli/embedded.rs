@@ -1,0 +1,53 @@
+//! Connects `-d DIR` to the embedded broker of `klamm_node`, and checks what the flag names.
+
+use std::path::Path;
+
+use klamm_cli_base::directory::refuse_partition_folder;
+use klamm_cli_base::embedded::{Embedded, StartOptions};
+pub(crate) use klamm_node::embedded::{Holder, unwritable_partition};
+use klamm_storage::checkpoint::{LOCK_FILE, META_PROPERTIES_FILE, SOCKET_FILE};
+use klamm_types::Boxed;
+
+/// The function that [`klamm_cli_base::embedded::install`] is given.
+pub(crate) fn start(options: StartOptions) -> Boxed<'static, anyhow::Result<Embedded>> {
+    Box::pin(async move {
+        let StartOptions { dir, timeout, listen } = options;
+        // The command reports a full disk itself.
+        klamm_observe::log_to_stderr("warn,klamm_storage::room=off");
+        check_place(&dir)?;
+        let (broker, address) = if listen {
+            let (broker, address) = klamm_node::embedded::Embedded::listening(&dir, timeout).await?;
+            (broker, Some(address))
+        } else {
+            (klamm_node::embedded::Embedded::start(&dir, timeout).await?, None)
+        };
+        let bootstrap = broker.bootstrap();
+        Ok(Embedded { bootstrap, address, stop: Box::pin(async { Ok(broker.stop().await?) }) })
+    })
+}
+
+/// Checks the directory that `-d` names before anything is written there.
+pub(crate) fn check_place(dir: &Path) -> anyhow::Result<()> {
+    refuse_partition_folder(dir)?;
+    warn_of_other_files(dir);
+    Ok(())
+}
+
+/// Warns where a log directory is about to be made among files that are not its own: `-d .` is easily typed.
+fn warn_of_other_files(dir: &Path) {
+    let Ok(entries) = dir.read_dir() else { return };
+    let mut others = entries.flatten().map(|entry| entry.file_name().to_string_lossy().into_owned());
+    // Another command may be formatting it just now.
+    let is_ours = |name: &str| {
+        [LOCK_FILE, SOCKET_FILE, "lost+found"].contains(&name) || name.starts_with(META_PROPERTIES_FILE)
+    };
+    if let Some(other) = others.find(|name| !is_ours(name))
+        && !dir.join(META_PROPERTIES_FILE).exists()
+    {
+        tracing::warn!(
+            "{} is not a log directory yet, and has other files such as {other}: topics will be stored among them. Give -d a \
+            folder of its own",
+            dir.display()
+        );
+    }
+}

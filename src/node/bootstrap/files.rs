@@ -1,0 +1,25 @@
+//! Writes files that hold keys or passwords.
+
+use std::fs::{self, OpenOptions};
+use std::io::{self, Write as _};
+use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
+use std::path::Path;
+
+use klamm_storage::disk::open_keeping_owner;
+
+/// A new file, readable as `mode` says from its first byte on.
+pub(super) fn write(path: &Path, text: &str, mode: u32) -> io::Result<()> {
+    let mut options = OpenOptions::new();
+    options.write(true).truncate(true).mode(mode);
+    let mut file = open_keeping_owner(options, path)?;
+    file.set_permissions(fs::Permissions::from_mode(mode))?;
+    file.write_all(text.as_bytes())?;
+    file.sync_all()
+}
+
+/// Puts a whole file in the place of another.
+pub(super) fn replace(path: &Path, text: &str, mode: u32) -> io::Result<()> {
+    let draft = path.with_extension(format!("{}.new", std::process::id()));
+    write(&draft, text, mode)?;
+    fs::rename(&draft, path)
+}

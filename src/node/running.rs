@@ -1,0 +1,248 @@
+//! A running node and its shutdown.
+
+use std::fmt;
+use std::sync::Arc;
+
+use klamm_config::ListenAddress;
+use klamm_net::Peer;
+use klamm_net::listener::Attacher;
+use klamm_net::outgoing::{Address, ConnectionOptions};
+use klamm_net::socket::Socket;
+use klamm_net::tls::TlsServer;
+use klamm_security::Principal;
+use klamm_server::{
+    AuditFile, AuditLog, Certificates, ControllerListener, KnowSchemas, RunningBroker, VerifyTransactions,
+    Watched, Work, inter_broker_address,
+};
+use klamm_storage::StorageError;
+use klamm_types::Boxed;
+use tokio::net::UnixStream;
+
+use crate::controller_only::LoneController;
+use crate::error::StopError;
+use crate::lifecycle::{self, Registration};
+use crate::shutdown::{DRAIN_PATIENCE, mark_clean};
+
+/// The listener name of commands that come through the log directory's socket. Configured names are in upper case, so no
+/// SASL settings can apply to it.
+const DIRECTORY_LISTENER: &str = "directory";
+
+/// What the ready line says.
+#[derive(Debug, Clone)]
+pub struct Ready {
+    /// `node.id`.
+    pub node: i32,
+    /// Where clients are served, with the real ports; nowhere by a controller alone.
+    pub listeners: Vec<ListenAddress>,
+    /// Where the quorum is served; none for a node that is alone.
+    pub controllers: Vec<ListenAddress>,
+    /// Where metrics are served.
+    pub metrics: Option<ListenAddress>,
+}
+
+impl fmt::Display for Ready {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "ready node={}", self.node)?;
+        if !self.listeners.is_empty() {
+            f.write_str(" listener=")?;
+            list(f, &self.listeners)?;
+        }
+        if !self.controllers.is_empty() {
+            f.write_str(" controller=")?;
+            list(f, &self.controllers)?;
+        }
+        let Some(metrics) = &self.metrics else { return Ok(()) };
+        f.write_str(" metrics=")?;
+        list(f, std::slice::from_ref(metrics))
+    }
+}
+
+fn list(f: &mut fmt::Formatter<'_>, listeners: &[ListenAddress]) -> fmt::Result {
+    for (index, listener) in listeners.iter().enumerate() {
+        f.write_str(if index > 0 { "," } else { "" })?;
+        match listener {
+            // Without a host it is every address of this machine: one that can be connected to stands for it.
+            ListenAddress::Tcp { host, port } if host.is_empty() => write!(f, "0.0.0.0:{port}")?,
+            other => write!(f, "{other}")?,
+        }
+    }
+    Ok(())
+}
+
+/// A running broker, or a controller-only node. Dropping it without [`RunningNode::shutdown`] is an unclean shutdown.
+pub struct RunningNode {
+    pub(crate) part: Part,
+    pub(crate) ready: Ready,
+    /// The metrics endpoint, which stays open until the shutdown is complete.
+    pub(crate) watched: Option<Watched>,
+}
+
+pub(crate) enum Part {
+    Broker(Box<Serving>),
+    Controller(Box<LoneController>),
+}
+
+/// A node with the broker role, which may be a controller too.
+pub(crate) struct Serving {
+    pub(crate) broker: RunningBroker,
+    /// Open if the node is a controller of a cluster.
+    pub(crate) controller_listener: Option<ControllerListener>,
+    /// `None` on a standalone node.
+    pub(crate) registration: Option<Registration>,
+}
+
+impl RunningNode {
+    #[must_use]
+    pub fn ready(&self) -> &Ready {
+        &self.ready
+    }
+
+    pub(crate) fn broker(&self) -> Option<&RunningBroker> {
+        match &self.part {
+            Part::Broker(serving) => Some(&serving.broker),
+            Part::Controller(_) => None,
+        }
+    }
+
+    pub(crate) fn broker_mut(&mut self) -> Option<&mut RunningBroker> {
+        match &mut self.part {
+            Part::Broker(serving) => Some(&mut serving.broker),
+            Part::Controller(_) => None,
+        }
+    }
+
+    fn certificates(&self) -> &Certificates {
+        match &self.part {
+            Part::Broker(serving) => serving.broker.certificates(),
+            Part::Controller(controller) => &controller.certificates,
+        }
+    }
+
+    /// Serves a connected stream as an anonymous client.
+    pub fn attach(&self, stream: UnixStream) {
+        self.attach_as(stream, Principal::anonymous());
+    }
+
+    /// Serves a connected stream whose principal the caller vouches for.
+    pub fn attach_as(&self, stream: UnixStream, principal: Principal) {
+        self.attach_at("PLAINTEXT", stream, principal);
+    }
+
+    /// Serves a command of the user `uid`, who has proved write access to the log directory and so is a super user.
+    pub fn attach_command(&self, stream: UnixStream, uid: u32) {
+        self.attach_at(DIRECTORY_LISTENER, stream, Principal::directory_writer(uid));
+    }
+
+    fn attach_at(&self, listener: &str, stream: UnixStream, principal: Principal) {
+        let mut peer = Peer::new(listener.into(), "embedded".into(), None);
+        peer.principal = Arc::new(principal);
+        if let Some(broker) = self.broker() {
+            broker.attach(Socket::Unix(stream), peer);
+        }
+    }
+
+    /// Lets a task of this process attach connections to the broker. `None` on a controller-only node.
+    #[must_use]
+    pub fn attacher(&self) -> Option<Attacher> {
+        self.broker().map(RunningBroker::attacher)
+    }
+
+    /// The TLS context of a listener, which follows renewed certificates. `None` for a plaintext listener.
+    #[must_use]
+    pub fn listener_tls(&self, name: &str) -> Option<Arc<TlsServer>> {
+        self.certificates().of_listener(name)
+    }
+
+    /// The inter-broker addresses of all registered brokers, and how to connect to them. `None` outside a cluster.
+    #[must_use]
+    pub fn inter_broker(&self) -> Option<(Vec<Address>, ConnectionOptions)> {
+        let core = self.broker().map(RunningBroker::core).filter(|core| core.controller.is_member())?;
+        let (config, image) = (core.config(), core.image());
+        let addresses = image.brokers().values().filter_map(|broker| inter_broker_address(&config, broker));
+        Some((addresses.collect(), core.inter_broker_options.clone()))
+    }
+
+    /// See [`RunningBroker::know_schemas_by`].
+    pub fn know_schemas_by(&self, known: Arc<dyn KnowSchemas>) {
+        if let Some(broker) = self.broker() {
+            broker.know_schemas_by(known);
+        }
+    }
+
+    /// See [`RunningBroker::verify_transactions_by`].
+    pub fn verify_transactions_by(&self, own: Arc<dyn VerifyTransactions>) {
+        if let Some(broker) = self.broker() {
+            broker.verify_transactions_by(own);
+        }
+    }
+
+    /// Reloads the certificates whose files have changed. Returns `false` if the node has none.
+    pub fn renew_certificates(&self) -> bool {
+        let certificates = self.certificates();
+        certificates.look(true);
+        !certificates.is_empty()
+    }
+
+    /// Starts writing the audit log. If its target is a file, the caller closes that after the shutdown.
+    pub fn write_audit(&mut self, log: AuditLog) -> Option<AuditFile> {
+        if let Some(broker) = self.broker_mut() {
+            broker.write_audit(&log);
+        }
+        log.into_file()
+    }
+
+    /// See [`RunningBroker::sync`].
+    pub fn sync(&mut self, retention: bool) -> Work<Result<(), StorageError>> {
+        self.broker_mut().map_or_else(no_work, |broker| broker.sync(retention))
+    }
+
+    /// See [`RunningBroker::maintain`].
+    pub fn maintain(&mut self) -> Work<()> {
+        self.broker_mut().map_or_else(no_work, RunningBroker::maintain)
+    }
+
+    /// Resolves when the node can no longer serve because its log directories have failed.
+    pub async fn failed(&self) {
+        match &self.part {
+            Part::Broker(serving) => serving.broker.failed().await,
+            Part::Controller(controller) => controller.failed().await,
+        }
+    }
+
+    /// Completes the requests in flight, closes the logs and marks the directories clean.
+    pub fn shutdown(self) -> Boxed<'static, Result<(), StopError>> {
+        Box::pin(async move {
+            let Self { part, ready: _, watched } = self;
+            let stopped = match part {
+                Part::Broker(serving) => serving.shutdown().await,
+                Part::Controller(controller) => controller.shutdown().await,
+            };
+            drop(watched);
+            stopped
+        })
+    }
+}
+
+fn no_work<T: 'static>() -> Work<T> {
+    Box::pin(async { None })
+}
+
+impl Serving {
+    async fn shutdown(self) -> Result<(), StopError> {
+        let Self { broker, controller_listener, registration } = self;
+        let core = Arc::clone(broker.core());
+        if let Some(registration) = registration
+            && core.config().cluster.controlled_shutdown_enable
+        {
+            lifecycle::hand_over(&core, &registration).await;
+        }
+        let points =
+            broker.stop(DRAIN_PATIENCE).await.map_err(|error| StopError::Broken(error.to_string()))?;
+        let broker_epoch = core.controller.broker_epoch();
+        core.controller.shutdown().await.map_err(|error| StopError::Broken(error.to_string()))?;
+        if let Some(listener) = controller_listener {
+            listener.close(DRAIN_PATIENCE).await;
+        }
+        mark_clean(&core.directories, &points, broker_epoch)
+    }
+}

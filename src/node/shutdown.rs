@@ -1,0 +1,27 @@
+//! What the shutdown of a broker and that of a controller-only node have in common.
+
+use std::time::Duration;
+
+use klamm_storage::{LogDirectories, LogPoint};
+use tracing::{info, warn};
+
+use crate::error::StopError;
+
+/// How long a shutdown waits for clients to receive their outstanding responses.
+pub(crate) const DRAIN_PATIENCE: Duration = Duration::from_secs(5);
+
+/// Marks the directories clean, the last thing that is done.
+pub(crate) fn mark_clean(
+    directories: &LogDirectories,
+    points: &[LogPoint],
+    broker_epoch: i64,
+) -> Result<(), StopError> {
+    let all = directories.all().len() + directories.failed().len();
+    let clean = directories.finish_clean(points, broker_epoch);
+    if clean < all {
+        warn!("{} of {all} log directories are not marked clean", all - clean);
+        return Err(StopError::Unclean { unclean: all - clean, all });
+    }
+    info!("stopped; every log directory is clean");
+    Ok(())
+}

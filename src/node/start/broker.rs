@@ -1,0 +1,82 @@
+//! The end of a broker's start: it registers, opens its logs, accepts clients and waits until it is unfenced.
+
+use std::sync::Arc;
+
+use klamm_net::listener::Listener;
+use klamm_net::quotas::ConnectionLimits;
+use klamm_server::{BrokerOptions, RunningBroker, leaderless, lifeline};
+use tokio::sync::watch;
+
+use super::metadata::{Opened, registration};
+use crate::error::StartError;
+use crate::lifecycle::{self, Registration};
+
+/// What a broker needs besides its metadata.
+pub(super) struct Parts {
+    pub(super) listeners: Vec<Listener>,
+    pub(super) connection_limits: ConnectionLimits,
+    pub(super) awaits_schemas: bool,
+}
+
+/// The broker serves clients when this returns. Only a broker of a cluster has a registration of its own.
+pub(super) async fn start(
+    opened: Opened,
+    parts: Parts,
+) -> Result<(RunningBroker, Option<Registration>), StartError> {
+    let Parts { listeners, connection_limits, awaits_schemas } = parts;
+    let registration = register(&opened).await?;
+    let Opened {
+        node_id,
+        cluster_id,
+        config,
+        directories,
+        controller,
+        logins,
+        clock,
+        certificates,
+        calls,
+        ..
+    } = opened;
+    let controller_options = calls.controllers.clone();
+    let mut broker = RunningBroker::start(BrokerOptions {
+        node_id,
+        cluster_id,
+        config,
+        clock,
+        controller,
+        directories,
+        certificates,
+        calls,
+        logins,
+        connection_limits,
+        awaits_schemas,
+        listeners,
+    })
+    .await?;
+    if let Some(registration) = &registration {
+        let core = Arc::clone(broker.core());
+        let (unfenced, mut is_unfenced) = watch::channel(false);
+        broker.spawn(lifeline::watch(core.controller.clone(), node_id));
+        broker.spawn(leaderless::watch(core.controller.clone(), core.config(), controller_options));
+        broker.spawn_worker(lifecycle::run(core, registration.clone(), unfenced));
+        let waited = is_unfenced.wait_for(|is_unfenced| *is_unfenced).await;
+        waited.map_err(|_| StartError::Broken("the heartbeat task has stopped".to_owned()))?;
+    }
+    Ok((broker, registration))
+}
+
+/// A broker of a cluster waits until its registration is committed: only then does the image say which logs are its own.
+async fn register(opened: &Opened) -> Result<Option<Registration>, StartError> {
+    if !opened.controller.is_member() {
+        return Ok(None);
+    }
+    let registration = registration(opened);
+    let Opened { controller, config, clock, calls, .. } = opened;
+    tokio::select! {
+        registered = lifecycle::register(controller, &registration, config, &**clock) => registered?,
+        () = leaderless::watch(controller.clone(), Arc::clone(config), calls.controllers.clone()) => {
+            return Err(StartError::Broken("the controller thread has stopped".to_owned()));
+        }
+    };
+    Ok(Some(registration))
+}
