@@ -9,12 +9,12 @@ use klamm_net::{Answer, Reply};
 use klamm_protocol::{Api, ApiKey, DecodeError};
 use klamm_security::rights::Operation;
 
-use super::call::{Call, Refusal};
-use super::handlers::api_versions;
-use super::handlers::decided::{AsksController, Decided, decide};
-use super::login::Taken;
-use super::refusals::{Refusable, refuse};
-use super::session::Session;
+use crate::handlers::api_versions;
+use crate::handlers::decided::{AsksController, Decided, decide};
+use crate::request::call::{Call, Refusal};
+use crate::request::refusals::{Refusable, refuse};
+use crate::request::sasl::Taken;
+use crate::request::session::Session;
 
 /// Serves one API for `S`, which stands behind the listener.
 type Handler<S> = fn(&Arc<S>, &mut Session, Call) -> Result<Reply, DecodeError>;

@@ -42,122 +42,142 @@ use klamm_protocol::messages::update_features_request::UpdateFeaturesRequest;
 use klamm_protocol::messages::write_share_group_state_request::WriteShareGroupStateRequest;
 use klamm_security::rights::{Authorizer, Operation};
 
-use super::api_table::{ApiTable, Row, anyone, decided, named, needs};
-use super::handlers::decided::AsksController;
-use super::handlers::{
-    acls, api_versions, client_quotas, cluster, configs, delete_records, describe_topics, fetch,
-    find_coordinator, groups, leader_epochs, list_offsets, log_dirs, markers, metadata, produce, producers,
-    sasl, share_records, share_states, telemetry, tokens, transactions, users,
+use crate::api_table::{ApiTable, Row, anyone, decided, named, needs};
+use crate::broker::Broker;
+use crate::handlers::decided::AsksController;
+use crate::handlers::{
+    acls, api_versions, client_quotas, cluster, configs, delete_records, describe_topic_partitions, fetch,
+    find_coordinator, groups, list_offsets, log_dirs, metadata, offset_for_leader_epoch, produce, producers,
+    sasl, share_records, share_states, telemetry, tokens, transactions, users, write_txn_markers,
 };
-use super::node::Node;
-use super::quorum;
-use super::refusals::Refusable;
-use super::session::Session;
+use crate::quorum;
+use crate::request::refusals::Refusable;
+use crate::request::session::Session;
 
 /// What a broker serves.
-pub(crate) static APIS: ApiTable<Node> = ApiTable::new(&[
+pub(crate) static APIS: ApiTable<Broker> = ApiTable::new(&[
     named(ApiKey::Produce, produce::handle),
     named(ApiKey::Fetch, fetch::handle),
-    named(ApiKey::ListOffsets, |node, _, call| list_offsets::handle(node, &call)),
-    named(ApiKey::Metadata, |node, _, call| metadata::handle(node, call)),
-    named(ApiKey::OffsetCommit, |node, _, call| groups::commit(node, call)),
-    named(ApiKey::OffsetFetch, |node, _, call| groups::fetch(node, call)),
-    named(ApiKey::FindCoordinator, |node, _, call| find_coordinator::find(node, call)),
-    named(ApiKey::JoinGroup, |node, _, call| groups::join(node, call)),
-    named(ApiKey::Heartbeat, |node, _, call| groups::heartbeat(node, call)),
-    named(ApiKey::LeaveGroup, |node, _, call| groups::leave(node, call)),
-    named(ApiKey::SyncGroup, |node, _, call| groups::sync(node, call)),
-    named(ApiKey::DescribeGroups, |node, _, call| groups::describe(node, call)),
-    named(ApiKey::ListGroups, |node, _, call| groups::list(node, call)),
+    named(ApiKey::ListOffsets, |broker, _, call| list_offsets::handle(&broker.core, &call)),
+    named(ApiKey::Metadata, |broker, _, call| metadata::handle(&broker.core, call)),
+    named(ApiKey::OffsetCommit, |broker, _, call| groups::commit(&broker.groups, call)),
+    named(ApiKey::OffsetFetch, |broker, _, call| groups::fetch(&broker.groups, call)),
+    named(ApiKey::FindCoordinator, |broker, _, call| find_coordinator::find(broker, call)),
+    named(ApiKey::JoinGroup, |broker, _, call| groups::join(&broker.groups, call)),
+    named(ApiKey::Heartbeat, |broker, _, call| groups::heartbeat(&broker.groups, call)),
+    named(ApiKey::LeaveGroup, |broker, _, call| groups::leave(&broker.groups, call)),
+    named(ApiKey::SyncGroup, |broker, _, call| groups::sync(&broker.groups, call)),
+    named(ApiKey::DescribeGroups, |broker, _, call| groups::describe(&broker.groups, call)),
+    named(ApiKey::ListGroups, |broker, _, call| groups::list(&broker.groups, call)),
     anyone(ApiKey::SaslHandshake, |_, _, call| sasl::handshake(&call)),
-    anyone(ApiKey::ApiVersions, |node, session, call| api_versions::handle(node, session, &call)),
+    anyone(ApiKey::ApiVersions, |broker, session, call| {
+        api_versions::handle(APIS.served(), &broker.core, session, &call)
+    }),
     decided::<CreateTopicsRequest, _>(),
     decided::<DeleteTopicsRequest, _>(),
-    named(ApiKey::DeleteRecords, |node, _, call| delete_records::handle(node, call)),
-    named(ApiKey::InitProducerId, |node, _, call| transactions::init_producer_id(node, call)),
-    named(ApiKey::OffsetForLeaderEpoch, |node, _, call| leader_epochs::handle(node, &call)),
-    named(ApiKey::AddPartitionsToTxn, |node, _, call| transactions::add_partitions(node, call)),
-    named(ApiKey::AddOffsetsToTxn, |node, _, call| transactions::add_offsets(node, call)),
-    named(ApiKey::EndTxn, |node, _, call| transactions::end(node, call)),
-    named(ApiKey::WriteTxnMarkers, |node, _, call| markers::write(node, call)),
-    named(ApiKey::TxnOffsetCommit, |node, _, call| groups::commit_in_transaction(node, call)),
-    needs::<DescribeAclsRequest, _>(Operation::Describe, |node, _, call| acls::describe(&**node, &call)),
+    named(ApiKey::DeleteRecords, |broker, _, call| delete_records::handle(&broker.core, call)),
+    named(ApiKey::InitProducerId, |broker, _, call| transactions::init_producer_id(broker, call)),
+    named(ApiKey::OffsetForLeaderEpoch, |broker, _, call| {
+        offset_for_leader_epoch::handle(&broker.core, &call)
+    }),
+    named(ApiKey::AddPartitionsToTxn, |broker, _, call| transactions::add_partitions(broker, call)),
+    named(ApiKey::AddOffsetsToTxn, |broker, _, call| transactions::add_offsets(broker, call)),
+    named(ApiKey::EndTxn, |broker, _, call| transactions::end(broker, call)),
+    named(ApiKey::WriteTxnMarkers, |broker, _, call| {
+        write_txn_markers::write(&broker.core, &broker.groups, call)
+    }),
+    named(ApiKey::TxnOffsetCommit, |broker, _, call| groups::commit_in_transaction(broker, call)),
+    needs::<DescribeAclsRequest, _>(Operation::Describe, |broker, _, call| acls::describe(&**broker, &call)),
     decided::<CreateAclsRequest, _>(),
     decided::<DeleteAclsRequest, _>(),
-    named(ApiKey::DescribeConfigs, |node, _, call| configs::describe(node, &call)),
-    named(ApiKey::AlterConfigs, |node, _, call| configs::alter(node, call)),
-    needs::<AlterReplicaLogDirsRequest, _>(Operation::Alter, |node, _, call| log_dirs::alter(node, call)),
-    needs::<DescribeLogDirsRequest, _>(Operation::Describe, |node, _, call| log_dirs::describe(node, &call)),
+    named(ApiKey::DescribeConfigs, |broker, _, call| configs::describe(&broker.core, &call)),
+    named(ApiKey::AlterConfigs, |broker, _, call| configs::alter(broker, call)),
+    needs::<AlterReplicaLogDirsRequest, _>(Operation::Alter, |broker, _, call| {
+        log_dirs::alter(&broker.core, &broker.mover, call)
+    }),
+    needs::<DescribeLogDirsRequest, _>(Operation::Describe, |broker, _, call| {
+        log_dirs::describe(&broker.core, &call)
+    }),
     anyone(ApiKey::SaslAuthenticate, |_, _, call| sasl::authenticate(&call)),
     decided::<CreatePartitionsRequest, _>(),
     decided::<CreateDelegationTokenRequest, _>(),
     decided::<RenewDelegationTokenRequest, _>(),
     decided::<ExpireDelegationTokenRequest, _>(),
-    named(ApiKey::DescribeDelegationToken, |node, _, call| tokens::describe(node, &call)),
-    named(ApiKey::DeleteGroups, |node, _, call| groups::delete(node, call)),
+    named(ApiKey::DescribeDelegationToken, |broker, _, call| tokens::describe(&broker.core, &call)),
+    named(ApiKey::DeleteGroups, |broker, _, call| groups::delete(&broker.groups, call)),
     decided::<ElectLeadersRequest, _>(),
-    named(ApiKey::IncrementalAlterConfigs, |node, _, call| configs::alter_incrementally(node, call)),
+    named(ApiKey::IncrementalAlterConfigs, |broker, _, call| configs::alter_incrementally(broker, call)),
     decided::<AlterPartitionReassignmentsRequest, _>(),
     decided::<ListPartitionReassignmentsRequest, _>(),
-    named(ApiKey::OffsetDelete, |node, _, call| groups::delete_offsets(node, call)),
-    needs::<DescribeClientQuotasRequest, _>(Operation::DescribeConfigs, |node, _, call| {
-        client_quotas::describe(node, &call)
+    named(ApiKey::OffsetDelete, |broker, _, call| groups::delete_offsets(&broker.groups, call)),
+    needs::<DescribeClientQuotasRequest, _>(Operation::DescribeConfigs, |broker, _, call| {
+        client_quotas::describe(&broker.core, &call)
     }),
     decided::<AlterClientQuotasRequest, _>(),
-    needs::<DescribeUserScramCredentialsRequest, _>(Operation::Describe, |node, _, call| {
-        users::describe(&node.image(), &call)
+    needs::<DescribeUserScramCredentialsRequest, _>(Operation::Describe, |broker, _, call| {
+        users::describe(&broker.core.image(), &call)
     }),
     decided::<AlterUserScramCredentialsRequest, _>(),
-    needs::<DescribeQuorumRequest, _>(Operation::Describe, |node, _, call| {
-        quorum::describe(&call.controller(&node.controller), call)
+    needs::<DescribeQuorumRequest, _>(Operation::Describe, |broker, _, call| {
+        quorum::describe(&call.controller(&broker.core.controller), call)
     }),
     decided::<UpdateFeaturesRequest, _>(),
-    anyone(ApiKey::DescribeCluster, |node, _, call| cluster::describe(node, &call)),
-    named(ApiKey::DescribeProducers, |node, _, call| producers::describe(node, &call)),
+    anyone(ApiKey::DescribeCluster, |broker, _, call| cluster::describe(&broker.core, &call)),
+    named(ApiKey::DescribeProducers, |broker, _, call| producers::describe(&broker.core, &call)),
     decided::<UnregisterBrokerRequest, _>(),
-    named(ApiKey::DescribeTransactions, |node, _, call| transactions::describe(node, call)),
-    named(ApiKey::ListTransactions, |node, _, call| transactions::list(node, call)),
-    named(ApiKey::ConsumerGroupHeartbeat, |node, _, call| groups::heartbeat_consumer(node, call)),
-    named(ApiKey::ConsumerGroupDescribe, |node, _, call| groups::describe_consumer(node, call)),
-    anyone(ApiKey::GetTelemetrySubscriptions, |node, session, call| {
-        telemetry::subscriptions(node, session, &call)
+    named(ApiKey::DescribeTransactions, |broker, _, call| transactions::describe(broker, call)),
+    named(ApiKey::ListTransactions, |broker, _, call| transactions::list(broker, call)),
+    named(ApiKey::ConsumerGroupHeartbeat, |broker, _, call| groups::heartbeat_consumer(&broker.groups, call)),
+    named(ApiKey::ConsumerGroupDescribe, |broker, _, call| groups::describe_consumer(&broker.groups, call)),
+    anyone(ApiKey::GetTelemetrySubscriptions, |broker, session, call| {
+        telemetry::subscriptions(&broker.core, &broker.telemetry, session, &call)
     }),
-    anyone(ApiKey::PushTelemetry, |node, session, call| telemetry::push(node, session, &call)),
-    needs::<ListConfigResourcesRequest, _>(Operation::DescribeConfigs, |node, _, call| {
-        configs::list_resources(node, &call)
+    anyone(ApiKey::PushTelemetry, |broker, session, call| {
+        telemetry::push(&broker.core, &broker.telemetry, session, &call)
     }),
-    named(ApiKey::DescribeTopicPartitions, |node, _, call| describe_topics::handle(node, &call)),
-    named(ApiKey::ShareGroupHeartbeat, |node, _, call| groups::share::heartbeat(node, call)),
-    named(ApiKey::ShareGroupDescribe, |node, _, call| groups::share::describe(node, call)),
-    named(ApiKey::ShareFetch, share_records::fetch),
-    named(ApiKey::ShareAcknowledge, |node, _, call| share_records::acknowledge(node, call)),
-    needs::<AddRaftVoterRequest, _>(Operation::Alter, |node, _, call| {
-        quorum::add(&call.controller(&node.controller), &node.cluster_id, call)
+    needs::<ListConfigResourcesRequest, _>(Operation::DescribeConfigs, |broker, _, call| {
+        configs::list_resources(&broker.core, &call)
     }),
-    needs::<RemoveRaftVoterRequest, _>(Operation::Alter, |node, _, call| {
-        quorum::remove(&call.controller(&node.controller), &node.cluster_id, call)
+    named(ApiKey::DescribeTopicPartitions, |broker, _, call| {
+        describe_topic_partitions::handle(&broker.core, &call)
+    }),
+    named(ApiKey::ShareGroupHeartbeat, |broker, _, call| groups::share::heartbeat(&broker.groups, call)),
+    named(ApiKey::ShareGroupDescribe, |broker, _, call| groups::share::describe(&broker.groups, call)),
+    named(ApiKey::ShareFetch, |broker, session, call| share_records::fetch(&broker.shares, session, call)),
+    named(ApiKey::ShareAcknowledge, |broker, _, call| share_records::acknowledge(&broker.shares, call)),
+    needs::<AddRaftVoterRequest, _>(Operation::Alter, |broker, _, call| {
+        quorum::add(&call.controller(&broker.core.controller), &broker.core.cluster_id, call)
+    }),
+    needs::<RemoveRaftVoterRequest, _>(Operation::Alter, |broker, _, call| {
+        quorum::remove(&call.controller(&broker.core.controller), &broker.core.cluster_id, call)
     }),
     share_state::<InitializeShareGroupStateRequest>(),
     share_state::<ReadShareGroupStateRequest>(),
     share_state::<WriteShareGroupStateRequest>(),
     share_state::<DeleteShareGroupStateRequest>(),
     share_state::<ReadShareGroupStateSummaryRequest>(),
-    named(ApiKey::DescribeShareGroupOffsets, |node, _, call| groups::share_offsets::describe(node, call)),
-    named(ApiKey::AlterShareGroupOffsets, |node, _, call| groups::share::alter_offsets(node, call)),
-    named(ApiKey::DeleteShareGroupOffsets, |node, _, call| groups::share::delete_offsets(node, call)),
+    named(ApiKey::DescribeShareGroupOffsets, |broker, _, call| groups::share_offsets::describe(broker, call)),
+    named(ApiKey::AlterShareGroupOffsets, |broker, _, call| {
+        groups::share::alter_offsets(&broker.groups, call)
+    }),
+    named(ApiKey::DeleteShareGroupOffsets, |broker, _, call| {
+        groups::share::delete_offsets(&broker.groups, call)
+    }),
     decided::<UnregisterControllerRequest, _>(),
 ]);
 
 /// An API of the share coordinator, which only brokers may ask.
-const fn share_state<A: StateApi + Refusable>() -> Row<Node> {
-    needs::<A, _>(Operation::ClusterAction, |node, _, call| share_states::handle::<A>(node, call))
+const fn share_state<A: StateApi + Refusable>() -> Row<Broker> {
+    needs::<A, _>(Operation::ClusterAction, |broker, _, call| {
+        share_states::handle::<A>(&broker.share_states, call)
+    })
 }
 
-impl Service for Node {
+impl Service for Broker {
     type Session = Session;
 
     fn open(&self, peer: &Peer) -> Session {
-        Session::new(peer.clone(), self.logins.begin(peer)).held_to(&self.quotas).counted_in(&self.census)
+        Session::new(peer.clone(), &self.logins).held_to(&self.quotas).counted_in(&self.census)
     }
 
     fn stranger(&self, session: &Session) -> Option<Stranger> {
@@ -194,9 +214,9 @@ impl Service for Node {
     }
 }
 
-impl AsksController for Node {
+impl AsksController for Broker {
     fn controller(&self) -> &Controller {
-        &self.controller
+        &self.core.controller
     }
 
     fn authorizer(&self) -> Option<&Arc<Authorizer>> {
@@ -204,6 +224,6 @@ impl AsksController for Node {
     }
 
     async fn carried_out(&self) {
-        self.partitions_made().await;
+        self.core.partitions_made().await;
     }
 }

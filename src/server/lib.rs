@@ -1,62 +1,56 @@
-//! The broker: owns the parts, serves requests, starts and stops in order.
+//! The broker, and the listener of a controller. The `klamm-node` crate starts and stops them.
 //!
-//! A request goes from `net` through one table ([`dispatch`]) to one handler, which answers at once or with a
-//! future. Handlers decide little: what layers below call an error becomes a Kafka code in [`error_map`], what
-//! the cluster has to agree on is asked of the controller.
+//! A request comes from `klamm_net` and goes through the table in [`dispatch`] to the handler that is named after its API.
+//! Each module below uses only those listed after it.
 //!
-//! - [`handlers`]: one file a family of requests
-//! - [`coordinators`]: the state machines of groups at work, each with its log
-//! - [`login`]: who a connection is, where its listener asks for that
-//! - [`tasks`]: what a broker does by itself
-//! - [`quorum`]: the controller's listener
-//! - beside this file: a request on its way, and a node from its start to its end
+//! | module | contents |
+//! |---|---|
+//! | [`running_broker`] | assembling, starting and stopping a broker; applying new metadata |
+//! | [`dispatch`], [`quorum`], [`api_table`] | the APIs of a broker listener and of a controller listener |
+//! | [`handlers`], [`metrics`] | one file per API or family of APIs; the Prometheus and health endpoints |
+//! | [`broker`] | the struct that holds all parts |
+//! | [`request`] | sessions, SASL exchanges, decoding of requests and encoding of responses |
+//! | [`transactions`], [`groups`], [`share`] | the three coordinators, transaction markers, share partitions |
+//! | [`coordinators`] | the runtime that they share |
+//! | [`access`] | authentication, certificates, quotas, connection limits, audit log |
+//! | [`tasks`] | retention, compaction, flushing, ISR changes, moves between log directories |
+//! | [`telemetry`], [`schema_check`], [`lifeline`] | client metrics; schema validation; detection of crashed brokers |
+//! | [`inter_broker`] | requests to other brokers |
+//! | [`core`](mod@core) | the state that every feature needs |
 
-mod acknowledgement;
+mod access;
 mod api_table;
-mod audit_log;
-mod call;
-mod certificates;
-mod client_files;
-mod client_quotas;
-mod connection_limits;
+mod broker;
 mod coordinators;
+mod core;
 mod dispatch;
-mod end_markers;
-mod ends;
-mod error_map;
+mod groups;
 mod handlers;
-mod intake;
-mod lifecycle;
-mod lifeline;
-mod local_commands;
-mod login;
-mod lone_controller;
+mod inter_broker;
+pub mod lifeline;
 mod metrics;
-mod node;
-mod own_producer;
-mod own_tls;
-mod own_topics;
-mod own_users;
-mod producer_ids;
 mod quorum;
-mod refusals;
-mod running_node;
-mod said_once;
+mod request;
+mod running_broker;
 mod schema_check;
-mod session;
 mod share;
-mod share_offsets;
-mod start;
 mod tasks;
 mod telemetry;
+mod transactions;
 
-pub use audit_log::{AuditFile, AuditLog, AuditTarget};
-pub use client_files::{ClientCertificate, ClientFiles, ClientFilesError, ClientLogin, ClientTls, Reached};
-pub use local_commands::Work;
-pub use own_tls::{OwnTls, OwnTlsError};
-pub use own_topics::{AskedTopic, AskedTopicError};
-pub use own_users::{AskedUser, OwnUsers, OwnUsersError};
-pub use running_node::{Ready, RunningNode, StopError};
-pub use schema_check::{KnowSchemas, NamedSchema};
-pub use start::{NodeOptions, StartError};
-pub use tasks::transaction_verifier::{Answering, VerifyTransactions};
+pub use self::access::audit_log::{AuditFile, AuditLog, AuditTarget};
+pub use self::access::authentication::{LoginError, Logins, Rules};
+pub use self::access::certificates::{Calls, Certificates, ListenerTlsError};
+pub use self::access::connection_limits;
+pub use self::core::Core;
+pub use self::inter_broker::channel::inter_broker_address;
+pub use self::metrics::{Subject, Watched, metric_definitions};
+pub use self::quorum::ControllerService;
+pub use self::quorum::listener::{ControllerListener, ControllerRuntime};
+pub use self::request::call::Call;
+pub use self::running_broker::{
+    AbsentDirectory, BrokerError, BrokerOptions, RunningBroker, Work, abbreviated_list,
+};
+pub use self::schema_check::{KnowSchemas, NamedSchema};
+pub use self::tasks::leaderless;
+pub use self::transactions::verifier::{Answering, VerifyTransactions};

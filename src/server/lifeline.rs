@@ -9,16 +9,10 @@ use std::time::Duration;
 
 use klamm_controller::Controller;
 use klamm_metadata::BrokerRegistration;
-use klamm_net::Reply;
 use klamm_net::outgoing::{Address, knock};
-use klamm_protocol::messages::broker_heartbeat_request::BrokerHeartbeatRequest;
-use klamm_protocol::{DecodeError, ErrorCode};
 use klamm_types::{Clock as _, SystemClock, task};
 use tokio::runtime::Handle;
 use tracing::info;
-
-use super::call::Call;
-use super::session::Session;
 
 /// How long a port may take to answer; one that takes longer refuses nothing.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -34,6 +28,17 @@ pub struct Lifeline {
     epoch: i64,
 }
 
+impl Lifeline {
+    /// Records that the connection which owns `current` carries the heartbeats of this broker.
+    pub(crate) fn track(current: &mut Option<Self>, controller: &Controller, broker: i32, epoch: i64) {
+        let known = current.as_ref().map(|lifeline| (lifeline.broker, lifeline.epoch));
+        // A client that falsely names a broker causes no more than a probe of that broker's port.
+        if known != Some((broker, epoch)) && is_its_life(controller, broker, epoch) {
+            *current = Some(Self { controller: controller.clone(), broker, epoch });
+        }
+    }
+}
+
 impl Drop for Lifeline {
     fn drop(&mut self) {
         // The runtime may be going down with everything else.
@@ -43,36 +48,12 @@ impl Drop for Lifeline {
     }
 }
 
-/// BrokerHeartbeat (63), versions 0 to 2, on the controller's listener.
-pub fn heartbeat(
-    controller: &Controller,
-    session: &mut Session,
-    mut call: Call,
-) -> Result<Reply, DecodeError> {
-    let request: BrokerHeartbeatRequest = call.decode()?;
-    call.forget_frame();
-    let (broker, epoch) = (request.broker_id, request.broker_epoch);
-    let known = session.lifeline.as_ref().map(|lifeline| (lifeline.broker, lifeline.epoch));
-    // A stranger who names a broker costs that broker nothing but a look at its port.
-    if known != Some((broker, epoch)) && is_its_life(controller, broker, epoch) {
-        session.lifeline = Some(Lifeline { controller: controller.clone(), broker, epoch });
-    }
-    let controller = controller.clone();
-    Ok(Reply::Later(Box::pin(async move {
-        let response = controller.heartbeat(request).await;
-        if response.should_shut_down && response.error_code == ErrorCode::None.code() {
-            info!(broker, "other brokers lead the broker's partitions now; it may stop");
-        }
-        call.answer(&response)
-    })))
-}
-
 fn is_its_life(controller: &Controller, broker: i32, epoch: i64) -> bool {
     controller.image().broker(broker).is_some_and(|registered| registered.epoch == epoch)
 }
 
 /// Looks at every broker's port when this node takes office. Runs until it is stopped.
-pub(super) async fn watch(controller: Controller, own: i32) {
+pub async fn watch(controller: Controller, own: i32) {
     let mut leader = controller.leader();
     loop {
         if leader.borrow_and_update().is_active {

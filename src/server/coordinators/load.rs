@@ -16,7 +16,6 @@ use tracing::{error, info};
 
 use super::shard::Shard;
 use super::slot::Slot;
-use crate::node::Node;
 
 /// How many partitions are read at a time, as in Kafka.
 const AT_A_TIME: usize = 2;
@@ -49,39 +48,39 @@ impl LoadError {
 }
 
 /// Loads these: at once where nothing has been written yet, else in the background.
-pub(super) fn load_all<S: Shard>(node: &Arc<Node>, slots: Vec<Arc<Slot<S>>>) {
+pub(super) fn load_all<S: Shard>(slots: Vec<Arc<Slot<S>>>) {
     let (short, long): (Vec<_>, Vec<_>) = slots.into_iter().partition(|slot| is_empty(&slot.partition));
-    short.into_iter().for_each(|slot| load(node, &slot));
-    in_background(node, long);
+    short.into_iter().for_each(|slot| load(&slot));
+    in_background(long);
 }
 
 /// Loads one again after a pause.
-pub(super) fn after<S: Shard>(node: &Arc<Node>, slot: Arc<Slot<S>>, pause: Duration) {
+pub(super) fn after<S: Shard>(slot: Arc<Slot<S>>, pause: Duration) {
     if pause.is_zero() {
-        return in_background(node, vec![slot]);
+        return in_background(vec![slot]);
     }
-    let node = Arc::clone(node);
+    let core = Arc::clone(&slot.core);
     task::spawn(async move {
         tokio::select! {
-            () = node.clock.wait(pause) => in_background(&node, vec![slot]),
-            () = node.stopping() => {}
+            () = core.clock.wait(pause) => in_background(vec![slot]),
+            () = core.stopping() => {}
         }
     });
 }
 
 /// Loads these; whoever asks meanwhile is told so.
-fn in_background<S: Shard>(node: &Arc<Node>, slots: Vec<Arc<Slot<S>>>) {
+fn in_background<S: Shard>(slots: Vec<Arc<Slot<S>>>) {
     if slots.is_empty() {
         return;
     }
     let queue = Arc::new(Mutex::new(VecDeque::from(slots)));
     for _ in 0..AT_A_TIME {
-        let (node, queue) = (Arc::clone(node), Arc::clone(&queue));
+        let queue = Arc::clone(&queue);
         spawn_blocking(move || {
             loop {
                 let next = queue.lock().pop_front();
                 let Some(slot) = next else { return };
-                load(&node, &slot);
+                load(&slot);
             }
         });
     }
@@ -91,14 +90,14 @@ fn is_empty(partition: &Partition) -> bool {
     partition.with_log(-1, |log| Ok(log.log_start_offset() == log.log_end_offset())).unwrap_or(false)
 }
 
-fn load<S: Shard>(node: &Arc<Node>, slot: &Arc<Slot<S>>) {
-    let begun = node.clock.elapsed();
+fn load<S: Shard>(slot: &Arc<Slot<S>>) {
+    let begun = slot.core.clock.elapsed();
     match read::<S>(&slot.partition, slot.epoch) {
         Ok((shard, end)) => {
             let count = shard.count();
-            slot.loaded(node, shard, end);
+            slot.loaded(shard, end);
             if count > 0 {
-                let took_ms = (node.clock.elapsed().saturating_sub(begun)).as_millis();
+                let took_ms = (slot.core.clock.elapsed().saturating_sub(begun)).as_millis();
                 info!(partition = %slot.partition.id(), count, took_ms, "{} are loaded", S::WHAT);
             }
         }
@@ -119,7 +118,7 @@ fn load<S: Shard>(node: &Arc<Node>, slot: &Arc<Slot<S>>) {
         Err(error) => {
             error!(partition = %slot.partition.id(), "{} cannot be loaded: {error}", S::WHAT);
             if let LoadError::Partition(error) = &error {
-                node.note_failure(&slot.partition, error);
+                slot.core.note_failure(&slot.partition, error);
             }
             slot.failed(ErrorCode::NotCoordinator);
         }

@@ -5,18 +5,13 @@
 //! is loaded again from its log, and whoever waited is told to look for its coordinator again. What the shard then
 //! repeats by itself, it repeats with growing pauses (`backoff`).
 //!
-//! A new kind is an implementation of [`Shard`] and a field of [`Node`].
+//! A new kind is an implementation of [`Shard`].
 
 mod backoff;
-mod group_transactions;
-mod groups;
 mod load;
 mod shard;
-mod share_errands;
-mod share_states;
 mod slot;
 mod topics;
-mod transactions;
 
 use std::collections::HashMap;
 use std::future::Future;
@@ -25,26 +20,21 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-pub use group_transactions::EndOfTransaction;
-pub use groups::Groups;
 use klamm_coordinator::{Client, Now, Token, TopicChanges, group_partition};
 use klamm_metadata::rights::{Allowed, Denied};
 use klamm_metadata::{BrokerRegistration, Image};
 use klamm_protocol::ErrorCode;
+use klamm_record::{Codec, Compression};
 use klamm_types::{LeaderEpoch, duration_of_ms};
 use parking_lot::{Mutex, RwLock};
-pub use shard::{Asked, Shard};
-pub use share_states::ShareStates;
+pub use shard::{Around, Asked, Effects, Shard, Step};
 pub use slot::{Slot, code_of as code_for_clients};
 use tokio::sync::Notify;
-pub use topics::{make_topic, setting};
+pub use topics::MIN_IN_SYNC;
 use tracing::info;
-pub use transactions::Transactions;
 
-use super::node::Node;
+use crate::core::Core;
 
-/// The topic of groups and their offsets.
-pub const OFFSETS_TOPIC: &str = <klamm_coordinator::Shard as Shard>::TOPIC;
 /// How long nothing waits for longer.
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
 
@@ -83,34 +73,36 @@ pub fn coordinator_of<'a>(image: &'a Image, topic: &str, id: &str) -> Option<&'a
 
 /// The coordinators of one kind.
 pub struct Coordinators<S: Shard> {
+    pub core: Arc<Core>,
+    pub services: Arc<S::Services>,
     slots: RwLock<HashMap<i32, Arc<Slot<S>>>>,
     /// The image that was followed last.
     followed: Mutex<Option<Arc<Image>>>,
     next_token: AtomicU64,
     /// A deadline has come nearer.
-    wake: Notify,
-}
-
-impl<S: Shard> Default for Coordinators<S> {
-    fn default() -> Self {
-        Self {
-            slots: RwLock::default(),
-            followed: Mutex::default(),
-            next_token: AtomicU64::default(),
-            wake: Notify::default(),
-        }
-    }
+    wake: Arc<Notify>,
 }
 
 impl<S: Shard> Coordinators<S> {
+    pub fn new(core: &Arc<Core>, services: Arc<S::Services>) -> Arc<Self> {
+        Arc::new(Self {
+            core: Arc::clone(core),
+            services,
+            slots: RwLock::default(),
+            followed: Mutex::default(),
+            next_token: AtomicU64::default(),
+            wake: Arc::default(),
+        })
+    }
+
     /// Takes up the partitions that this broker has come to lead, drops those that it leads no longer, and tells
     /// them what became of topics. Loading goes on in the background. Returns the image that was followed.
-    pub fn follow(self: &Arc<Self>, node: &Arc<Node>) -> Arc<Image> {
+    pub fn follow(&self) -> Arc<Image> {
         let mut followed = self.followed.lock();
-        let image = node.image();
+        let image = self.core.image();
         let before = followed.replace(Arc::clone(&image));
         // Also where the image is the same: its partitions may have been made only now.
-        self.take_up(node, &image);
+        self.take_up(&image);
         let slots = self.all();
         // All topics are compared: not for a broker that coordinates nothing of this kind.
         let changes = match before {
@@ -120,25 +112,25 @@ impl<S: Shard> Coordinators<S> {
             _ => TopicChanges::default(),
         };
         if !changes.is_empty() {
-            slots.iter().for_each(|slot| slot.follow(node, &changes));
+            slots.iter().for_each(|slot| slot.follow(&changes));
         }
         image
     }
 
     /// The newest image, which the shards have followed by now: what is committed for a topic of it goes with the topic.
-    pub fn newest_image(self: &Arc<Self>, node: &Arc<Node>) -> Arc<Image> {
+    pub fn newest_image(&self) -> Arc<Image> {
         let known = self.followed.lock().clone();
-        let known = known.filter(|known| Arc::ptr_eq(known, &node.image()));
-        known.unwrap_or_else(|| self.follow(node))
+        let known = known.filter(|known| Arc::ptr_eq(known, &self.core.image()));
+        known.unwrap_or_else(|| self.follow())
     }
 
-    fn take_up(self: &Arc<Self>, node: &Arc<Node>, image: &Image) {
+    fn take_up(&self, image: &Image) {
         let mut fresh = Vec::new();
         let mut slots = self.slots.write();
         let topic = image.topic(S::TOPIC);
         let ours = |index: i32| {
             let partition = topic?.partitions.get(&index)?;
-            (partition.leader == node.id.0).then_some(LeaderEpoch(partition.leader_epoch))
+            (partition.leader == self.core.id.0).then_some(LeaderEpoch(partition.leader_epoch))
         };
         slots.retain(|index, slot| {
             let is_same = topic.is_some_and(|topic| topic.id == slot.partition.topic_id());
@@ -150,57 +142,56 @@ impl<S: Shard> Coordinators<S> {
         });
         for index in topic.into_iter().flat_map(|topic| topic.partitions.keys().copied()) {
             let Some(epoch) = ours(index) else { continue };
-            let Ok(partition) = node.partition(Allowed::by_broker(S::TOPIC), index) else { continue };
+            let Ok(partition) = self.core.partition(Allowed::by_broker(S::TOPIC), index) else { continue };
             if partition.leader_epoch() != epoch || !partition.is_leader() {
                 // It is not in office yet: its log is read when it is.
                 continue;
             }
             slots.entry(index).or_insert_with(|| {
-                let slot = Arc::new(Slot::new(epoch, partition));
+                let slot = Arc::new(Slot::new(self, epoch, partition));
                 fresh.push(Arc::clone(&slot));
                 slot
             });
         }
         drop(slots);
-        load::load_all(node, fresh);
+        load::load_all(fresh);
     }
 
     fn all(&self) -> Vec<Arc<Slot<S>>> {
         self.slots.read().values().cloned().collect()
     }
 
-    /// The coordinator of a group, or of whatever else goes by `id`.
-    pub fn slot_of(&self, node: &Node, id: &str) -> Result<Arc<Slot<S>>, ErrorCode> {
-        let partition = partition_of(&node.image(), S::TOPIC, id).ok_or(ErrorCode::NotCoordinator)?;
+    /// The coordinator of one partition of the topic.
+    pub fn slot_at(&self, partition: i32) -> Result<Arc<Slot<S>>, ErrorCode> {
         self.slots.read().get(&partition).cloned().ok_or(ErrorCode::NotCoordinator)
+    }
+
+    /// The coordinator of a group, or of whatever else goes by `id`.
+    pub fn slot_of(&self, id: &str) -> Result<Arc<Slot<S>>, ErrorCode> {
+        let partition = partition_of(&self.core.image(), S::TOPIC, id).ok_or(ErrorCode::NotCoordinator)?;
+        self.slot_at(partition)
     }
 
     /// Asks the coordinator of `id`, if the client may.
     pub fn ask(
         &self,
-        node: &Arc<Node>,
         id: Result<Allowed<'_, S::Named>, Denied>,
         client: Client,
         version: i16,
         request: S::Request,
     ) -> Asking<S::Answer> {
-        let slot = id.map_err(ErrorCode::from).and_then(|id| self.slot_of(node, id.name()));
+        let slot = id.map_err(ErrorCode::from).and_then(|id| self.slot_of(id.name()));
         match slot {
-            Ok(slot) => slot.ask(node, Asked { token: self.draw_token(), client, version, request }),
+            Ok(slot) => slot.ask(Asked { token: self.draw_token(), client, version, request }),
             Err(code) => Asking::Now(Err(code)),
         }
     }
 
     /// Asks every coordinator of this broker.
-    pub fn ask_all(
-        &self,
-        node: &Arc<Node>,
-        version: i16,
-        request: impl Fn() -> S::Request,
-    ) -> Vec<Asking<S::Answer>> {
+    pub fn ask_all(&self, version: i16, request: impl Fn() -> S::Request) -> Vec<Asking<S::Answer>> {
         let ask = |slot: Arc<Slot<S>>| {
             let (token, client) = (self.draw_token(), Client::default());
-            slot.ask(node, Asked { token, client, version, request: request() })
+            slot.ask(Asked { token, client, version, request: request() })
         };
         self.all().into_iter().map(ask).collect()
     }
@@ -210,41 +201,42 @@ impl<S: Shard> Coordinators<S> {
         self.all().iter().filter_map(|slot| slot.look(&look)).collect()
     }
 
-    fn draw_token(&self) -> Token {
+    pub fn draw_token(&self) -> Token {
         Token(self.next_token.fetch_add(1, Ordering::Relaxed))
-    }
-
-    /// A deadline has come nearer.
-    fn wake(&self) {
-        self.wake.notify_one();
     }
 }
 
 /// Does what is due by the clock, for as long as the broker runs: sessions, rebalances, expiry.
-pub async fn run<S: Shard>(node: Arc<Node>) {
+pub async fn run<S: Shard>(coordinators: Arc<Coordinators<S>>) {
     info!("{} are coordinated", S::WHAT);
-    let coordinators = S::all(&node);
+    let core = &coordinators.core;
     loop {
         let slots = coordinators.all();
         let next_ms = slots.iter().filter_map(|slot| slot.next_deadline_ms()).min();
-        let now = node.clock.elapsed();
+        let now = core.clock.elapsed();
         let due = next_ms.map(duration_of_ms);
         let due = due.unwrap_or(now + LONGEST_WAIT).min(now + LONGEST_WAIT);
         tokio::select! {
             () = coordinators.wake.notified() => {}
-            () = node.clock.wait_until(due) => {}
+            () = core.clock.wait_until(due) => {}
         }
-        let now_ms = now_of(&node).timer_ms;
+        let now_ms = now_of(core).timer_ms;
         for slot in coordinators.all() {
             if slot.next_deadline_ms().is_some_and(|due_ms| due_ms <= now_ms) {
-                slot.tick(&node);
+                slot.tick();
             }
         }
     }
 }
 
 /// Both clocks.
-pub fn now_of(node: &Node) -> Now {
-    let timer_ms = node.clock.elapsed_ms();
-    Now { wall_ms: node.clock.now_ms(), timer_ms }
+pub fn now_of(core: &Core) -> Now {
+    let timer_ms = core.clock.elapsed_ms();
+    Now { wall_ms: core.clock.now_ms(), timer_ms }
+}
+
+/// The compression that a `*.topic.compression.codec` setting names.
+pub fn codec_of(id: i8) -> Compression {
+    let codec = u8::try_from(id).ok().and_then(Codec::from_id).unwrap_or(Codec::None);
+    Compression::new(codec)
 }

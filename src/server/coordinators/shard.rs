@@ -7,10 +7,10 @@ use bytes::Bytes;
 use klamm_config::BrokerConfig;
 use klamm_coordinator::{Client, LogError, Now, Token, TopicChanges};
 use klamm_metadata::Image;
+use klamm_protocol::messages::create_topics_request::CreatableTopic;
 use klamm_types::{LeaderEpoch, Offset};
 
-use super::{Coordinators, Slot};
-use crate::node::Node;
+use super::Slot;
 
 /// One partition of a coordinator's topic, as a pure state machine: steps in, batches for its log and answers out.
 pub trait Shard: Default + Send + Sized + 'static {
@@ -28,15 +28,22 @@ pub trait Shard: Default + Send + Sized + 'static {
     type News: Send;
     /// What others are to be told once the records of a step are committed.
     type Errand: Send + 'static;
+    /// The other parts of the broker that its steps and side effects use.
+    type Services: Send + Sync + 'static;
 
-    /// The coordinators of this kind.
-    fn all(node: &Node) -> &Arc<Coordinators<Self>>;
+    /// The topic to create. `replicas` is the replication factor to use if none is configured.
+    fn topic(config: &BrokerConfig, replicas: i16) -> CreatableTopic;
 
     /// Makes the whole batches in `bytes` that stand at `from` or behind it hold. Returns the offset behind the last.
     fn replay(&mut self, bytes: &Bytes, from: Offset) -> Result<Offset, LogError>;
 
     /// Takes one step.
-    fn step(&mut self, around: &Around<'_>, step: Step<'_, Self>) -> Result<Effects<Self>, LogError>;
+    fn step(
+        &mut self,
+        around: &Around<'_>,
+        services: &Self::Services,
+        step: Step<'_, Self>,
+    ) -> Result<Effects<Self>, LogError>;
 
     /// When [`Step::Tick`] is due.
     fn next_deadline_ms(&self) -> Option<i64>;
@@ -51,7 +58,7 @@ pub trait Shard: Default + Send + Sized + 'static {
     fn commit_timeout_ms(config: &BrokerConfig) -> i64;
 
     /// Runs errands; what comes of them is told to `slot`.
-    fn run(node: &Arc<Node>, slot: &Arc<Slot<Self>>, errands: Vec<Self::Errand>);
+    fn run(slot: &Arc<Slot<Self>>, errands: Vec<Self::Errand>);
 }
 
 /// What a step may look at.
@@ -68,8 +75,6 @@ pub struct Around<'a> {
     pub log_end: Offset,
     /// The epoch in which this broker leads the partition.
     pub epoch: LeaderEpoch,
-    /// This broker.
-    pub node: &'a Arc<Node>,
 }
 
 /// A step of a shard.

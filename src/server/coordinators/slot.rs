@@ -10,15 +10,15 @@ use klamm_protocol::ErrorCode;
 use klamm_replication::{Accepted, Acks, Durability, Partition, PartitionError, Writer};
 use klamm_types::{LeaderEpoch, Offset, duration_of_ms, task};
 use parking_lot::Mutex;
-use tokio::sync::oneshot;
+use tokio::sync::{Notify, oneshot};
 use tracing::error;
 
 use super::backoff::{Backoff, Trigger};
 use super::shard::{Around, Asked, Effects, Shard, Step};
 use super::{Asking, Coordinators, Outcome, load, now_of};
-use crate::acknowledgement::until_durable;
-use crate::error_map;
-use crate::node::Node;
+use crate::core::Core;
+use crate::core::acknowledgement::until_durable;
+use crate::core::error_map;
 
 /// No deadline.
 const NEVER_MS: i64 = i64::MAX;
@@ -29,6 +29,10 @@ pub struct Slot<S: Shard> {
     pub epoch: LeaderEpoch,
     /// Its log.
     pub partition: Arc<Partition>,
+    pub core: Arc<Core>,
+    pub services: Arc<S::Services>,
+    /// Wakes the timer task when a deadline moves closer.
+    wake: Arc<Notify>,
     state: Mutex<State<S>>,
     next_deadline_ms: AtomicI64,
     /// Outlives a reload. Locked after `state`, and only for a moment.
@@ -67,10 +71,13 @@ struct Taken<S: Shard> {
 }
 
 impl<S: Shard> Slot<S> {
-    pub(super) fn new(epoch: LeaderEpoch, partition: Arc<Partition>) -> Self {
+    pub(super) fn new(coordinators: &Coordinators<S>, epoch: LeaderEpoch, partition: Arc<Partition>) -> Self {
         Self {
             epoch,
             partition,
+            core: Arc::clone(&coordinators.core),
+            services: Arc::clone(&coordinators.services),
+            wake: Arc::clone(&coordinators.wake),
             state: Mutex::new(State::Loading),
             next_deadline_ms: AtomicI64::new(NEVER_MS),
             backoff: Mutex::default(),
@@ -84,8 +91,8 @@ impl<S: Shard> Slot<S> {
     }
 
     /// Its log has been read, up to `end`.
-    pub(super) fn loaded(self: &Arc<Self>, node: &Arc<Node>, shard: S, end: Offset) {
-        let expires_at_ms = now_of(node).timer_ms + S::expiry_interval_ms(&node.config());
+    pub(super) fn loaded(self: &Arc<Self>, shard: S, end: Offset) {
+        let expires_at_ms = now_of(&self.core).timer_ms + S::expiry_interval_ms(&self.core.config());
         let mut state = self.state.lock();
         if !matches!(*state, State::Loading) {
             return;
@@ -93,9 +100,9 @@ impl<S: Shard> Slot<S> {
         let timers_resume_ms = Some(self.backoff.lock().timers_resume_ms);
         let active = Active { shard, end, waiting: HashMap::new(), expires_at_ms, timers_resume_ms };
         *state = State::Active(Box::new(active));
-        let taken = self.take(node, &mut state, None, Step::Loaded);
+        let taken = self.take(&mut state, None, Step::Loaded);
         drop(state);
-        self.run_errands(node, taken);
+        self.run_errands(taken);
     }
 
     /// Looks at the shard, if it is loaded.
@@ -124,14 +131,13 @@ impl<S: Shard> Slot<S> {
     }
 
     /// Decides on a request. Its records are in the log when this returns, its answer may come later.
-    pub(super) fn ask(self: &Arc<Self>, node: &Arc<Node>, asked: Asked<S::Request>) -> Asking<S::Answer> {
-        self.ask_where(node, asked, |_| Ok(()))
+    pub(super) fn ask(self: &Arc<Self>, asked: Asked<S::Request>) -> Asking<S::Answer> {
+        self.ask_where(asked, |_| Ok(()))
     }
 
     /// As [`Slot::ask`], where the log `admits` what is about to be written: nobody else writes between the two.
-    pub(super) fn ask_where(
+    pub fn ask_where(
         self: &Arc<Self>,
-        node: &Arc<Node>,
         asked: Asked<S::Request>,
         admits: impl FnOnce(&Partition) -> Result<(), PartitionError>,
     ) -> Asking<S::Answer> {
@@ -145,7 +151,7 @@ impl<S: Shard> Slot<S> {
         if let Err(error) = admits(&self.partition) {
             return Asking::Now(Err(code_of(&error)));
         }
-        let mut taken = match self.take(node, &mut state, Some(token), Step::Handle(asked)) {
+        let mut taken = match self.take(&mut state, Some(token), Step::Handle(asked)) {
             Ok(taken) => taken,
             Err(code) => return Asking::Now(Err(code)),
         };
@@ -158,10 +164,10 @@ impl<S: Shard> Slot<S> {
         });
         drop(state);
         let end = taken.end;
-        self.run_errands(node, Ok(taken));
+        self.run_errands(Ok(taken));
         match own {
-            Ok(answer) => self.when_committed(node, answer, end),
-            Err(receiver) => self.parked(node, token, receiver),
+            Ok(answer) => self.when_committed(answer, end),
+            Err(receiver) => self.parked(token, receiver),
         }
     }
 
@@ -169,9 +175,8 @@ impl<S: Shard> Slot<S> {
     ///
     /// # Errors
     /// This broker does not coordinate the partition any more, or not yet; or the log's.
-    pub(super) fn append_foreign(
+    pub fn append_foreign(
         &self,
-        node: &Node,
         (writer, batch): (Writer, &[u8]),
         tell: impl FnOnce(&mut S),
     ) -> Result<Accepted, ErrorCode> {
@@ -181,10 +186,10 @@ impl<S: Shard> Slot<S> {
             State::Loading => return Err(ErrorCode::CoordinatorLoadInProgress),
             State::Gone(code) => return Err(*code),
         };
-        let now_ms = node.clock.now_ms();
+        let now_ms = self.core.clock.now_ms();
         let appended = self.partition.append_by(writer, batch, Acks::All, self.epoch.0, now_ms);
         let accepted = appended.map_err(|error| {
-            node.note_failure(&self.partition, &error);
+            self.core.note_failure(&self.partition, &error);
             error_map::of_partition(&error)
         })?;
         tell(&mut active.shard);
@@ -193,18 +198,13 @@ impl<S: Shard> Slot<S> {
     }
 
     /// The answer, now if everything below `end` is committed.
-    fn when_committed(
-        self: &Arc<Self>,
-        node: &Arc<Node>,
-        answer: S::Answer,
-        end: Offset,
-    ) -> Asking<S::Answer> {
+    fn when_committed(self: &Arc<Self>, answer: S::Answer, end: Offset) -> Asking<S::Answer> {
         match self.partition.is_durable(&self.commit_at(end)) {
             Ok(true) => Asking::Now(Ok(answer)),
             Ok(false) => {
-                let (slot, node) = (Arc::clone(self), Arc::clone(node));
+                let slot = Arc::clone(self);
                 Asking::Later(Box::pin(async move {
-                    slot.committed(&node, end).await?;
+                    slot.committed(end).await?;
                     Ok(answer)
                 }))
             }
@@ -219,22 +219,17 @@ impl<S: Shard> Slot<S> {
     }
 
     /// The answer of a request that waits in its shard.
-    fn parked(
-        self: &Arc<Self>,
-        node: &Arc<Node>,
-        token: Token,
-        receiver: oneshot::Receiver<Ready<S>>,
-    ) -> Asking<S::Answer> {
-        let (parked, node) = (Parked { slot: Arc::clone(self), token }, Arc::clone(node));
+    fn parked(self: &Arc<Self>, token: Token, receiver: oneshot::Receiver<Ready<S>>) -> Asking<S::Answer> {
+        let parked = Parked { slot: Arc::clone(self), token };
         Asking::Later(Box::pin(async move {
             let outcome: Outcome<S::Answer> = tokio::select! {
                 ready = receiver => match ready {
-                    Ok(Ok((answer, end))) => parked.slot.committed(&node, end).await.map(|()| answer),
+                    Ok(Ok((answer, end))) => parked.slot.committed(end).await.map(|()| answer),
                     Ok(Err(code)) => Err(code),
                     Err(_) => Err(ErrorCode::NotCoordinator),
                 },
                 // A client that is kept waiting would keep the broker from stopping.
-                () = node.stopping() => Err(ErrorCode::NotCoordinator),
+                () = parked.slot.core.stopping() => Err(ErrorCode::NotCoordinator),
             };
             drop(parked);
             outcome
@@ -242,10 +237,10 @@ impl<S: Shard> Slot<S> {
     }
 
     /// Waits until everything below `end` is committed.
-    async fn committed(&self, node: &Node, end: Offset) -> Result<(), ErrorCode> {
-        let timeout_ms = S::commit_timeout_ms(&node.config());
-        let deadline = node.clock.elapsed() + duration_of_ms(timeout_ms);
-        match until_durable(node, &self.partition, &self.commit_at(end), deadline).await {
+    async fn committed(&self, end: Offset) -> Result<(), ErrorCode> {
+        let timeout_ms = S::commit_timeout_ms(&self.core.config());
+        let deadline = self.core.clock.elapsed() + duration_of_ms(timeout_ms);
+        match until_durable(&self.core, &self.partition, &self.commit_at(end), deadline).await {
             Ok(true) => Ok(()),
             Ok(false) => Err(ErrorCode::CoordinatorNotAvailable),
             Err(error) => Err(code_of(&error)),
@@ -253,9 +248,9 @@ impl<S: Shard> Slot<S> {
     }
 
     /// Does what is due.
-    pub(super) fn tick(self: &Arc<Self>, node: &Arc<Node>) {
+    pub(super) fn tick(self: &Arc<Self>) {
         loop {
-            let now_ms = now_of(node).timer_ms;
+            let now_ms = now_of(&self.core).timer_ms;
             let mut state = self.state.lock();
             let State::Active(active) = &mut *state else { return };
             let next_ms = active.next_deadline_ms();
@@ -263,46 +258,45 @@ impl<S: Shard> Slot<S> {
                 return self.next_deadline_ms.store(next_ms, Ordering::Release);
             }
             let step = if active.expires_at_ms <= now_ms {
-                active.expires_at_ms = now_ms + S::expiry_interval_ms(&node.config()).max(1);
+                active.expires_at_ms = now_ms + S::expiry_interval_ms(&self.core.config()).max(1);
                 Step::Expire
             } else {
                 Step::Tick
             };
-            let taken = self.take(node, &mut state, None, step);
+            let taken = self.take(&mut state, None, step);
             drop(state);
-            self.run_errands(node, taken);
+            self.run_errands(taken);
         }
     }
 
     /// The cluster has changed.
-    pub(super) fn follow(self: &Arc<Self>, node: &Arc<Node>, changes: &TopicChanges) {
-        self.act(node, Step::Follow(changes));
+    pub(super) fn follow(self: &Arc<Self>, changes: &TopicChanges) {
+        self.act(Step::Follow(changes));
     }
 
     /// Something has happened that its shard waits for.
-    pub fn hear(self: &Arc<Self>, node: &Arc<Node>, news: S::News) {
-        self.act(node, Step::Hear(news));
+    pub fn hear(self: &Arc<Self>, news: S::News) {
+        self.act(Step::Hear(news));
     }
 
-    fn act(self: &Arc<Self>, node: &Arc<Node>, step: Step<'_, S>) {
+    fn act(self: &Arc<Self>, step: Step<'_, S>) {
         let mut state = self.state.lock();
         if matches!(*state, State::Active(_)) {
-            let taken = self.take(node, &mut state, None, step);
+            let taken = self.take(&mut state, None, step);
             drop(state);
-            self.run_errands(node, taken);
+            self.run_errands(taken);
         }
     }
 
     /// Has the shard take a step: its records are in the log and whoever waited has been answered when this returns.
     fn take(
         self: &Arc<Self>,
-        node: &Arc<Node>,
         state: &mut State<S>,
         token: Option<Token>,
         step: Step<'_, S>,
     ) -> Result<Taken<S>, ErrorCode> {
         let State::Active(active) = state else { return Err(ErrorCode::NotCoordinator) };
-        let (now, config, image) = (now_of(node), node.config(), node.image());
+        let (now, config, image) = (now_of(&self.core), self.core.config(), self.core.image());
         let around = Around {
             now,
             image: &image,
@@ -310,20 +304,22 @@ impl<S: Shard> Slot<S> {
             record_bytes_max: self.partition.config().max_message_bytes as usize,
             log_end: active.end,
             epoch: self.epoch,
-            node,
         };
         let trigger = match step {
             Step::Handle(_) => Trigger::Request,
             Step::Tick | Step::Expire => Trigger::Timer,
             Step::Loaded | Step::Follow(_) | Step::Hear(_) => Trigger::Event,
         };
-        let appended = active.shard.step(&around, step).map_err(AppendFailure::from).and_then(|effects| {
-            let end = self.append(node, &effects.batches, now.wall_ms)?;
-            Ok((effects, end))
-        });
+        let appended =
+            active.shard.step(&around, &self.services, step).map_err(AppendFailure::from).and_then(
+                |effects| {
+                    let end = self.append(&effects.batches, now.wall_ms)?;
+                    Ok((effects, end))
+                },
+            );
         let (Effects { answers, errands, .. }, end) = match appended {
             Ok(appended) => appended,
-            Err(failure) => return Err(self.reload(node, state, &failure, trigger)),
+            Err(failure) => return Err(self.reload(state, &failure, trigger)),
         };
         if end.is_some() && active.timers_resume_ms.take().is_some() {
             *self.backoff.lock() = Backoff::default();
@@ -340,37 +336,37 @@ impl<S: Shard> Slot<S> {
         }
         let next_ms = active.next_deadline_ms();
         if next_ms < self.next_deadline_ms.swap(next_ms, Ordering::AcqRel) {
-            S::all(node).wake();
+            self.wake.notify_one();
         }
         Ok(Taken { own, errands, end: active.end })
     }
 
     /// Runs errands once the records of their step are committed. Where that cannot be said any more, whoever leads the
     /// partition next finds in its log what is to be done.
-    fn run_errands(self: &Arc<Self>, node: &Arc<Node>, taken: Result<Taken<S>, ErrorCode>) {
+    fn run_errands(self: &Arc<Self>, taken: Result<Taken<S>, ErrorCode>) {
         // What went wrong has been logged, and whoever waits been told.
         let Ok(Taken { errands, end, .. }) = taken else { return };
         if errands.is_empty() {
             return;
         }
         if matches!(self.partition.is_durable(&self.commit_at(end)), Ok(true)) {
-            return S::run(node, self, errands);
+            return S::run(self, errands);
         }
-        let (slot, node) = (Arc::clone(self), Arc::clone(node));
+        let slot = Arc::clone(self);
         task::spawn(async move {
-            if slot.committed(&node, end).await.is_ok() {
-                S::run(&node, &slot, errands);
+            if slot.committed(end).await.is_ok() {
+                S::run(&slot, errands);
             }
         });
     }
 
     /// Returns the offset behind the batches, if there are any.
-    fn append(&self, node: &Node, batches: &[Bytes], now_ms: i64) -> Result<Option<Offset>, AppendFailure> {
+    fn append(&self, batches: &[Bytes], now_ms: i64) -> Result<Option<Offset>, AppendFailure> {
         let mut end = None;
         for batch in batches {
             let writer = Writer::Coordinator;
             let appended = self.partition.append_by(writer, batch, Acks::All, self.epoch.0, now_ms);
-            let accepted = appended.inspect_err(|error| node.note_failure(&self.partition, error))?;
+            let accepted = appended.inspect_err(|error| self.core.note_failure(&self.partition, error))?;
             end = Some(accepted.durability.end_offset);
         }
         Ok(end)
@@ -379,7 +375,6 @@ impl<S: Shard> Slot<S> {
     /// What the shard knows is ahead of its log: it begins again from there.
     fn reload(
         self: &Arc<Self>,
-        node: &Arc<Node>,
         state: &mut State<S>,
         failure: &AppendFailure,
         trigger: Trigger,
@@ -390,8 +385,8 @@ impl<S: Shard> Slot<S> {
             active.refuse_waiting(code);
         }
         self.next_deadline_ms.store(NEVER_MS, Ordering::Release);
-        let pause_ms = self.backoff.lock().failed(trigger, now_of(node).timer_ms);
-        load::after(node, Arc::clone(self), duration_of_ms(pause_ms));
+        let pause_ms = self.backoff.lock().failed(trigger, now_of(&self.core).timer_ms);
+        load::after(Arc::clone(self), duration_of_ms(pause_ms));
         code
     }
 }

@@ -12,7 +12,7 @@ use klamm_protocol::{DecodeError, ErrorCode, Str};
 use klamm_security::rights::{Acl, AclFilter};
 
 use super::decided::AsksController;
-use crate::call::{Call, text};
+use crate::request::call::{Call, text};
 
 /// Answers from the image.
 pub(crate) fn describe<S: AsksController>(service: &S, call: &Call) -> Result<Reply, DecodeError> {

@@ -9,11 +9,10 @@ use klamm_protocol::messages::api_versions_response::{
 };
 use klamm_protocol::{Api, ApiKey, DecodeError, ErrorCode, Str};
 
-use crate::call::{Call, code};
-use crate::dispatch;
+use crate::core::Core;
 use crate::handlers::telemetry;
-use crate::node::Node;
-use crate::session::Session;
+use crate::request::call::{Call, code};
+use crate::request::session::Session;
 
 /// From this version on a client says what it is.
 const SOFTWARE_FROM: i16 = 3;
@@ -27,7 +26,12 @@ const LEVEL_0_FROM: i16 = 4;
 
 /// Answers with the APIs that have a handler. A client that means to reach another cluster or node is told to begin
 /// again with its bootstrap servers (KIP-1242).
-pub fn handle(node: &Node, session: &mut Session, call: &Call) -> Result<Reply, DecodeError> {
+pub fn handle(
+    apis: impl Iterator<Item = &'static Api>,
+    core: &Core,
+    session: &mut Session,
+    call: &Call,
+) -> Result<Reply, DecodeError> {
     let request: ApiVersionsRequest = call.decode()?;
     let (software, version) = (&request.client_software_name, &request.client_software_version);
     if call.version >= SOFTWARE_FROM && !(is_valid(software) && is_valid(version)) {
@@ -36,12 +40,12 @@ pub fn handle(node: &Node, session: &mut Session, call: &Call) -> Result<Reply, 
     session.greet(software, version);
     Ok(match goal_of(&request) {
         Err(code) => refused(call, code),
-        Ok(Some(goal)) if goal != (node.cluster_id.as_str(), node.id.0) => {
+        Ok(Some(goal)) if goal != (core.cluster_id.as_str(), core.id.0) => {
             refused(call, ErrorCode::RebootstrapRequired)
         }
         Ok(_) => {
-            let served = dispatch::APIS.served().filter(|api| is_told(api.key, node));
-            call.reply(&response(served, &node.controller, supported(node), call.version))
+            let served = apis.filter(|api| is_told(api.key, core));
+            call.reply(&response(served, &core.controller, supported(core), call.version))
         }
     })
 }
@@ -70,9 +74,9 @@ pub fn of_controller(
 }
 
 /// Whether clients are told of an API.
-fn is_told(key: ApiKey, node: &Node) -> bool {
+fn is_told(key: ApiKey, core: &Core) -> bool {
     let is_telemetry = matches!(key, ApiKey::GetTelemetrySubscriptions | ApiKey::PushTelemetry);
-    !is_telemetry || telemetry::is_served(node)
+    !is_telemetry || telemetry::is_served(core)
 }
 
 /// The cluster and the node that the client means to reach, if it says so: both or neither.
@@ -129,9 +133,9 @@ fn response(
 }
 
 /// What this broker registered with.
-fn supported(node: &Node) -> Vec<SupportedFeatureKey> {
-    let image = node.image();
-    let features = image.broker(node.id.0).map(|broker| broker.features.clone()).unwrap_or_default();
+fn supported(core: &Core) -> Vec<SupportedFeatureKey> {
+    let image = core.image();
+    let features = image.broker(core.id.0).map(|broker| broker.features.clone()).unwrap_or_default();
     let feature = |(name, range): (String, VersionRange)| SupportedFeatureKey {
         name: Str::from(name),
         min_version: range.min,

@@ -11,9 +11,9 @@ use klamm_protocol::messages::describe_client_quotas_response::{
 };
 use klamm_protocol::{DecodeError, ErrorCode};
 
-use crate::call::{Call, text};
-use crate::error_map::Failure;
-use crate::node::Node;
+use crate::core::Core;
+use crate::core::error_map::Failure;
+use crate::request::call::{Call, text};
 
 /// What a part of an entity must be.
 enum Name<'a> {
@@ -23,10 +23,10 @@ enum Name<'a> {
 }
 
 /// Answers from the image.
-pub fn describe(node: &Node, call: &Call) -> Result<Reply, DecodeError> {
+pub fn describe(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
     let request: DescribeClientQuotasRequest = call.decode()?;
     let answer = match filter(&request.components) {
-        Ok(filter) => matching(&node.image(), &filter, request.strict),
+        Ok(filter) => matching(&core.image(), &filter, request.strict),
         Err(failure) => DescribeClientQuotasResponse {
             error_code: failure.code.code(),
             error_message: failure.message.and_then(text),

@@ -9,8 +9,8 @@ use klamm_security::rights::acl::CLUSTER_NAME;
 use klamm_security::rights::{Operation, ResourceType};
 
 use super::metadata::controller_id;
-use crate::call::{Call, text};
-use crate::node::Node;
+use crate::core::Core;
+use crate::request::call::{Call, text};
 
 /// What a listener's DescribeCluster is about.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -35,8 +35,8 @@ impl EndpointType {
 }
 
 /// Answers from the image.
-pub fn describe(node: &Node, call: &Call) -> Result<Reply, DecodeError> {
-    describe_served(call, EndpointType::Brokers, |response, request| fill(response, node, call, request))
+pub fn describe(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
+    describe_served(call, EndpointType::Brokers, |response, request| fill(response, core, call, request))
 }
 
 /// Answers at a listener that serves endpoints of one type: `fill` puts them into the answer.
@@ -77,10 +77,10 @@ pub(crate) fn cluster_operations(rights: &Rights) -> i32 {
     }
 }
 
-fn fill(response: &mut DescribeClusterResponse, node: &Node, call: &Call, request: &DescribeClusterRequest) {
-    let image = node.image();
-    response.cluster_id = Str::from(node.cluster_id.as_str());
-    response.controller_id = controller_id(node, &image);
+fn fill(response: &mut DescribeClusterResponse, core: &Core, call: &Call, request: &DescribeClusterRequest) {
+    let image = core.image();
+    response.cluster_id = Str::from(core.cluster_id.as_str());
+    response.controller_id = controller_id(core, &image);
     let asked = image.brokers().values().filter(|broker| request.include_fenced_brokers || !broker.fenced);
     let described = asked.filter_map(|broker| {
         let endpoint = call.endpoint_of(broker)?;

@@ -23,9 +23,10 @@ use klamm_security::rights::Operation;
 use klamm_types::TopicName;
 
 use super::decided;
-use crate::call::{Call, text};
-use crate::error_map::Failure;
-use crate::node::Node;
+use crate::broker::Broker;
+use crate::core::Core;
+use crate::core::error_map::Failure;
+use crate::request::call::{Call, text};
 
 /// The operation that gives a key a value.
 const SET: i8 = 0;
@@ -40,9 +41,9 @@ pub(crate) struct Described<'a> {
 }
 
 /// DescribeConfigs at a broker.
-pub fn describe(node: &Node, call: &Call) -> Result<Reply, DecodeError> {
-    let (image, config) = (node.image(), node.config());
-    describe_of(&Described { node_id: node.id.0, image: &image, config: &config }, call)
+pub fn describe(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
+    let (image, config) = (core.image(), core.config());
+    describe_of(&Described { node_id: core.id.0, image: &image, config: &config }, call)
 }
 
 /// DescribeConfigs, versions 1 to 4: the same at a broker and at a controller.
@@ -143,10 +144,10 @@ fn entry(config: DescribedConfig, request: &DescribeConfigsRequest) -> DescribeC
 }
 
 /// AlterConfigs, versions 0 to 2: decided by the controller.
-pub fn alter(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
+pub fn alter(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
     let mut request: AlterConfigsRequest = call.decode()?;
     let refused = take_out(&mut request.resources, |resource| {
-        let failure = refuse_here(node, &call, resource.resource_type, &resource.resource_name)?;
+        let failure = refuse_here(&broker.core, &call, resource.resource_type, &resource.resource_name)?;
         Some(alter_configs_response::AlterConfigsResourceResponse {
             error_code: failure.code.code(),
             error_message: failure.message.and_then(text),
@@ -156,15 +157,15 @@ pub fn alter(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
         })
     });
     let rest = (refused.is_empty() || !request.resources.is_empty()).then_some(request);
-    Ok(decided::answer(node, call, rest, |response| put_back(&mut response.responses, refused)))
+    Ok(decided::answer(broker, call, rest, |response| put_back(&mut response.responses, refused)))
 }
 
 /// IncrementalAlterConfigs, versions 0 and 1: decided by the controller.
-pub fn alter_incrementally(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
+pub fn alter_incrementally(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
     let mut request: IncrementalAlterConfigsRequest = call.decode()?;
     let refused = take_out(&mut request.resources, |resource| {
-        let failure = refuse_here(node, &call, resource.resource_type, &resource.resource_name)
-            .or_else(|| unusable_certificates(node, resource))?;
+        let failure = refuse_here(&broker.core, &call, resource.resource_type, &resource.resource_name)
+            .or_else(|| unusable_certificates(broker, resource))?;
         Some(incremental_alter_configs_response::AlterConfigsResourceResponse {
             error_code: failure.code.code(),
             error_message: failure.message.and_then(text),
@@ -174,34 +175,35 @@ pub fn alter_incrementally(node: &Arc<Node>, call: Call) -> Result<Reply, Decode
         })
     });
     let rest = (refused.is_empty() || !request.resources.is_empty()).then_some(request);
-    Ok(decided::answer(node, call, rest, |response| put_back(&mut response.responses, refused)))
+    Ok(decided::answer(broker, call, rest, |response| put_back(&mut response.responses, refused)))
 }
 
 /// A broker's settings are changed at that broker, which alone knows what stands in its file.
-fn refuse_here(node: &Node, call: &Call, resource_type: i8, name: &str) -> Option<Failure> {
+fn refuse_here(core: &Core, call: &Call, resource_type: i8, name: &str) -> Option<Failure> {
     if ConfigResourceType::from_id(resource_type) != Some(ConfigResourceType::Broker) {
         return None;
     }
     if let Err(denied) = call.rights.cluster(Operation::AlterConfigs) {
         return Some(denied.into());
     }
-    if name.is_empty() || name.parse() == Ok(node.id.0) {
+    if name.is_empty() || name.parse() == Ok(core.id.0) {
         return None;
     }
-    let message = format!("The settings of broker {name:?} were sent to broker {}.", node.id);
+    let message = format!("The settings of broker {name:?} were sent to broker {}.", core.id);
     Some(Failure::new(ErrorCode::InvalidRequest, message))
 }
 
 /// New certificates are tried before the change is decided, at the broker that has their files.
-fn unusable_certificates(node: &Node, resource: &AlterConfigsResource) -> Option<Failure> {
+fn unusable_certificates(broker: &Broker, resource: &AlterConfigsResource) -> Option<Failure> {
+    let core = &broker.core;
     let is_own = ConfigResourceType::from_id(resource.resource_type) == Some(ConfigResourceType::Broker)
-        && resource.resource_name.parse() == Ok(node.id.0);
+        && resource.resource_name.parse() == Ok(core.id.0);
     let is_concerned = |name: &str| name.starts_with("listener.name.") && name.contains(".ssl.");
     if !is_own || !resource.configs.iter().any(|config| is_concerned(&config.name)) {
         return None;
     }
-    let image = node.image();
-    let mut own = (*image.configs(&Resource::broker(node.id.0))).clone();
+    let image = core.image();
+    let mut own = (*image.configs(&Resource::broker(core.id.0))).clone();
     for config in &resource.configs {
         match &config.value {
             Some(value) if config.config_operation == SET => {
@@ -210,8 +212,8 @@ fn unusable_certificates(node: &Node, resource: &AlterConfigsResource) -> Option
             _ => own.remove(config.name.as_str()),
         };
     }
-    let next = node.config().with_dynamic(&image.configs(&Resource::cluster_default()), &own);
-    Some(Failure::new(ErrorCode::InvalidRequest, node.certificates.refuse(&next)?))
+    let next = core.config().with_dynamic(&image.configs(&Resource::cluster_default()), &own);
+    Some(Failure::new(ErrorCode::InvalidRequest, broker.certificates.refuse(&next)?))
 }
 
 /// Takes those out that are refused here; the answers to them, and where they stood.
@@ -234,7 +236,7 @@ fn put_back<A>(answers: &mut Vec<A>, refused: Vec<(usize, A)>) {
 }
 
 /// ListConfigResources, versions 0 (subscriptions to client metrics only) and 1.
-pub fn list_resources(node: &Node, call: &Call) -> Result<Reply, DecodeError> {
+pub fn list_resources(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
     let request: ListConfigResourcesRequest = call.decode()?;
     let asked = match (call.version, request.resource_types.as_slice()) {
         (0, _) => vec![ConfigResourceType::ClientMetrics.id()],
@@ -246,7 +248,7 @@ pub fn list_resources(node: &Node, call: &Call) -> Result<Reply, DecodeError> {
         response.error_code = ErrorCode::UnsupportedVersion.code();
         return Ok(call.reply(&response));
     }
-    let image = node.image();
+    let image = core.image();
     for kind in KINDS.iter().filter(|kind| asked.contains(&kind.id())) {
         response.config_resources.extend(names_of(&image, *kind).into_iter().map(|name| ConfigResource {
             resource_name: Str::from(name),

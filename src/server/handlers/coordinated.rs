@@ -4,8 +4,8 @@ use klamm_coordinator::Client;
 use klamm_net::Reply;
 use klamm_protocol::{ErrorCode, Message, Str};
 
-use crate::call::Call;
 use crate::coordinators::{Asking, Outcome};
+use crate::request::call::Call;
 
 /// Who asks, as members are described.
 pub fn client_of(call: &Call) -> Client {

@@ -30,8 +30,8 @@ use klamm_protocol::messages::update_features_request::UpdateFeaturesRequest;
 use klamm_protocol::{DecodeError, Request};
 use klamm_security::rights::Authorizer;
 
-use crate::call::Call;
-use crate::session::Session;
+use crate::request::call::Call;
+use crate::request::session::Session;
 
 /// What stands behind a listener and has the controller decide.
 pub(crate) trait AsksController: Send + Sync + 'static {

@@ -15,36 +15,36 @@ use klamm_security::rights::Operation;
 use klamm_types::{Offset, TopicName, duration_of_ms};
 use tokio::task::spawn_blocking;
 
-use crate::call::Call;
-use crate::error_map;
-use crate::node::Node;
+use crate::core::Core;
+use crate::core::error_map;
+use crate::request::call::Call;
 
 /// "Everything that can be read now."
 const HIGH_WATERMARK: i64 = -1;
 
 /// Deletes what is below the offsets asked for. Answers when that holds after a crash, too, and every living replica
 /// has followed, or the time is over.
-pub fn handle(node: &Arc<Node>, mut call: Call) -> Result<Reply, DecodeError> {
+pub fn handle(core: &Arc<Core>, mut call: Call) -> Result<Reply, DecodeError> {
     let request: DeleteRecordsRequest = call.decode()?;
     let topics = request.topics.iter().map(|topic| {
         let allowed = call.rights.topic(Operation::Delete, &topic.name).map_err(ErrorCode::from);
-        let trim = |asked| allowed.and_then(|topic| trim(node, topic, asked));
+        let trim = |asked| allowed.and_then(|topic| trim(core, topic, asked));
         let trimmed = topic.partitions.iter().map(|asked| (asked.partition_index, trim(asked)));
         (topic.name.detached(), trimmed.collect::<Vec<_>>())
     });
     let topics: Vec<_> = topics.collect();
     call.forget_frame();
-    let node = Arc::clone(node);
-    let deadline = node.clock.elapsed() + duration_of_ms(request.timeout_ms);
+    let core = Arc::clone(core);
+    let deadline = core.clock.elapsed() + duration_of_ms(request.timeout_ms);
     Ok(Reply::Later(Box::pin(async move {
-        let storing = Arc::clone(&node);
+        let storing = Arc::clone(&core);
         let is_stored = spawn_blocking(move || storing.store_log_starts()).await.is_ok();
         let mut response = DeleteRecordsResponse::default();
         for (name, trimmed) in topics {
             let mut partitions = Vec::with_capacity(trimmed.len());
             for (index, trimmed) in trimmed {
                 let low_watermark = match trimmed {
-                    Ok(trimmed) if is_stored => trimmed.low_watermark(&node, deadline).await,
+                    Ok(trimmed) if is_stored => trimmed.low_watermark(&core, deadline).await,
                     Ok(_) => Err(ErrorCode::UnknownServerError),
                     Err(code) => Err(code),
                 };
@@ -68,7 +68,7 @@ struct Trimmed {
 
 impl Trimmed {
     /// Where the last of the living replicas begins, once that is where it should.
-    async fn low_watermark(&self, node: &Node, deadline: Duration) -> Result<Offset, ErrorCode> {
+    async fn low_watermark(&self, core: &Core, deadline: Duration) -> Result<Offset, ErrorCode> {
         loop {
             // Registered before it is looked at: no change falls between the two.
             let waiter = Waiter::new(i64::MAX);
@@ -80,17 +80,17 @@ impl Trimmed {
             tokio::select! {
                 biased;
                 () = waiter => {}
-                () = node.clock.wait_until(deadline) => return Err(ErrorCode::RequestTimedOut),
+                () = core.clock.wait_until(deadline) => return Err(ErrorCode::RequestTimedOut),
             }
         }
     }
 }
 
-fn trim(node: &Node, topic: AllowedTopic<'_>, asked: &DeleteRecordsPartition) -> Result<Trimmed, ErrorCode> {
+fn trim(core: &Core, topic: AllowedTopic<'_>, asked: &DeleteRecordsPartition) -> Result<Trimmed, ErrorCode> {
     if TopicName::new(&topic).is_ok_and(|name| name.is_internal()) {
         return Err(ErrorCode::InvalidTopicException);
     }
-    let partition = node.partition(topic, asked.partition_index)?;
+    let partition = core.partition(topic, asked.partition_index)?;
     if !partition.config().cleanup_policy.delete {
         return Err(ErrorCode::PolicyViolation);
     }
@@ -98,7 +98,7 @@ fn trim(node: &Node, topic: AllowedTopic<'_>, asked: &DeleteRecordsPartition) ->
     match partition.delete_records_before(offset) {
         Ok(start) => Ok(Trimmed { partition, offset: offset.unwrap_or(start) }),
         Err(error) => {
-            node.note_failure(&partition, &error);
+            core.note_failure(&partition, &error);
             Err(error_map::of_partition(&error))
         }
     }

@@ -8,7 +8,7 @@ use klamm_protocol::messages::elect_leaders_response::{
 };
 
 use super::decided::Decided;
-use crate::call::text;
+use crate::request::call::text;
 
 /// From this version on ElectLeaders has a code for the whole.
 const WHOLE_REFUSED_FROM: i16 = 1;

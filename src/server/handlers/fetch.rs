@@ -31,11 +31,11 @@ use klamm_types::{Offset, Uuid, duration_of_ms};
 
 use super::leader_hints::{LeaderHint, LeaderHints};
 use super::nearest_replica;
-use crate::call::Call;
-use crate::client_quotas::Charge;
-use crate::error_map;
-use crate::node::Node;
-use crate::session::Session;
+use crate::access::client_quotas::Charge;
+use crate::broker::Broker;
+use crate::core::error_map;
+use crate::request::call::Call;
+use crate::request::session::Session;
 
 /// From this version on topics are named by id.
 const TOPIC_IDS_FROM: i16 = 13;
@@ -45,25 +45,26 @@ const RACKS_FROM: i16 = 11;
 const HINTS_FROM: i16 = 16;
 
 /// Reads at once what is there, or waits for more.
-pub fn handle(node: &Arc<Node>, _: &mut Session, mut call: Call) -> Result<Reply, DecodeError> {
+pub fn handle(broker: &Arc<Broker>, _: &mut Session, mut call: Call) -> Result<Reply, DecodeError> {
     let request: FetchRequest = call.decode()?;
     let items = items_of(&request, call.version);
     let forgotten = forgotten_of(&request, call.version);
     let session = (request.session_id, request.session_epoch);
-    let context = match node.sessions.begin(call.version, session, items, &forgotten, node.clock.now_ms()) {
-        Ok(context) => context,
-        Err(error) => return Ok(call.reply(&refused(error))),
-    };
+    let context =
+        match broker.sessions.begin(call.version, session, items, &forgotten, broker.core.clock.now_ms()) {
+            Ok(context) => context,
+            Err(error) => return Ok(call.reply(&refused(error))),
+        };
     call.forget_frame();
-    let fetch = Fetch::new(node, call, &request, context);
-    let attempt = fetch.read(node, true);
+    let fetch = Fetch::new(broker, call, &request, context);
+    let attempt = fetch.read(broker, true);
     if fetch.is_enough(&attempt) {
-        return Ok(Reply::Now(fetch.answer(node, attempt)));
+        return Ok(Reply::Now(fetch.answer(broker, attempt)));
     }
-    let node = Arc::clone(node);
+    let broker = Arc::clone(broker);
     Ok(Reply::Later(Box::pin(async move {
-        let attempt = fetch.wait(&node, attempt.bytes).await;
-        fetch.answer(&node, attempt)
+        let attempt = fetch.wait(&broker, attempt.bytes).await;
+        fetch.answer(&broker, attempt)
     })))
 }
 
@@ -94,7 +95,7 @@ struct Attempt {
 }
 
 impl Fetch {
-    fn new(node: &Arc<Node>, mut call: Call, request: &FetchRequest, context: FetchContext) -> Self {
+    fn new(broker: &Arc<Broker>, mut call: Call, request: &FetchRequest, context: FetchContext) -> Self {
         let replica = match (request.replica_state.replica_id, request.replica_id) {
             (id, _) if id >= 0 => Some((id, request.replica_state.replica_epoch)),
             (_, id) if id >= 0 => Some((id, -1)),
@@ -110,15 +111,15 @@ impl Fetch {
         let mut found = Vec::with_capacity(context.items.len());
         for items in context.items.chunk_by(|one, other| one.topic == other.topic) {
             let topic = match &rights {
-                Ok(rights) => find_topic(node, rights, items, call.version),
+                Ok(rights) => find_topic(broker, rights, items, call.version),
                 Err(code) => Err(*code),
             };
-            found.extend(items.iter().map(|item| find_partition(node, &topic, item)));
+            found.extend(items.iter().map(|item| find_partition(broker, &topic, item)));
         }
-        let rack = nearest_replica::rack_of(node, &request.rack_id).filter(|_| replica.is_none());
+        let rack = nearest_replica::rack_of(&broker.core, &request.rack_id).filter(|_| replica.is_none());
         let quota_bytes = call.charge.as_ref().map_or(usize::MAX, Charge::fetch_bytes_max);
         let max_bytes = usize::try_from(request.max_bytes).unwrap_or(0);
-        let max_bytes = max_bytes.min(node.config().fetch_max_bytes as usize).min(quota_bytes);
+        let max_bytes = max_bytes.min(broker.core.config().fetch_max_bytes as usize).min(quota_bytes);
         Self {
             call,
             context,
@@ -138,11 +139,11 @@ impl Fetch {
     }
 
     /// Looks at all partitions. What a follower asks for counts the first time only: later it says nothing new.
-    fn read(&self, node: &Node, count: bool) -> Attempt {
+    fn read(&self, broker: &Broker, count: bool) -> Attempt {
         let mut attempt = Attempt { reads: Vec::with_capacity(self.found.len()), bytes: 0, is_news: false };
         for (item, found) in self.context.items.iter().zip(&self.found) {
             let read = match found {
-                Ok(partition) => self.read_one(node, item, partition, attempt.bytes, count),
+                Ok(partition) => self.read_one(broker, item, partition, attempt.bytes, count),
                 Err(code) => Err(*code),
             };
             match &read {
@@ -159,7 +160,7 @@ impl Fetch {
 
     fn read_one(
         &self,
-        node: &Node,
+        broker: &Broker,
         item: &FetchItem,
         partition: &Arc<Partition>,
         bytes_so_far: usize,
@@ -183,12 +184,12 @@ impl Fetch {
                     fetch_offset: spec.from,
                     log_start_offset: Offset(item.log_start_offset),
                 };
-                read_for_replica(node, partition, spec, &fetch, count)
+                read_for_replica(broker, partition, spec, &fetch, count)
             }
             None => partition.read(&spec),
         };
         let mut outcome = read.map_err(|error| {
-            node.note_failure(partition, &error);
+            broker.core.note_failure(partition, &error);
             error_map::of_partition(&error)
         })?;
         if !outcome.is_empty() && (self.is_negative || item.partition_max_bytes < 0) {
@@ -196,7 +197,7 @@ impl Fetch {
             return Err(ErrorCode::UnknownServerError);
         }
         if let Some(rack) = &self.rack {
-            outcome.preferred_replica = nearest_replica::choose(node, partition, spec.from, rack);
+            outcome.preferred_replica = nearest_replica::choose(&broker.core, partition, spec.from, rack);
             if outcome.preferred_replica.is_some() {
                 (outcome.region, outcome.left_out) = (None, 0);
             }
@@ -212,9 +213,9 @@ impl Fetch {
     }
 
     /// Waits until there is enough, the time is over, or the broker stops. `bytes` were there at the last look.
-    async fn wait(&self, node: &Arc<Node>, mut bytes: usize) -> Attempt {
-        let mut deadline = node.clock.wait(self.max_wait);
-        let mut stopping = std::pin::pin!(node.stopping());
+    async fn wait(&self, broker: &Arc<Broker>, mut bytes: usize) -> Attempt {
+        let mut deadline = broker.core.clock.wait(self.max_wait);
+        let mut stopping = std::pin::pin!(broker.core.stopping());
         loop {
             let missing = self.min_bytes.saturating_sub(bytes).max(1);
             let waiter = Waiter::new(i64::try_from(missing).unwrap_or(i64::MAX));
@@ -224,7 +225,7 @@ impl Fetch {
                     None => partition.wait_for_bytes(&waiter),
                 }
             }
-            let attempt = self.read(node, false);
+            let attempt = self.read(broker, false);
             if self.is_enough(&attempt) {
                 return attempt;
             }
@@ -239,7 +240,7 @@ impl Fetch {
                 () = &mut stopping => true,
             };
             if is_over {
-                return self.read(node, false);
+                return self.read(broker, false);
             }
         }
     }
@@ -261,16 +262,17 @@ impl Fetch {
         }
     }
 
-    fn answer(self, node: &Node, attempt: Attempt) -> Answer {
+    fn answer(self, broker: &Broker, attempt: Attempt) -> Answer {
         self.count(&attempt);
         let Self { call, context, replica, .. } = self;
         let items = context.items.clone();
         let outcomes: Vec<Outcome> = attempt.reads.iter().map(outcome_of).collect();
         let by = if replica.is_some() { Reader::Follower } else { Reader::Consumer };
-        let (session_id, told) = match node.sessions.finish(context, &outcomes, by, node.clock.now_ms()) {
-            Ok(finished) => finished,
-            Err(error) => return call.answer(&refused(error)),
-        };
+        let (session_id, told) =
+            match broker.sessions.finish(context, &outcomes, by, broker.core.clock.now_ms()) {
+                Ok(finished) => finished,
+                Err(error) => return call.answer(&refused(error)),
+            };
         let mut response = FetchResponse { session_id, ..FetchResponse::default() };
         let mut regions = Vec::new();
         let mut hints = LeaderHints::default();
@@ -278,13 +280,14 @@ impl Fetch {
             if told {
                 let mut data = partition_data(item.partition, read, &mut regions);
                 if call.version >= HINTS_FROM && data.error_code != 0 {
-                    data.current_leader =
-                        hints.look_up_by_id(node, (item.topic.id, item.partition), data.error_code).into();
+                    data.current_leader = hints
+                        .look_up_by_id(&broker.core, (item.topic.id, item.partition), data.error_code)
+                        .into();
                 }
                 push(&mut response.responses, item.topic, data);
             }
         }
-        response.node_endpoints = hints.endpoints(node, &call, |id, endpoint, rack| NodeEndpoint {
+        response.node_endpoints = hints.endpoints(&broker.core, &call, |id, endpoint, rack| NodeEndpoint {
             node_id: id,
             host: endpoint.host.as_str().into(),
             port: i32::from(endpoint.port),
@@ -297,26 +300,27 @@ impl Fetch {
 
 /// Reads for a follower; one that is throttled gets nothing while the rate is exceeded.
 fn read_for_replica(
-    node: &Node,
+    broker: &Broker,
     partition: &Arc<Partition>,
     mut spec: ReadSpec,
     fetch: &ReplicaFetch,
     count: bool,
 ) -> Result<ReadOutcome, PartitionError> {
-    let is_throttled = partition.config().leader_throttled.contains(partition.id().partition, node.id.0)
-        && !partition.is_in_sync(fetch.replica);
-    let now_ms = node.clock.elapsed_ms();
+    let is_throttled =
+        partition.config().leader_throttled.contains(partition.id().partition, broker.core.id.0)
+            && !partition.is_in_sync(fetch.replica);
+    let now_ms = broker.core.clock.elapsed_ms();
     if is_throttled
-        && node.leader_throttle.is_exceeded(now_ms, node.config().replication.leader_throttled_rate)
+        && broker.leader_throttle.is_exceeded(now_ms, broker.core.config().replication.leader_throttled_rate)
     {
         (spec.max_bytes, spec.at_least_one) = (0, false);
     }
     let (outcome, proposes) = partition.read_for_replica(&spec, fetch, count)?;
     if is_throttled {
-        node.leader_throttle.record(now_ms, outcome.len());
+        broker.leader_throttle.record(now_ms, outcome.len());
     }
     if proposes {
-        node.isr.enqueue(partition);
+        broker.isr.enqueue(partition);
     }
     Ok(outcome)
 }
@@ -373,37 +377,37 @@ enum Readable<'a> {
 
 /// The topic that all of these items are of.
 fn find_topic<'a>(
-    node: &Node,
+    broker: &Broker,
     rights: &Rights,
     items: &'a [FetchItem],
     version: i16,
 ) -> Result<Readable<'a>, ErrorCode> {
     let key = &items[0].topic;
     if version >= TOPIC_IDS_FROM {
-        let topic = node.topic_by_id(key.id).ok_or(ErrorCode::UnknownTopicId)?;
+        let topic = broker.core.topic_by_id(key.id).ok_or(ErrorCode::UnknownTopicId)?;
         return Ok(Readable::Here(topic.for_client(rights, Operation::Read, items.len())?));
     }
     let name = rights.topic_with(Operation::Read, &key.name, items.len())?;
-    Ok(node.topic_by_name(name).map_or(Readable::Absent(name), Readable::Here))
+    Ok(broker.core.topic_by_name(name).map_or(Readable::Absent(name), Readable::Here))
 }
 
 fn find_partition(
-    node: &Node,
+    broker: &Broker,
     topic: &Result<Readable<'_>, ErrorCode>,
     item: &FetchItem,
 ) -> Result<Arc<Partition>, ErrorCode> {
     match topic {
         Ok(Readable::Here(topic)) => match topic.partition(item.partition) {
             Some(partition) => Ok(Arc::clone(partition)),
-            None => Err(absence_code(node, Allowed::by_broker(&topic.text), item.partition)),
+            None => Err(absence_code(broker, Allowed::by_broker(&topic.text), item.partition)),
         },
-        Ok(Readable::Absent(name)) => Err(absence_code(node, *name, item.partition)),
+        Ok(Readable::Absent(name)) => Err(absence_code(broker, *name, item.partition)),
         Err(code) => Err(*code),
     }
 }
 
-fn absence_code(node: &Node, topic: AllowedTopic<'_>, index: i32) -> ErrorCode {
-    node.partition(topic, index).err().unwrap_or(ErrorCode::NotLeaderOrFollower)
+fn absence_code(broker: &Broker, topic: AllowedTopic<'_>, index: i32) -> ErrorCode {
+    broker.core.partition(topic, index).err().unwrap_or(ErrorCode::NotLeaderOrFollower)
 }
 
 fn outcome_of(read: &Result<ReadOutcome, ErrorCode>) -> Outcome {

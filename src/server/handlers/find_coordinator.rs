@@ -14,9 +14,9 @@ use klamm_protocol::messages::find_coordinator_response::{Coordinator, FindCoord
 use klamm_protocol::{DecodeError, ErrorCode, Str};
 use klamm_security::rights::{Operation, ResourceType};
 
-use crate::call::{Call, text};
-use crate::coordinators::{Shard as _, coordinator_of, make_topic};
-use crate::node::Node;
+use crate::broker::Broker;
+use crate::coordinators::{Shard as _, coordinator_of};
+use crate::request::call::{Call, text};
 
 /// From this version on a request asks for several coordinators.
 const MANY_FROM: i16 = 4;
@@ -29,22 +29,22 @@ const TRANSACTION: i8 = 1;
 const SHARE: i8 = 2;
 
 /// FindCoordinator.
-pub fn find(node: &Arc<Node>, mut call: Call) -> Result<Reply, DecodeError> {
+pub fn find(broker: &Arc<Broker>, mut call: Call) -> Result<Reply, DecodeError> {
     let request: FindCoordinatorRequest = call.decode()?;
     call.forget_frame();
-    let is_there =
-        topic_of(request.key_type, call.version).is_none_or(|topic| node.image().topic(topic).is_some());
+    let is_there = topic_of(request.key_type, call.version)
+        .is_none_or(|topic| broker.core.image().topic(topic).is_some());
     if is_there || !may_find_some(&call.rights, &request) {
-        return Ok(call.reply(&respond(node, &call, request)));
+        return Ok(call.reply(&respond(broker, &call, request)));
     }
-    let node = Arc::clone(node);
+    let broker = Arc::clone(broker);
     Ok(Reply::Later(Box::pin(async move {
         match request.key_type {
-            TRANSACTION => make_topic::<TransactionShard>(&node).await,
-            SHARE => make_topic::<ShareShard>(&node).await,
-            _ => make_topic::<GroupShard>(&node).await,
+            TRANSACTION => broker.transactions.make_topic().await,
+            SHARE => broker.share_states.make_topic().await,
+            _ => broker.groups.make_topic().await,
         }
-        call.answer(&respond(&node, &call, request))
+        call.answer(&respond(&broker, &call, request))
     })))
 }
 
@@ -70,14 +70,14 @@ fn may_find_some(rights: &Rights, request: &FindCoordinatorRequest) -> bool {
     keys.any(|key| rights.has(Operation::Describe, (kind, key)))
 }
 
-fn respond(node: &Node, call: &Call, request: FindCoordinatorRequest) -> FindCoordinatorResponse {
+fn respond(broker: &Broker, call: &Call, request: FindCoordinatorRequest) -> FindCoordinatorResponse {
     let key_type = request.key_type;
     if call.version >= MANY_FROM {
-        let found = request.coordinator_keys.into_iter().map(|key| coordinator(node, call, key_type, key));
+        let found = request.coordinator_keys.into_iter().map(|key| coordinator(broker, call, key_type, key));
         let coordinators = found.collect();
         return FindCoordinatorResponse { coordinators, ..FindCoordinatorResponse::default() };
     }
-    let found = coordinator(node, call, key_type, request.key);
+    let found = coordinator(broker, call, key_type, request.key);
     FindCoordinatorResponse {
         error_code: found.error_code,
         error_message: found.error_message,
@@ -88,8 +88,8 @@ fn respond(node: &Node, call: &Call, request: FindCoordinatorRequest) -> FindCoo
     }
 }
 
-fn coordinator(node: &Node, call: &Call, key_type: i8, key: Str) -> Coordinator {
-    match locate(node, call, key_type, &key) {
+fn coordinator(broker: &Broker, call: &Call, key_type: i8, key: Str) -> Coordinator {
+    match locate(broker, call, key_type, &key) {
         Ok((node_id, host, port)) => {
             let error_message = text(if call.version < MANY_FROM { NO_ERROR } else { "" });
             Coordinator { key, node_id, host, port, error_message, ..Coordinator::default() }
@@ -111,7 +111,7 @@ fn no_share_key() -> (ErrorCode, String) {
 
 type Place = (i32, Str, i32);
 
-fn locate(node: &Node, call: &Call, key_type: i8, key: &str) -> Result<Place, (ErrorCode, String)> {
+fn locate(broker: &Broker, call: &Call, key_type: i8, key: &str) -> Result<Place, (ErrorCode, String)> {
     let Some(topic) = topic_of(key_type, call.version) else {
         let message = "the key type must be 0 (group), 1 (transaction) or, from version 6 on, 2 (share)";
         return Err((ErrorCode::InvalidRequest, message.to_owned()));
@@ -130,7 +130,7 @@ fn locate(node: &Node, call: &Call, key_type: i8, key: &str) -> Result<Place, (E
         _ => None,
     };
     let key = share_key.as_deref().unwrap_or(key);
-    let image = node.image();
+    let image = broker.core.image();
     let not_yet =
         || (ErrorCode::CoordinatorNotAvailable, ErrorCode::CoordinatorNotAvailable.message().to_owned());
     let broker = coordinator_of(&image, topic, key).ok_or_else(not_yet)?;

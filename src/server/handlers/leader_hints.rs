@@ -6,8 +6,8 @@ use klamm_metadata::BrokerEndpoint;
 use klamm_protocol::{ErrorCode, Str};
 use klamm_types::Uuid;
 
-use crate::call::Call;
-use crate::node::Node;
+use crate::core::Core;
+use crate::request::call::Call;
 
 /// A leader and its epoch; -1 each where nothing is known.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,13 +29,13 @@ pub struct LeaderHints {
 
 impl LeaderHints {
     /// Who leads the partition, where `error_code` says that it is not this broker.
-    pub fn look_up(&mut self, node: &Node, (topic, index): (&str, i32), error_code: i16) -> LeaderHint {
+    pub fn look_up(&mut self, core: &Core, (topic, index): (&str, i32), error_code: i16) -> LeaderHint {
         let is_elsewhere = error_code == ErrorCode::NotLeaderOrFollower.code()
             || error_code == ErrorCode::FencedLeaderEpoch.code();
         if !is_elsewhere {
             return LeaderHint::NONE;
         }
-        let image = node.image();
+        let image = core.image();
         let Some(partition) = image.partition(topic, index) else { return LeaderHint::NONE };
         if partition.leader >= 0 {
             self.named.insert(partition.leader);
@@ -44,9 +44,9 @@ impl LeaderHints {
     }
 
     /// The same for a topic that is named by its id.
-    pub fn look_up_by_id(&mut self, node: &Node, (id, index): (Uuid, i32), error_code: i16) -> LeaderHint {
-        match node.image().topic_by_id(id) {
-            Some(topic) => self.look_up(node, (topic.name.as_str(), index), error_code),
+    pub fn look_up_by_id(&mut self, core: &Core, (id, index): (Uuid, i32), error_code: i16) -> LeaderHint {
+        match core.image().topic_by_id(id) {
+            Some(topic) => self.look_up(core, (topic.name.as_str(), index), error_code),
             None => LeaderHint::NONE,
         }
     }
@@ -54,14 +54,14 @@ impl LeaderHints {
     /// Where the leaders that were named are reached, each as `make` says it.
     pub fn endpoints<T>(
         &self,
-        node: &Node,
+        core: &Core,
         call: &Call,
         make: impl Fn(i32, &BrokerEndpoint, Option<Str>) -> T,
     ) -> Vec<T> {
         if self.named.is_empty() {
             return Vec::new();
         }
-        let image = node.image();
+        let image = core.image();
         let reached = self.named.iter().filter_map(|id| {
             let broker = image.broker(*id)?;
             Some(make(*id, call.endpoint_of(broker)?, broker.rack.as_deref().map(Str::from)))

@@ -15,9 +15,10 @@ use klamm_security::rights::Operation;
 use klamm_storage::{Log, TimestampOffset};
 use klamm_types::{LeaderEpoch, Offset};
 
-use crate::call::Call;
-use crate::error_map;
-use crate::node::Node;
+use crate::core::Core;
+use crate::core::error_map;
+use crate::inter_broker::end_offsets::LATEST;
+use crate::request::call::Call;
 
 /// From this version on an answer names the leader epoch.
 const LEADER_EPOCH_FROM: i16 = 4;
@@ -39,8 +40,6 @@ struct Reader {
 /// The replica id of a debugger.
 const DEBUGGER: i32 = -2;
 
-/// The special times, and the first version that knows each.
-pub(crate) const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 const MAX_TIMESTAMP: (i64, i16) = (-3, 7);
 const EARLIEST_LOCAL: (i64, i16) = (-4, 8);
@@ -51,7 +50,7 @@ const EARLIEST_PENDING_UPLOAD: (i64, i16) = (-6, 11);
 type Found = Option<(i64, Offset, LeaderEpoch)>;
 
 /// Answers for each partition.
-pub fn handle(node: &Node, call: &Call) -> Result<Reply, DecodeError> {
+pub fn handle(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
     let request: ListOffsetsRequest = call.decode()?;
     let reader = Reader {
         version: call.version,
@@ -66,7 +65,7 @@ pub fn handle(node: &Node, call: &Call) -> Result<Reply, DecodeError> {
         let allowed = call.rights.topic(Operation::Describe, &topic.name).map_err(ErrorCode::from);
         for asked in &topic.partitions {
             let answer = if seen.insert((topic.name.clone(), asked.partition_index)) {
-                look_up(node, allowed, asked, reader)
+                look_up(core, allowed, asked, reader)
             } else {
                 Err(ErrorCode::InvalidRequest)
             };
@@ -82,14 +81,14 @@ pub fn handle(node: &Node, call: &Call) -> Result<Reply, DecodeError> {
 }
 
 fn look_up(
-    node: &Node,
+    core: &Core,
     topic: Result<AllowedTopic<'_>, ErrorCode>,
     asked: &ListOffsetsPartition,
     reader: Reader,
 ) -> Result<Found, ErrorCode> {
     let topic = topic?;
     check_special(asked.timestamp, reader.version)?;
-    let partition = node.partition(topic, asked.partition_index)?;
+    let partition = core.partition(topic, asked.partition_index)?;
     let epoch_start = partition.epoch_start();
     let look = |log: &mut Log| {
         let is_behind = !reader.is_replica && epoch_start.is_some_and(|start| start > log.high_watermark());

@@ -23,24 +23,25 @@ use klamm_types::{TopicName, TopicPartition, Uuid};
 use tokio::task::spawn_blocking;
 use tracing::warn;
 
-use crate::call::Call;
-use crate::error_map::Failure;
-use crate::node::Node;
+use crate::core::Core;
+use crate::core::error_map::Failure;
+use crate::request::call::Call;
+use crate::tasks::mover::Mover;
 
 type Partitions = BTreeMap<TopicName, Vec<DescribeLogDirsPartition>>;
 
 /// Answers for each directory, failed ones included.
-pub fn describe(node: &Node, call: &Call) -> Result<Reply, DecodeError> {
+pub fn describe(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
     let request: DescribeLogDirsRequest = call.decode()?;
-    let asked = node.partitions.all().into_iter().filter(|partition| {
+    let asked = core.partitions.all().into_iter().filter(|partition| {
         let id = partition.id();
         is_asked(&request, id.topic.as_str(), id.partition)
     });
     // Each is looked at once. One that arrives while this is answered would else be in none of the directories.
     let logs: Vec<(TopicPartition, Places)> =
         asked.map(|partition| (partition.id().clone(), partition.places())).collect();
-    let working = node.directories.log_dirs().map(|directory| describe_one(directory, &logs));
-    let failed = node.directories.failed().iter().map(|(path, _)| offline(path));
+    let working = core.directories.log_dirs().map(|directory| describe_one(directory, &logs));
+    let failed = core.directories.failed().iter().map(|(path, _)| offline(path));
     let results = working.chain(failed).collect();
     Ok(call.reply(&DescribeLogDirsResponse { results, ..DescribeLogDirsResponse::default() }))
 }
@@ -83,23 +84,27 @@ fn partitions_of(directory: &Path, logs: &[(TopicPartition, Places)]) -> Partiti
 }
 
 /// AlterReplicaLogDirs.
-pub fn alter(node: &Arc<Node>, mut call: Call) -> Result<Reply, DecodeError> {
+pub fn alter(core: &Arc<Core>, mover: &Arc<Mover>, mut call: Call) -> Result<Reply, DecodeError> {
     let request: AlterReplicaLogDirsRequest = call.decode()?;
     call.forget_frame();
-    let node = Arc::clone(node);
+    let (core, mover) = (Arc::clone(core), Arc::clone(mover));
     Ok(Reply::Later(Box::pin(async move {
         // Making a log waits for the disk.
-        let begun = spawn_blocking(move || begin_moves(&node, &request)).await;
+        let begun = spawn_blocking(move || begin_moves(&core, &mover, &request)).await;
         call.answer(&begun.unwrap_or_default())
     })))
 }
 
-fn begin_moves(node: &Node, request: &AlterReplicaLogDirsRequest) -> AlterReplicaLogDirsResponse {
+fn begin_moves(
+    core: &Core,
+    mover: &Mover,
+    request: &AlterReplicaLogDirsRequest,
+) -> AlterReplicaLogDirsResponse {
     let mut results: BTreeMap<Str, Vec<AlterReplicaLogDirPartitionResult>> = BTreeMap::new();
     for dir in &request.dirs {
         for topic in &dir.topics {
             for &partition_index in &topic.partitions {
-                let outcome = begin_move(node, &dir.path, &topic.name, partition_index);
+                let outcome = begin_move(core, mover, &dir.path, &topic.name, partition_index);
                 if let Err(failure) = &outcome {
                     let why = failure.message.as_deref().unwrap_or(failure.code.message());
                     warn!(topic = %topic.name, partition_index, directory = %dir.path, "cannot move the replica: {why}");
@@ -122,7 +127,7 @@ fn begin_moves(node: &Node, request: &AlterReplicaLogDirsRequest) -> AlterReplic
 
 /// Begins one move, as Kafka does: a move to where the log is ends the one that is under way, and none begins
 /// while a directory is offline, which may hold the same log.
-fn begin_move(node: &Node, path: &str, topic: &str, index: i32) -> Result<(), Failure> {
+fn begin_move(core: &Core, mover: &Mover, path: &str, topic: &str, index: i32) -> Result<(), Failure> {
     let failure = |code: ErrorCode, why: String| Failure::new(code, why);
     let id = TopicName::new(topic)
         .map_err(|error| failure(ErrorCode::InvalidTopicException, error.to_string()))
@@ -131,9 +136,9 @@ fn begin_move(node: &Node, path: &str, topic: &str, index: i32) -> Result<(), Fa
         let why = format!("the topic's name in {id} is too long for the name of a second folder");
         return Err(failure(ErrorCode::InvalidTopicException, why));
     }
-    let Some(directory) = node.directories.log_dirs().find(|directory| *name_of(directory.path()) == *path)
+    let Some(directory) = core.directories.log_dirs().find(|directory| *name_of(directory.path()) == *path)
     else {
-        let is_known = node.directories.failed().iter().any(|(failed, _)| *name_of(failed) == *path);
+        let is_known = core.directories.failed().iter().any(|(failed, _)| *name_of(failed) == *path);
         return Err(match is_known {
             true => failure(ErrorCode::KafkaStorageError, format!("{path} is offline")),
             false => {
@@ -141,7 +146,7 @@ fn begin_move(node: &Node, path: &str, topic: &str, index: i32) -> Result<(), Fa
             }
         });
     };
-    let partition = node.partition(Allowed::by_broker(topic), index).map_err(|code| match code {
+    let partition = core.partition(Allowed::by_broker(topic), index).map_err(|code| match code {
         ErrorCode::NotLeaderOrFollower => {
             failure(ErrorCode::ReplicaNotAvailable, "this broker has no replica of it".to_owned())
         }
@@ -151,7 +156,7 @@ fn begin_move(node: &Node, path: &str, topic: &str, index: i32) -> Result<(), Fa
     let is_there = **partition.directory() == *directory.path();
     if is_there || under_way.as_deref().is_some_and(|to| to != directory.path()) {
         if let Some(mut other) = partition.cancel_move() {
-            node.partitions.remove_log(&mut other).map_err(PartitionError::from)?;
+            core.partitions.remove_log(&mut other).map_err(PartitionError::from)?;
         }
     } else if under_way.is_some() {
         return Ok(());
@@ -160,12 +165,12 @@ fn begin_move(node: &Node, path: &str, topic: &str, index: i32) -> Result<(), Fa
         return Ok(());
     }
     let is_offline = |directory: &Arc<LogDirectory>| directory.health().failure().is_some();
-    if !node.directories.failed().is_empty() || node.directories.log_dirs().any(is_offline) {
+    if !core.directories.failed().is_empty() || core.directories.log_dirs().any(is_offline) {
         return Err(failure(ErrorCode::KafkaStorageError, "a log directory is offline".to_owned()));
     }
-    let begun = node.partitions.begin_move(&partition, directory, &node.config());
+    let begun = core.partitions.begin_move(&partition, directory, &core.config());
     begun.map_err(PartitionError::from)?;
-    node.mover.enqueue(&partition);
+    mover.enqueue(&partition);
     Ok(())
 }
 

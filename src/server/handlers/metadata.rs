@@ -16,27 +16,27 @@ use klamm_types::TopicName;
 use super::cluster::cluster_operations;
 use super::partition_state::Standings;
 use super::topics;
-use crate::call::{Call, text};
-use crate::node::Node;
+use crate::core::Core;
+use crate::request::call::{Call, text};
 
 /// From this version on topics may be asked for by id.
 const TOPIC_IDS_FROM: i16 = 12;
 
 /// Answers from the image, after creating what is to be created.
-pub fn handle(node: &Arc<Node>, mut call: Call) -> Result<Reply, DecodeError> {
+pub fn handle(core: &Arc<Core>, mut call: Call) -> Result<Reply, DecodeError> {
     let request: MetadataRequest = call.decode()?;
     call.forget_frame();
     if let Some(error) = refuse(&request, call.version) {
         return Ok(call.reply(&refusal(&request, error)));
     }
-    let (missing, refused) = to_create(node, &call.rights, &request);
+    let (missing, refused) = to_create(core, &call.rights, &request);
     if missing.is_empty() {
-        return Ok(call.reply(&respond(node, &call, &request, &refused)));
+        return Ok(call.reply(&respond(core, &call, &request, &refused)));
     }
-    let node = Arc::clone(node);
+    let core = Arc::clone(core);
     Ok(Reply::Later(Box::pin(async move {
-        topics::create_automatically(&node, &call, missing).await;
-        call.answer(&respond(&node, &call, &request, &refused))
+        topics::create_automatically(&core, &call, missing).await;
+        call.answer(&respond(&core, &call, &request, &refused))
     })))
 }
 
@@ -66,11 +66,11 @@ fn refusal(request: &MetadataRequest, error: ErrorCode) -> MetadataResponse {
 }
 
 /// The missing topics that the client has made by asking for them, and those that it may not make.
-fn to_create(node: &Node, rights: &Rights, request: &MetadataRequest) -> (Vec<TopicName>, Vec<TopicName>) {
-    if !request.allow_auto_topic_creation || !node.config().auto_create_topics_enable {
+fn to_create(core: &Core, rights: &Rights, request: &MetadataRequest) -> (Vec<TopicName>, Vec<TopicName>) {
+    if !request.allow_auto_topic_creation || !core.config().auto_create_topics_enable {
         return Default::default();
     }
-    let image = node.image();
+    let image = core.image();
     let asked = request.topics.as_deref().unwrap_or_default();
     let names = asked.iter().filter(|topic| topic.topic_id.is_zero()).filter_map(|topic| topic.name.as_ref());
     let mut missing: Vec<TopicName> = names
@@ -87,16 +87,16 @@ fn to_create(node: &Node, rights: &Rights, request: &MetadataRequest) -> (Vec<To
 }
 
 /// Topics in `refused` are missing, and the client may not make them.
-fn respond(node: &Node, call: &Call, request: &MetadataRequest, refused: &[TopicName]) -> MetadataResponse {
-    let (image, rights) = (node.image(), &call.rights);
+fn respond(core: &Core, call: &Call, request: &MetadataRequest, refused: &[TopicName]) -> MetadataResponse {
+    let (image, rights) = (core.image(), &call.rights);
     let mut topics: Vec<MetadataResponseTopic> = match &request.topics {
         Some(asked) if !(asked.is_empty() && call.version == 0) => {
-            asked.iter().map(|topic| describe_asked(node, &image, rights, topic)).collect()
+            asked.iter().map(|topic| describe_asked(core, &image, rights, topic)).collect()
         }
         _ => {
             let is_seen = |name| rights.has(Operation::Describe, (ResourceType::Topic, name));
             let seen = image.topics().iter().filter(|topic| is_seen(topic.name.as_str()));
-            seen.map(|topic| describe(node, &image, topic)).collect()
+            seen.map(|topic| describe(core, &image, topic)).collect()
         }
     };
     let is_refused = |name: &str| refused.iter().any(|refused| refused.as_str() == name);
@@ -110,8 +110,8 @@ fn respond(node: &Node, call: &Call, request: &MetadataRequest, refused: &[Topic
     }
     let mut response = MetadataResponse {
         brokers: brokers(&image, call),
-        cluster_id: text(node.cluster_id.clone()),
-        controller_id: controller_id(node, &image),
+        cluster_id: text(core.cluster_id.clone()),
+        controller_id: controller_id(core, &image),
         topics,
         ..MetadataResponse::default()
     };
@@ -122,9 +122,9 @@ fn respond(node: &Node, call: &Call, request: &MetadataRequest, refused: &[Topic
 }
 
 /// Where clients send what only the controller decides: any broker that serves passes it on.
-pub(crate) fn controller_id(node: &Node, image: &Image) -> i32 {
+pub(crate) fn controller_id(core: &Core, image: &Image) -> i32 {
     let mut serving = image.brokers().values().filter(|broker| !broker.fenced).map(|broker| broker.id);
-    if serving.clone().any(|id| id == node.id.0) { node.id.0 } else { serving.next().unwrap_or(-1) }
+    if serving.clone().any(|id| id == core.id.0) { core.id.0 } else { serving.next().unwrap_or(-1) }
 }
 
 /// The unfenced brokers, by the addresses of the listener that was asked.
@@ -145,7 +145,7 @@ fn brokers(image: &Image, call: &Call) -> Vec<MetadataResponseBroker> {
 }
 
 fn describe_asked(
-    node: &Node,
+    core: &Core,
     image: &Image,
     rights: &Rights,
     asked: &MetadataRequestTopic,
@@ -159,7 +159,7 @@ fn describe_asked(
     };
     let denied = name.and_then(|name| rights.topic(Operation::Describe, name).err());
     if let (Some(topic), None) = (found, &denied) {
-        return describe(node, image, topic);
+        return describe(core, image, topic);
     }
     let error = match &asked.name {
         _ if denied.is_some() => ErrorCode::TopicAuthorizationFailed,
@@ -175,8 +175,8 @@ fn describe_asked(
     }
 }
 
-fn describe(node: &Node, image: &Image, topic: &Topic) -> MetadataResponseTopic {
-    let standings = Standings::of(node, image, topic);
+fn describe(core: &Core, image: &Image, topic: &Topic) -> MetadataResponseTopic {
+    let standings = Standings::of(core, image, topic);
     let partitions = topic.partitions.iter().map(|(&index, partition)| {
         let standing = standings.partition(index, partition);
         MetadataResponsePartition {

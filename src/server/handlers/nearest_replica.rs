@@ -6,30 +6,30 @@ use klamm_protocol::Str;
 use klamm_replication::{Partition, ReadableReplica};
 use klamm_types::Offset;
 
-use crate::node::Node;
+use crate::core::Core;
 
 /// The one selector there is, by the name of Kafka's class.
 pub const RACK_AWARE: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
 
 /// The consumer's rack, where it said one and replicas are chosen by it.
 #[must_use]
-pub fn rack_of(node: &Node, rack_id: &Str) -> Option<String> {
+pub fn rack_of(core: &Core, rack_id: &Str) -> Option<String> {
     if rack_id.is_empty() {
         return None;
     }
-    let config = node.config();
+    let config = core.config();
     let is_aware = config.replication.selector_class.as_deref() == Some(RACK_AWARE);
     is_aware.then(|| rack_id.to_string())
 }
 
 /// The follower to read from at `fetch_offset`; `None` where this broker is as good as any, or does not lead.
 #[must_use]
-pub fn choose(node: &Node, partition: &Partition, fetch_offset: Offset, rack: &str) -> Option<i32> {
-    let image = node.image();
+pub fn choose(core: &Core, partition: &Partition, fetch_offset: Offset, rack: &str) -> Option<i32> {
+    let image = core.image();
     let is_near = |id: i32| {
         image.broker(id).is_some_and(|broker| !broker.fenced && broker.rack.as_deref() == Some(rack))
     };
-    if is_near(node.id.0) {
+    if is_near(core.id.0) {
         return None;
     }
     let (replicas, _) = partition.readable_replicas(fetch_offset);

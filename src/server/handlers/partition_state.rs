@@ -7,7 +7,7 @@ use klamm_metadata::{Image, PartitionRegistration, Topic};
 use klamm_protocol::ErrorCode;
 use klamm_replication::{PartitionError, Topic as LocalTopic};
 
-use crate::node::Node;
+use crate::core::Core;
 
 /// What is said of one partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,8 +28,8 @@ pub(crate) struct Standings<'a> {
 }
 
 impl<'a> Standings<'a> {
-    pub(crate) fn of(node: &Node, image: &'a Image, topic: &Topic) -> Self {
-        Self { image, node: node.id.0, here: node.partitions.topic_by_id(topic.id) }
+    pub(crate) fn of(core: &Core, image: &'a Image, topic: &Topic) -> Self {
+        Self { image, node: core.id.0, here: core.partitions.topic_by_id(topic.id) }
     }
 
     pub(crate) fn partition(&self, index: i32, partition: &PartitionRegistration) -> Standing {

@@ -15,13 +15,14 @@ use klamm_security::rights::Operation;
 use klamm_storage::ActiveProducer;
 use klamm_types::{ProducerId, TopicName};
 
-use crate::call::{Call, text};
-use crate::error_map;
-use crate::node::Node;
+use crate::core::Core;
+use crate::core::error_map;
+use crate::request::call::{Call, text};
+use crate::transactions::Transactions;
 
 /// Gives an id nobody else has, to a producer without a transactional id.
 pub fn init(
-    node: &Arc<Node>,
+    coordinator: &Transactions,
     mut call: Call,
     request: &InitProducerIdRequest,
     allowed: Result<(), Denied>,
@@ -33,12 +34,12 @@ pub fn init(
     if (request.producer_id < 0) != (request.producer_epoch < 0) {
         return call.reply(&init_response(Err(ErrorCode::InvalidRequest)));
     }
-    if let Some(id) = node.producer_ids.next() {
+    if let Some(id) = coordinator.services.producer_ids.next() {
         return call.reply(&init_response(Ok(id)));
     }
-    let node = Arc::clone(node);
+    let (core, services) = (Arc::clone(&coordinator.core), Arc::clone(&coordinator.services));
     Reply::Later(Box::pin(async move {
-        let id = node.producer_ids.next_or_refill(&node).await;
+        let id = services.producer_ids.next_or_refill(&core).await;
         call.answer(&init_response(id))
     }))
 }
@@ -53,12 +54,12 @@ fn init_response(id: Result<ProducerId, ErrorCode>) -> InitProducerIdResponse {
 }
 
 /// The producers that a partition remembers.
-pub fn describe(node: &Node, call: &Call) -> Result<Reply, DecodeError> {
+pub fn describe(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
     let request: DescribeProducersRequest = call.decode()?;
     let topics = request.topics.iter().map(|topic| {
         let is_a_name = TopicName::new(&topic.name).map_err(|_| ErrorCode::InvalidTopicException);
         let allowed = is_a_name.and_then(|_| Ok(call.rights.topic(Operation::Read, &topic.name)?));
-        let partitions = topic.partition_indexes.iter().map(|&index| describe_one(node, allowed, index));
+        let partitions = topic.partition_indexes.iter().map(|&index| describe_one(core, allowed, index));
         TopicResponse {
             name: topic.name.clone(),
             partitions: partitions.collect(),
@@ -70,12 +71,12 @@ pub fn describe(node: &Node, call: &Call) -> Result<Reply, DecodeError> {
 }
 
 fn describe_one(
-    node: &Node,
+    core: &Core,
     topic: Result<AllowedTopic<'_>, ErrorCode>,
     partition_index: i32,
 ) -> PartitionResponse {
     let mut response = PartitionResponse { partition_index, ..PartitionResponse::default() };
-    let partition = topic.and_then(|topic| node.partition(topic, partition_index));
+    let partition = topic.and_then(|topic| core.partition(topic, partition_index));
     let producers = partition.and_then(|partition| {
         let listed = partition.with_log(-1, |log| Ok(log.active_producers().map(state_of).collect()));
         listed.map_err(|error| error_map::of_partition(&error))

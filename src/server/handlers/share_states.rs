@@ -10,12 +10,12 @@ use klamm_net::Reply;
 use klamm_protocol::DecodeError;
 
 use super::coordinated::answer_all;
-use crate::call::Call;
 use crate::coordinators::Asking;
-use crate::node::Node;
+use crate::request::call::Call;
+use crate::share::ShareStates;
 
 /// Asks the coordinator of each partition that the request names.
-pub fn handle<A: StateApi>(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
+pub fn handle<A: StateApi>(coordinator: &ShareStates, call: Call) -> Result<Reply, DecodeError> {
     let request: A = call.decode()?;
     if !is_group_id(request.group()) {
         // As in Kafka: the response has no code for the whole.
@@ -25,11 +25,9 @@ pub fn handle<A: StateApi>(node: &Arc<Node>, call: Call) -> Result<Reply, Decode
     let asked = request.asked().into_iter().map(|((topic_id, partition), state)| {
         let key = ShareKey { group: Arc::clone(&group), topic_id, partition };
         let asking = match state {
-            Ok(state) => node.share_states.ask_as_broker(
-                node,
-                &key.to_string(),
-                Request { operation: A::OPERATION, key, state },
-            ),
+            Ok(state) => {
+                coordinator.ask_as_broker(&key.to_string(), Request { operation: A::OPERATION, key, state })
+            }
             Err(refusal) => Asking::Now(Ok(Err(refusal))),
         };
         ((topic_id, partition), asking)

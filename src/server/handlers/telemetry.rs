@@ -7,26 +7,30 @@ use klamm_protocol::messages::push_telemetry_request::PushTelemetryRequest;
 use klamm_protocol::messages::push_telemetry_response::PushTelemetryResponse;
 use klamm_protocol::{DecodeError, ErrorCode, Str};
 
-use crate::call::{Call, code};
-use crate::node::Node;
-use crate::session::Session;
-use crate::telemetry::{CODECS, ClientFacts, Push};
+use crate::core::Core;
+use crate::request::call::{Call, code};
+use crate::request::session::Session;
+use crate::telemetry::{CODECS, ClientFacts, Push, Telemetry};
 
 /// Whether clients are told of these requests: their metrics are of use where somebody can see them.
-pub fn is_served(node: &Node) -> bool {
-    node.config().metrics_listener.is_some()
+pub fn is_served(core: &Core) -> bool {
+    core.config().metrics_listener.is_some()
 }
 
 /// Tells a client which of its metrics are wanted. Totals are asked for as totals, so that a lost push loses nothing.
-pub fn subscriptions(node: &Node, session: &Session, call: &Call) -> Result<Reply, DecodeError> {
+pub fn subscriptions(
+    core: &Core,
+    telemetry: &Telemetry,
+    session: &Session,
+    call: &Call,
+) -> Result<Reply, DecodeError> {
     let request: GetTelemetrySubscriptionsRequest = call.decode()?;
-    if !is_served(node) {
+    if !is_served(core) {
         let error_code = code(ErrorCode::UnsupportedVersion);
         return Ok(call.reply(&GetTelemetrySubscriptionsResponse { error_code, ..Default::default() }));
     }
     let facts = facts(session, call);
-    let granted =
-        node.telemetry.ask(&node.image(), request.client_instance_id, &facts, node.clock.elapsed_ms());
+    let granted = telemetry.ask(&core.image(), request.client_instance_id, &facts, core.clock.elapsed_ms());
     let mut response = GetTelemetrySubscriptionsResponse::default();
     match granted {
         Ok(granted) => {
@@ -34,7 +38,7 @@ pub fn subscriptions(node: &Node, session: &Session, call: &Call) -> Result<Repl
             response.subscription_id = granted.subscription_id;
             response.accepted_compression_types = CODECS.map(|codec| codec.id().cast_signed()).into();
             response.push_interval_ms = granted.wanted.interval_ms;
-            response.telemetry_max_bytes = node.config().telemetry_max_bytes;
+            response.telemetry_max_bytes = core.config().telemetry_max_bytes;
             response.requested_metrics = granted.wanted.metrics.into_iter().map(Str::from).collect();
         }
         Err(error) => response.error_code = code(error),
@@ -43,9 +47,14 @@ pub fn subscriptions(node: &Node, session: &Session, call: &Call) -> Result<Repl
 }
 
 /// Takes a client's metrics.
-pub fn push(node: &Node, session: &Session, call: &Call) -> Result<Reply, DecodeError> {
+pub fn push(
+    core: &Core,
+    telemetry: &Telemetry,
+    session: &Session,
+    call: &Call,
+) -> Result<Reply, DecodeError> {
     let request: PushTelemetryRequest = call.decode()?;
-    if !is_served(node) {
+    if !is_served(core) {
         let error_code = code(ErrorCode::UnsupportedVersion);
         return Ok(call.reply(&PushTelemetryResponse { error_code, ..Default::default() }));
     }
@@ -56,9 +65,9 @@ pub fn push(node: &Node, session: &Session, call: &Call) -> Result<Reply, Decode
         codec: request.compression_type,
         metrics: &request.metrics,
     };
-    let bytes_max = usize::try_from(node.config().telemetry_max_bytes).unwrap_or(usize::MAX);
+    let bytes_max = usize::try_from(core.config().telemetry_max_bytes).unwrap_or(usize::MAX);
     let facts = facts(session, call);
-    let taken = node.telemetry.push(&node.image(), &push, &facts, bytes_max, node.clock.elapsed_ms());
+    let taken = telemetry.push(&core.image(), &push, &facts, bytes_max, core.clock.elapsed_ms());
     let error_code = taken.err().map_or(0, code);
     Ok(call.reply(&PushTelemetryResponse { error_code, ..PushTelemetryResponse::default() }))
 }

@@ -17,8 +17,8 @@ use klamm_security::TokenKey;
 use klamm_security::rights::{Operation, ResourceType};
 
 use super::decided::Decided;
-use crate::call::{Call, code};
-use crate::node::Node;
+use crate::core::Core;
+use crate::request::call::{Call, code};
 
 /// From this version of either answer on it says who has asked for the token.
 const REQUESTERS_FROM: i16 = 3;
@@ -35,7 +35,7 @@ impl Decided for CreateDelegationTokenRequest {
 }
 
 /// Answers from the image.
-pub fn describe(node: &Node, call: &Call) -> Result<Reply, DecodeError> {
+pub fn describe(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
     let request: DescribeDelegationTokenRequest = call.decode()?;
     let refused = |error| {
         let error_code = code(error);
@@ -44,7 +44,7 @@ pub fn describe(node: &Node, call: &Call) -> Result<Reply, DecodeError> {
     if !call.peer.principal.may_ask_for_tokens() {
         return refused(ErrorCode::DelegationTokenRequestNotAllowed);
     }
-    let Some(key) = node.controller.token_key() else {
+    let Some(key) = core.controller.token_key() else {
         return refused(ErrorCode::DelegationTokenAuthDisabled);
     };
     let owners = request.owners.map(|owners| {
@@ -59,7 +59,7 @@ pub fn describe(node: &Node, call: &Call) -> Result<Reply, DecodeError> {
                 || call.rights.has(Operation::Describe, (ResourceType::DelegationToken, &token.token_id))
                 || call.rights.has(Operation::DescribeTokens, (ResourceType::User, &token.owner)))
     };
-    let image = node.image();
+    let image = core.image();
     let tokens = image.delegation_tokens().values().filter(is_seen);
     let tokens = tokens.map(|token| described(token, &key, call.version)).collect();
     Ok(call.reply(&DescribeDelegationTokenResponse { tokens, ..Default::default() }))

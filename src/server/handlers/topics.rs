@@ -7,15 +7,15 @@ use klamm_protocol::{ErrorCode, Str};
 use klamm_types::TopicName;
 use tracing::{info, warn};
 
-use crate::call::Call;
-use crate::node::Node;
+use crate::core::Core;
+use crate::request::call::Call;
 
 /// "As the broker's configuration says."
 const BROKER_DEFAULT: i32 = -1;
 
 /// Creates topics that a client asked about, with the broker's defaults. What could not be created is
 /// missing from the image afterwards, and the client is told so.
-pub async fn create_automatically(node: &Arc<Node>, call: &Call, names: Vec<TopicName>) {
+pub async fn create_automatically(core: &Arc<Core>, call: &Call, names: Vec<TopicName>) {
     let topic = |name: TopicName| CreatableTopic {
         name: Str::from(name.as_str()),
         num_partitions: BROKER_DEFAULT,
@@ -24,7 +24,7 @@ pub async fn create_automatically(node: &Arc<Node>, call: &Call, names: Vec<Topi
     };
     let topics = names.into_iter().map(topic).collect();
     let request = CreateTopicsRequest { topics, ..CreateTopicsRequest::default() };
-    let response = call.controller(&node.controller).create_topics(request).await;
+    let response = call.controller(&core.controller).create_topics(request).await;
     for result in &response.topics {
         match ErrorCode::from_code(result.error_code) {
             Some(ErrorCode::None) => info!(topic = %result.name, "created because a client asked for it"),
@@ -37,5 +37,5 @@ pub async fn create_automatically(node: &Arc<Node>, call: &Call, names: Vec<Topi
             ),
         }
     }
-    node.partitions_made().await;
+    core.partitions_made().await;
 }

@@ -23,41 +23,42 @@ use klamm_protocol::messages::list_transactions_response::ListTransactionsRespon
 use klamm_protocol::{DecodeError, ErrorCode, Message, Str};
 use klamm_security::rights::{Operation, ResourceType};
 
-use crate::call::Call;
-use crate::coordinators::{Asking, OFFSETS_TOPIC, Outcome, make_topic, partition_of};
+use crate::broker::Broker;
+use crate::coordinators::{Asking, Outcome, partition_of};
+use crate::groups::OFFSETS_TOPIC;
 use crate::handlers::coordinated::{answer, answer_all, client_of};
-use crate::node::Node;
+use crate::request::call::Call;
 
 /// From this version on brokers ask AddPartitionsToTxn, and not clients.
 const BROKERS_FROM: i16 = 4;
 
 /// InitProducerId, versions 0 to 5: an id and an epoch, of its own or of a transactional id.
-pub fn init_producer_id(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
+pub fn init_producer_id(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
     let request: InitProducerIdRequest = call.decode()?;
     let Some(id) = request.transactional_id.clone() else {
         // Who may write to any topic may do so without duplicates.
         let may_write = call.rights.has_some_topic(Operation::Write);
         let allowed = if may_write { Ok(()) } else { call.rights.cluster(Operation::IdempotentWrite) };
-        return Ok(super::producers::init(node, call, &request, allowed));
+        return Ok(super::producers::init(&broker.transactions, call, &request, allowed));
     };
-    Ok(with_producer_ids(node, call, id, Request::InitProducerId(request), |answer| match answer {
+    Ok(with_producer_ids(broker, call, id, Request::InitProducerId(request), |answer| match answer {
         Answer::InitProducerId(response) => Some(response),
         _ => None,
     }))
 }
 
 /// EndTxn, versions 0 to 5: commits or aborts. From version 5 on the answer has the epoch of the next transaction.
-pub fn end(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
+pub fn end(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
     let request: EndTxnRequest = call.decode()?;
     let id = request.transactional_id.clone();
-    Ok(with_producer_ids(node, call, id, Request::EndTxn(request), |answer| match answer {
+    Ok(with_producer_ids(broker, call, id, Request::EndTxn(request), |answer| match answer {
         Answer::EndTxn(response) => Some(response),
         _ => None,
     }))
 }
 
 /// AddOffsetsToTxn, versions 0 to 4: the offsets of a group are to be committed with the transaction.
-pub fn add_offsets(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
+pub fn add_offsets(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
     let request: AddOffsetsToTxnRequest = call.decode()?;
     let (rights, id) = (&call.rights, &request.transactional_id);
     let allowed = rights.transactional_id(Operation::Write, id);
@@ -65,26 +66,27 @@ pub fn add_offsets(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
         let error_code = ErrorCode::from(denied).code();
         return Ok(call.reply(&AddOffsetsToTxnResponse { error_code, ..AddOffsetsToTxnResponse::default() }));
     }
-    let ask = |node: &Arc<Node>, call: Call| {
-        let partition = partition_of(&node.image(), OFFSETS_TOPIC, &request.group_id).unwrap_or_default();
+    let ask = |broker: &Arc<Broker>, call: Call| {
+        let partition =
+            partition_of(&broker.core.image(), OFFSETS_TOPIC, &request.group_id).unwrap_or_default();
         let id = request.transactional_id.clone();
-        ask_one(node, call, &id, Request::AddOffsets { request, partition }, |answer| match answer {
+        ask_one(broker, call, &id, Request::AddOffsets { request, partition }, |answer| match answer {
             Answer::AddOffsets(response) => Some(response),
             _ => None,
         })
     };
-    if node.image().topic(OFFSETS_TOPIC).is_some() {
-        return Ok(ask(node, call));
+    if broker.core.image().topic(OFFSETS_TOPIC).is_some() {
+        return Ok(ask(broker, call));
     }
-    let node = Arc::clone(node);
+    let broker = Arc::clone(broker);
     Ok(later(async move {
-        make_topic::<klamm_coordinator::Shard>(&node).await;
-        ask(&node, call)
+        broker.groups.make_topic().await;
+        ask(&broker, call)
     }))
 }
 
 /// AddPartitionsToTxn, versions 0 to 5: from version 4 on brokers ask it, for several transactions at once.
-pub fn add_partitions(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
+pub fn add_partitions(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
     let request: AddPartitionsToTxnRequest = call.decode()?;
     let (client, version) = (client_of(&call), call.version);
     let rights = match version {
@@ -105,7 +107,7 @@ pub fn add_partitions(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError
         let denied = names.filter(|name| allowed.is_ok() && rights.topic(Operation::Write, name).is_err());
         let unauthorized = denied.map(Str::detached).collect();
         let request = Request::AddPartitions { transaction, unauthorized };
-        let asking = node.transactions.ask(node, allowed, client.clone(), version, request.clone());
+        let asking = broker.transactions.ask(allowed, client.clone(), version, request.clone());
         (request, asking)
     };
     let asked = split_request(request, version).into_iter().map(ask).collect();
@@ -121,7 +123,7 @@ pub fn add_partitions(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError
 }
 
 /// DescribeTransactions, version 0.
-pub fn describe(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
+pub fn describe(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
     let request: DescribeTransactionsRequest = call.decode()?;
     let (client, version) = (client_of(&call), call.version);
     let ids: BTreeSet<Str> = request.transactional_ids.iter().map(Str::detached).collect();
@@ -129,7 +131,7 @@ pub fn describe(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
     let ask = |id: Str| {
         let request = Request::DescribeTransactions(vec![id.clone()]);
         let allowed = rights.transactional_id(Operation::Describe, &id);
-        let asking = node.transactions.ask(node, allowed, client.clone(), version, request.clone());
+        let asking = broker.transactions.ask(allowed, client.clone(), version, request.clone());
         (request, asking)
     };
     let asked = ids.into_iter().map(ask).collect();
@@ -149,9 +151,9 @@ pub fn describe(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
 }
 
 /// ListTransactions, versions 0 to 2: of all coordinators here.
-pub fn list(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
+pub fn list(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
     let request: ListTransactionsRequest = call.decode()?;
-    let asked = node.transactions.ask_all(node, call.version, || Request::ListTransactions(request.clone()));
+    let asked = broker.transactions.ask_all(call.version, || Request::ListTransactions(request.clone()));
     let asked = asked.into_iter().map(|asking| ((), asking)).collect();
     let rights = call.rights.clone();
     Ok(answer_all(call, asked, move |outcomes: Vec<((), Outcome<Answer>)>| {
@@ -181,25 +183,25 @@ pub fn list(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
 
 /// Asks once there is a producer id to be had: the coordinator may need one, and cannot wait for it.
 fn with_producer_ids<M: Message + Default + Send + 'static>(
-    node: &Arc<Node>,
+    broker: &Arc<Broker>,
     call: Call,
     id: Str,
     request: Request,
     pick: fn(Answer) -> Option<M>,
 ) -> Reply {
-    if !node.producer_ids.is_empty() {
-        return ask_one(node, call, &id, request, pick);
+    if !broker.transactions.services.producer_ids.is_empty() {
+        return ask_one(broker, call, &id, request, pick);
     }
-    let node = Arc::clone(node);
+    let broker = Arc::clone(broker);
     later(async move {
         // Where there is none, the coordinator says so if it needs one.
-        let _ = node.producer_ids.refill(&node).await;
-        ask_one(&node, call, &id, request, pick)
+        let _ = broker.transactions.services.producer_ids.refill(&broker.core).await;
+        ask_one(&broker, call, &id, request, pick)
     })
 }
 
 fn ask_one<M: Message + Default + Send + 'static>(
-    node: &Arc<Node>,
+    broker: &Arc<Broker>,
     call: Call,
     id: &str,
     request: Request,
@@ -207,8 +209,7 @@ fn ask_one<M: Message + Default + Send + 'static>(
 ) -> Reply {
     let version = call.version;
     let allowed = call.rights.transactional_id(Operation::Write, id);
-    let asking: Asking<Answer> =
-        node.transactions.ask(node, allowed, client_of(&call), version, request.clone());
+    let asking: Asking<Answer> = broker.transactions.ask(allowed, client_of(&call), version, request.clone());
     answer(call, asking, move |outcome| {
         let answer = outcome.unwrap_or_else(|code| request.refuse(version, code));
         pick(answer).unwrap_or_default()

@@ -11,7 +11,7 @@ use klamm_protocol::messages::describe_user_scram_credentials_response::{
 };
 use klamm_protocol::{DecodeError, ErrorCode};
 
-use crate::call::{Call, code, text};
+use crate::request::call::{Call, code, text};
 
 /// Describes the users that are named, or all.
 pub fn describe(image: &Image, call: &Call) -> Result<Reply, DecodeError> {

@@ -3,11 +3,9 @@
 //! [`table`] has a row for each metric. Whoever serves requests only counts; everything else happens when somebody asks, on a
 //! thread that serves no client, and who asks while a page is being made gets that one.
 
-mod census;
 mod process;
 mod reading;
 mod recent;
-mod request_times;
 mod table;
 mod unread;
 
@@ -15,7 +13,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
-pub use census::{Census, Counted};
 use klamm_config::{BrokerConfig, ListenAddress};
 use klamm_controller::{Controller, QuorumDescription};
 use klamm_net::listener::{BindError, Listener};
@@ -26,14 +23,14 @@ use klamm_storage::LogDirectories;
 use klamm_types::{Clock, task};
 use reading::{BrokerReading, NodeReading};
 use recent::{Recent, Sums};
-pub use request_times::RequestTimes;
+pub use table::metric_definitions;
 use tokio::task::{JoinHandle, spawn_blocking};
 use unread::Unread;
 
-use crate::certificates::Certificates;
-use crate::ends;
-use crate::node::Node;
-use crate::share_offsets::ShareOffsets;
+use crate::access::certificates::Certificates;
+use crate::broker::Broker;
+use crate::inter_broker::end_offsets;
+use crate::share::ShareOffsets;
 
 /// How many wait to be accepted.
 const BACKLOG: i32 = 128;
@@ -49,12 +46,35 @@ pub struct Watched {
 
 /// What is told of.
 pub struct Subject {
-    pub id: i32,
-    pub controller: Controller,
-    pub directories: Arc<LogDirectories>,
-    pub(super) certificates: Arc<Certificates>,
+    id: i32,
+    controller: Controller,
+    directories: Arc<LogDirectories>,
+    certificates: Arc<Certificates>,
     /// `None` for a controller alone.
-    pub broker: Option<Arc<Node>>,
+    broker: Option<Arc<Broker>>,
+}
+
+impl Subject {
+    /// A node that is a controller and not a broker.
+    #[must_use]
+    pub fn of_controller(
+        id: i32,
+        controller: Controller,
+        directories: Arc<LogDirectories>,
+        certificates: Arc<Certificates>,
+    ) -> Self {
+        Self { id, controller, directories, certificates, broker: None }
+    }
+
+    pub(crate) fn of_broker(broker: &Arc<Broker>) -> Self {
+        Self {
+            id: broker.core.id.0,
+            controller: broker.core.controller.clone(),
+            directories: Arc::clone(&broker.core.directories),
+            certificates: Arc::clone(&broker.certificates),
+            broker: Some(Arc::clone(broker)),
+        }
+    }
 }
 
 /// Who makes the pages.
@@ -133,11 +153,12 @@ impl Desk {
         let Some(subject) = self.subject.load_full() else {
             return Some("the node is starting or has stopped");
         };
-        let node = subject.broker.as_ref()?;
-        if *node.stopping.borrow() {
+        let broker = subject.broker.as_ref()?;
+        if broker.core.is_stopping() {
             return Some("the broker is stopping");
         }
-        let is_fenced = node.image().broker(node.id.0).is_none_or(|broker| broker.fenced);
+        let is_fenced =
+            broker.core.image().broker(broker.core.id.0).is_none_or(|registration| registration.fenced);
         is_fenced.then_some("the cluster has fenced the broker")
     }
 
@@ -156,17 +177,19 @@ impl Desk {
         let rates = recent.rates(Sums::now(self.clock.elapsed(), &subject.controller));
         let broker = match &subject.broker {
             None => None,
-            Some(node) => {
-                let (reader, unread) = (Arc::clone(node), Arc::clone(&self.unread));
+            Some(broker) => {
+                let (reader, unread) = (Arc::clone(broker), Arc::clone(&self.unread));
                 let mut reading = spawn_blocking(move || BrokerReading::take(&reader, &unread)).await.ok()?;
                 let missing = reading.missing_ends();
                 if !missing.is_empty() {
-                    reading.ends.extend(ends::ask(node, missing).await);
+                    reading.ends.extend(end_offsets::ask(&broker.core, &broker.leaders, missing).await);
                 }
                 let shared = reading.share_keys();
                 if !shared.is_empty() {
-                    reading.share_offsets =
-                        ShareOffsets::read(node, shared, PATIENCE).await.with_lags(node).await;
+                    reading.share_offsets = ShareOffsets::read(&broker.shares.persister, shared, PATIENCE)
+                        .await
+                        .with_lags(&broker.core, &broker.leaders)
+                        .await;
                 }
                 Some(reading)
             }
@@ -174,7 +197,7 @@ impl Desk {
         let (started, now_ms) = (self.started, self.clock.elapsed_ms());
         let written = spawn_blocking(move || {
             let own = table::page(&NodeReading::take(&subject, quorum, rates, started), broker.as_ref());
-            own + &subject.broker.as_ref().map(|node| node.telemetry.page(now_ms)).unwrap_or_default()
+            own + &subject.broker.as_ref().map(|broker| broker.telemetry.page(now_ms)).unwrap_or_default()
         });
         written.await.ok()
     }

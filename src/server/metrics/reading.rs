@@ -16,14 +16,15 @@ use klamm_storage::disk::DiskSpace;
 use klamm_types::duration_of_ms;
 
 use super::Subject;
-use super::census::Kind;
 use super::process::Process;
 use super::recent::Rates;
-use super::request_times::Histogram;
 use super::unread::{Found, Place, Unread};
-use crate::ends::Ends;
-use crate::node::Node;
-use crate::share_offsets::ShareOffsets;
+use crate::broker::Broker;
+use crate::core::Core;
+use crate::inter_broker::end_offsets::Ends;
+use crate::request::census::Kind;
+use crate::request::request_times::Histogram;
+use crate::share::ShareOffsets;
 
 /// A node.
 pub struct NodeReading {
@@ -141,12 +142,12 @@ impl NodeReading {
 
 impl BrokerReading {
     /// Reads all replicas and groups.
-    pub fn take(node: &Node, unread: &Unread) -> Self {
-        let image = node.image();
+    pub fn take(broker: &Broker, unread: &Unread) -> Self {
+        let image = broker.core.image();
         let serving = image.brokers().values().find(|broker| !broker.fenced);
-        let speaks_for_cluster = serving.is_some_and(|broker| broker.id == node.id.0);
-        let (partitions, (mut all_topics, departed)) = node.partitions.all_and_departed();
-        let surroundings = node.partitions.surroundings();
+        let speaks_for_cluster = serving.is_some_and(|first| first.id == broker.core.id.0);
+        let (partitions, (mut all_topics, departed)) = broker.core.partitions.all_and_departed();
+        let surroundings = broker.core.partitions.surroundings();
         let mut topics: BTreeMap<Str, Counts> = BTreeMap::new();
         for partition in &partitions {
             let counts = partition.traffic().counts();
@@ -160,17 +161,17 @@ impl BrokerReading {
             }
         }
         let mut replicas: Vec<Replica> =
-            partitions.iter().map(|partition| Replica::read(node, &image, partition)).collect();
+            partitions.iter().map(|partition| Replica::read(&broker.core, &image, partition)).collect();
         replicas.sort_unstable_by(|one, other| (&one.topic, one.index).cmp(&(&other.topic, other.index)));
         // A follower may be behind: it does not know where its partition ends.
         let led = replicas.iter().filter(|it| it.led.is_some());
         let ends: Ends = led.map(|it| ((it.topic.clone(), it.index), it.high_watermark)).collect();
         let mut groups: Vec<GroupSurvey> =
-            node.groups.look(|shard| shard.survey()).into_iter().flatten().collect();
+            broker.groups.look(|shard| shard.survey()).into_iter().flatten().collect();
         groups.sort_unstable_by(|one, other| one.id.cmp(&other.id));
-        let unread = unread.look(node, places(&groups, &ends));
-        let connections = node.census.kinds();
-        let config = node.config();
+        let unread = unread.look(&broker.core, places(&groups, &ends));
+        let connections = broker.census.kinds();
+        let config = broker.core.config();
         let mut listeners: BTreeMap<String, usize> =
             config.client_listeners().map(|listener| (listener.name.clone(), 0)).collect();
         for (kind, count) in &connections {
@@ -178,12 +179,12 @@ impl BrokerReading {
         }
         Self {
             speaks_for_cluster,
-            id: node.id.0,
+            id: broker.core.id.0,
             groups,
             ends,
             share_offsets: ShareOffsets::default(),
             unread,
-            now_ms: node.clock.now_ms(),
+            now_ms: broker.core.clock.now_ms(),
             replicas,
             topics,
             all_topics,
@@ -191,7 +192,7 @@ impl BrokerReading {
             isr_expansions: surroundings.isr_changes().expansions(),
             connections,
             listeners,
-            request_times: node.request_times.as_ref().map(|times| times.by_api()).unwrap_or_default(),
+            request_times: broker.request_times.as_ref().map(|times| times.by_api()).unwrap_or_default(),
             image,
         }
     }
@@ -284,12 +285,12 @@ fn places(groups: &[GroupSurvey], ends: &Ends) -> HashSet<Place> {
 }
 
 impl Replica {
-    fn read(node: &Node, image: &Image, partition: &Partition) -> Self {
+    fn read(core: &Core, image: &Image, partition: &Partition) -> Self {
         let id = partition.id();
         let (size_bytes, log_start_offset, high_watermark) =
             partition.look(|log| (log.size_bytes(), log.log_start_offset().0, log.high_watermark().0));
         let registered = image.partition(id.topic.as_str(), id.partition);
-        let led = registered.filter(|it| it.leader == node.id.0).map(|it| {
+        let led = registered.filter(|it| it.leader == core.id.0).map(|it| {
             let in_sync_min = usize::try_from(partition.config().min_insync_replicas).unwrap_or(1);
             Led {
                 replicas: it.replicas.len(),

@@ -11,7 +11,7 @@ use klamm_observe::exposition::{Exposition, Kind, Metric, Samples};
 use klamm_replication::Passed;
 
 use super::reading::{BrokerReading, Led, NodeReading, Replica};
-use super::request_times::BOUNDS_MICROS;
+use crate::request::request_times::BOUNDS_MICROS;
 
 /// Where the value of a metric comes from.
 enum Source {
@@ -37,6 +37,11 @@ pub fn page(node: &NodeReading, broker: Option<&BrokerReading>) -> String {
         }
     }
     page.into_text()
+}
+
+/// Every metric that a node can report, in the order of the page.
+pub fn metric_definitions() -> impl Iterator<Item = &'static Metric> {
+    ROWS.iter().map(|row| &row.metric)
 }
 
 const fn metric(

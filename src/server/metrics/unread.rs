@@ -16,7 +16,7 @@ use klamm_storage::{AbortedTransaction, Region};
 use klamm_types::{LeaderEpoch, Offset, Uuid};
 use parking_lot::Mutex;
 
-use crate::node::Node;
+use crate::core::Core;
 
 /// Looking for records ends here, for one page: who is left has no value on it.
 const PATIENCE: Duration = Duration::from_secs(1);
@@ -48,15 +48,15 @@ pub struct Unread(Mutex<Arc<HashMap<Place, Found>>>);
 
 impl Unread {
     /// Looks behind `places`. They come in any order, so that each has its turn where there are too many.
-    pub fn look(&self, node: &Node, places: HashSet<Place>) -> Arc<HashMap<Place, Found>> {
+    pub fn look(&self, core: &Core, places: HashSet<Place>) -> Arc<HashMap<Place, Found>> {
         let known = Arc::clone(&self.0.lock());
-        let deadline = node.clock.elapsed() + PATIENCE;
+        let deadline = core.clock.elapsed() + PATIENCE;
         let look = |place: Place| {
-            let partition = node.partitions.topic(&place.topic)?.partition(place.partition).cloned()?;
+            let partition = core.partitions.topic(&place.topic)?.partition(place.partition).cloned()?;
             let life = (partition.topic_id(), partition.leader_epoch());
             let found = match known.get(&place).filter(|found| found.stays_in == Some(life)) {
                 Some(found) => *found,
-                None if node.clock.elapsed() >= deadline => return None,
+                None if core.clock.elapsed() >= deadline => return None,
                 None => find(&partition, life, Offset(place.offset))?,
             };
             Some((place, found))

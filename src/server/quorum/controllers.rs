@@ -8,12 +8,12 @@ use klamm_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use klamm_protocol::messages::register_controller_record::RegisterControllerRecord;
 use klamm_protocol::{DecodeError, Str};
 
-use super::QuorumService;
-use crate::call::Call;
+use super::ControllerService;
 use crate::handlers::cluster::{EndpointType, describe_served};
+use crate::request::call::Call;
 
 /// DescribeCluster, versions 0 to 2; the first knows brokers only.
-pub(super) fn describe(service: &Arc<QuorumService>, call: &Call) -> Result<Reply, DecodeError> {
+pub(super) fn describe(service: &Arc<ControllerService>, call: &Call) -> Result<Reply, DecodeError> {
     describe_served(call, EndpointType::Controllers, |response, _| {
         let image = service.controller.image();
         response.cluster_id = Str::from(service.cluster_id.as_str());

@@ -10,16 +10,16 @@ use klamm_protocol::messages::envelope_response::EnvelopeResponse;
 use klamm_protocol::{ApiKey, DecodeError, ErrorCode};
 use tracing::warn;
 
-use super::{APIS, QuorumService};
-use crate::call::{Call, Refusal};
-use crate::session::Session;
+use super::{APIS, ControllerService};
+use crate::request::call::{Call, Refusal};
+use crate::request::session::Session;
 
 /// The size in front of an answer.
 const SIZE_BYTES: usize = 4;
 
 /// Envelope, version 0.
 pub(super) fn handle(
-    service: &Arc<QuorumService>,
+    service: &Arc<ControllerService>,
     session: &mut Session,
     mut call: Call,
 ) -> Result<Reply, DecodeError> {

@@ -1,11 +1,11 @@
 //! What the controller's listener serves: the quorum's own requests, and whatever only the active controller decides.
 //! A node that is not in office says so (NOT_CONTROLLER, NOT_LEADER_OR_FOLLOWER): nothing is passed on from here.
 
-pub(super) mod cluster;
 mod configs;
 mod controllers;
-pub(super) mod door;
 mod envelope;
+mod heartbeat;
+pub(crate) mod listener;
 mod peers;
 mod voters;
 
@@ -55,15 +55,14 @@ use klamm_protocol::messages::update_raft_voter_request::UpdateRaftVoterRequest;
 use klamm_security::rights::{Authorizer, Operation};
 pub(super) use voters::{add, describe, remove};
 
-use super::api_table::{ApiTable, anyone, decided, named, needs};
-use super::handlers::decided::AsksController;
-use super::handlers::{acls, api_versions, sasl, users};
-use super::lifeline;
-use super::login::Logins;
-use super::session::Session;
+use crate::access::authentication::Logins;
+use crate::api_table::{ApiTable, anyone, decided, named, needs};
+use crate::handlers::decided::AsksController;
+use crate::handlers::{acls, api_versions, sasl, users};
+use crate::request::session::Session;
 
 /// What stands behind the controller's listener.
-pub struct QuorumService {
+pub struct ControllerService {
     controller: Controller,
     cluster_id: String,
     node_id: i32,
@@ -75,7 +74,7 @@ pub struct QuorumService {
 }
 
 /// What a controller's listener serves.
-static APIS: ApiTable<QuorumService> = ApiTable::new(&[
+static APIS: ApiTable<ControllerService> = ApiTable::new(&[
     needs::<FetchRequest, _>(Operation::ClusterAction, peers::fetch),
     anyone(ApiKey::SaslHandshake, |_, _, call| sasl::handshake(&call)),
     anyone(ApiKey::ApiVersions, |service, session, call| {
@@ -119,7 +118,7 @@ static APIS: ApiTable<QuorumService> = ApiTable::new(&[
     }),
     decided::<BrokerRegistrationRequest, _>(),
     named(ApiKey::BrokerHeartbeat, |service, session, call| {
-        lifeline::heartbeat(&call.controller(&service.controller), session, call)
+        heartbeat::broker_heartbeat(&call.controller(&service.controller), session, call)
     }),
     decided::<UnregisterBrokerRequest, _>(),
     decided::<AllocateProducerIdsRequest, _>(),
@@ -135,9 +134,9 @@ static APIS: ApiTable<QuorumService> = ApiTable::new(&[
     decided::<UnregisterControllerRequest, _>(),
 ]);
 
-impl QuorumService {
+impl ControllerService {
     /// Serves for this controller, which must not ask another one.
-    pub(super) fn new(
+    pub fn new(
         controller: &Controller,
         cluster_id: &str,
         node_id: i32,
@@ -155,11 +154,11 @@ impl QuorumService {
     }
 }
 
-impl Service for QuorumService {
+impl Service for ControllerService {
     type Session = Session;
 
     fn open(&self, peer: &Peer) -> Session {
-        Session::new(peer.clone(), self.logins.begin(peer))
+        Session::new(peer.clone(), &self.logins)
     }
 
     fn stranger(&self, session: &Session) -> Option<Stranger> {
@@ -171,7 +170,7 @@ impl Service for QuorumService {
     }
 }
 
-impl AsksController for QuorumService {
+impl AsksController for ControllerService {
     fn controller(&self) -> &Controller {
         &self.controller
     }

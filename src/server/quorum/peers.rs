@@ -17,17 +17,17 @@ use klamm_protocol::{DecodeError, ErrorCode, Message};
 use klamm_security::rights::Operation;
 use tracing::warn;
 
-use super::QuorumService;
-use crate::call::Call;
-use crate::refusals::refuse;
-use crate::session::Session;
+use super::ControllerService;
+use crate::request::call::Call;
+use crate::request::refusals::refuse;
+use crate::request::session::Session;
 
 /// Whoever fetches the metadata log says the epoch of its last record since this version.
 const FETCH_WITH_EPOCHS_FROM: i16 = 12;
 
 /// Has the quorum answer, or refuses.
 fn answer<M: Message + 'static>(
-    service: &Arc<QuorumService>,
+    service: &Arc<ControllerService>,
     mut call: Call,
     asked: Result<Request, ErrorCode>,
     refused: fn(ErrorCode) -> M,
@@ -54,7 +54,11 @@ fn answer<M: Message + 'static>(
 
 /// Vote, versions 0 to 2. It needs CLUSTER_ACTION. One with this cluster's id and no partition is invalid whoever sends
 /// it, so that a new node can confirm the id that it derives from the list of voters before it has any right.
-pub(super) fn vote(service: &Arc<QuorumService>, _: &mut Session, call: Call) -> Result<Reply, DecodeError> {
+pub(super) fn vote(
+    service: &Arc<ControllerService>,
+    _: &mut Session,
+    call: Call,
+) -> Result<Reply, DecodeError> {
     let request: VoteRequest = call.decode()?;
     if let Err(denied) = call.rights.cluster(Operation::ClusterAction) {
         let is_probe =
@@ -74,7 +78,7 @@ pub(super) fn vote(service: &Arc<QuorumService>, _: &mut Session, call: Call) ->
 
 /// BeginQuorumEpoch, versions 0 and 1.
 pub(super) fn begin_epoch(
-    service: &Arc<QuorumService>,
+    service: &Arc<ControllerService>,
     _: &mut Session,
     call: Call,
 ) -> Result<Reply, DecodeError> {
@@ -89,7 +93,7 @@ pub(super) fn begin_epoch(
 
 /// EndQuorumEpoch, versions 0 and 1.
 pub(super) fn end_epoch(
-    service: &Arc<QuorumService>,
+    service: &Arc<ControllerService>,
     _: &mut Session,
     call: Call,
 ) -> Result<Reply, DecodeError> {
@@ -103,7 +107,11 @@ pub(super) fn end_epoch(
 }
 
 /// Fetch of the metadata log, versions 12 and later.
-pub(super) fn fetch(service: &Arc<QuorumService>, _: &mut Session, call: Call) -> Result<Reply, DecodeError> {
+pub(super) fn fetch(
+    service: &Arc<ControllerService>,
+    _: &mut Session,
+    call: Call,
+) -> Result<Reply, DecodeError> {
     let request: FetchRequest = call.decode()?;
     let asked = match call.version {
         FETCH_WITH_EPOCHS_FROM.. => wire::check_cluster(request.cluster_id.as_ref(), &service.cluster_id)
@@ -118,7 +126,7 @@ pub(super) fn fetch(service: &Arc<QuorumService>, _: &mut Session, call: Call) -
 
 /// FetchSnapshot, versions 0 and 1.
 pub(super) fn fetch_snapshot(
-    service: &Arc<QuorumService>,
+    service: &Arc<ControllerService>,
     _: &mut Session,
     call: Call,
 ) -> Result<Reply, DecodeError> {
@@ -135,7 +143,7 @@ pub(super) fn fetch_snapshot(
 
 /// UpdateRaftVoter, version 0.
 pub(super) fn update_voter(
-    service: &Arc<QuorumService>,
+    service: &Arc<ControllerService>,
     _: &mut Session,
     call: Call,
 ) -> Result<Reply, DecodeError> {

@@ -17,7 +17,7 @@ use klamm_protocol::messages::remove_raft_voter_response::RemoveRaftVoterRespons
 use klamm_protocol::{DecodeError, ErrorCode, Request, Str};
 use klamm_types::Uuid;
 
-use crate::call::{Call, text};
+use crate::request::call::{Call, text};
 
 /// From this version on answers say which directory a replica has, and where voters are.
 const DIRECTORIES_FROM: i16 = 2;

@@ -14,10 +14,10 @@ use klamm_record::{BATCH_HEADER_SIZE, BatchBuilder, Compression, HeaderRef, Reco
 use tracing::{error, warn};
 
 use super::reader::{Reader, Room};
+use super::sessions::Shares;
 use super::slot::ShareSlot;
-use crate::error_map::Failure;
-use crate::node::Node;
-use crate::own_producer::make_topic;
+use crate::core::error_map::Failure;
+use crate::inter_broker::internal_producer::make_topic;
 
 /// The pause after a failure that may pass.
 const RETRY: Duration = Duration::from_millis(500);
@@ -25,31 +25,29 @@ const RETRY: Duration = Duration::from_millis(500);
 const HEADER_OVERHEAD: usize = 4;
 
 /// Writes the letters; `false`, after a pause, where that has to be tried again.
-pub(super) async fn write(node: &Node, slot: &ShareSlot, letters: &[DeadLetters]) -> bool {
-    let settings = node.delivery_settings(&slot.key.group);
+pub(super) async fn write(shares: &Shares, slot: &ShareSlot, letters: &[DeadLetters]) -> bool {
+    let settings = shares.delivery_settings(&slot.key.group);
     let Some(topic) = &settings.dead_letter_topic else { return true };
     let written =
-        async { Post::open(node, slot, topic).await?.write(letters, settings.copies_dead_letters).await };
+        async { Post::open(shares, slot, topic).await?.write(letters, settings.copies_dead_letters).await };
     let Err(failure) = written.await else { return true };
     let may_pass = failure.code.is_retriable();
-    if node.shares.said.is_new((&slot.key, topic, &failure.message, failure.code.code())) {
-        let then = if may_pass { "klamm tries again" } else { "records are archived without them" };
-        error!(
-            group = &*slot.key.group,
-            partition = %slot.partition.id(),
-            topic,
-            "cannot write dead letters: {failure}; {then}, and this is logged once"
-        );
-    }
+    let then = if may_pass { "klamm tries again" } else { "records are archived without them" };
+    error!(
+        group = &*slot.key.group,
+        partition = %slot.partition.id(),
+        topic,
+        "cannot write dead letters: {failure}; {then}"
+    );
     if may_pass {
-        node.clock.wait(RETRY).await;
+        shares.core.clock.wait(RETRY).await;
     }
     !may_pass
 }
 
 /// The letters of one share partition on their way.
 struct Post<'a> {
-    node: &'a Node,
+    shares: &'a Shares,
     slot: &'a ShareSlot,
     topic: &'a str,
     index: i32,
@@ -60,8 +58,8 @@ struct Post<'a> {
 }
 
 impl<'a> Post<'a> {
-    async fn open(node: &'a Node, slot: &'a ShareSlot, topic: &'a str) -> Result<Self, Failure> {
-        let config = node.config();
+    async fn open(shares: &'a Shares, slot: &'a ShareSlot, topic: &'a str) -> Result<Self, Failure> {
+        let config = shares.core.config();
         let refuse = |why: String| Err(Failure::new(ErrorCode::InvalidConfig, why));
         let prefix = &config.groups.share.dead_letter_prefix;
         if topic.starts_with("__") || !topic.starts_with(prefix) {
@@ -69,18 +67,18 @@ impl<'a> Post<'a> {
                 "the topic's name has to begin with {prefix:?} (errors.deadletterqueue.topic.name.prefix)"
             ));
         }
-        if node.image().topic(topic).is_none() {
+        if shares.core.image().topic(topic).is_none() {
             if !config.groups.share.creates_dead_letter_topics {
                 return refuse(format!("there is no such topic; create it with {DEAD_LETTERS_ENABLE}=true"));
             }
             make_topic(
-                node,
+                &shares.core,
                 topic,
                 &[(DEAD_LETTERS_ENABLE, "true"), ("message.timestamp.type", "CreateTime")],
             )
             .await?;
         }
-        let image = node.image();
+        let image = shares.core.image();
         let partitions = image.topic(topic).and_then(|topic| i32::try_from(topic.partitions.len()).ok());
         let index = partitions.and_then(|count| slot.key.partition.checked_rem(count));
         let index = index.ok_or(ErrorCode::UnknownTopicOrPartition)?;
@@ -91,7 +89,7 @@ impl<'a> Post<'a> {
         let batch_bytes_max = settings.max_message_bytes.min(settings.segment_bytes) as usize;
         let needs_keys = settings.cleanup_policy.compact;
         Ok(Self {
-            node,
+            shares,
             slot,
             topic,
             index,
@@ -117,12 +115,10 @@ impl<'a> Post<'a> {
     /// The records from `first` to `last` as far as one batch has them, and how far that is.
     fn originals(&self, first: i64, last: i64) -> Result<(BTreeMap<i64, Record>, i64), Failure> {
         // A new leader sees them when its followers have fetched.
-        if self.slot.with_log(self.node, |log| {
-            Ok((log.high_watermark().0..log.log_end_offset().0).contains(&first))
-        })? {
+        if self.slot.with_log(|log| Ok((log.high_watermark().0..log.log_end_offset().0).contains(&first)))? {
             return Err(ErrorCode::OffsetNotAvailable.into());
         }
-        let mut reader = Reader::new(self.node, self.slot, false, Room::NONE)?;
+        let mut reader = Reader::new(self.slot, false, Room::NONE)?;
         let mut records = BTreeMap::new();
         let Some(batch) = reader.batch(first).filter(|batch| batch.first <= last) else {
             return Ok((records, last));
@@ -167,14 +163,14 @@ impl<'a> Post<'a> {
         let headers = headers
             .iter()
             .map(|(key, value)| HeaderRef { key: key.as_bytes(), value: Some(value.as_bytes()) });
-        self.batch.append(self.node.clock.now_ms(), key, value, headers);
+        self.batch.append(self.shares.core.clock.now_ms(), key, value, headers);
         Ok(())
     }
 
     async fn send(&mut self) -> Result<(), Failure> {
         let batch = self.batch.build().map_err(|_| ErrorCode::UnknownServerError)?;
         self.batch.clear();
-        Ok(self.node.shares.producer.write(self.node, self.topic, self.index, batch).await?)
+        Ok(self.shares.producer.write(&self.shares.core, self.topic, self.index, batch).await?)
     }
 }
 

@@ -12,24 +12,24 @@ use klamm_protocol::ErrorCode;
 use klamm_types::task;
 use tracing::warn;
 
+use super::dead_letters;
+use super::sessions::Shares;
 use super::slot::ShareSlot;
-use super::{dead_letters, persister};
-use crate::error_map::Failure;
-use crate::node::Node;
+use crate::core::error_map::Failure;
 
 /// The pause before the share coordinator is asked again.
 const RETRY: Duration = Duration::from_millis(200);
 
 /// Runs until the slot is of no more use.
-pub(super) async fn run(node: Arc<Node>, slot: Arc<ShareSlot>) {
-    let keeper = Keeper { node, slot };
-    let Keeper { node, slot } = &keeper;
+pub(super) async fn run(shares: Arc<Shares>, slot: Arc<ShareSlot>) {
+    let keeper = Keeper { shares, slot };
+    let Keeper { shares, slot } = &keeper;
     let end = tokio::select! {
         biased;
         kept = keeper.keep() => kept.err(),
-        () = node.stopping() => None,
+        () = shares.core.stopping() => None,
     };
-    node.shares.forget(slot);
+    shares.forget(slot);
     let mut held = slot.lock();
     (held.share, held.end) = (None, Some(end.unwrap_or_else(|| ErrorCode::NotLeaderOrFollower.into())));
     held.receipts.clear();
@@ -38,13 +38,13 @@ pub(super) async fn run(node: Arc<Node>, slot: Arc<ShareSlot>) {
 }
 
 struct Keeper {
-    node: Arc<Node>,
+    shares: Arc<Shares>,
     slot: Arc<ShareSlot>,
 }
 
 impl Keeper {
     async fn keep(&self) -> Result<(), Failure> {
-        let Self { node, slot } = self;
+        let Self { shares, slot } = self;
         while slot.is_in_office() && !self.is_retired() {
             self.expire_locks();
             self.begin_dead_letters();
@@ -60,7 +60,7 @@ impl Keeper {
             slot.waiters.notify_all();
             match outcome {
                 Err(failure) if failure.code == ErrorCode::CoordinatorNotAvailable => {
-                    node.clock.wait(RETRY).await;
+                    shares.core.clock.wait(RETRY).await;
                 }
                 outcome => outcome?,
             }
@@ -70,18 +70,18 @@ impl Keeper {
 
     fn is_retired(&self) -> bool {
         let may_be_unused = self.slot.lock().may_be_unused;
-        may_be_unused && self.node.shares.retire(&self.slot)
+        may_be_unused && self.shares.retire(&self.slot)
     }
 
     async fn load(&self) -> Result<(), Failure> {
-        let Self { node, slot } = self;
-        let mut stored = persister::read(node, &slot.key, slot.epoch.0).await.map_err(for_members)?;
-        let settings = node.delivery_settings(&slot.key.group);
+        let Self { shares, slot } = self;
+        let mut stored = shares.persister.read(&slot.key, slot.epoch.0).await.map_err(for_members)?;
+        let settings = shares.delivery_settings(&slot.key.group);
         let is_new = stored.start_offset < 0;
         if is_new {
             stored.start_offset = self.first_offset(settings.offset_reset)?;
         }
-        let log_end = slot.with_log(node, |log| Ok(log.log_end_offset().0))?;
+        let log_end = slot.with_log(|log| Ok(log.log_end_offset().0))?;
         if stored.start_offset > log_end {
             warn!(
                 group = &*slot.key.group,
@@ -102,14 +102,15 @@ impl Keeper {
     }
 
     fn first_offset(&self, reset: ShareOffsetReset) -> Result<i64, Failure> {
-        self.slot.with_log(&self.node, |log| {
+        self.slot.with_log(|log| {
             let end = log.high_watermark();
             let first = match reset {
                 ShareOffsetReset::Earliest => log.log_start_offset(),
                 ShareOffsetReset::Latest => end,
                 ShareOffsetReset::ByDuration(age_ms) => {
-                    let found =
-                        log.offset_for_timestamp(self.node.clock.now_ms().saturating_sub(age_ms).max(0))?;
+                    let found = log.offset_for_timestamp(
+                        self.shares.core.clock.now_ms().saturating_sub(age_ms).max(0),
+                    )?;
                     found.map_or(end, |found| found.offset.min(end))
                 }
             };
@@ -118,7 +119,7 @@ impl Keeper {
     }
 
     async fn write(&self) -> Result<(), Failure> {
-        let Self { node, slot } = self;
+        let Self { shares, slot } = self;
         let (progress, receipts) = {
             let mut held = slot.lock();
             let Some(progress) = held.share.as_mut().and_then(SharePartition::begin_write) else {
@@ -126,7 +127,7 @@ impl Keeper {
             };
             (progress, std::mem::take(&mut held.receipts))
         };
-        let outcome = persister::write(node, &slot.key, slot.epoch.0, progress).await;
+        let outcome = shares.persister.write(&slot.key, slot.epoch.0, progress).await;
         let mut held = slot.lock();
         held.is_confirmed = outcome.is_ok();
         if let Some(share) = &mut held.share {
@@ -146,12 +147,12 @@ impl Keeper {
     }
 
     fn expire_locks(&self) {
-        let Self { node, slot } = self;
+        let Self { shares, slot } = self;
         let held = &mut *slot.lock();
         let Some(share) = &mut held.share else { return };
-        let now_ms = node.clock.elapsed_ms();
+        let now_ms = shares.core.clock.elapsed_ms();
         if share.next_expiry_ms().is_some_and(|due_ms| due_ms <= now_ms) {
-            share.expire_locks(slot.terms(node, &node.delivery_settings(&slot.key.group)));
+            share.expire_locks(slot.terms(&shares.delivery_settings(&slot.key.group)));
         }
         // An earlier time stays, so that not every acquisition has to wake this task.
         held.expiry_ms =
@@ -165,9 +166,9 @@ impl Keeper {
         if letters.is_empty() || std::mem::replace(&mut held.is_writing_dead_letters, true) {
             return;
         }
-        let (node, slot) = (Arc::clone(&self.node), Arc::clone(&self.slot));
+        let (shares, slot) = (Arc::clone(&self.shares), Arc::clone(&self.slot));
         task::spawn(async move {
-            let is_done = dead_letters::write(&node, &slot, &letters).await;
+            let is_done = dead_letters::write(&shares, &slot, &letters).await;
             let mut held = slot.lock();
             held.is_writing_dead_letters = false;
             if let Some(share) = held.share.as_mut().filter(|_| is_done) {
@@ -183,7 +184,7 @@ impl Keeper {
         tokio::select! {
             biased;
             () = self.slot.work.notified() => {}
-            () = self.node.clock.wait_until(Duration::from_millis(expiry_ms.unsigned_abs())) => {}
+            () = self.shares.core.clock.wait_until(Duration::from_millis(expiry_ms.unsigned_abs())) => {}
         }
     }
 }

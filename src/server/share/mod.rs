@@ -9,17 +9,24 @@
 //! | `dead_letters` | what becomes of the records that it gives up |
 //! | `persister` | the way to the share coordinator |
 
+mod coordinator;
 mod dead_letters;
 mod excerpts;
 mod keeper;
-pub mod persister;
+mod offsets;
+mod persister;
 mod reader;
 mod sessions;
 mod slot;
 
+pub use coordinator::ShareStates;
+pub use offsets::ShareOffsets;
+pub use persister::Persister;
 pub use reader::Room;
 pub use sessions::{CLOSING_EPOCH, OPENING_EPOCH, PartitionId, ShareConnection, Shares, Turn};
 pub use slot::{Receipt, ShareSlot};
+
+use crate::core::Core;
 
 /// What a client is told where [`is_switched_on`] does not hold.
 pub const SWITCHED_OFF: &str =
@@ -27,6 +34,6 @@ pub const SWITCHED_OFF: &str =
 
 /// Whether the cluster has share groups.
 #[must_use]
-pub fn is_switched_on(node: &crate::node::Node) -> bool {
-    node.image().feature("share.version") > 0
+pub fn is_switched_on(core: &Core) -> bool {
+    core.image().feature("share.version") > 0
 }

@@ -20,9 +20,10 @@ use klamm_protocol::messages::read_share_group_state_request::ReadShareGroupStat
 use klamm_protocol::messages::read_share_group_state_summary_request::ReadShareGroupStateSummaryRequest;
 use klamm_protocol::messages::write_share_group_state_request::WriteShareGroupStateRequest;
 
-use crate::coordinators::{Shard as _, coordinator_of, make_topic};
-use crate::node::Node;
-use crate::tasks::broker_lane::{BrokerLanes, Gathered};
+use super::coordinator::ShareStates;
+use crate::coordinators::{Shard as _, coordinator_of};
+use crate::core::Core;
+use crate::inter_broker::channel::{BrokerLanes, Gathered};
 
 /// A request is given up after so many times `share.coordinator.write.timeout.ms`. By default that outlasts the session of
 /// a broker that has fallen silent.
@@ -31,8 +32,9 @@ const PAUSE_MIN: Duration = Duration::from_millis(5);
 const PAUSE_MAX: Duration = Duration::from_millis(250);
 
 /// The connections to the share coordinators of other brokers.
-#[derive(Default)]
 pub struct Persister {
+    pub(super) core: Arc<Core>,
+    local: Arc<ShareStates>,
     /// The last [`State::sequence`] that was drawn or seen.
     sequence: AtomicI64,
     /// Held by the one request of many that has the topic made.
@@ -45,135 +47,147 @@ pub struct Persister {
 }
 
 impl Persister {
+    pub fn new(local: &Arc<ShareStates>) -> Arc<Self> {
+        Arc::new(Self {
+            core: Arc::clone(&local.core),
+            local: Arc::clone(local),
+            sequence: AtomicI64::default(),
+            making_topic: tokio::sync::Mutex::default(),
+            initializations: Lanes::default(),
+            reads: Lanes::default(),
+            writes: Lanes::default(),
+            deletions: Lanes::default(),
+            summaries: Lanes::default(),
+        })
+    }
+
     fn numbered(&self, leader_epoch: i32, progress: Progress) -> State {
         let sequence = self.sequence.fetch_add(1, Ordering::Relaxed).saturating_add(1);
         State { leader_epoch, sequence: Some(sequence), progress }
     }
-}
 
-/// Takes a share partition over, as its leader: no write that was begun before this counts after it.
-///
-/// # Errors
-/// FENCED_LEADER_EPOCH; INVALID_REQUEST where it is not initialized; those of [`summary`].
-pub async fn read(node: &Arc<Node>, key: &ShareKey, leader_epoch: i32) -> Result<Progress, ErrorCode> {
-    let persister = &node.persister;
-    let state =
-        ask(node, &persister.reads, key, persister.numbered(leader_epoch, Progress::default())).await?;
-    persister.sequence.fetch_max(state.sequence.unwrap_or(0), Ordering::Relaxed);
-    Ok(state.progress)
-}
-
-/// Stores what has changed. A leader has one write on its way for a share partition, and repeats what a failed one had.
-///
-/// # Errors
-/// FENCED_STATE_EPOCH where the state has to be read again; those of [`read`].
-pub async fn write(
-    node: &Arc<Node>,
-    key: &ShareKey,
-    leader_epoch: i32,
-    progress: Progress,
-) -> Result<(), ErrorCode> {
-    ask(node, &node.persister.writes, key, node.persister.numbered(leader_epoch, progress)).await.map(drop)
-}
-
-/// Begins a share partition anew, unless that has been done in this state epoch.
-pub async fn initialize(
-    node: &Arc<Node>,
-    key: &ShareKey,
-    state_epoch: i32,
-    start_offset: i64,
-) -> Result<(), ErrorCode> {
-    ask(node, &node.persister.initializations, key, State::initial(state_epoch, start_offset)).await.map(drop)
-}
-
-/// Has a share partition forgotten.
-pub async fn delete(node: &Arc<Node>, key: &ShareKey) -> Result<(), ErrorCode> {
-    match ask(node, &node.persister.deletions, key, State::default()).await {
-        // The coordinator forgets those of a deleted topic by itself.
-        Ok(_) | Err(ErrorCode::UnknownTopicOrPartition) => Ok(()),
-        Err(code) => Err(code),
+    /// Takes a share partition over, as its leader: no write that was begun before this counts after it.
+    ///
+    /// # Errors
+    /// FENCED_LEADER_EPOCH; INVALID_REQUEST where it is not initialized; those of [`summary`].
+    pub async fn read(&self, key: &ShareKey, leader_epoch: i32) -> Result<Progress, ErrorCode> {
+        let state = self.ask(&self.reads, key, self.numbered(leader_epoch, Progress::default())).await?;
+        self.sequence.fetch_max(state.sequence.unwrap_or(0), Ordering::Relaxed);
+        Ok(state.progress)
     }
-}
 
-/// How far a share partition has come. One that is not initialized has no start offset.
-///
-/// # Errors
-/// UNKNOWN_TOPIC_OR_PARTITION, COORDINATOR_NOT_AVAILABLE.
-pub async fn summary(node: &Arc<Node>, key: &ShareKey) -> Result<Summary, ErrorCode> {
-    Ok(ask(node, &node.persister.summaries, key, State::default()).await?.summary())
-}
+    /// Stores what has changed. A leader has one write on its way for a share partition, and repeats what a failed one had.
+    ///
+    /// # Errors
+    /// FENCED_STATE_EPOCH where the state has to be read again; those of [`read`].
+    pub async fn write(
+        &self,
+        key: &ShareKey,
+        leader_epoch: i32,
+        progress: Progress,
+    ) -> Result<(), ErrorCode> {
+        self.ask(&self.writes, key, self.numbered(leader_epoch, progress)).await.map(drop)
+    }
 
-async fn ask<A: StateApi>(
-    node: &Arc<Node>,
-    lanes: &Lanes<A>,
-    key: &ShareKey,
-    state: State,
-) -> Result<State, ErrorCode> {
-    let request = Request { operation: A::OPERATION, key: key.clone(), state };
-    let asking = async {
-        let mut pause = PAUSE_MIN;
-        loop {
-            match ask_once(node, lanes, request.clone()).await {
-                Err(code) if may_pass(node, key, code) => {
-                    node.clock.wait_until(node.clock.elapsed() + pause).await;
-                }
-                // The state has gone with its topic.
-                Err(ErrorCode::InvalidRequest) if !key.is_in(&node.image()) => {
-                    return Err(ErrorCode::UnknownTopicOrPartition);
-                }
-                outcome => return outcome,
-            }
-            pause = PAUSE_MAX.min(pause * 2);
+    /// Begins a share partition anew, unless that has been done in this state epoch.
+    pub async fn initialize(
+        &self,
+        key: &ShareKey,
+        state_epoch: i32,
+        start_offset: i64,
+    ) -> Result<(), ErrorCode> {
+        self.ask(&self.initializations, key, State::initial(state_epoch, start_offset)).await.map(drop)
+    }
+
+    /// Has a share partition forgotten.
+    pub async fn delete(&self, key: &ShareKey) -> Result<(), ErrorCode> {
+        match self.ask(&self.deletions, key, State::default()).await {
+            // The coordinator forgets those of a deleted topic by itself.
+            Ok(_) | Err(ErrorCode::UnknownTopicOrPartition) => Ok(()),
+            Err(code) => Err(code),
         }
-    };
-    let patience = async {
-        let timeout_ms = u64::try_from(Shard::commit_timeout_ms(&node.config())).unwrap_or(0);
-        node.clock.wait_until(node.clock.elapsed() + Duration::from_millis(timeout_ms) * TIMEOUTS).await;
-    };
-    tokio::select! {
-        // An answer that is there at once costs no timer.
-        biased;
-        outcome = asking => outcome,
-        () = patience => Err(ErrorCode::CoordinatorNotAvailable),
-        () = node.stopping() => Err(ErrorCode::CoordinatorNotAvailable),
     }
-}
 
-fn may_pass(node: &Node, key: &ShareKey, code: ErrorCode) -> bool {
-    match code {
-        ErrorCode::CoordinatorNotAvailable
-        | ErrorCode::CoordinatorLoadInProgress
-        | ErrorCode::NotCoordinator
-        | ErrorCode::NetworkException => true,
-        // One of the two brokers is behind with the metadata.
-        ErrorCode::UnknownTopicOrPartition => key.is_in(&node.image()),
-        _ => false,
+    /// How far a share partition has come. One that is not initialized has no start offset.
+    ///
+    /// # Errors
+    /// UNKNOWN_TOPIC_OR_PARTITION, COORDINATOR_NOT_AVAILABLE.
+    pub async fn summary(&self, key: &ShareKey) -> Result<Summary, ErrorCode> {
+        Ok(self.ask(&self.summaries, key, State::default()).await?.summary())
     }
-}
 
-async fn ask_once<A: StateApi>(
-    node: &Arc<Node>,
-    lanes: &Lanes<A>,
-    request: Request,
-) -> Result<State, ErrorCode> {
-    let mut image = node.image();
-    if image.topic(Shard::TOPIC).is_none() {
-        let _alone = node.persister.making_topic.lock().await;
-        Box::pin(make_topic::<Shard>(node)).await;
-        image = node.image();
+    async fn ask<A: StateApi>(
+        &self,
+        lanes: &Lanes<A>,
+        key: &ShareKey,
+        state: State,
+    ) -> Result<State, ErrorCode> {
+        let request = Request { operation: A::OPERATION, key: key.clone(), state };
+        let asking = async {
+            let mut pause = PAUSE_MIN;
+            loop {
+                match self.ask_once(lanes, request.clone()).await {
+                    Err(code) if self.may_pass(key, code) => {
+                        self.core.clock.wait_until(self.core.clock.elapsed() + pause).await;
+                    }
+                    // The state has gone with its topic.
+                    Err(ErrorCode::InvalidRequest) if !key.is_in(&self.core.image()) => {
+                        return Err(ErrorCode::UnknownTopicOrPartition);
+                    }
+                    outcome => return outcome,
+                }
+                pause = PAUSE_MAX.min(pause * 2);
+            }
+        };
+        let patience = async {
+            let timeout_ms = u64::try_from(Shard::commit_timeout_ms(&self.core.config())).unwrap_or(0);
+            self.core
+                .clock
+                .wait_until(self.core.clock.elapsed() + Duration::from_millis(timeout_ms) * TIMEOUTS)
+                .await;
+        };
+        tokio::select! {
+            // An answer that is there at once costs no timer.
+            biased;
+            outcome = asking => outcome,
+            () = patience => Err(ErrorCode::CoordinatorNotAvailable),
+            () = self.core.stopping() => Err(ErrorCode::CoordinatorNotAvailable),
+        }
     }
-    let id = request.key.to_string();
-    let broker = coordinator_of(&image, Shard::TOPIC, &id).ok_or(ErrorCode::CoordinatorNotAvailable)?;
-    if broker.id == node.id.0 {
-        return node.share_states.ask_as_broker(node, &id, request).outcome().await?.map_err(Refusal::code);
+
+    fn may_pass(&self, key: &ShareKey, code: ErrorCode) -> bool {
+        match code {
+            ErrorCode::CoordinatorNotAvailable
+            | ErrorCode::CoordinatorLoadInProgress
+            | ErrorCode::NotCoordinator
+            | ErrorCode::NetworkException => true,
+            // One of the two brokers is behind with the metadata.
+            ErrorCode::UnknownTopicOrPartition => key.is_in(&self.core.image()),
+            _ => false,
+        }
     }
-    let mut changes = node.controller.changes();
-    let has_moved =
-        |image: &Arc<Image>| coordinator_of(image, Shard::TOPIC, &id).is_none_or(|now| now.id != broker.id);
-    tokio::select! {
-        biased;
-        answer = lanes.ask(node, broker, Question(request, PhantomData)) => answer?.map_err(Refusal::code),
-        Ok(_) = changes.wait_for(has_moved) => Err(ErrorCode::NotCoordinator),
+
+    async fn ask_once<A: StateApi>(&self, lanes: &Lanes<A>, request: Request) -> Result<State, ErrorCode> {
+        let mut image = self.core.image();
+        if image.topic(Shard::TOPIC).is_none() {
+            let _alone = self.making_topic.lock().await;
+            Box::pin(self.local.make_topic()).await;
+            image = self.core.image();
+        }
+        let id = request.key.to_string();
+        let broker = coordinator_of(&image, Shard::TOPIC, &id).ok_or(ErrorCode::CoordinatorNotAvailable)?;
+        if broker.id == self.core.id.0 {
+            return self.local.ask_as_broker(&id, request).outcome().await?.map_err(Refusal::code);
+        }
+        let mut changes = self.core.controller.changes();
+        let has_moved = |image: &Arc<Image>| {
+            coordinator_of(image, Shard::TOPIC, &id).is_none_or(|now| now.id != broker.id)
+        };
+        tokio::select! {
+            biased;
+            answer = lanes.ask(&self.core, broker, Question(request, PhantomData)) => answer?.map_err(Refusal::code),
+            Ok(_) = changes.wait_for(has_moved) => Err(ErrorCode::NotCoordinator),
+        }
     }
 }
 

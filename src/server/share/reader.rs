@@ -17,8 +17,7 @@ use klamm_storage::{AbortedTransaction, Log, ReadSlice, ReadStart, Region};
 use klamm_types::Offset;
 
 use super::slot::ShareSlot;
-use crate::error_map::Failure;
-use crate::node::Node;
+use crate::core::error_map::Failure;
 
 /// How much of a segment the log is asked for at a time.
 const STRETCH_BYTES: usize = 4 << 20;
@@ -45,7 +44,6 @@ impl Room {
 }
 
 pub(super) struct Reader<'a> {
-    node: &'a Node,
     slot: &'a ShareSlot,
     reads_committed: bool,
     room: Room,
@@ -78,18 +76,12 @@ struct Stretch {
 }
 
 impl<'a> Reader<'a> {
-    pub(super) fn new(
-        node: &'a Node,
-        slot: &'a ShareSlot,
-        reads_committed: bool,
-        room: Room,
-    ) -> Result<Self, Failure> {
-        let (start_offset, end_offset) = slot.with_log(node, |log| {
+    pub(super) fn new(slot: &'a ShareSlot, reads_committed: bool, room: Room) -> Result<Self, Failure> {
+        let (start_offset, end_offset) = slot.with_log(|log| {
             let end = if reads_committed { log.last_stable_offset() } else { log.high_watermark() };
             Ok((log.log_start_offset().0, end.0))
         })?;
         Ok(Self {
-            node,
             slot,
             reads_committed,
             room,
@@ -143,7 +135,7 @@ impl<'a> Reader<'a> {
 
     fn cut(&self, batch: LogBatch, offsets: &[RangeInclusive<i64>]) -> Option<Region> {
         let Found { header, region, .. } = self.found.get(&batch.last)?;
-        let excerpt = self.node.shares.excerpts.cut(&self.slot.partition, (header, region), offsets);
+        let excerpt = self.slot.excerpts.cut(&self.slot.partition, (header, region), offsets);
         excerpt.or_else(|| Some(region.clone()))
     }
 
@@ -167,13 +159,13 @@ impl<'a> Reader<'a> {
         let end = Offset(self.end_offset);
         let from = |log: &Log| Offset(offset).min(end).max(log.log_start_offset());
         let show = |log: &Log, start: ReadStart| look(log, log.read(start, end, bytes_max, true)?);
-        let cached = self.slot.with_log(self.node, |log| match log.seek(from(log), end)? {
+        let cached = self.slot.with_log(|log| match log.seek(from(log), end)? {
             Ok(start) => show(log, start).map(Ok),
             Err(cold) => Ok(Err(cold)),
         })?;
         cached.or_else(|cold| {
             wait_for_disk(|| cold.warm());
-            self.slot.with_log(self.node, |log| show(log, from(log).into()))
+            self.slot.with_log(|log| show(log, from(log).into()))
         })
     }
 

@@ -20,11 +20,11 @@ use tokio::sync::watch;
 
 use super::excerpts::Excerpts;
 use super::keeper;
+use super::persister::Persister;
 use super::slot::ShareSlot;
-use crate::error_map::Failure;
-use crate::node::Node;
-use crate::own_producer::OwnProducer;
-use crate::said_once::SaidOnce;
+use crate::core::Core;
+use crate::core::error_map::Failure;
+use crate::inter_broker::internal_producer::OwnProducer;
 
 /// The epoch of the request that opens a session.
 pub const OPENING_EPOCH: i32 = 0;
@@ -40,13 +40,13 @@ const DEAD_LETTERS_FROM: i16 = 2;
 /// A topic's id and the index of a partition.
 pub type PartitionId = (Uuid, i32);
 
-#[derive(Default)]
 pub struct Shares {
+    pub core: Arc<Core>,
+    pub persister: Arc<Persister>,
     groups: Mutex<HashMap<Arc<str>, Group>>,
-    pub(super) excerpts: Excerpts,
+    excerpts: Arc<Excerpts>,
     /// Of dead letters.
     pub(super) producer: OwnProducer,
-    pub(super) said: SaidOnce,
 }
 
 #[derive(Default)]
@@ -66,7 +66,7 @@ struct ShareSession {
 
 /// What a connection holds once it has opened a session. Dropping it ends its sessions.
 #[derive(Debug)]
-pub struct ShareConnection(Weak<Node>);
+pub struct ShareConnection(Weak<Shares>);
 
 /// One request of a session.
 pub struct Turn {
@@ -93,37 +93,44 @@ impl Turn {
     }
 }
 
-impl Node {
+impl Shares {
+    pub fn new(core: &Arc<Core>, persister: Arc<Persister>) -> Arc<Self> {
+        Arc::new(Self {
+            core: Arc::clone(core),
+            persister,
+            groups: Mutex::default(),
+            excerpts: Arc::default(),
+            producer: OwnProducer::default(),
+        })
+    }
+
     /// How a share group's records are handed out now.
     pub(super) fn delivery_settings(&self, group: &str) -> DeliverySettings {
-        let image = self.image();
+        let image = self.core.image();
         let own = image.configs(&ConfigResource::new(ConfigResourceType::Group, group));
-        let mut settings = self.config().groups.share.delivery(&own);
+        let mut settings = self.core.config().groups.share.delivery(&own);
         settings.dead_letter_topic.take_if(|_| image.feature("share.version") < DEAD_LETTERS_FROM);
         settings
     }
-}
 
-impl Shares {
     /// Opens a session without partitions, in place of one that the member has. The member keeps its records.
     ///
     /// # Errors
     /// The broker has all the sessions that it may have.
     pub fn open(
-        &self,
-        node: &Arc<Node>,
+        self: &Arc<Self>,
         (group, member): (AllowedGroup<'_>, &str),
         connection: &mut Option<Arc<ShareConnection>>,
     ) -> Result<(), Failure> {
         let mut groups = self.groups.lock();
         let is_new = groups.get(group.name()).is_none_or(|group| !group.sessions.contains_key(member));
-        let max = node.config().groups.share.sessions_max;
+        let max = self.core.config().groups.share.sessions_max;
         if is_new && groups.values().map(|group| group.sessions.len()).sum::<usize>() >= max {
             let message =
                 format!("the broker has {max} share sessions; raise group.share.max.share.sessions");
             return Err(Failure::new(ErrorCode::ShareSessionLimitReached, message));
         }
-        let connection = connection.get_or_insert_with(|| Arc::new(ShareConnection(Arc::downgrade(node))));
+        let connection = connection.get_or_insert_with(|| Arc::new(ShareConnection(Arc::downgrade(self))));
         let session = ShareSession {
             next_epoch: OPENING_EPOCH,
             fetches: 0,
@@ -139,13 +146,8 @@ impl Shares {
     ///
     /// # Errors
     /// There is no such session, or it expects another epoch.
-    pub fn turn(
-        &self,
-        node: &Node,
-        (group, member): (AllowedGroup<'_>, &str),
-        epoch: i32,
-    ) -> Result<Turn, Failure> {
-        let settings = node.delivery_settings(group.name());
+    pub fn turn(&self, (group, member): (AllowedGroup<'_>, &str), epoch: i32) -> Result<Turn, Failure> {
+        let settings = self.delivery_settings(group.name());
         let mut groups = self.groups.lock();
         let session = session_of(&mut groups, group.name(), member)?;
         if epoch != CLOSING_EPOCH && epoch != session.next_epoch {
@@ -194,15 +196,15 @@ impl Shares {
     }
 
     /// Ends a session now. The future resolves when what that has changed is written, or soon anyway.
-    pub fn close(&self, node: &Arc<Node>, turn: &Turn) -> impl Future<Output = ()> + Send + use<> {
+    pub fn close(&self, turn: &Turn) -> impl Future<Output = ()> + Send + use<> {
         let mut groups = self.groups.lock();
         let mut slots = Vec::new();
         if let Some(group) = groups.get_mut(&turn.group) {
-            group.end_session(node, &turn.member, &turn.settings, turn.is_uncounted);
+            group.end_session(&turn.member, &turn.settings, turn.is_uncounted);
             slots.extend(group.slots.values().cloned());
         }
         self.sweep(&mut groups);
-        let clock = Arc::clone(&node.clock);
+        let clock = Arc::clone(&self.core.clock);
         async move {
             tokio::select! {
                 () = async { for slot in slots { slot.settled().await; } } => {}
@@ -216,8 +218,7 @@ impl Shares {
     /// # Errors
     /// This broker does not lead the partition, or the session has ended.
     pub fn slot(
-        &self,
-        node: &Arc<Node>,
+        self: &Arc<Self>,
         turn: &Turn,
         partition: &Arc<Partition>,
     ) -> Result<Arc<ShareSlot>, ErrorCode> {
@@ -233,11 +234,12 @@ impl Shares {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
         let key = ShareKey { group: Arc::clone(&turn.group), topic_id, partition: index };
-        let slot = Arc::new(ShareSlot::new(key, Arc::clone(partition), epoch));
+        let (core, excerpts) = (Arc::clone(&self.core), Arc::clone(&self.excerpts));
+        let slot = Arc::new(ShareSlot::new(core, excerpts, key, Arc::clone(partition), epoch));
         if let Some(replaced) = slots.insert((topic_id, index), Arc::clone(&slot)) {
             replaced.work.notify_one();
         }
-        task::spawn(keeper::run(Arc::clone(node), Arc::clone(&slot)));
+        task::spawn(keeper::run(Arc::clone(self), Arc::clone(&slot)));
         Ok(slot)
     }
 
@@ -249,12 +251,12 @@ impl Shares {
     }
 
     /// What is unfinished in those partitions of a group that members fetch from here.
-    pub fn in_flight(&self, node: &Node, group: &str) -> Vec<(ShareKey, InFlight)> {
+    pub fn in_flight(&self, group: &str) -> Vec<(ShareKey, InFlight)> {
         let slots: Vec<_> =
             self.groups.lock().get(group).into_iter().flat_map(|it| it.slots.values().cloned()).collect();
-        let settings = node.delivery_settings(group);
+        let settings = self.delivery_settings(group);
         let look = |slot: &Arc<ShareSlot>| {
-            Some((slot.key.clone(), slot.lock().share.as_ref()?.in_flight(slot.terms(node, &settings))))
+            Some((slot.key.clone(), slot.lock().share.as_ref()?.in_flight(slot.terms(&settings))))
         };
         slots.iter().filter_map(look).collect()
     }
@@ -296,24 +298,24 @@ impl Shares {
 }
 
 impl Group {
-    fn end_session(&mut self, node: &Node, member: &str, settings: &DeliverySettings, is_uncounted: bool) {
+    fn end_session(&mut self, member: &str, settings: &DeliverySettings, is_uncounted: bool) {
         self.sessions.remove(member);
-        self.slots.values().for_each(|slot| slot.release(node, member, settings, is_uncounted));
+        self.slots.values().for_each(|slot| slot.release(member, settings, is_uncounted));
     }
 }
 
 impl Drop for ShareConnection {
     fn drop(&mut self) {
         // A broker that stops costs no record a delivery.
-        let Some(node) = self.0.upgrade().filter(|node| !*node.stopping.borrow()) else { return };
-        let mut groups = node.shares.groups.lock();
+        let Some(shares) = self.0.upgrade().filter(|shares| !shares.core.is_stopping()) else { return };
+        let mut groups = shares.groups.lock();
         for (id, group) in groups.iter_mut() {
             let orphans = group.sessions.iter().filter(|(_, session)| session.connection.strong_count() == 0);
             for member in orphans.map(|(member, _)| Arc::clone(member)).collect::<Vec<_>>() {
-                group.end_session(&node, &member, &node.delivery_settings(id), false);
+                group.end_session(&member, &shares.delivery_settings(id), false);
             }
         }
-        node.shares.sweep(&mut groups);
+        shares.sweep(&mut groups);
     }
 }
 

@@ -14,14 +14,17 @@ use klamm_types::LeaderEpoch;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, oneshot};
 
+use super::excerpts::Excerpts;
 use super::reader::{Reader, Room};
 use super::sessions::Turn;
 use crate::coordinators::now_of;
-use crate::error_map::Failure;
-use crate::node::Node;
+use crate::core::Core;
+use crate::core::error_map::Failure;
 
 /// One group's share of a partition, for one leader epoch.
 pub struct ShareSlot {
+    core: Arc<Core>,
+    pub(super) excerpts: Arc<Excerpts>,
     pub(super) key: ShareKey,
     pub(super) partition: Arc<Partition>,
     pub(super) epoch: LeaderEpoch,
@@ -64,8 +67,16 @@ impl Receipt {
 }
 
 impl ShareSlot {
-    pub(super) fn new(key: ShareKey, partition: Arc<Partition>, epoch: LeaderEpoch) -> Self {
+    pub(super) fn new(
+        core: Arc<Core>,
+        excerpts: Arc<Excerpts>,
+        key: ShareKey,
+        partition: Arc<Partition>,
+        epoch: LeaderEpoch,
+    ) -> Self {
         Self {
+            core,
+            excerpts,
             key,
             partition,
             epoch,
@@ -81,7 +92,6 @@ impl ShareSlot {
     /// The slot has ended, or the log cannot be read.
     pub fn acquire(
         &self,
-        node: &Node,
         turn: &Turn,
         wanted: Wanted<'_>,
         room: Room,
@@ -93,8 +103,8 @@ impl ShareSlot {
         let Some(share) = held.share.as_mut().filter(|_| held.is_confirmed && !turn.is_over()) else {
             return Ok((Acquisition::default(), Region::empty()));
         };
-        let mut reader = Reader::new(node, self, turn.settings.reads_committed, room)?;
-        let terms = self.terms(node, &turn.settings);
+        let mut reader = Reader::new(self, turn.settings.reads_committed, room)?;
+        let terms = self.terms(&turn.settings);
         let acquisition = share.acquire(&mut reader, wanted, terms);
         let is_first_lock = !acquisition.records.is_empty()
             && held.expiry_ms.is_none_or(|due_ms| terms.lock_end_ms() < due_ms);
@@ -117,25 +127,20 @@ impl ShareSlot {
     }
 
     /// About how many bytes of records there are to acquire.
-    pub fn bytes_ahead(&self, node: &Node, turn: &Turn, bytes_max: usize) -> usize {
+    pub fn bytes_ahead(&self, turn: &Turn, bytes_max: usize) -> usize {
         let Some(next) = self.lock().share.as_ref().map(SharePartition::next_offset) else { return 0 };
-        let reader = Reader::new(node, self, turn.settings.reads_committed, Room::NONE);
+        let reader = Reader::new(self, turn.settings.reads_committed, Room::NONE);
         reader.and_then(|reader| reader.bytes_from(next, bytes_max)).unwrap_or(usize::MAX)
     }
 
     /// Takes what a member says of its records.
-    pub fn acknowledge(
-        &self,
-        node: &Node,
-        turn: &Turn,
-        said: &[Acknowledgement],
-    ) -> Result<Receipt, Failure> {
+    pub fn acknowledge(&self, turn: &Turn, said: &[Acknowledgement]) -> Result<Receipt, Failure> {
         let mut held = self.lock();
         held.end.clone().map_or(Ok(()), Err)?;
         let lost =
             || Failure::new(ErrorCode::InvalidRecordState, "the partition's locks went with its last leader");
         let share = held.share.as_mut().ok_or_else(lost)?;
-        let outcome = share.acknowledge(&turn.member, said, self.terms(node, &turn.settings));
+        let outcome = share.acknowledge(&turn.member, said, self.terms(&turn.settings));
         outcome.map_err(|error| Failure::new(error.code(), error.to_string()))?;
         if share.is_written() {
             return Ok(Receipt::default());
@@ -159,11 +164,11 @@ impl ShareSlot {
     }
 
     /// Takes back what a member holds.
-    pub(super) fn release(&self, node: &Node, member: &str, settings: &DeliverySettings, is_uncounted: bool) {
+    pub(super) fn release(&self, member: &str, settings: &DeliverySettings, is_uncounted: bool) {
         let mut held = self.lock();
         match &mut held.share {
             Some(share) if is_uncounted => share.release_member_uncounted(member),
-            Some(share) => share.release_member(member, self.terms(node, settings)),
+            Some(share) => share.release_member(member, self.terms(settings)),
             None => {}
         }
         held.may_be_unused = true;
@@ -201,13 +206,12 @@ impl ShareSlot {
         self.partition.leader_epoch() == self.epoch && self.partition.check_online().is_ok()
     }
 
-    pub(super) fn terms<'a>(&self, node: &Node, settings: &'a DeliverySettings) -> Terms<'a> {
-        Terms { now: now_of(node), settings, delays: self.partition.config().delays_delivery }
+    pub(super) fn terms<'a>(&self, settings: &'a DeliverySettings) -> Terms<'a> {
+        Terms { now: now_of(&self.core), settings, delays: self.partition.config().delays_delivery }
     }
 
     pub(super) fn with_log<T>(
         &self,
-        node: &Node,
         ask: impl FnOnce(&Log) -> Result<T, PartitionError>,
     ) -> Result<T, Failure> {
         let outcome = self.partition.with_log(self.epoch.0, |log| {
@@ -219,7 +223,7 @@ impl ShareSlot {
             // Share consumers know no leader epochs.
             PartitionError::FencedLeaderEpoch { .. } => ErrorCode::NotLeaderOrFollower.into(),
             error => {
-                node.note_failure(&self.partition, &error);
+                self.core.note_failure(&self.partition, &error);
                 error.into()
             }
         })

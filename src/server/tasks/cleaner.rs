@@ -20,14 +20,14 @@ use parking_lot::Mutex;
 use tokio::task::{JoinSet, spawn_blocking};
 use tracing::{debug, error, info, warn};
 
-use crate::node::Node;
+use crate::core::Core;
 
 /// Half a thread's share of `log.cleaner.io.buffer.size` is read at a time, within these bounds.
 const BUFFER_BYTES: (u64, u64) = (16 << 10, 16 << 20);
 
 /// What the cleaner of a broker knows.
 struct Cleaner {
-    node: Arc<Node>,
+    core: Arc<Core>,
     throttle: Mutex<Throttle>,
     /// Topic id and number of the partitions that cannot be cleaned.
     uncleanable: Mutex<BTreeSet<(Uuid, i32)>>,
@@ -50,13 +50,13 @@ enum Pause {
 }
 
 /// Runs until the broker stops; then what is under way is ended and cleared away.
-pub async fn run(node: Arc<Node>) {
-    let cleaner = Cleaner::new(node, u64::MAX);
-    let node = &cleaner.node;
+pub async fn run(core: Arc<Core>) {
+    let cleaner = Cleaner::new(core, u64::MAX);
+    let core = &cleaner.core;
     let mut running = JoinSet::new();
     loop {
-        let config = node.config();
-        while running.len() < threads(&config.cleaner) && node.partitions.compacts() {
+        let config = core.config();
+        while running.len() < threads(&config.cleaner) && core.partitions.compacts() {
             let finder = Arc::clone(&cleaner);
             match spawn_blocking(move || finder.grab_filthiest()).await {
                 Ok(Some(job)) => drop(running.spawn(clean(Arc::clone(&cleaner), job))),
@@ -69,9 +69,9 @@ pub async fn run(node: Arc<Node>) {
         }
         let backoff = duration_of_ms(config.cleaner.backoff_ms);
         tokio::select! {
-            () = node.stopping() => break,
+            () = core.stopping() => break,
             Some(_) = running.join_next(), if !running.is_empty() => {}
-            () = node.clock.wait(backoff.max(Duration::from_millis(1))) => {}
+            () = core.clock.wait(backoff.max(Duration::from_millis(1))) => {}
         }
     }
     while running.join_next().await.is_some() {}
@@ -79,15 +79,15 @@ pub async fn run(node: Arc<Node>) {
 
 /// For a broker that is about to stop: cleans the logs that are due, one after the other, and begins no further one after
 /// `budget`. A round cannot be resumed, so it either runs to its end or, above `round_bytes_max`, not at all.
-pub async fn catch_up(node: Arc<Node>, budget: Duration, round_bytes_max: u64) {
+pub async fn catch_up(core: Arc<Core>, budget: Duration, round_bytes_max: u64) {
     const LOOK: Duration = Duration::from_millis(10);
-    let cleaner = Cleaner::new(node, round_bytes_max);
-    let node = &cleaner.node;
-    if threads(&node.config().cleaner) == 0 || !node.partitions.compacts() {
+    let cleaner = Cleaner::new(core, round_bytes_max);
+    let core = &cleaner.core;
+    if threads(&core.config().cleaner) == 0 || !core.partitions.compacts() {
         return;
     }
-    let deadline = node.clock.elapsed() + budget;
-    while node.clock.elapsed() < deadline && !*node.stopping.borrow() {
+    let deadline = core.clock.elapsed() + budget;
+    while core.clock.elapsed() < deadline && !core.is_stopping() {
         let finder = Arc::clone(&cleaner);
         let Ok(Some(job)) = spawn_blocking(move || finder.grab_filthiest()).await else { break };
         clean(Arc::clone(&cleaner), job).await;
@@ -99,7 +99,7 @@ pub async fn catch_up(node: Arc<Node>, budget: Duration, round_bytes_max: u64) {
         }
         // The stop would abort a round that `run` has begun.
         while partition.look(Log::is_being_cleaned) {
-            node.clock.wait(LOOK).await;
+            core.clock.wait(LOOK).await;
         }
     }
 }
@@ -125,8 +125,8 @@ async fn clean(cleaner: Arc<Cleaner>, job: Job) {
         };
         if let Pause::Rest(rest) = pause {
             tokio::select! {
-                () = cleaner.node.stopping() => {}
-                () = cleaner.node.clock.wait(rest) => {}
+                () = cleaner.core.stopping() => {}
+                () = cleaner.core.clock.wait(rest) => {}
             }
             continue;
         }
@@ -144,8 +144,8 @@ async fn clean(cleaner: Arc<Cleaner>, job: Job) {
 }
 
 impl Cleaner {
-    fn new(node: Arc<Node>, round_bytes_max: u64) -> Arc<Self> {
-        Arc::new(Self { node, throttle: Mutex::default(), uncleanable: Mutex::default(), round_bytes_max })
+    fn new(core: Arc<Core>, round_bytes_max: u64) -> Arc<Self> {
+        Arc::new(Self { core, throttle: Mutex::default(), uncleanable: Mutex::default(), round_bytes_max })
     }
 
     fn takes(&self, dirtiness: &Dirtiness) -> bool {
@@ -163,7 +163,7 @@ impl Cleaner {
     /// The logs that are dirty enough to be cleaned.
     fn due(&self) -> Vec<(Arc<Partition>, Dirtiness)> {
         let mut due: Vec<(Arc<Partition>, Dirtiness)> = Vec::new();
-        for partition in self.node.partitions.all() {
+        for partition in self.core.partitions.all() {
             let config = partition.config();
             let id = (partition.topic_id(), partition.id().partition);
             let is_uncleanable = || self.uncleanable.lock().contains(&id) || partition.is_moving();
@@ -171,24 +171,24 @@ impl Cleaner {
                 continue;
             }
             let rules = CompactionRules::from(&*config);
-            let now_ms = self.node.clock.now_ms();
+            let now_ms = self.core.clock.now_ms();
             let looked = partition.with_log(-1, |log| {
                 let dirtiness = log.dirtiness(&rules, now_ms)?;
                 Ok(dirtiness.is_due(&rules).then_some(dirtiness))
             });
             match looked {
                 Ok(dirtiness) => due.extend(dirtiness.map(|dirtiness| (partition, dirtiness))),
-                Err(error) => self.node.note_failure(&partition, &error),
+                Err(error) => self.core.note_failure(&partition, &error),
             }
         }
         due
     }
 
     fn begin(&self, partition: Arc<Partition>) -> Option<Job> {
-        let config = self.node.config();
+        let config = self.core.config();
         let limits = limits(&config.cleaner);
         let rules = CompactionRules::from(&*partition.config());
-        let now_ms = self.node.clock.now_ms();
+        let now_ms = self.core.clock.now_ms();
         let secret = random::bytes();
         let begun = partition.with_log(-1, |log| Ok(Cleaning::begin(log, &rules, &limits, secret, now_ms)?));
         match begun {
@@ -196,7 +196,7 @@ impl Cleaner {
             Ok(_) if partition.is_moving() => None,
             Ok(cleaning) => cleaning.map(|cleaning| Job { partition, cleaning }),
             Err(error) => {
-                self.node.note_failure(&partition, &error);
+                self.core.note_failure(&partition, &error);
                 None
             }
         }
@@ -205,13 +205,13 @@ impl Cleaner {
     /// Works until there is a reason to stop.
     fn work(&self, job: &mut Job) -> Pause {
         loop {
-            if *self.node.stopping.borrow() {
+            if *self.core.stopping.borrow() {
                 return Pause::Failed(CleanError::Aborted);
             }
             match job.cleaning.work() {
                 Ok(Progress::Worked(bytes)) => {
-                    let rate = self.node.config().cleaner.io_max_bytes_per_second;
-                    let rest = self.throttle.lock().rest(bytes, rate, self.node.clock.elapsed());
+                    let rate = self.core.config().cleaner.io_max_bytes_per_second;
+                    let rest = self.throttle.lock().rest(bytes, rate, self.core.clock.elapsed());
                     if !rest.is_zero() {
                         return Pause::Rest(rest);
                     }
@@ -246,12 +246,12 @@ impl Cleaner {
         if cleaned.records_keyless > 0 {
             warn!(partition = %partition.id(), records = cleaned.records_keyless, "records without a key were dropped");
         }
-        self.node.partitions.with_points(None, |points| {
-            self.node.directories.write_checkpoint(Checkpoint::Cleaner, &points);
+        self.core.partitions.with_points(None, |points| {
+            self.core.directories.write_checkpoint(Checkpoint::Cleaner, &points);
         });
-        let now_ms = self.node.clock.now_ms();
+        let now_ms = self.core.clock.now_ms();
         if let Err(error) = partition.with_log(-1, |log| Ok(log.apply_retention(now_ms)?)) {
-            self.node.note_failure(partition, &error);
+            self.core.note_failure(partition, &error);
         }
     }
 
@@ -260,11 +260,11 @@ impl Cleaner {
         partition.with_log_alone(|log| job.cleaning.abandon(log));
         match why {
             CleanError::Aborted => debug!(partition = %partition.id(), "cleaning aborted"),
-            CleanError::Storage(StorageError::Offline(_)) => self.node.failures.look(),
+            CleanError::Storage(StorageError::Offline(_)) => self.core.failures.look(),
             why => {
                 warn!(partition = %partition.id(), "cannot clean the log; it stays as it is until the next start: {why}");
                 self.uncleanable.lock().insert((partition.topic_id(), partition.id().partition));
-                self.node.failures.look();
+                self.core.failures.look();
             }
         }
     }

@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use klamm_config::BrokerConfig;
-use klamm_metadata::BrokerRegistration;
 use klamm_net::outgoing::{Address, ConnectionOptions};
 use klamm_replication::{Partition, PartitionError, Sources};
 use klamm_types::{BrokerId, Clock};
 
-use crate::node::Node;
+use crate::core::Core;
+use crate::inter_broker::channel::inter_broker_address;
 
 /// This broker, as its fetchers see it.
-pub struct NodeSources(pub Arc<Node>);
+pub struct NodeSources(pub Arc<Core>);
 
 impl Sources for NodeSources {
     fn address(&self, broker: BrokerId) -> Option<Address> {
@@ -20,7 +20,7 @@ impl Sources for NodeSources {
     }
 
     fn calls(&self) -> ConnectionOptions {
-        self.0.calls.brokers.clone()
+        self.0.inter_broker_options.clone()
     }
 
     fn config(&self) -> Arc<BrokerConfig> {
@@ -49,14 +49,4 @@ impl Sources for NodeSources {
     fn store_log_starts(&self) {
         self.0.store_log_starts();
     }
-}
-
-/// Where brokers reach each other: `inter.broker.listener.name`, or the first listener that is not TLS or SASL.
-pub(super) fn inter_broker_address(config: &BrokerConfig, broker: &BrokerRegistration) -> Option<Address> {
-    let wanted = config.replication.inter_broker_listener.as_deref();
-    let endpoint = match wanted {
-        Some(name) => broker.endpoints.iter().find(|endpoint| endpoint.name == name),
-        None => broker.endpoints.iter().find(|endpoint| endpoint.security_protocol == 0),
-    }?;
-    Address::from_metadata(&endpoint.host, i32::from(endpoint.port))
 }

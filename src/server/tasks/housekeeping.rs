@@ -10,7 +10,7 @@ use klamm_types::duration_of_ms;
 use tokio::task::spawn_blocking;
 use tracing::{error, info};
 
-use crate::node::Node;
+use crate::core::Core;
 
 /// How often `flush.ms` is looked at where a topic sets it: Kafka's scheduler never runs unless told to.
 const FLUSH_LOOK: Duration = Duration::from_millis(500);
@@ -46,36 +46,36 @@ const JOBS: [Job; 9] = [
 ];
 
 /// Runs until the broker begins to stop, and ends what it is at: nobody else writes when this returns.
-pub async fn run(node: Arc<Node>) {
-    let first = duration_of_ms(node.config().log_initial_task_delay_ms);
-    let mut due = JOBS.map(|job| node.clock.elapsed() + first.min(interval(&node, job)));
+pub async fn run(core: Arc<Core>) {
+    let first = duration_of_ms(core.config().log_initial_task_delay_ms);
+    let mut due = JOBS.map(|job| core.clock.elapsed() + first.min(interval(&core, job)));
     loop {
         let next = due.iter().min().copied().unwrap_or_default();
-        let now = node.clock.elapsed();
+        let now = core.clock.elapsed();
         tokio::select! {
-            () = node.clock.wait_until(next.min(now + LONGEST_WAIT)) => {}
-            () = node.partitions.flushed_by_time(), if !node.partitions.flushes_by_time() => {}
-            () = node.stopping() => return,
+            () = core.clock.wait_until(next.min(now + LONGEST_WAIT)) => {}
+            () = core.partitions.flushed_by_time(), if !core.partitions.flushes_by_time() => {}
+            () = core.stopping() => return,
         }
-        let now = node.clock.elapsed();
+        let now = core.clock.elapsed();
         for (due, job) in
             due.iter_mut().zip(JOBS).filter(|(_, job)| matches!(job, Job::Deletions | Job::Flush))
         {
             // What was deleted meanwhile may be due before anything that waited then, and so may the first flush.
-            *due = (*due).min(now + interval(&node, job));
+            *due = (*due).min(now + interval(&core, job));
         }
         let mut ready = Vec::new();
         for (due, job) in due.iter_mut().zip(JOBS).filter(|(due, _)| **due <= now) {
-            *due = now + interval(&node, job);
-            if has_work(&node, job) {
+            *due = now + interval(&core, job);
+            if has_work(&core, job) {
                 ready.push(job);
             }
         }
         if ready.is_empty() {
-            node.failures.look_again();
+            core.failures.look_again();
             continue;
         }
-        let worker = Arc::clone(&node);
+        let worker = Arc::clone(&core);
         let done = spawn_blocking(move || {
             ready.into_iter().for_each(|job| work(&worker, job));
             worker.failures.look_again();
@@ -87,75 +87,75 @@ pub async fn run(node: Arc<Node>) {
 }
 
 /// Whether a job has anything to look at: an idle broker wakes no other thread, and touches none of its logs.
-fn has_work(node: &Node, job: Job) -> bool {
-    let is_touched = |checkpoint| node.partitions.surroundings().is_touched(checkpoint);
+fn has_work(core: &Core, job: Job) -> bool {
+    let is_touched = |checkpoint| core.partitions.surroundings().is_touched(checkpoint);
     match job {
-        Job::Flush => node.partitions.flushes_by_time(),
+        Job::Flush => core.partitions.flushes_by_time(),
         Job::RecoveryPoints => is_touched(Checkpoint::RecoveryPoint),
         Job::LogStartOffsets => is_touched(Checkpoint::LogStartOffset),
         Job::CleanerPoints => is_touched(Checkpoint::Cleaner),
         Job::HighWatermarks => is_touched(Checkpoint::HighWatermark),
-        Job::Deletions => next_deletion_ms(node).is_some(),
+        Job::Deletions => next_deletion_ms(core).is_some(),
         Job::Retention | Job::ProducerExpiry | Job::Metadata => true,
     }
 }
 
-fn interval(node: &Node, job: Job) -> Duration {
-    let config = node.config();
+fn interval(core: &Core, job: Job) -> Duration {
+    let config = core.config();
     let ms = match job {
         Job::Retention => config.log_retention_check_interval_ms,
-        Job::Flush if !node.partitions.flushes_by_time() => return LONGEST_WAIT,
+        Job::Flush if !core.partitions.flushes_by_time() => return LONGEST_WAIT,
         Job::Flush => return duration_of_ms(config.log_flush_scheduler_interval_ms).min(FLUSH_LOOK),
         Job::RecoveryPoints => config.log_flush_offset_checkpoint_interval_ms,
         Job::LogStartOffsets | Job::CleanerPoints => config.log_flush_start_offset_checkpoint_interval_ms,
         Job::HighWatermarks => config.replica_high_watermark_checkpoint_interval_ms,
         Job::ProducerExpiry => config.producer_id_expiration_check_interval_ms,
-        Job::Deletions => return deletions_due(node),
+        Job::Deletions => return deletions_due(core),
         Job::Metadata => return METADATA_LOOK,
     };
     duration_of_ms(ms)
 }
 
-fn deletions_due(node: &Node) -> Duration {
+fn deletions_due(core: &Core) -> Duration {
     const SHORTEST: Duration = Duration::from_millis(100);
-    next_deletion_ms(node).map_or(LONGEST_WAIT, |due_ms| {
-        duration_of_ms(due_ms - node.clock.now_ms()).clamp(SHORTEST, LONGEST_WAIT)
+    next_deletion_ms(core).map_or(LONGEST_WAIT, |due_ms| {
+        duration_of_ms(due_ms - core.clock.now_ms()).clamp(SHORTEST, LONGEST_WAIT)
     })
 }
 
-fn next_deletion_ms(node: &Node) -> Option<i64> {
-    node.directories.all().iter().filter_map(|directory| directory.home().deletions.next_due_ms()).min()
+fn next_deletion_ms(core: &Core) -> Option<i64> {
+    core.directories.all().iter().filter_map(|directory| directory.home().deletions.next_due_ms()).min()
 }
 
-fn work(node: &Node, job: Job) {
-    let now_ms = node.clock.now_ms();
+fn work(core: &Core, job: Job) {
+    let now_ms = core.clock.now_ms();
     match job {
-        Job::Retention => retain_all(node, now_ms),
+        Job::Retention => retain_all(core, now_ms),
         Job::Flush => {
-            node.partitions.all().iter().for_each(|partition| flush_if_due(partition, now_ms));
+            core.partitions.all().iter().for_each(|partition| flush_if_due(partition, now_ms));
         }
-        Job::RecoveryPoints => checkpoint(node, Checkpoint::RecoveryPoint),
-        Job::LogStartOffsets => checkpoint(node, Checkpoint::LogStartOffset),
-        Job::CleanerPoints => checkpoint(node, Checkpoint::Cleaner),
-        Job::HighWatermarks => checkpoint(node, Checkpoint::HighWatermark),
+        Job::RecoveryPoints => checkpoint(core, Checkpoint::RecoveryPoint),
+        Job::LogStartOffsets => checkpoint(core, Checkpoint::LogStartOffset),
+        Job::CleanerPoints => checkpoint(core, Checkpoint::Cleaner),
+        Job::HighWatermarks => checkpoint(core, Checkpoint::HighWatermark),
         Job::ProducerExpiry => {
-            for partition in node.partitions.all() {
+            for partition in core.partitions.all() {
                 partition.with_log_anyway(|log| log.expire_producers(now_ms));
             }
         }
         Job::Deletions => {
-            node.directories.tick(now_ms);
+            core.directories.tick(now_ms);
         }
-        Job::Metadata => node.controller.maintain(),
+        Job::Metadata => core.controller.maintain(),
     }
 }
 
 /// Frees the space of deleted topics and trimmed records now, without the delays of a broker that stays. With `retention`,
 /// also that of what the topics' settings no longer keep. Blocks.
-pub fn free_space(node: &Node, retention: bool) {
-    let now_ms = node.clock.now_ms();
+pub fn free_space(core: &Core, retention: bool) {
+    let now_ms = core.clock.now_ms();
     let mut trimmed = Vec::new();
-    for partition in node.partitions.all() {
+    for partition in core.partitions.all() {
         let is_trimmed = partition.with_log(-1, |log| {
             // The active segment goes neither by a trim nor by its size.
             if log.log_start_offset() >= log.log_end_offset()
@@ -168,46 +168,46 @@ pub fn free_space(node: &Node, retention: bool) {
         match is_trimmed {
             Ok(true) => trimmed.push(partition),
             Ok(false) => {}
-            Err(error) => node.note_failure(&partition, &error),
+            Err(error) => core.note_failure(&partition, &error),
         }
     }
-    delete_all_retired(node, &trimmed, now_ms);
+    delete_all_retired(core, &trimmed, now_ms);
     if retention {
-        retain_all(node, now_ms);
+        retain_all(core, now_ms);
     }
     // Readers keep the files that they have open.
-    node.directories.tick(i64::MAX);
+    core.directories.tick(i64::MAX);
 }
 
 /// Log starts are moved, then they are written down, and only then files go: see [`Log::retire`].
 ///
 /// [`Log::retire`]: klamm_storage::Log::retire
-fn retain_all(node: &Node, now_ms: i64) {
+fn retain_all(core: &Core, now_ms: i64) {
     let mut due = Vec::new();
-    for partition in node.partitions.all() {
+    for partition in core.partitions.all() {
         match partition.with_log(-1, |log| Ok(log.retire(now_ms)?)) {
             Ok(true) => due.push(partition),
             Ok(false) => {}
-            Err(error) => node.note_failure(&partition, &error),
+            Err(error) => core.note_failure(&partition, &error),
         }
     }
-    delete_all_retired(node, &due, now_ms);
+    delete_all_retired(core, &due, now_ms);
 }
 
-fn delete_all_retired(node: &Node, due: &[Arc<Partition>], now_ms: i64) {
+fn delete_all_retired(core: &Core, due: &[Arc<Partition>], now_ms: i64) {
     if !due.is_empty() {
-        checkpoint(node, Checkpoint::LogStartOffset);
+        checkpoint(core, Checkpoint::LogStartOffset);
     }
-    due.iter().for_each(|partition| delete_retired(node, partition, now_ms));
+    due.iter().for_each(|partition| delete_retired(core, partition, now_ms));
 }
 
-fn delete_retired(node: &Node, partition: &Partition, now_ms: i64) {
+fn delete_retired(core: &Core, partition: &Partition, now_ms: i64) {
     match partition.with_log(-1, |log| Ok(log.delete_retired(now_ms)?)) {
         Ok(deleted) if deleted.segments > 0 => {
             info!(partition = %partition.id(), segments = deleted.segments, "deleted by retention");
         }
         Ok(_) => {}
-        Err(error) => node.note_failure(partition, &error),
+        Err(error) => core.note_failure(partition, &error),
     }
 }
 
@@ -217,8 +217,8 @@ fn flush_if_due(partition: &Partition, now_ms: i64) {
     }
 }
 
-fn checkpoint(node: &Node, kind: Checkpoint) {
-    if node.partitions.surroundings().take_touched(kind) {
-        node.partitions.with_points(None, |points| node.directories.write_checkpoint(kind, &points));
+fn checkpoint(core: &Core, kind: Checkpoint) {
+    if core.partitions.surroundings().take_touched(kind) {
+        core.partitions.with_points(None, |points| core.directories.write_checkpoint(kind, &points));
     }
 }

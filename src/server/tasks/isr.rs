@@ -19,7 +19,7 @@ use klamm_types::{LeaderEpoch, Uuid};
 use tracing::{debug, info};
 
 use super::partition_queue::PartitionQueue;
-use crate::node::Node;
+use crate::core::Core;
 
 /// How long nothing is sent after a request that failed, as in Kafka.
 const RETRY: Duration = Duration::from_millis(50);
@@ -58,43 +58,43 @@ impl IsrQueue {
 }
 
 /// Runs until the broker begins to stop.
-pub async fn run(node: Arc<Node>) {
-    let mut next_look = node.clock.elapsed();
+pub async fn run(core: Arc<Core>, isr: Arc<IsrQueue>) {
+    let mut next_look = core.clock.elapsed();
     loop {
         tokio::select! {
-            () = node.isr.queue.filled() => {}
-            () = node.clock.wait_until(next_look) => {}
-            () = node.stopping() => return,
+            () = isr.queue.filled() => {}
+            () = core.clock.wait_until(next_look) => {}
+            () = core.stopping() => return,
         }
-        if node.clock.elapsed() >= next_look {
-            look_for_laggards(&node);
-            let half_ms = (node.config().replication.lag_time_max_ms / 2).clamp(1, LONGEST_LOOK_MS);
-            next_look = node.clock.elapsed() + Duration::from_millis(half_ms.unsigned_abs());
+        if core.clock.elapsed() >= next_look {
+            look_for_laggards(&core, &isr);
+            let half_ms = (core.config().replication.lag_time_max_ms / 2).clamp(1, LONGEST_LOOK_MS);
+            next_look = core.clock.elapsed() + Duration::from_millis(half_ms.unsigned_abs());
         }
-        let asked = node.isr.queue.take();
-        if !asked.is_empty() && !ask(&node, &asked).await {
+        let asked = isr.queue.take();
+        if !asked.is_empty() && !ask(&core, &isr, &asked).await {
             tokio::select! {
-                () = node.clock.wait(RETRY) => {}
-                () = node.stopping() => return,
+                () = core.clock.wait(RETRY) => {}
+                () = core.stopping() => return,
             }
-            asked.iter().for_each(|partition| node.isr.enqueue(partition));
+            asked.iter().for_each(|partition| isr.enqueue(partition));
         }
     }
 }
 
 /// A broker that is alone has no followers.
-fn look_for_laggards(node: &Node) {
-    if node.image().brokers().len() > 1 {
-        for partition in node.partitions.all() {
+fn look_for_laggards(core: &Core, isr: &IsrQueue) {
+    if core.image().brokers().len() > 1 {
+        for partition in core.partitions.all() {
             if partition.shrink_isr() {
-                node.isr.enqueue(&partition);
+                isr.enqueue(&partition);
             }
         }
     }
 }
 
 /// Sends what `partitions` propose; `false` where some of it has to be sent again.
-async fn ask(node: &Node, partitions: &VecDeque<Arc<Partition>>) -> bool {
+async fn ask(core: &Core, isr: &IsrQueue, partitions: &VecDeque<Arc<Partition>>) -> bool {
     let mut proposals: HashMap<(Uuid, i32), (&Arc<Partition>, Proposal)> = HashMap::new();
     for partition in partitions {
         if let Some(proposal) = partition.proposal() {
@@ -104,7 +104,7 @@ async fn ask(node: &Node, partitions: &VecDeque<Arc<Partition>>) -> bool {
     if proposals.is_empty() {
         return true;
     }
-    let response = node.isr.controller.alter_partition(request_of(node, &proposals)).await;
+    let response = isr.controller.alter_partition(request_of(core, &proposals)).await;
     if response.error_code != 0 {
         debug!(
             "the controller refuses to change in-sync replicas: {}",
@@ -116,10 +116,10 @@ async fn ask(node: &Node, partitions: &VecDeque<Arc<Partition>>) -> bool {
 }
 
 fn request_of(
-    node: &Node,
+    core: &Core,
     proposals: &HashMap<(Uuid, i32), (&Arc<Partition>, Proposal)>,
 ) -> AlterPartitionRequest {
-    let broker_epoch = node.image().broker(node.id.0).map_or(-1, |broker| broker.epoch);
+    let broker_epoch = core.image().broker(core.id.0).map_or(-1, |broker| broker.epoch);
     let mut topics: HashMap<Uuid, Vec<PartitionData>> = HashMap::new();
     for ((topic_id, partition_index), (_, proposal)) in proposals {
         let member = |(broker_id, broker_epoch): &(i32, i64)| BrokerState {
@@ -141,7 +141,7 @@ fn request_of(
         ..TopicData::default()
     });
     AlterPartitionRequest {
-        broker_id: node.id.0,
+        broker_id: core.id.0,
         broker_epoch,
         topics: topics.collect(),
         ..AlterPartitionRequest::default()

@@ -16,7 +16,7 @@ const PAUSES: [Duration; 4] =
 const PATIENCE: Duration = Duration::from_secs(1);
 
 /// Watches for as long as it is polled. Ends with the controller's thread, and at once on a node that is alone.
-pub(crate) async fn watch(controller: Controller, config: Arc<BrokerConfig>, calls: ConnectionOptions) {
+pub async fn watch(controller: Controller, config: Arc<BrokerConfig>, calls: ConnectionOptions) {
     let Some(quorum) = &config.quorum else { return };
     let clock = Arc::clone(&calls.clock);
     let mut leader = controller.leader();
@@ -69,7 +69,7 @@ async fn silent(quorum: &QuorumConfig, own: Option<i32>, calls: &ConnectionOptio
 }
 
 /// Why a controller does not answer, for a line that names its address already.
-pub(crate) fn reason(error: ConnectionError) -> String {
+pub fn reason(error: ConnectionError) -> String {
     match error {
         // Where the system has no number for it, the words say more than the kind: a name that does not exist.
         ConnectionError::Connect { source, .. } if source.raw_os_error().is_some() => {

@@ -17,7 +17,7 @@ use tokio::task::spawn_blocking;
 use tracing::{error, info, warn};
 
 use super::partition_queue::PartitionQueue;
-use crate::node::Node;
+use crate::core::Core;
 
 /// How much is copied at a time.
 const PIECE_BYTES: usize = 1 << 20;
@@ -37,43 +37,43 @@ enum Step {
 
 /// Runs until the broker stops, and ends after the step that is under way: the rest of its move goes on at the
 /// next start.
-pub async fn run(node: Arc<Node>) {
-    let resumed = node.partitions.all().into_iter().filter(|it| it.future_directory().is_some());
-    resumed.for_each(|partition| node.mover.enqueue(&partition));
+pub async fn run(core: Arc<Core>, mover: Arc<Mover>) {
+    let resumed = core.partitions.all().into_iter().filter(|it| it.future_directory().is_some());
+    resumed.for_each(|partition| mover.enqueue(&partition));
     loop {
-        while let Some(partition) = node.mover.next() {
-            carry_out(&node, &partition).await;
-            if *node.stopping.borrow() {
+        while let Some(partition) = mover.next() {
+            carry_out(&core, &partition).await;
+            if core.is_stopping() {
                 return;
             }
         }
         tokio::select! {
-            () = node.mover.filled() => {}
-            () = node.stopping() => return,
+            () = mover.filled() => {}
+            () = core.stopping() => return,
         }
     }
 }
 
-fn assignment(node: &Node, partition: &Partition) -> Option<ReplicaDirectory> {
-    let directory = node.directories.at(&partition.directory())?.id()?;
+fn assignment(core: &Core, partition: &Partition) -> Option<ReplicaDirectory> {
+    let directory = core.directories.at(&partition.directory())?.id()?;
     Some(ReplicaDirectory { topic_id: partition.topic_id(), partition: partition.id().partition, directory })
 }
 
 /// Moves one partition, or says why it stays.
-async fn carry_out(node: &Arc<Node>, partition: &Arc<Partition>) {
-    let begun = node.clock.elapsed();
-    match copy_and_swap(node, partition).await {
+async fn carry_out(core: &Arc<Core>, partition: &Arc<Partition>) {
+    let begun = core.clock.elapsed();
+    match copy_and_swap(core, partition).await {
         Ok(true) => {
-            let took_ms = (node.clock.elapsed() - begun).as_millis();
+            let took_ms = (core.clock.elapsed() - begun).as_millis();
             let directory = partition.directory();
             info!(partition = %partition.id(), "moved to {} in {took_ms} ms", directory.display());
         }
         Ok(false) => {}
         Err(error) => {
             error!(partition = %partition.id(), "cannot move the replica to another log directory: {error}");
-            node.failures.look();
+            core.failures.look();
             if let Some(mut future) = partition.cancel_move()
-                && let Err(error) = node.partitions.remove_log(&mut future)
+                && let Err(error) = core.partitions.remove_log(&mut future)
             {
                 warn!(partition = %partition.id(), "cannot delete the unfinished copy: {error}");
             }
@@ -82,37 +82,37 @@ async fn carry_out(node: &Arc<Node>, partition: &Arc<Partition>) {
 }
 
 /// `false` where the move was given up meanwhile.
-async fn copy_and_swap(node: &Arc<Node>, partition: &Arc<Partition>) -> Result<bool, StorageError> {
+async fn copy_and_swap(core: &Arc<Core>, partition: &Arc<Partition>) -> Result<bool, StorageError> {
     loop {
-        let (worker, moved) = (Arc::clone(node), Arc::clone(partition));
+        let (worker, moved) = (Arc::clone(core), Arc::clone(partition));
         match blocking(move || copy(&worker, &moved)).await? {
             Step::Rest(rest) => tokio::select! {
-                () = node.clock.wait(rest) => {}
-                () = node.stopping() => return Ok(false),
+                () = core.clock.wait(rest) => {}
+                () = core.stopping() => return Ok(false),
             },
             Step::Near => break,
             Step::Gone => return Ok(false),
         }
     }
-    let target = partition.future_directory().and_then(|path| node.directories.at(&path)?.id());
+    let target = partition.future_directory().and_then(|path| core.directories.at(&path)?.id());
     let Some(directory) = target else { return Ok(false) };
-    let here = assignment(node, partition);
+    let here = assignment(core, partition);
     let there =
         ReplicaDirectory { topic_id: partition.topic_id(), partition: partition.id().partition, directory };
-    let assigned = node.controller.assign_directories(vec![there]).await;
+    let assigned = core.controller.assign_directories(vec![there]).await;
     assigned.map_err(|code: ErrorCode| StorageError::Refused(code.message().to_owned()))?;
-    let (worker, moved) = (Arc::clone(node), Arc::clone(partition));
+    let (worker, moved) = (Arc::clone(core), Arc::clone(partition));
     let swapped = blocking(move || swap(&worker, &moved)).await;
     if let (Err(_) | Ok(false), Some(here)) = (&swapped, here) {
         // It stays where it was; where that cannot be written down, the next start sees it.
-        let _ = node.controller.assign_directories(vec![here]).await;
+        let _ = core.controller.assign_directories(vec![here]).await;
     }
     swapped
 }
 
-fn copy(node: &Node, partition: &Partition) -> Result<Step, StorageError> {
+fn copy(core: &Core, partition: &Partition) -> Result<Step, StorageError> {
     loop {
-        let Some(copied) = partition.copy_to_future(PIECE_BYTES, node.clock.now_ms())? else {
+        let Some(copied) = partition.copy_to_future(PIECE_BYTES, core.clock.now_ms())? else {
             return Ok(Step::Gone);
         };
         if copied.lag == 0 {
@@ -120,8 +120,8 @@ fn copy(node: &Node, partition: &Partition) -> Result<Step, StorageError> {
             partition.flush_future()?;
             return Ok(Step::Near);
         }
-        let rest = rest_after(copied.bytes, node.config().alter_log_dirs_max_bytes_per_second);
-        if !rest.is_zero() || *node.stopping.borrow() {
+        let rest = rest_after(copied.bytes, core.config().alter_log_dirs_max_bytes_per_second);
+        if !rest.is_zero() || core.is_stopping() {
             return Ok(Step::Rest(rest));
         }
     }
@@ -133,12 +133,12 @@ fn rest_after(bytes: usize, bytes_per_second: i64) -> Duration {
     Duration::from_millis(bytes as u64 * 1_000 / rate)
 }
 
-fn swap(node: &Node, partition: &Partition) -> Result<bool, StorageError> {
-    let now_ms = node.clock.now_ms();
-    let finished = node.partitions.with_points(Some(partition), |mut points| {
+fn swap(core: &Core, partition: &Partition) -> Result<bool, StorageError> {
+    let now_ms = core.clock.now_ms();
+    let finished = core.partitions.with_points(Some(partition), |mut points| {
         partition.finish_move(now_ms, |point| {
             // What lies before the log's start must not come back with a start that follows a kill here.
-            if let Some(directory) = node.directories.at(&point.directory) {
+            if let Some(directory) = core.directories.at(&point.directory) {
                 points.push(point);
                 // A failure is the directory's, and the rename meets it.
                 let _ = directory.write_checkpoint(Checkpoint::LogStartOffset, &points);
@@ -146,12 +146,12 @@ fn swap(node: &Node, partition: &Partition) -> Result<bool, StorageError> {
         })
     });
     let Some(mut before) = finished? else { return Ok(false) };
-    if let Err(error) = node.partitions.remove_log(&mut before) {
+    if let Err(error) = core.partitions.remove_log(&mut before) {
         error!(partition = %partition.id(), "cannot delete the log in the old directory: {error}");
-        node.failures.look();
+        core.failures.look();
     }
-    node.partitions.with_points(None, |points| {
-        Checkpoint::ALL.into_iter().for_each(|kind| node.directories.write_checkpoint(kind, &points));
+    core.partitions.with_points(None, |points| {
+        Checkpoint::ALL.into_iter().for_each(|kind| core.directories.write_checkpoint(kind, &points));
     });
     Ok(true)
 }

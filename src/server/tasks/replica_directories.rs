@@ -12,7 +12,7 @@ use klamm_metadata::ReplicaDirectory;
 use klamm_types::Uuid;
 use tracing::{debug, warn};
 
-use crate::node::Node;
+use crate::core::Core;
 
 /// The pause before what could not be told is told again.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
@@ -25,8 +25,8 @@ pub(crate) struct Untold {
 
 impl Untold {
     /// Takes what has come up; whether everything is told.
-    pub(crate) async fn tell(&mut self, node: &Node) -> bool {
-        for replica in node.partitions.take_misplaced() {
+    pub(crate) async fn tell(&mut self, core: &Core) -> bool {
+        for replica in core.partitions.take_misplaced() {
             self.replicas.insert((replica.topic_id, replica.partition), replica.directory);
         }
         let told = self.replicas.iter().map(|((topic_id, partition), directory)| ReplicaDirectory {
@@ -35,7 +35,7 @@ impl Untold {
             directory: *directory,
         });
         let count = self.replicas.len();
-        match node.controller.assign_directories(told.collect()).await {
+        match core.controller.assign_directories(told.collect()).await {
             Ok(()) => {
                 if count > 0 {
                     debug!(partitions = count, "the metadata has the directories of all replicas again");
@@ -56,21 +56,21 @@ impl Untold {
 }
 
 /// Follows the images until the broker begins to stop. Nobody waits for it: a controller may be away for long.
-pub(crate) async fn run(node: Arc<Node>, mut untold: Untold) {
-    let mut applied = node.partitions.applied();
+pub(crate) async fn run(core: Arc<Core>, mut untold: Untold) {
+    let mut applied = core.partitions.applied();
     loop {
         let is_told = tokio::select! {
-            is_told = untold.tell(&node) => is_told,
-            () = node.stopping() => break,
+            is_told = untold.tell(&core) => is_told,
+            () = core.stopping() => break,
         };
         tokio::select! {
             changed = applied.changed() => if changed.is_err() { return },
-            () = node.clock.wait(RETRY_PAUSE), if !is_told => {}
-            () = node.stopping() => break,
+            () = core.clock.wait(RETRY_PAUSE), if !is_told => {}
+            () = core.stopping() => break,
         }
     }
-    if !node.controller.is_member() {
+    if !core.controller.is_member() {
         // Its own controller answers at once, and the next start has to know on which disk each partition is.
-        untold.tell(&node).await;
+        untold.tell(&core).await;
     }
 }

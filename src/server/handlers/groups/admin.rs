@@ -1,7 +1,6 @@
 //! DescribeGroups (15), ListGroups (16), DeleteGroups (42).
 
 use std::collections::HashSet;
-use std::sync::Arc;
 
 use klamm_coordinator::{Answer, Request};
 use klamm_net::Reply;
@@ -14,16 +13,16 @@ use klamm_protocol::messages::list_groups_response::ListGroupsResponse;
 use klamm_protocol::{DecodeError, ErrorCode, Str};
 use klamm_security::rights::{Operation, ResourceType};
 
-use crate::call::{Call, text};
 use crate::coordinators::{Asking, Outcome};
+use crate::groups::Groups;
 use crate::handlers::coordinated::{answer_all, client_of, failure};
-use crate::node::Node;
+use crate::request::call::{Call, text};
 
 /// DescribeGroups, versions 0 to 6.
-pub fn describe(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
+pub fn describe(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
     let request: DescribeGroupsRequest = call.decode()?;
     let shows_operations = request.include_authorized_operations;
-    let asked = each(node, &call, Operation::Describe, &request.groups, |group_id| {
+    let asked = each(coordinator, &call, Operation::Describe, &request.groups, |group_id| {
         Request::DescribeGroups(vec![group_id])
     });
     let rights = call.rights.clone();
@@ -46,11 +45,11 @@ pub fn describe(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
 }
 
 /// DeleteGroups, versions 0 to 3. One that is named twice is asked for once.
-pub fn delete(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
+pub fn delete(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
     let mut request: DeleteGroupsRequest = call.decode()?;
     let mut seen = HashSet::new();
     request.groups_names.retain(|name| seen.insert(name.clone()));
-    let asked = each(node, &call, Operation::Delete, &request.groups_names, Request::DeleteGroup);
+    let asked = each(coordinator, &call, Operation::Delete, &request.groups_names, Request::DeleteGroup);
     Ok(answer_all(call, asked, |outcomes| {
         let results = outcomes.into_iter().map(|(group_id, outcome)| match outcome {
             Ok(Answer::DeleteGroup(result)) => result,
@@ -71,7 +70,7 @@ pub fn delete(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
 
 /// Asks the coordinator of each group that the client may do this to.
 pub(super) fn each(
-    node: &Arc<Node>,
+    coordinator: &Groups,
     call: &Call,
     operation: Operation,
     group_ids: &[Str],
@@ -80,16 +79,16 @@ pub(super) fn each(
     let client = client_of(call);
     let ask = |group_id: &Str| {
         let allowed = call.rights.group(operation, group_id);
-        let asking = node.groups.ask(node, allowed, client.clone(), call.version, request(group_id.clone()));
+        let asking = coordinator.ask(allowed, client.clone(), call.version, request(group_id.clone()));
         (group_id.detached(), asking)
     };
     group_ids.iter().map(ask).collect()
 }
 
 /// ListGroups, versions 0 to 5: of all coordinators here.
-pub fn list(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
+pub fn list(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
     let request: ListGroupsRequest = call.decode()?;
-    let asked = node.groups.ask_all(node, call.version, || Request::ListGroups {
+    let asked = coordinator.ask_all(call.version, || Request::ListGroups {
         states: request.states_filter.clone(),
         types: request.types_filter.clone(),
     });

@@ -1,7 +1,6 @@
 //! ConsumerGroupHeartbeat (68) and ConsumerGroupDescribe (69): KIP-848's consumer groups.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use klamm_coordinator::{Answer, Request};
 use klamm_metadata::Rights;
@@ -17,17 +16,17 @@ use klamm_protocol::{DecodeError, ErrorCode, Str};
 use klamm_security::rights::{Operation, ResourceType};
 
 use super::admin::each;
-use crate::call::{Call, text};
 use crate::coordinators::Outcome;
+use crate::groups::Groups;
 use crate::handlers::coordinated::{answer, answer_all, client_of, failure};
-use crate::node::Node;
+use crate::request::call::{Call, text};
 
 pub(super) const HIDDEN_TOPICS: &str = "The group reads topics that the client is not allowed to describe.";
 
 /// ConsumerGroupHeartbeat, versions 0 and 1.
-pub fn heartbeat(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
+pub fn heartbeat(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
     let request: ConsumerGroupHeartbeatRequest = call.decode()?;
-    if !node.config().groups.serves_consumer_protocol {
+    if !coordinator.core.config().groups.serves_consumer_protocol {
         let error_code = ErrorCode::UnsupportedVersion.code();
         return Ok(call.reply(&ConsumerGroupHeartbeatResponse {
             error_code,
@@ -46,7 +45,7 @@ pub fn heartbeat(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
         }));
     }
     let request = Request::ConsumerGroupHeartbeat(request);
-    let asking = node.groups.ask(node, allowed, client_of(&call), call.version, request);
+    let asking = coordinator.ask(allowed, client_of(&call), call.version, request);
     Ok(answer(call, asking, |outcome: Outcome<Answer>| match outcome {
         Ok(Answer::ConsumerGroupHeartbeat(response)) => response,
         outcome => ConsumerGroupHeartbeatResponse {
@@ -75,10 +74,10 @@ pub(super) fn hides_any<'a>(rights: &Rights, names: impl Iterator<Item = &'a Str
 }
 
 /// ConsumerGroupDescribe, versions 0 and 1. A group with a topic that the client may not know of is refused as a whole.
-pub fn describe(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
+pub fn describe(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
     let request: ConsumerGroupDescribeRequest = call.decode()?;
     let shows_operations = request.include_authorized_operations;
-    let asked = each(node, &call, Operation::Describe, &request.group_ids, |group_id| {
+    let asked = each(coordinator, &call, Operation::Describe, &request.group_ids, |group_id| {
         Request::ConsumerGroupDescribe(vec![group_id])
     });
     let rights = call.rights.clone();

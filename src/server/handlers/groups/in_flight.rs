@@ -12,11 +12,11 @@ use klamm_protocol::messages::describe_share_group_offsets_response::{
 };
 use klamm_security::rights::{Operation, ResourceType};
 
-use crate::node::Node;
+use crate::share::Shares;
 
 /// Each group once, however often it is named: a small request must not make a huge answer.
 pub(super) fn answer(
-    node: &Node,
+    shares: &Shares,
     rights: &Rights,
     request: &DescribeShareGroupOffsetsRequest,
 ) -> DescribeShareGroupOffsetsResponse {
@@ -24,7 +24,7 @@ pub(super) fn answer(
     let groups = request.groups.iter().filter(|asked| seen.insert(&*asked.group_id)).map(|asked| {
         let mut group = DescribedGroup { group_id: asked.group_id.clone(), ..Default::default() };
         match rights.group(Operation::Describe, &asked.group_id) {
-            Ok(allowed) => group.unknown_tags = encode(&partitions(node, rights, allowed.name())),
+            Ok(allowed) => group.unknown_tags = encode(&partitions(shares, rights, allowed.name())),
             Err(denied) => group.error_code = ErrorCode::from(denied).code(),
         }
         group
@@ -33,9 +33,9 @@ pub(super) fn answer(
 }
 
 /// Those of the group's partitions that the client may know of.
-fn partitions(node: &Node, rights: &Rights, group: &str) -> Vec<InFlight> {
-    let image = node.image();
-    let seen = node.shares.in_flight(node, group).into_iter().filter_map(|(key, own)| {
+fn partitions(shares: &Shares, rights: &Rights, group: &str) -> Vec<InFlight> {
+    let image = shares.core.image();
+    let seen = shares.in_flight(group).into_iter().filter_map(|(key, own)| {
         let topic = image.topic_by_id(key.topic_id)?.name.as_str();
         let records = own.records.iter().map(|one| Unfinished {
             first: one.first,

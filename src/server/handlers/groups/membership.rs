@@ -1,7 +1,5 @@
 //! JoinGroup (11), Heartbeat (12), LeaveGroup (13), SyncGroup (14), each from its first version on.
 
-use std::sync::Arc;
-
 use klamm_coordinator::{Answer, Request};
 use klamm_net::Reply;
 use klamm_protocol::messages::heartbeat_request::HeartbeatRequest;
@@ -15,10 +13,10 @@ use klamm_protocol::messages::sync_group_response::SyncGroupResponse;
 use klamm_protocol::{DecodeError, ErrorCode};
 use klamm_security::rights::Operation;
 
-use crate::call::Call;
 use crate::coordinators::Outcome;
+use crate::groups::Groups;
 use crate::handlers::coordinated::{answer, client_of, failure};
-use crate::node::Node;
+use crate::request::call::Call;
 
 /// From this version on LeaveGroup names several members.
 const LEAVE_MANY_FROM: i16 = 3;
@@ -28,12 +26,12 @@ const PROTOCOL_NULLABLE_FROM: i16 = 7;
 const PROTOCOL_SAID_FROM: i16 = 5;
 
 /// JoinGroup, versions 0 to 9.
-pub fn join(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
+pub fn join(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
     let request: JoinGroupRequest = call.decode()?;
     let (group_id, member_id, version) =
         (request.group_id.clone(), request.member_id.detached(), call.version);
     let allowed = call.rights.group(Operation::Read, &group_id);
-    let asking = node.groups.ask(node, allowed, client_of(&call), version, Request::JoinGroup(request));
+    let asking = coordinator.ask(allowed, client_of(&call), version, Request::JoinGroup(request));
     Ok(answer(call, asking, move |outcome: Outcome<Answer>| {
         let mut response = match outcome {
             Ok(Answer::JoinGroup(response)) => response,
@@ -51,7 +49,7 @@ pub fn join(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
 }
 
 /// SyncGroup, versions 0 to 5.
-pub fn sync(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
+pub fn sync(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
     let request: SyncGroupRequest = call.decode()?;
     let is_told = request.protocol_type.is_some() && request.protocol_name.is_some();
     if call.version >= PROTOCOL_SAID_FROM && !is_told {
@@ -60,7 +58,7 @@ pub fn sync(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
     }
     let group_id = request.group_id.clone();
     let allowed = call.rights.group(Operation::Read, &group_id);
-    let asking = node.groups.ask(node, allowed, client_of(&call), call.version, Request::SyncGroup(request));
+    let asking = coordinator.ask(allowed, client_of(&call), call.version, Request::SyncGroup(request));
     Ok(answer(call, asking, |outcome: Outcome<Answer>| match outcome {
         Ok(Answer::SyncGroup(response)) => response,
         outcome => SyncGroupResponse { error_code: failure(&outcome), ..SyncGroupResponse::default() },
@@ -68,11 +66,11 @@ pub fn sync(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
 }
 
 /// Heartbeat, versions 0 to 4.
-pub fn heartbeat(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
+pub fn heartbeat(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
     let request: HeartbeatRequest = call.decode()?;
     let group_id = request.group_id.clone();
     let allowed = call.rights.group(Operation::Read, &group_id);
-    let asking = node.groups.ask(node, allowed, client_of(&call), call.version, Request::Heartbeat(request));
+    let asking = coordinator.ask(allowed, client_of(&call), call.version, Request::Heartbeat(request));
     Ok(answer(call, asking, |outcome: Outcome<Answer>| match outcome {
         Ok(Answer::Heartbeat(response)) => response,
         // The member will be given its time once its group is loaded.
@@ -82,7 +80,7 @@ pub fn heartbeat(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
 }
 
 /// LeaveGroup, versions 0 to 5.
-pub fn leave(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
+pub fn leave(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
     let mut request: LeaveGroupRequest = call.decode()?;
     let version = call.version;
     if version < LEAVE_MANY_FROM {
@@ -91,7 +89,7 @@ pub fn leave(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
     }
     let group_id = request.group_id.clone();
     let allowed = call.rights.group(Operation::Read, &group_id);
-    let asking = node.groups.ask(node, allowed, client_of(&call), version, Request::LeaveGroup(request));
+    let asking = coordinator.ask(allowed, client_of(&call), version, Request::LeaveGroup(request));
     Ok(answer(call, asking, move |outcome: Outcome<Answer>| {
         let mut response = match outcome {
             Ok(Answer::LeaveGroup(response)) => response,

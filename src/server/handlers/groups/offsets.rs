@@ -1,7 +1,6 @@
 //! OffsetCommit (8), OffsetFetch (9), OffsetDelete (47): topics are found in the image first, by name or by id.
 
 use std::collections::HashMap;
-use std::sync::Arc;
 
 use klamm_coordinator::{Answer, Request};
 use klamm_metadata::{Image, Rights};
@@ -24,10 +23,10 @@ use klamm_protocol::messages::offset_fetch_response::{
 use klamm_protocol::{DecodeError, ErrorCode, Str};
 use klamm_security::rights::{Operation, ResourceType};
 
-use crate::call::Call;
 use crate::coordinators::{Asking, Outcome};
+use crate::groups::Groups;
 use crate::handlers::coordinated::{answer, answer_all, client_of, failure};
-use crate::node::Node;
+use crate::request::call::Call;
 
 /// From these versions on topics are named by id.
 const TOPIC_IDS_FROM: i16 = 10;
@@ -37,7 +36,7 @@ const MANY_GROUPS_FROM: i16 = 8;
 const TOP_LEVEL_ERROR_FROM: i16 = 2;
 
 /// OffsetCommit, versions 2 to 10.
-pub fn commit(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
+pub fn commit(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
     let mut request: OffsetCommitRequest = call.decode()?;
     let group_id = request.group_id.clone();
     let allowed = match call.rights.group(Operation::Read, &group_id) {
@@ -47,7 +46,7 @@ pub fn commit(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
             return Ok(call.reply(&OffsetCommitResponse { topics, ..OffsetCommitResponse::default() }));
         }
     };
-    let image = node.groups.newest_image(node);
+    let image = coordinator.newest_image();
     let by_id = call.version >= TOPIC_IDS_FROM;
     let mut response = OffsetCommitResponse::default();
     let mut known = Vec::with_capacity(request.topics.len());
@@ -62,8 +61,7 @@ pub fn commit(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
         return Ok(call.reply(&response));
     }
     let names: Vec<OffsetCommitRequestTopic> = request.topics.clone();
-    let asking =
-        node.groups.ask(node, Ok(allowed), client_of(&call), call.version, Request::OffsetCommit(request));
+    let asking = coordinator.ask(Ok(allowed), client_of(&call), call.version, Request::OffsetCommit(request));
     Ok(answer(call, asking, move |outcome: Outcome<Answer>| {
         let answered = match outcome {
             Ok(Answer::OffsetCommit(answered)) => answered.topics,
@@ -160,9 +158,9 @@ pub(super) fn merged(
 }
 
 /// OffsetFetch, versions 1 to 10.
-pub fn fetch(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
+pub fn fetch(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
     let mut request: OffsetFetchRequest = call.decode()?;
-    let (version, image) = (call.version, node.image());
+    let (version, image) = (call.version, coordinator.core.image());
     if version < MANY_GROUPS_FROM {
         request.groups = vec![single_group(&request)];
     }
@@ -183,7 +181,7 @@ pub fn fetch(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
             Asking::Now(Ok(Answer::OffsetFetch(fetched_nothing(&group, 0))))
         } else {
             let request = Request::OffsetFetch { group, require_stable };
-            node.groups.ask(node, allowed, client.clone(), version, request)
+            coordinator.ask(allowed, client.clone(), version, request)
         };
         ((plain, unknown), asking)
     });
@@ -336,9 +334,9 @@ fn as_single(groups: Vec<OffsetFetchResponseGroup>, version: i16) -> OffsetFetch
 }
 
 /// OffsetDelete, version 0.
-pub fn delete(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
+pub fn delete(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
     let mut request: OffsetDeleteRequest = call.decode()?;
-    let image = node.image();
+    let image = coordinator.core.image();
     let mut refused = Vec::new();
     let mut known = Vec::new();
     let group_id = request.group_id.clone();
@@ -366,8 +364,7 @@ pub fn delete(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
         }
     }
     request.topics = known;
-    let asking =
-        node.groups.ask(node, allowed, client_of(&call), call.version, Request::OffsetDelete(request));
+    let asking = coordinator.ask(allowed, client_of(&call), call.version, Request::OffsetDelete(request));
     Ok(answer(call, asking, move |outcome: Outcome<Answer>| {
         let mut response = match outcome {
             Ok(Answer::OffsetDelete(response)) => response,

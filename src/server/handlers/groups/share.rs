@@ -1,8 +1,6 @@
 //! What the coordinator of a share group decides: ShareGroupHeartbeat (76), ShareGroupDescribe (77),
 //! AlterShareGroupOffsets (91), DeleteShareGroupOffsets (92).
 
-use std::sync::Arc;
-
 use klamm_coordinator::{Answer, Request};
 use klamm_metadata::Rights;
 use klamm_metadata::rights::{AllowedGroup, Denied};
@@ -19,21 +17,22 @@ use klamm_protocol::{DecodeError, ErrorCode, Str};
 use klamm_security::rights::{Operation, ResourceType};
 
 use super::consumer::{HIDDEN_TOPICS, hides_any};
-use crate::call::{Call, text};
 use crate::coordinators::{Asking, Outcome};
+use crate::core::Core;
+use crate::groups::Groups;
 use crate::handlers::coordinated::{answer, answer_all, client_of, failure};
-use crate::node::Node;
+use crate::request::call::{Call, text};
 use crate::share::{SWITCHED_OFF, is_switched_on};
 
 /// ShareGroupHeartbeat, version 1.
-pub fn heartbeat(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
+pub fn heartbeat(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
     let request: ShareGroupHeartbeatRequest = call.decode()?;
     let group_id = request.group_id.clone();
     let allowed = call.rights.group(Operation::Read, &group_id).and_then(|allowed| {
         let mut names = request.subscribed_topic_names.iter().flatten();
         names.try_for_each(|name| call.rights.topic(Operation::Describe, name).map(drop)).map(|()| allowed)
     });
-    let asking = ask(node, &call, allowed, Request::ShareGroupHeartbeat(request));
+    let asking = ask(coordinator, &call, allowed, Request::ShareGroupHeartbeat(request));
     Ok(answer(call, asking, |outcome| match outcome {
         Ok(Answer::ShareGroupHeartbeat(response)) => response,
         outcome => {
@@ -44,11 +43,11 @@ pub fn heartbeat(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
 }
 
 /// ShareGroupDescribe, version 1. A group with a topic that the client may not know of is refused as a whole.
-pub fn describe(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
+pub fn describe(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
     let ShareGroupDescribeRequest { group_ids, include_authorized_operations, .. } = call.decode()?;
     let asked = group_ids.iter().map(|id| {
         let allowed = call.rights.group(Operation::Describe, id);
-        (id.detached(), ask(node, &call, allowed, Request::ShareGroupDescribe(id.detached())))
+        (id.detached(), ask(coordinator, &call, allowed, Request::ShareGroupDescribe(id.detached())))
     });
     let (asked, rights) = (asked.collect(), call.rights.clone());
     Ok(answer_all(call, asked, move |outcomes| {
@@ -78,11 +77,11 @@ fn described(rights: &Rights, group_id: Str, outcome: Outcome<Answer>) -> Descri
 }
 
 /// AlterShareGroupOffsets, version 0. The coordinator asks for the right to each topic.
-pub fn alter_offsets(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
+pub fn alter_offsets(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
     let request: AlterShareGroupOffsetsRequest = call.decode()?;
     let group_id = request.group_id.clone();
     let allowed = call.rights.group(Operation::Read, &group_id);
-    let asking = ask(node, &call, allowed, Request::AlterShareGroupOffsets(request));
+    let asking = ask(coordinator, &call, allowed, Request::AlterShareGroupOffsets(request));
     Ok(answer(call, asking, |outcome| match outcome {
         Ok(Answer::AlterShareGroupOffsets(response)) => response,
         outcome => {
@@ -93,11 +92,11 @@ pub fn alter_offsets(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError>
 }
 
 /// DeleteShareGroupOffsets, version 0. The coordinator asks for the right to each topic.
-pub fn delete_offsets(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
+pub fn delete_offsets(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
     let request: DeleteShareGroupOffsetsRequest = call.decode()?;
     let group_id = request.group_id.clone();
     let allowed = call.rights.group(Operation::Delete, &group_id);
-    let asking = ask(node, &call, allowed, Request::DeleteShareGroupOffsets(request));
+    let asking = ask(coordinator, &call, allowed, Request::DeleteShareGroupOffsets(request));
     Ok(answer(call, asking, |outcome| match outcome {
         Ok(Answer::DeleteShareGroupOffsets(response)) => response,
         outcome => {
@@ -108,18 +107,18 @@ pub fn delete_offsets(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError
 }
 
 /// Whether the cluster has share groups switched on.
-pub(super) fn check_served(node: &Node) -> Outcome<()> {
-    if is_switched_on(node) { Ok(()) } else { Err(ErrorCode::UnsupportedVersion) }
+pub(super) fn check_served(core: &Core) -> Outcome<()> {
+    if is_switched_on(core) { Ok(()) } else { Err(ErrorCode::UnsupportedVersion) }
 }
 
 fn ask(
-    node: &Arc<Node>,
+    coordinator: &Groups,
     call: &Call,
     allowed: Result<AllowedGroup<'_>, Denied>,
     request: Request,
 ) -> Asking<Answer> {
-    match check_served(node) {
-        Ok(()) => node.groups.ask(node, allowed, client_of(call), call.version, request),
+    match check_served(&coordinator.core) {
+        Ok(()) => coordinator.ask(allowed, client_of(call), call.version, request),
         Err(code) => Asking::Now(Err(code)),
     }
 }

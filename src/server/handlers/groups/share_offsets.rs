@@ -21,10 +21,10 @@ use klamm_security::rights::{Operation, ResourceType};
 use klamm_types::Uuid;
 
 use super::share::{check_served, refusal};
-use crate::call::Call;
+use crate::broker::Broker;
 use crate::coordinators::Outcome;
-use crate::node::Node;
-use crate::share_offsets::ShareOffsets;
+use crate::request::call::Call;
+use crate::share::ShareOffsets;
 
 /// From this version on the answer has lags.
 const LAG_FROM: i16 = 1;
@@ -41,18 +41,20 @@ struct Wanted {
 
 /// DescribeShareGroupOffsets, versions 0 and 1. A partition that the group has not begun, or that does not exist, has
 /// start offset -1.
-pub fn describe(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
+pub fn describe(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
     let request: DescribeShareGroupOffsetsRequest = call.decode()?;
     if in_flight::is_asked(&request) {
-        return Ok(call.reply(&super::in_flight::answer(node, &call.rights, &request)));
+        return Ok(call.reply(&super::in_flight::answer(&broker.shares, &call.rights, &request)));
     }
-    let (node, rights, version) = (Arc::clone(node), call.rights.clone(), call.version);
+    let (broker, rights, version) = (Arc::clone(broker), call.rights.clone(), call.version);
     Ok(Reply::Later(Box::pin(async move {
         let mut response = DescribeShareGroupOffsetsResponse::default();
         for asked in request.groups {
             let mut group = DescribedGroup { group_id: asked.group_id.clone(), ..Default::default() };
-            match wanted(&node, &rights, asked).await {
-                Ok(wanted) => group.topics = describe_topics(&node, &group.group_id, &wanted, version).await,
+            match wanted(&broker, &rights, asked).await {
+                Ok(wanted) => {
+                    group.topics = describe_topics(&broker, &group.group_id, &wanted, version).await
+                }
                 refused => (group.error_code, group.error_message) = refusal(&refused),
             }
             response.groups.push(group);
@@ -62,10 +64,10 @@ pub fn describe(node: &Arc<Node>, call: Call) -> Result<Reply, DecodeError> {
 }
 
 /// What the request names, else all that the group has and the client may know of.
-async fn wanted(node: &Arc<Node>, rights: &Rights, asked: AskedGroup) -> Outcome<Vec<Wanted>> {
-    check_served(node)?;
+async fn wanted(broker: &Arc<Broker>, rights: &Rights, asked: AskedGroup) -> Outcome<Vec<Wanted>> {
+    check_served(&broker.core)?;
     let allowed = rights.group(Operation::Describe, &asked.group_id)?;
-    let image = node.image();
+    let image = broker.core.image();
     if let Some(topics) = asked.topics {
         let named = topics.into_iter().map(|asked| {
             let allowed = rights.topic(Operation::Describe, &asked.topic_name).map_err(ErrorCode::from);
@@ -75,7 +77,7 @@ async fn wanted(node: &Arc<Node>, rights: &Rights, asked: AskedGroup) -> Outcome
         return Ok(named.collect());
     }
     let request = Request::SharePartitions(asked.group_id.clone());
-    let asking = node.groups.ask(node, Ok(allowed), Client::default(), 0, request);
+    let asking = broker.groups.ask(Ok(allowed), Client::default(), 0, request);
     let Answer::SharePartitions(all) = asking.outcome().await? else {
         return Err(ErrorCode::UnknownServerError);
     };
@@ -91,7 +93,7 @@ async fn wanted(node: &Arc<Node>, rights: &Rights, asked: AskedGroup) -> Outcome
 }
 
 async fn describe_topics(
-    node: &Arc<Node>,
+    broker: &Arc<Broker>,
     group_id: &str,
     wanted: &[Wanted],
     version: i16,
@@ -101,9 +103,9 @@ async fn describe_topics(
         .iter()
         .flat_map(|it| it.partitions.iter().filter_map(|index| it.key(&group, *index)))
         .collect();
-    let mut offsets = ShareOffsets::read(node, keys, PATIENCE).await;
+    let mut offsets = ShareOffsets::read(&broker.shares.persister, keys, PATIENCE).await;
     if version >= LAG_FROM {
-        offsets = offsets.with_lags(node).await;
+        offsets = offsets.with_lags(&broker.core, &broker.leaders).await;
     }
     let topics = wanted.iter().map(|wanted| DescribedTopic {
         topic_name: wanted.name.clone(),

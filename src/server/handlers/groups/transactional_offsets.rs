@@ -25,11 +25,12 @@ use klamm_storage::{Opening, VerificationGuard};
 use klamm_types::{ProducerEpoch, ProducerId};
 
 use super::offsets::{merged, refuse_commit, split_commit};
-use crate::call::Call;
-use crate::coordinators::{Asking, OFFSETS_TOPIC, Outcome, code_for_clients};
+use crate::broker::Broker;
+use crate::coordinators::{Asking, Outcome, code_for_clients};
+use crate::groups::OFFSETS_TOPIC;
 use crate::handlers::coordinated::{answer, client_of, failure};
-use crate::node::Node;
-use crate::tasks::transaction_verifier::{Question, Understanding};
+use crate::request::call::Call;
+use crate::transactions::verifier::{Question, Understanding};
 
 /// From this version on topics are named by id.
 const TOPIC_IDS_FROM: i16 = 6;
@@ -37,7 +38,7 @@ const TOPIC_IDS_FROM: i16 = 6;
 const LOADING_FROM: i16 = 2;
 
 /// Keeps offsets until their transaction ends.
-pub fn commit(node: &Arc<Node>, mut call: Call) -> Result<Reply, DecodeError> {
+pub fn commit(broker: &Arc<Broker>, mut call: Call) -> Result<Reply, DecodeError> {
     let request: TxnOffsetCommitRequest = call.decode()?;
     let version = call.version;
     let allowed = call.rights.transactional_id(Operation::Write, &request.transactional_id);
@@ -46,7 +47,7 @@ pub fn commit(node: &Arc<Node>, mut call: Call) -> Result<Reply, DecodeError> {
         let refused = refuse_commit(&topics, ErrorCode::from(denied).code());
         return Ok(call.reply(&respond(refused, version)));
     }
-    let (transactional_id, commit, refused) = take_apart(node, &call.rights, request, version);
+    let (transactional_id, commit, refused) = take_apart(broker, &call.rights, request, version);
     let names = commit.request.topics.clone();
     let finish = move |outcome: Outcome<Answer>| {
         let answered = match outcome {
@@ -59,23 +60,21 @@ pub fn commit(node: &Arc<Node>, mut call: Call) -> Result<Reply, DecodeError> {
         return Ok(call.reply(&finish(Ok(Answer::OffsetCommit(Default::default())))));
     }
     let client = client_of(&call);
-    let question = match begin_verification(node, version, &transactional_id, &commit) {
+    let question = match begin_verification(broker, version, &transactional_id, &commit) {
         Ok(question) => question,
         Err(code) => return Ok(call.reply(&finish(Err(code)))),
     };
     let Verification::Due(question, guard) = question else {
         let guard = (question == Verification::Open).then_some(None);
-        let asking = node.groups.ask_in_transaction(node, (client, version), commit, guard);
+        let asking = broker.groups.ask_in_transaction((client, version), commit, guard);
         return Ok(answer(call, asking, finish));
     };
     call.forget_frame();
-    let node = Arc::clone(node);
+    let broker = Arc::clone(broker);
     Ok(Reply::Later(Box::pin(async move {
-        let said = node.verifier.verify(&node, &question).await;
+        let said = broker.verifier.verify(&question).await;
         let asking = match said.first().copied().unwrap_or(ErrorCode::NetworkException) {
-            ErrorCode::None => {
-                node.groups.ask_in_transaction(&node, (client, version), commit, Some(Some(guard)))
-            }
+            ErrorCode::None => broker.groups.ask_in_transaction((client, version), commit, Some(Some(guard))),
             // Clients try again after this one, and do not look for another coordinator first.
             ErrorCode::NetworkException => Asking::Now(Err(ErrorCode::CoordinatorLoadInProgress)),
             code => Asking::Now(Err(code)),
@@ -86,12 +85,12 @@ pub fn commit(node: &Arc<Node>, mut call: Call) -> Result<Reply, DecodeError> {
 
 /// The request as an OffsetCommit of those partitions that are there, and the answer for the others.
 fn take_apart(
-    node: &Arc<Node>,
+    broker: &Arc<Broker>,
     rights: &Rights,
     request: TxnOffsetCommitRequest,
     version: i16,
 ) -> (Str, TransactionalCommit, Vec<OffsetCommitResponseTopic>) {
-    let image = node.groups.newest_image(node);
+    let image = broker.groups.newest_image();
     let by_id = version >= TOPIC_IDS_FROM;
     let (mut known, mut refused) = (Vec::with_capacity(request.topics.len()), Vec::new());
     for topic in request.topics {
@@ -147,7 +146,7 @@ enum Verification {
 }
 
 fn begin_verification(
-    node: &Node,
+    broker: &Broker,
     version: i16,
     transactional_id: &Str,
     commit: &TransactionalCommit,
@@ -156,10 +155,10 @@ fn begin_verification(
         return Err(ErrorCode::InvalidGroupId);
     }
     let understanding = Understanding::of_offset_commit(version);
-    if !understanding.adds() && !node.config().verification.is_enabled {
+    if !understanding.adds() && !broker.core.config().verification.is_enabled {
         return Ok(Verification::Off);
     }
-    let slot = node.groups.slot_of(node, &commit.request.group_id)?;
+    let slot = broker.groups.slot_of(&commit.request.group_id)?;
     let TransactionalCommit { producer_id, producer_epoch, .. } = *commit;
     let opening = Opening {
         producer_id,
@@ -167,7 +166,7 @@ fn begin_verification(
         sequence: NO_SEQUENCE,
         bumps_epoch: understanding.adds(),
     };
-    let guard = slot.partition.begin_verification(&opening, node.clock.now_ms());
+    let guard = slot.partition.begin_verification(&opening, broker.core.clock.now_ms());
     let Some(guard) = guard.map_err(|error| code_for_clients(&error))? else {
         return Ok(Verification::Open);
     };

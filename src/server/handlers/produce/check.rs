@@ -7,8 +7,8 @@ use klamm_record::{BatchHeader, Rewrite, Scratch, WalkRules, rewrite, walk};
 use klamm_replication::Partition;
 
 use super::{counted, objections, schemas};
-use crate::error_map::Failure;
-use crate::node::Node;
+use crate::core::error_map::Failure;
+use crate::schema_check::SchemaCheck;
 
 /// From this version on batches may be packed with zstd.
 const ZSTD_FROM: i16 = 7;
@@ -20,7 +20,7 @@ thread_local! {
 
 /// What one partition asks of batches at one moment.
 pub(super) struct Check<'a> {
-    node: &'a Node,
+    schema_check: &'a SchemaCheck,
     partition: &'a Partition,
     rules: WalkRules,
     /// Of keys, and of values.
@@ -33,11 +33,16 @@ type Checked<'a> = (Cow<'a, [u8]>, BatchHeader);
 
 impl<'a> Check<'a> {
     /// For requests of this version.
-    pub(super) fn new(node: &'a Node, partition: &'a Partition, version: i16, now_ms: i64) -> Self {
+    pub(super) fn new(
+        schema_check: &'a SchemaCheck,
+        partition: &'a Partition,
+        version: i16,
+        now_ms: i64,
+    ) -> Self {
         let rules = WalkRules { zstd_allowed: version >= ZSTD_FROM, ..partition.walk_rules(now_ms) };
         let config = partition.config();
         Self {
-            node,
+            schema_check,
             partition,
             rules,
             schemas_wanted: config.schemas_wanted,
@@ -59,7 +64,7 @@ impl<'a> Check<'a> {
         };
         if self.schemas_wanted != [false; 2]
             && let Some(failure) =
-                schemas::check(self.node, self.partition, self.schemas_wanted, &bytes, scratch)
+                schemas::check(self.schema_check, self.partition, self.schemas_wanted, &bytes, scratch)
         {
             return Err(failure);
         }

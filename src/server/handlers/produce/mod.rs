@@ -36,12 +36,13 @@ use klamm_types::{TopicName, Uuid, duration_of_ms};
 
 use self::check::Check;
 use super::leader_hints::{LeaderHint, LeaderHints};
-use crate::acknowledgement::until_safe;
-use crate::call::{Call, text};
-use crate::error_map::Failure;
-use crate::intake::{Place, Turn, Wait};
-use crate::node::{Absence, Node};
-use crate::session::Session;
+use crate::broker::Broker;
+use crate::core::Absence;
+use crate::core::acknowledgement::until_safe;
+use crate::core::error_map::Failure;
+use crate::request::call::{Call, text};
+use crate::request::intake::{Place, Turn, Wait};
+use crate::request::session::Session;
 
 /// From this version on answers say who leads.
 const HINTS_FROM: i16 = 10;
@@ -50,22 +51,22 @@ const HINTS_FROM: i16 = 10;
 const ANY_EPOCH: i32 = -1;
 
 /// Appends, or queues the append behind those that wait.
-pub fn handle(node: &Arc<Node>, session: &mut Session, call: Call) -> Result<Reply, DecodeError> {
+pub fn handle(broker: &Arc<Broker>, session: &mut Session, call: Call) -> Result<Reply, DecodeError> {
     let request: ProduceRequest = call.decode()?;
-    let mut job = Job::new(node, call, &request);
+    let mut job = Job::new(broker, call, &request);
     drop(request);
-    let turn = match job.turn(node, session) {
+    let turn = match job.turn(broker, session) {
         Some(turn) => turn,
         None => {
-            job.append(node);
+            job.append(broker);
             if !job.is_unverified() {
-                return Ok(job.acknowledge(node));
+                return Ok(job.acknowledge(broker));
             }
             session.intake.hold(job.places(|part| matches!(part.state, State::Unverified(_))))
         }
     };
-    let node = Arc::clone(node);
-    Ok(Reply::Later(Box::pin(async move { job.append_in_turn(&node, turn).await.answered().await })))
+    let broker = Arc::clone(broker);
+    Ok(Reply::Later(Box::pin(async move { job.append_in_turn(&broker, turn).await.answered().await })))
 }
 
 /// A topic that a request names, and the cluster may have.
@@ -114,7 +115,7 @@ struct Batch {
 }
 
 impl Job {
-    fn new(node: &Arc<Node>, call: Call, request: &ProduceRequest) -> Self {
+    fn new(broker: &Arc<Broker>, call: Call, request: &ProduceRequest) -> Self {
         let refused = refuse_whole(request, &call.rights);
         let mut job = Self {
             transactional_id: request.transactional_id.as_ref().map(Str::detached),
@@ -125,38 +126,38 @@ impl Job {
             call,
         };
         for data in &request.topic_data {
-            job.take_topic(node, data, refused.as_ref());
+            job.take_topic(broker, data, refused.as_ref());
         }
         job
     }
 
-    fn take_topic(&mut self, node: &Node, data: &TopicProduceData, refused: Option<&Failure>) {
-        let topic = self.find_topic(node, data);
+    fn take_topic(&mut self, broker: &Broker, data: &TopicProduceData, refused: Option<&Failure>) {
+        let topic = self.find_topic(broker, data);
         let name = topic.as_ref().map_or_else(|_| data.name.detached(), |topic| topic.name.clone());
         let at = self.topics.len();
         self.topics.push((name, data.topic_id));
         for partition in &data.partition_data {
             let state = match (&topic, refused) {
                 (_, Some(failure)) | (Err(failure), None) => State::Refused(failure.clone()),
-                (Ok(topic), None) => self.take_partition(node, topic, partition),
+                (Ok(topic), None) => self.take_partition(broker, topic, partition),
             };
             self.parts.push(Part { topic: at, index: partition.index, state });
         }
     }
 
-    fn find_topic(&self, node: &Node, data: &TopicProduceData) -> Result<Found, Failure> {
+    fn find_topic(&self, broker: &Broker, data: &TopicProduceData) -> Result<Found, Failure> {
         let (rights, partitions) = (&self.call.rights, data.partition_data.len());
         let (here, name) = if self.call.version < TOPIC_IDS_FROM {
             let name = rights.topic_with(Operation::Write, &data.name, partitions)?;
-            let here = node.topic_by_name(name);
+            let here = broker.core.topic_by_name(name);
             let name = here.as_ref().map_or_else(|| data.name.detached(), |topic| topic.text.clone());
             (here, name)
-        } else if let Some(topic) = node.topic_by_id(data.topic_id) {
+        } else if let Some(topic) = broker.core.topic_by_id(data.topic_id) {
             let topic = topic.for_client(rights, Operation::Write, partitions)?;
             let name = topic.text.clone();
             (Some(topic), name)
         } else {
-            let image = node.image();
+            let image = broker.core.image();
             let topic = image.topic_by_id(data.topic_id).ok_or(ErrorCode::UnknownTopicId)?;
             rights.topic_with(Operation::Write, topic.name.as_str(), partitions)?;
             (None, Str::from(topic.name.as_str()))
@@ -168,7 +169,7 @@ impl Job {
         Ok(Found { here, name })
     }
 
-    fn take_partition(&self, node: &Node, topic: &Found, data: &PartitionProduceData) -> State {
+    fn take_partition(&self, broker: &Broker, topic: &Found, data: &PartitionProduceData) -> State {
         let Some(Records::Inline(batch)) = &data.records else {
             return State::Refused(Failure::new(
                 ErrorCode::InvalidRecord,
@@ -176,9 +177,9 @@ impl Job {
             ));
         };
         if let Some(partition) = topic.here.as_ref().and_then(|topic| topic.partition(data.index)) {
-            return self.walk(node, partition, batch);
+            return self.walk(broker, partition, batch);
         }
-        match node.absence(topic.here.as_deref(), &topic.name, data.index) {
+        match broker.core.absence(topic.here.as_deref(), &topic.name, data.index) {
             Absence::Expected => State::Expected(batch.clone()),
             Absence::Offline => State::Refused(ErrorCode::KafkaStorageError.into()),
             Absence::Elsewhere => State::Refused(ErrorCode::NotLeaderOrFollower.into()),
@@ -186,8 +187,8 @@ impl Job {
         }
     }
 
-    fn walk(&self, node: &Node, partition: &Arc<Partition>, batch: &Bytes) -> State {
-        let check = Check::new(node, partition, self.call.version, node.clock.now_ms());
+    fn walk(&self, broker: &Broker, partition: &Arc<Partition>, batch: &Bytes) -> State {
+        let check = Check::new(&broker.schemas, partition, self.call.version, broker.core.clock.now_ms());
         let (bytes, header) = match check.batch(batch) {
             Ok((Cow::Borrowed(bytes), header)) => (batch.slice_ref(bytes), header),
             Ok((Cow::Owned(bytes), header)) => (bytes.into(), header),
@@ -204,78 +205,79 @@ impl Job {
     }
 
     /// The request's place in the queue of its connection, where it has to wait.
-    fn turn(&self, node: &Arc<Node>, session: &Session) -> Option<Turn> {
+    fn turn(&self, broker: &Arc<Broker>, session: &Session) -> Option<Turn> {
         let expected = self.parts.iter().any(|part| matches!(part.state, State::Expected(_)));
         if !expected && session.intake.is_empty() {
             return None;
         }
         let wait = expected.then(|| {
-            let node = Arc::clone(node);
-            let wait: Wait = Box::pin(async move { node.partitions_made().await });
+            let broker = Arc::clone(broker);
+            let wait: Wait = Box::pin(async move { broker.core.partitions_made().await });
             wait
         });
         session.intake.enter(self.places(|_| true), wait)
     }
 
-    async fn append_in_turn(mut self, node: &Arc<Node>, turn: Turn) -> Reply {
+    async fn append_in_turn(mut self, broker: &Arc<Broker>, turn: Turn) -> Reply {
         let mut turn = turn;
         (&mut turn).await;
         for at in 0..self.parts.len() {
             if let State::Expected(batch) = &self.parts[at].state {
                 let (name, _) = &self.topics[self.parts[at].topic];
                 // Whether the client may was asked when the request came.
-                let partition = node.partition(Allowed::by_broker(name), self.parts[at].index);
+                let partition = broker.core.partition(Allowed::by_broker(name), self.parts[at].index);
                 self.parts[at].state = match partition {
-                    Ok(partition) => self.walk(node, &partition, batch),
+                    Ok(partition) => self.walk(broker, &partition, batch),
                     Err(code) => State::Refused(code.into()),
                 };
             }
         }
-        self.append(node);
+        self.append(broker);
         // More than once where a marker comes between the coordinator's answer and the append.
         while self.is_unverified() {
-            self.verify(node).await;
+            self.verify(broker).await;
         }
         drop(turn);
-        self.acknowledge(node)
+        self.acknowledge(broker)
     }
 
     /// Appends what is ready.
-    fn append(&mut self, node: &Node) {
+    fn append(&mut self, broker: &Broker) {
         self.check_producers();
         let acks = acks_of(self.acks);
         for part in &mut self.parts {
             if let State::Ready(batch) = &part.state {
-                part.state = append_one(node, batch, self.call.version, acks);
+                part.state = append_one(broker, batch, self.call.version, acks);
             }
         }
         self.call.forget_frame();
     }
 
     /// The answer comes now, or when what has to be synced or replicated is.
-    fn acknowledge(mut self, node: &Arc<Node>) -> Reply {
+    fn acknowledge(mut self, broker: &Arc<Broker>) -> Reply {
         let is_waiting = |part: &Part| match &part.state {
             State::Appended(_, accepted) => !accepted.durability.is_immediate(),
             _ => false,
         };
         if self.acks == 0 || !self.parts.iter().any(is_waiting) {
-            return Reply::Now(self.answer(node));
+            return Reply::Now(self.answer(broker));
         }
-        let node = Arc::clone(node);
+        let broker = Arc::clone(broker);
         Reply::Later(Box::pin(async move {
-            let deadline = node.clock.elapsed() + self.timeout;
+            let deadline = broker.core.clock.elapsed() + self.timeout;
             for part in &mut self.parts {
                 if let State::Appended(partition, accepted) = &part.state
-                    && let Err(failure) = until_safe(&node, partition, &accepted.durability, deadline).await
+                    && let Err(failure) =
+                        until_safe(&broker.core, partition, &accepted.durability, deadline).await
                 {
                     part.state = State::Refused(failure);
                 }
             }
-            self.answer(&node)
+            self.answer(&broker)
         }))
     }
 
-    fn answer(&self, node: &Node) -> Answer {
+    fn answer(&self, broker: &Broker) -> Answer {
         if self.acks == 0 {
             return match self.parts.iter().find_map(|part| part.failure()) {
                 None => self.call.silence(),
@@ -297,11 +299,12 @@ impl Job {
             let mut response = part.response();
             if self.call.version >= HINTS_FROM && response.error_code != 0 {
                 let (name, _) = &self.topics[part.topic];
-                response.current_leader = hints.look_up(node, (name, part.index), response.error_code).into();
+                response.current_leader =
+                    hints.look_up(&broker.core, (name, part.index), response.error_code).into();
             }
             responses[part.topic].partition_responses.push(response);
         }
-        let node_endpoints = hints.endpoints(node, &self.call, |id, endpoint, rack| NodeEndpoint {
+        let node_endpoints = hints.endpoints(&broker.core, &self.call, |id, endpoint, rack| NodeEndpoint {
             node_id: id,
             host: endpoint.host.as_str().into(),
             port: i32::from(endpoint.port),
@@ -367,19 +370,19 @@ fn acks_of(acks: i16) -> Acks {
     if acks == -1 { Acks::All } else { Acks::Leader }
 }
 
-fn append_one(node: &Node, batch: &Batch, version: i16, acks: Acks) -> State {
+fn append_one(broker: &Broker, batch: &Batch, version: i16, acks: Acks) -> State {
     let Batch { partition, bytes, opening, guard } = batch;
     let writer = match opening {
-        Some(_) if verification::is_due(node, version) => Writer::Transaction(*guard),
+        Some(_) if verification::is_due(broker, version) => Writer::Transaction(*guard),
         _ => Writer::Producer,
     };
-    match partition.append_by(writer, bytes, acks, ANY_EPOCH, node.clock.now_ms()) {
+    match partition.append_by(writer, bytes, acks, ANY_EPOCH, broker.core.clock.now_ms()) {
         Ok(accepted) => State::Appended(Arc::clone(partition), accepted),
         Err(PartitionError::Append(AppendError::Unverified { .. })) if guard.is_none() => {
             State::Unverified(batch.clone())
         }
         Err(error) => {
-            node.note_failure(partition, &error);
+            broker.core.note_failure(partition, &error);
             State::Refused(counted(partition, error.into()))
         }
     }

@@ -3,7 +3,7 @@
 use klamm_protocol::ErrorCode;
 use klamm_record::{BatchRef, InflateLimits, NoTime, RECORD_ERRORS_MAX, RecordError, RecordRef, Scratch};
 
-use crate::error_map::Failure;
+use crate::core::error_map::Failure;
 
 /// Why a walked batch is refused, where the topic delays records and one has a time that cannot be read: it would come
 /// out too early.

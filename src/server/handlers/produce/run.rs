@@ -17,11 +17,11 @@ use klamm_types::duration_of_ms;
 
 use super::check::Check;
 use super::{ANY_EPOCH, Job, Part, State, acks_of, counted};
-use crate::acknowledgement::until_safe;
-use crate::call::Call;
-use crate::error_map::Failure;
-use crate::node::Node;
-use crate::session::Session;
+use crate::broker::Broker;
+use crate::core::acknowledgement::until_safe;
+use crate::core::error_map::Failure;
+use crate::request::call::Call;
+use crate::request::session::Session;
 
 /// Requests that have been appended or refused.
 #[derive(Clone)]
@@ -37,19 +37,19 @@ struct Run {
 
 /// Serves the run at the front of `frames`. `None`, with nothing done, where the first frame is for [`super::handle`] or for
 /// another handler.
-pub fn serve(node: &Arc<Node>, session: &Session, mut frames: Frames<'_>) -> Option<Vec<Served>> {
+pub fn serve(broker: &Arc<Broker>, session: &Session, mut frames: Frames<'_>) -> Option<Vec<Served>> {
     let first = read(frames.next()?)?;
     if !session.is_unhindered() || !(-1..=1).contains(&first.terms.acks) {
         return None;
     }
-    let mut run = Run::begin(node, session, &first.terms)?;
+    let mut run = Run::begin(broker, session, &first.terms)?;
     let mut requests = Vec::with_capacity(8);
     requests.push(first);
     while let Some(next) = frames.next().and_then(read).filter(|next| next.terms == first.terms) {
         requests.push(next);
     }
-    run.take(node, &requests);
-    Some(run.replies(node))
+    run.take(broker, &requests);
+    Some(run.replies(broker))
 }
 
 fn read(frame: &[u8]) -> Option<SingleBatch<'_>> {
@@ -59,11 +59,11 @@ fn read(frame: &[u8]) -> Option<SingleBatch<'_>> {
 
 impl Run {
     /// `None` unless the partition is here, and one for clients.
-    fn begin(node: &Node, session: &Session, terms: &Terms<'_>) -> Option<Self> {
+    fn begin(broker: &Broker, session: &Session, terms: &Terms<'_>) -> Option<Self> {
         // Whether the client may have it is asked for each request, as the audit log expects.
         let topic = match terms.version {
-            ..TOPIC_IDS_FROM => node.partitions.topic(terms.topic),
-            _ => node.partitions.topic_by_id(terms.topic_id),
+            ..TOPIC_IDS_FROM => broker.core.partitions.topic(terms.topic),
+            _ => broker.core.partitions.topic_by_id(terms.topic_id),
         };
         let topic = topic.filter(|topic| !topic.name.is_internal())?;
         let partition = Arc::clone(topic.partition(terms.partition)?);
@@ -72,25 +72,30 @@ impl Run {
     }
 
     /// Appends the batches in their order. The first one that its check refuses ends the run.
-    fn take(&mut self, node: &Node, requests: &[SingleBatch<'_>]) {
+    fn take(&mut self, broker: &Broker, requests: &[SingleBatch<'_>]) {
         let mut call = Call::without_frame(ApiKey::Produce, self.terms.version, 0, &self.peer);
-        call.judge_by(node.authorizer.as_ref(), || node.controller.image());
-        let now_ms = node.clock.now_ms();
-        let check = Check::new(node, &self.partition, self.terms.version, now_ms);
+        call.judge_by(broker.authorizer.as_ref(), || broker.core.controller.image());
+        let now_ms = broker.core.clock.now_ms();
+        let check = Check::new(&broker.schemas, &self.partition, self.terms.version, now_ms);
         let mut batches = Vec::with_capacity(requests.len());
         let refusal = requests.iter().try_for_each(|request| {
             call.rights.topic_with(Operation::Write, &self.topic.text, 1)?;
             batches.push(check.batch(request.batch)?.0);
             Ok::<_, Failure>(())
         });
-        let outcomes = self.append(node, &batches, now_ms).into_iter().chain(refusal.err().map(Err));
+        let outcomes = self.append(broker, &batches, now_ms).into_iter().chain(refusal.err().map(Err));
         self.outcomes = requests.iter().map(|request| request.correlation_id).zip(outcomes).collect();
     }
 
-    fn append(&self, node: &Node, batches: &[Cow<'_, [u8]>], now_ms: i64) -> Vec<Result<Accepted, Failure>> {
+    fn append(
+        &self,
+        broker: &Broker,
+        batches: &[Cow<'_, [u8]>],
+        now_ms: i64,
+    ) -> Vec<Result<Accepted, Failure>> {
         let (partition, acks) = (&*self.partition, acks_of(self.terms.acks));
         let failed = |error: PartitionError| {
-            node.note_failure(partition, &error);
+            broker.core.note_failure(partition, &error);
             Failure::from(error)
         };
         let joined =
@@ -107,8 +112,8 @@ impl Run {
     }
 
     /// Followers may fetch the front of a run and never get its end: each request that waits for them has a reply of its own.
-    fn replies(mut self, node: &Arc<Node>) -> Vec<Served> {
-        let served = |run: Self| Served { frames: run.outcomes.len(), reply: run.acknowledge(node) };
+    fn replies(mut self, broker: &Arc<Broker>) -> Vec<Served> {
+        let served = |run: Self| Served { frames: run.outcomes.len(), reply: run.acknowledge(broker) };
         if !self.durabilities().any(|durability| durability.must_commit) {
             return vec![served(self)];
         }
@@ -121,13 +126,13 @@ impl Run {
     }
 
     /// The answers come now, or when what has to be synced or replicated is.
-    fn acknowledge(mut self, node: &Arc<Node>) -> Reply {
+    fn acknowledge(mut self, broker: &Arc<Broker>) -> Reply {
         if self.terms.acks == 0 || self.durabilities().all(Durability::is_immediate) {
-            return Reply::Now(self.answer(node));
+            return Reply::Now(self.answer(broker));
         }
-        let node = Arc::clone(node);
+        let broker = Arc::clone(broker);
         Reply::Later(Box::pin(async move {
-            let deadline = node.clock.elapsed() + duration_of_ms(self.terms.timeout_ms);
+            let deadline = broker.core.clock.elapsed() + duration_of_ms(self.terms.timeout_ms);
             // The last one first: its sync is that of all before it.
             let mut safe = None;
             for (_, outcome) in self.outcomes.iter_mut().rev() {
@@ -135,16 +140,16 @@ impl Run {
                 if durability.is_immediate() || safe.is_some_and(|safe| durability.follows_from(&safe)) {
                     continue;
                 }
-                match until_safe(&node, &self.partition, &durability, deadline).await {
+                match until_safe(&broker.core, &self.partition, &durability, deadline).await {
                     Ok(()) => safe = Some(durability),
                     Err(failure) => *outcome = Err(failure),
                 }
             }
-            self.answer(&node)
+            self.answer(&broker)
         }))
     }
 
-    fn answer(&self, node: &Node) -> Answer {
+    fn answer(&self, broker: &Broker) -> Answer {
         let terms = Terms { topic: &self.topic.text, ..self.terms };
         let mut acknowledgement = terms.acknowledgement();
         let mut pieces = Vec::with_capacity(1);
@@ -157,7 +162,7 @@ impl Run {
                 }
                 Err(failure) => {
                     pieces.push(Piece::Bytes(std::mem::take(&mut out).into()));
-                    match self.refusal(node, *correlation_id, failure) {
+                    match self.refusal(broker, *correlation_id, failure) {
                         Answer::Send(refusal) => pieces.extend(refusal),
                         end => return end,
                     }
@@ -169,7 +174,7 @@ impl Run {
     }
 
     #[cold]
-    fn refusal(&self, node: &Node, correlation_id: i32, failure: &Failure) -> Answer {
+    fn refusal(&self, broker: &Broker, correlation_id: i32, failure: &Failure) -> Answer {
         let Terms { version, acks, timeout_ms, topic_id, partition: index, .. } = self.terms;
         let job = Job {
             call: Call::without_frame(ApiKey::Produce, version, correlation_id, &self.peer),
@@ -179,7 +184,7 @@ impl Run {
             topics: vec![(self.topic.text.clone(), topic_id)],
             parts: vec![Part { topic: 0, index, state: State::Refused(failure.clone()) }],
         };
-        job.answer(node)
+        job.answer(broker)
     }
 }
 

@@ -4,23 +4,22 @@ use klamm_protocol::ErrorCode;
 use klamm_record::{RecordRef, Scratch};
 use klamm_replication::Partition;
 
-use crate::error_map::Failure;
-use crate::node::Node;
-use crate::schema_check::NamedSchema;
+use crate::core::error_map::Failure;
+use crate::schema_check::{NamedSchema, SchemaCheck};
 
 /// The headers that name a schema where the bytes themselves do not.
 const HEADERS: [&[u8]; 2] = [b"__key_schema_id", b"__value_schema_id"];
 
 /// Why a walked batch is refused, where its records lack schemas that the topic asks for.
 pub(super) fn check(
-    node: &Node,
+    schemas: &SchemaCheck,
     partition: &Partition,
     wanted: [bool; 2],
     batch: &[u8],
     scratch: &mut Scratch,
 ) -> Option<Failure> {
-    let Some(known) = node.schemas.known.get() else {
-        if node.schemas.is_awaited() {
+    let Some(known) = schemas.known.get() else {
+        if schemas.is_awaited() {
             // Producers send again after this code; after INVALID_RECORD they give their records up.
             return Some(Failure::new(
                 ErrorCode::LeaderNotAvailable,

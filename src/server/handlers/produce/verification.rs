@@ -11,9 +11,9 @@ use klamm_storage::Opening;
 use klamm_types::duration_of_ms;
 
 use super::{Batch, Job, State};
-use crate::error_map::Failure;
-use crate::node::Node;
-use crate::tasks::transaction_verifier::{Question, Understanding};
+use crate::broker::Broker;
+use crate::core::error_map::Failure;
+use crate::transactions::verifier::{Question, Understanding};
 
 impl Job {
     /// Whether a batch waits for its transaction's coordinator.
@@ -39,19 +39,19 @@ impl Job {
     }
 
     /// Has the transaction's coordinator asked, and appends what it approves of.
-    pub(super) async fn verify(&mut self, node: &Arc<Node>) {
+    pub(super) async fn verify(&mut self, broker: &Arc<Broker>) {
         let understanding = Understanding::of_produce(self.call.version);
-        let config = node.config();
+        let config = broker.core.config();
         let patience_ms = config.verification.retry_backoff_max_ms.min(config.request_timeout_ms);
-        let deadline = node.clock.elapsed() + duration_of_ms(patience_ms);
-        while let Some((question, asked)) = self.begin_verification(node, understanding) {
-            let codes = node.verifier.verify(node, &question).await;
+        let deadline = broker.core.clock.elapsed() + duration_of_ms(patience_ms);
+        while let Some((question, asked)) = self.begin_verification(broker, understanding) {
+            let codes = broker.verifier.verify(&question).await;
             // The transaction before is still being completed: that is soon over, and the batches are here already.
             if understanding.adds()
                 && codes.contains(&ErrorCode::ConcurrentTransactions)
-                && node.clock.elapsed() < deadline
+                && broker.core.clock.elapsed() < deadline
             {
-                node.clock.wait(duration_of_ms(config.verification.retry_backoff_ms)).await;
+                broker.core.clock.wait(duration_of_ms(config.verification.retry_backoff_ms)).await;
                 continue;
             }
             for (at, code) in asked.into_iter().zip(codes) {
@@ -63,16 +63,16 @@ impl Job {
             }
             break;
         }
-        self.append(node);
+        self.append(broker);
     }
 
     /// What is to be asked, and for which parts. Those that need no question any more are ready.
     fn begin_verification(
         &mut self,
-        node: &Node,
+        broker: &Broker,
         understanding: Understanding,
     ) -> Option<(Question, Vec<usize>)> {
-        let now_ms = node.clock.now_ms();
+        let now_ms = broker.core.clock.now_ms();
         let mut producer = None;
         let (mut partitions, mut asked) = (Vec::new(), Vec::new());
         for (at, part) in self.parts.iter_mut().enumerate() {
@@ -107,8 +107,8 @@ pub(super) fn opening(version: i16, header: &BatchHeader) -> Option<Opening> {
 }
 
 /// Whether coordinators are asked at all.
-pub(super) fn is_due(node: &Node, version: i16) -> bool {
-    Understanding::of_produce(version).adds() || node.config().verification.is_enabled
+pub(super) fn is_due(broker: &Broker, version: i16) -> bool {
+    Understanding::of_produce(version).adds() || broker.core.config().verification.is_enabled
 }
 
 /// What a producer is told. Old ones do not try again after the errors of coordinators where they write, but they do

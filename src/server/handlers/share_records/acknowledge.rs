@@ -11,16 +11,15 @@ use klamm_protocol::messages::share_acknowledge_response::{
 use klamm_protocol::{DecodeError, ErrorCode, uncounted};
 
 use super::{Outcomes, Said, code_and_message, hint, identify, settle};
-use crate::call::Call;
-use crate::error_map::Failure;
+use crate::core::error_map::Failure;
 use crate::handlers::leader_hints::LeaderHints;
-use crate::node::Node;
-use crate::share::{CLOSING_EPOCH, OPENING_EPOCH, Turn};
+use crate::request::call::Call;
+use crate::share::{CLOSING_EPOCH, OPENING_EPOCH, Shares, Turn};
 
 /// Takes acknowledgements, and answers when they are safe.
-pub fn acknowledge(node: &Arc<Node>, mut call: Call) -> Result<Reply, DecodeError> {
+pub fn acknowledge(shares: &Arc<Shares>, mut call: Call) -> Result<Reply, DecodeError> {
     let request: ShareAcknowledgeRequest = call.decode()?;
-    let turn = match begin(node, &call, &request) {
+    let turn = match begin(shares, &call, &request) {
         Ok(turn) => turn,
         Err(failure) => {
             let (error_code, error_message) = code_and_message(Some(failure));
@@ -31,21 +30,21 @@ pub fn acknowledge(node: &Arc<Node>, mut call: Call) -> Result<Reply, DecodeErro
             }));
         }
     };
-    let settled = settle(node, &call, (&turn, request.share_session_epoch), said_in(&request));
+    let settled = settle(shares, &call, (&turn, request.share_session_epoch), said_in(&request));
     call.forget_frame();
-    let node = Arc::clone(node);
+    let shares = Arc::clone(shares);
     Ok(Reply::Later(Box::pin(async move {
         let outcomes = settled.await;
-        call.answer(&response(&node, &call, &turn, outcomes))
+        call.answer(&response(&shares, &call, &turn, outcomes))
     })))
 }
 
-fn begin(node: &Node, call: &Call, request: &ShareAcknowledgeRequest) -> Result<Turn, Failure> {
-    let who = identify(node, call, request.group_id.as_deref(), request.member_id.as_deref())?;
+fn begin(shares: &Shares, call: &Call, request: &ShareAcknowledgeRequest) -> Result<Turn, Failure> {
+    let who = identify(shares, call, request.group_id.as_deref(), request.member_id.as_deref())?;
     if request.share_session_epoch == OPENING_EPOCH {
         return Err(Failure::new(ErrorCode::InvalidShareSessionEpoch, "only a ShareFetch opens a session"));
     }
-    let mut turn = node.shares.turn(node, who, request.share_session_epoch)?;
+    let mut turn = shares.turn(who, request.share_session_epoch)?;
     turn.is_uncounted =
         request.share_session_epoch == CLOSING_EPOCH && uncounted::is_in(&request.unknown_tags);
     Ok(turn)
@@ -66,12 +65,12 @@ fn said_in(request: &ShareAcknowledgeRequest) -> Vec<Said> {
     said
 }
 
-fn response(node: &Node, call: &Call, turn: &Turn, outcomes: Outcomes) -> ShareAcknowledgeResponse {
+fn response(shares: &Shares, call: &Call, turn: &Turn, outcomes: Outcomes) -> ShareAcknowledgeResponse {
     let mut responses: Vec<ShareAcknowledgeTopicResponse> = Vec::new();
     let mut hints = LeaderHints::default();
     for (id @ (topic_id, partition_index), outcome) in outcomes {
         let (error_code, error_message) = code_and_message(outcome.err());
-        let hint = hint(node, &mut hints, id, &[error_code]);
+        let hint = hint(shares, &mut hints, id, &[error_code]);
         let current_leader =
             LeaderIdAndEpoch { leader_id: hint.leader, leader_epoch: hint.epoch, ..Default::default() };
         let data = PartitionData {
@@ -90,7 +89,7 @@ fn response(node: &Node, call: &Call, turn: &Turn, outcomes: Outcomes) -> ShareA
             }),
         }
     }
-    let node_endpoints = hints.endpoints(node, call, |node_id, endpoint, rack| {
+    let node_endpoints = hints.endpoints(&shares.core, call, |node_id, endpoint, rack| {
         let (host, port) = (endpoint.host.as_str().into(), endpoint.port.into());
         NodeEndpoint { node_id, host, port, rack, ..Default::default() }
     });

@@ -21,42 +21,41 @@ use klamm_storage::Region;
 use klamm_types::duration_of_ms;
 
 use super::{Outcomes, Said, code_and_message, find, hint, identify, invalid, settle};
-use crate::call::Call;
-use crate::client_quotas::Charge;
-use crate::error_map::Failure;
+use crate::access::client_quotas::Charge;
+use crate::core::error_map::Failure;
 use crate::handlers::leader_hints::LeaderHints;
-use crate::node::Node;
-use crate::session::Session;
-use crate::share::{CLOSING_EPOCH, OPENING_EPOCH, PartitionId, Room, ShareSlot, Turn};
+use crate::request::call::Call;
+use crate::request::session::Session;
+use crate::share::{CLOSING_EPOCH, OPENING_EPOCH, PartitionId, Room, ShareSlot, Shares, Turn};
 
 /// The acquire mode in which a member takes no more than `max_records` (KIP-1206).
 const RECORD_LIMIT: i8 = 1;
 
 /// Takes acknowledgements, and answers with records.
-pub fn fetch(node: &Arc<Node>, session: &mut Session, mut call: Call) -> Result<Reply, DecodeError> {
+pub fn fetch(shares: &Arc<Shares>, session: &mut Session, mut call: Call) -> Result<Reply, DecodeError> {
     let request: ShareFetchRequest = call.decode()?;
     call.forget_frame();
-    let node = Arc::clone(node);
-    let deadline = node.clock.elapsed() + duration_of_ms(request.max_wait_ms);
+    let shares = Arc::clone(shares);
+    let deadline = shares.core.clock.elapsed() + duration_of_ms(request.max_wait_ms);
     let said = said_in(&request);
-    let mut fetch = match Fetch::begin(&node, session, &call, &request, !said.is_empty()) {
+    let mut fetch = match Fetch::begin(&shares, session, &call, &request, !said.is_empty()) {
         Ok(fetch) => fetch,
-        Err(failure) => return Ok(Reply::Later(Box::pin(refuse(node, call, failure, deadline)))),
+        Err(failure) => return Ok(Reply::Later(Box::pin(refuse(shares, call, failure, deadline)))),
     };
-    let settled = settle(&node, &call, (&fetch.turn, request.share_session_epoch), said);
+    let settled = settle(&shares, &call, (&fetch.turn, request.share_session_epoch), said);
     Ok(Reply::Later(Box::pin(async move {
         let acknowledged = settled.await;
-        fetch.wait_for_records(&node, deadline).await;
-        fetch.answer(&node, &call, acknowledged)
+        fetch.wait_for_records(&shares, deadline).await;
+        fetch.answer(&shares, &call, acknowledged)
     })))
 }
 
-async fn refuse(node: Arc<Node>, call: Call, failure: Failure, deadline: Duration) -> Answer {
+async fn refuse(shares: Arc<Shares>, call: Call, failure: Failure, deadline: Duration) -> Answer {
     if failure.code == ErrorCode::ShareSessionLimitReached {
         // Clients ask again at once.
         tokio::select! {
-            () = node.clock.wait_until(deadline) => {}
-            () = node.stopping() => {}
+            () = shares.core.clock.wait_until(deadline) => {}
+            () = shares.core.stopping() => {}
         }
     }
     let (error_code, error_message) = code_and_message(Some(failure));
@@ -102,13 +101,13 @@ struct Part {
 
 impl Fetch {
     fn begin(
-        node: &Arc<Node>,
+        shares: &Arc<Shares>,
         session: &mut Session,
         call: &Call,
         request: &ShareFetchRequest,
         acknowledges: bool,
     ) -> Result<Self, Failure> {
-        let who = identify(node, call, request.group_id.as_deref(), request.member_id.as_deref())?;
+        let who = identify(shares, call, request.group_id.as_deref(), request.member_id.as_deref())?;
         let limits = [request.max_wait_ms, request.min_bytes, request.max_bytes, request.max_records];
         if request.is_renew_ack && limits != [0; 4] {
             return Err(invalid(
@@ -120,13 +119,13 @@ impl Fetch {
             if acknowledges {
                 return Err(invalid("the request that opens a session cannot acknowledge"));
             }
-            node.shares.open(node, who, &mut session.shares)?;
+            shares.open(who, &mut session.shares)?;
         }
         let quota_bytes = call.charge.as_ref().map_or(usize::MAX, Charge::fetch_bytes_max);
         let bytes = usize::try_from(request.max_bytes).unwrap_or(0);
-        let bytes = bytes.min(node.config().fetch_max_bytes as usize).min(quota_bytes);
+        let bytes = bytes.min(shares.core.config().fetch_max_bytes as usize).min(quota_bytes);
         let mut fetch = Self {
-            turn: node.shares.turn(node, who, epoch)?,
+            turn: shares.turn(who, epoch)?,
             slots: Vec::new(),
             parts: BTreeMap::new(),
             room: Room { bytes, is_empty: true },
@@ -136,14 +135,14 @@ impl Fetch {
             is_strict: request.share_acquire_mode == RECORD_LIMIT,
         };
         if epoch != CLOSING_EPOCH {
-            fetch.find_partitions(node, call, request)?;
+            fetch.find_partitions(shares, call, request)?;
         }
         Ok(fetch)
     }
 
     fn find_partitions(
         &mut self,
-        node: &Arc<Node>,
+        shares: &Arc<Shares>,
         call: &Call,
         request: &ShareFetchRequest,
     ) -> Result<(), Failure> {
@@ -155,14 +154,14 @@ impl Fetch {
         for topic in &request.forgotten_topics_data {
             forgotten.extend(topic.partitions.iter().map(|index| (topic.topic_id, *index)));
         }
-        let all = node.shares.update(&self.turn, &added, &forgotten)?;
+        let all = shares.update(&self.turn, &added, &forgotten)?;
         if request.is_renew_ack {
             return Ok(());
         }
         let named = added.into_iter().filter(|id| all.binary_search(id).is_ok());
         self.parts.extend(named.map(|id| (id, Part::default())));
         for id in all {
-            match find(node, call, &self.turn, id) {
+            match find(shares, call, &self.turn, id) {
                 Ok(slot) => self.slots.push((id, slot)),
                 Err(failure) => self.parts.entry(id).or_default().failure = Some(failure),
             }
@@ -173,12 +172,12 @@ impl Fetch {
         Ok(())
     }
 
-    async fn wait_for_records(&mut self, node: &Node, deadline: Duration) {
+    async fn wait_for_records(&mut self, shares: &Shares, deadline: Duration) {
         let mut waiter = None;
         while !self.slots.is_empty() && self.records_max > 0 {
-            let now = node.clock.elapsed();
+            let now = shares.core.clock.elapsed();
             let is_last = now >= deadline;
-            let again_after = if is_last || self.has_min_bytes(node) { self.acquire(node) } else { None };
+            let again_after = if is_last || self.has_min_bytes() { self.acquire() } else { None };
             if is_last || !self.room.is_empty || self.slots.is_empty() {
                 return;
             }
@@ -197,19 +196,19 @@ impl Fetch {
                 biased;
                 () = self.turn.over() => return,
                 () = registered => {}
-                () = node.clock.wait_until(until) => {}
-                () = node.stopping() => return,
+                () = shares.core.clock.wait_until(until) => {}
+                () = shares.core.stopping() => return,
             }
         }
     }
 
-    fn has_min_bytes(&self, node: &Node) -> bool {
-        let ahead = self.slots.iter().map(|(_, slot)| slot.bytes_ahead(node, &self.turn, self.min_bytes));
+    fn has_min_bytes(&self) -> bool {
+        let ahead = self.slots.iter().map(|(_, slot)| slot.bytes_ahead(&self.turn, self.min_bytes));
         self.min_bytes <= 1 || ahead.fold(0, usize::saturating_add) >= self.min_bytes
     }
 
     /// Asks each partition once. Says after how long one may have more without anybody's doing.
-    fn acquire(&mut self, node: &Node) -> Option<Duration> {
+    fn acquire(&mut self) -> Option<Duration> {
         let (member, batch_size, is_strict) = (&self.turn.member, self.batch_size, self.is_strict);
         let mut again_after_ms = None;
         self.slots.retain(|(id, slot)| {
@@ -217,7 +216,7 @@ impl Fetch {
                 return true;
             }
             let wanted = Wanted { member, records_max: self.records_max, batch_size, is_strict };
-            match slot.acquire(node, &self.turn, wanted, self.room) {
+            match slot.acquire(&self.turn, wanted, self.room) {
                 Ok((acquisition, _)) if acquisition.records.is_empty() => {
                     again_after_ms = again_after_ms.into_iter().chain(acquisition.again_after_ms).min();
                 }
@@ -237,7 +236,7 @@ impl Fetch {
         again_after_ms.map(|after_ms| Duration::from_millis(after_ms.unsigned_abs()))
     }
 
-    fn answer(mut self, node: &Node, call: &Call, acknowledged: Outcomes) -> Answer {
+    fn answer(mut self, shares: &Shares, call: &Call, acknowledged: Outcomes) -> Answer {
         for (id, outcome) in acknowledged {
             self.parts.entry(id).or_default().acknowledge_failure = outcome.err();
         }
@@ -245,7 +244,7 @@ impl Fetch {
         let (mut regions, mut hints) = (Vec::new(), LeaderHints::default());
         for (id @ (topic_id, index), part) in self.parts {
             let mut data = part.into_data(index, &mut regions);
-            let hint = hint(node, &mut hints, id, &[data.error_code, data.acknowledge_error_code]);
+            let hint = hint(shares, &mut hints, id, &[data.error_code, data.acknowledge_error_code]);
             data.current_leader =
                 LeaderIdAndEpoch { leader_id: hint.leader, leader_epoch: hint.epoch, ..Default::default() };
             match responses.last_mut() {
@@ -257,7 +256,7 @@ impl Fetch {
                 }),
             }
         }
-        let node_endpoints = hints.endpoints(node, call, |node_id, endpoint, rack| {
+        let node_endpoints = hints.endpoints(&shares.core, call, |node_id, endpoint, rack| {
             let (host, port) = (endpoint.host.as_str().into(), endpoint.port.into());
             NodeEndpoint { node_id, host, port, rack, ..Default::default() }
         });

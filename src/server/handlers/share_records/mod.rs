@@ -17,10 +17,11 @@ use klamm_protocol::{ErrorCode, Str};
 use klamm_security::rights::Operation;
 
 use super::leader_hints::{LeaderHint, LeaderHints};
-use crate::call::Call;
-use crate::error_map::Failure;
-use crate::node::Node;
-use crate::share::{CLOSING_EPOCH, PartitionId, Receipt, SWITCHED_OFF, ShareSlot, Turn, is_switched_on};
+use crate::core::error_map::Failure;
+use crate::request::call::Call;
+use crate::share::{
+    CLOSING_EPOCH, PartitionId, Receipt, SWITCHED_OFF, ShareSlot, Shares, Turn, is_switched_on,
+};
 
 /// The length of a UUID as text.
 const MEMBER_ID_MAX: usize = 36;
@@ -33,12 +34,12 @@ type Outcomes = BTreeMap<PartitionId, Result<(), Failure>>;
 
 /// The group and the member that a request is of.
 fn identify<'a>(
-    node: &Node,
+    shares: &Shares,
     call: &Call,
     group: Option<&'a str>,
     member: Option<&'a str>,
 ) -> Result<(AllowedGroup<'a>, &'a str), Failure> {
-    if !is_switched_on(node) {
+    if !is_switched_on(&shares.core) {
         return Err(Failure::new(ErrorCode::UnsupportedVersion, SWITCHED_OFF));
     }
     let group =
@@ -54,37 +55,37 @@ fn invalid(message: &str) -> Failure {
 
 /// The group's share of a partition that the client may read.
 fn find(
-    node: &Arc<Node>,
+    shares: &Arc<Shares>,
     call: &Call,
     turn: &Turn,
     (topic_id, index): PartitionId,
 ) -> Result<Arc<ShareSlot>, Failure> {
-    let image = node.image();
+    let image = shares.core.image();
     let topic = image.topic_by_id(topic_id).ok_or(ErrorCode::UnknownTopicId)?;
     // The code alone: who may not read a topic does not learn its name.
     let topic = call.rights.topic(Operation::Read, topic.name.as_str()).map_err(ErrorCode::from)?;
-    let partition = node.partition(topic, index)?;
+    let partition = shares.core.partition(topic, index)?;
     if partition.topic_id() != topic_id {
         return Err(ErrorCode::NotLeaderOrFollower.into());
     }
-    Ok(node.shares.slot(node, turn, &partition)?)
+    Ok(shares.slot(turn, &partition)?)
 }
 
 /// Takes a request's acknowledgements now, and ends the session where the epoch says so. The future resolves when they are
 /// safe.
 fn settle(
-    node: &Arc<Node>,
+    shares: &Arc<Shares>,
     call: &Call,
     (turn, epoch): (&Turn, i32),
     said: Vec<Said>,
 ) -> impl Future<Output = Outcomes> + Send + use<> {
     let take = |(id, said): Said| -> Result<Receipt, Failure> {
         let said = said.map_err(|error| Failure::new(error.code(), error.to_string()))?;
-        let slot = find(node, call, turn, id)?;
-        if said.is_empty() { Ok(Receipt::default()) } else { slot.acknowledge(node, turn, &said) }
+        let slot = find(shares, call, turn, id)?;
+        if said.is_empty() { Ok(Receipt::default()) } else { slot.acknowledge(turn, &said) }
     };
     let receipts: Vec<_> = said.into_iter().map(|said| (said.0, take(said))).collect();
-    let closing = (epoch == CLOSING_EPOCH).then(|| node.shares.close(node, turn));
+    let closing = (epoch == CLOSING_EPOCH).then(|| shares.close(turn));
     async move {
         let mut outcomes = Outcomes::new();
         for (id, receipt) in receipts {
@@ -109,9 +110,9 @@ fn code_and_message(failure: Option<Failure>) -> (i16, Option<Str>) {
 }
 
 /// Who leads instead, where one of these codes says that this broker does not. Kafka leaves zeros where all is well.
-fn hint(node: &Node, hints: &mut LeaderHints, id: PartitionId, codes: &[i16]) -> LeaderHint {
+fn hint(shares: &Shares, hints: &mut LeaderHints, id: PartitionId, codes: &[i16]) -> LeaderHint {
     match codes.iter().find(|code| **code == ErrorCode::NotLeaderOrFollower.code()) {
-        Some(code) => hints.look_up_by_id(node, id, *code),
+        Some(code) => hints.look_up_by_id(&shares.core, id, *code),
         None => LeaderHint { leader: 0, epoch: 0 },
     }
 }

@@ -1,0 +1,376 @@
+//! The audit log as JSON: an object a line of a file, or a record of a topic, for each request that was denied.
+//!
+//! ```text
+//! {"time":"2026-12-22T10:00:00.5Z","principal":"User:anna","host":"10.0.0.7","operation":"READ","resource_type":"TOPIC",
+//!  "resource":"orders","allowed":false,"rule":"DefaultDeny","request":"Fetch","references":1}
+//! ```
+//! No request waits for it. Lines that wait to be written have [`BYTES_MAX`] together; what comes on top of them is lost, and
+//! counted: `{"time":…,"lost":17}`.
+
+use std::fmt;
+use std::fs::{self, OpenOptions};
+use std::io::{self, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use klamm_metadata::audit::{self, Journal, Wish};
+use klamm_protocol::ApiKey;
+use klamm_security::rights::{Operation, ResourceType, Rule};
+use klamm_types::{Clock, SystemClock, TopicName, task};
+use parking_lot::Mutex;
+use serde_json::{Value, json};
+use tokio::sync::Notify;
+use tokio::task::{JoinHandle, spawn_blocking};
+use tracing::{info, warn};
+
+/// How much waits to be written.
+const BYTES_MAX: usize = 4 << 20;
+/// Names longer than this are cut: clients choose them.
+const NAME_CHARACTERS_MAX: usize = 1_000;
+/// The pause before lines that could not be written are tried again.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// Where the audit log goes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum AuditTarget {
+    File(PathBuf),
+    /// A topic of the cluster itself.
+    Topic(TopicName),
+}
+
+impl fmt::Display for AuditTarget {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::File(path) => write!(f, "{}", path.display()),
+            Self::Topic(topic) => write!(f, "topic {topic}"),
+        }
+    }
+}
+
+pub struct AuditLog {
+    target: AuditTarget,
+    lines: Arc<Lines>,
+}
+
+/// The task that writes a file.
+pub struct AuditFile {
+    lines: Arc<Lines>,
+    task: JoinHandle<()>,
+}
+
+/// What takes the lines; prints as what it is.
+pub(crate) trait Place: fmt::Display + Send + Sync {
+    /// How many bytes it takes at a time.
+    fn bytes_max(&self) -> usize;
+
+    /// Writes whole lines.
+    fn write(&self, text: Vec<u8>) -> impl Future<Output = Result<(), String>> + Send;
+}
+
+struct File(PathBuf);
+
+/// Lines on their way.
+pub(crate) struct Lines {
+    waiting: Mutex<Waiting>,
+    changed: Notify,
+    clock: Arc<dyn Clock>,
+}
+
+#[derive(Default)]
+struct Waiting {
+    text: Vec<u8>,
+    lost: u64,
+    /// Nothing comes after these.
+    is_last: bool,
+}
+
+/// What hears of every decision.
+struct Listening {
+    lines: Arc<Lines>,
+    /// What was allowed is of interest, too.
+    has_allowed: bool,
+    /// Producers write there.
+    topic: Option<TopicName>,
+}
+
+impl AuditLog {
+    /// Has every decision of this process go to `target` from now on; those that allow something only `with_allowed`.
+    pub fn open(target: AuditTarget, with_allowed: bool) -> io::Result<Self> {
+        let topic = match &target {
+            AuditTarget::File(path) => append(path, b"").map(|()| None)?,
+            AuditTarget::Topic(topic) => Some(topic.clone()),
+        };
+        let lines = Lines::new(SystemClock::new());
+        audit::keep(Box::new(Listening { lines: Arc::clone(&lines), has_allowed: with_allowed, topic }));
+        Ok(Self { target, lines })
+    }
+
+    /// The topic, and what is to be written there.
+    pub(crate) fn for_topic(&self) -> Option<(TopicName, Arc<Lines>)> {
+        match &self.target {
+            AuditTarget::Topic(topic) => Some((topic.clone(), Arc::clone(&self.lines))),
+            AuditTarget::File(_) => None,
+        }
+    }
+
+    /// Writes the file from now on, where there is one.
+    #[must_use]
+    pub fn into_file(self) -> Option<AuditFile> {
+        let AuditTarget::File(path) = self.target else { return None };
+        let lines = Arc::clone(&self.lines);
+        let task = task::spawn(async move { lines.write_to(&File(path)).await });
+        Some(AuditFile { lines: self.lines, task })
+    }
+}
+
+impl AuditFile {
+    /// Writes what is left.
+    pub async fn close(self) {
+        self.lines.end();
+        // A task that has panicked has said so.
+        let _ = self.task.await;
+    }
+}
+
+impl Lines {
+    fn new(clock: Arc<dyn Clock>) -> Arc<Self> {
+        Arc::new(Self { waiting: Mutex::default(), changed: Notify::new(), clock })
+    }
+
+    fn push(&self, object: &Value) {
+        let line = object.to_string();
+        let mut waiting = self.waiting.lock();
+        if waiting.text.len() + line.len() >= BYTES_MAX {
+            waiting.lost += 1;
+            return;
+        }
+        waiting.text.extend_from_slice(line.as_bytes());
+        waiting.text.push(b'\n');
+        drop(waiting);
+        self.changed.notify_one();
+    }
+
+    /// What comes now is the end.
+    pub(crate) fn end(&self) {
+        self.waiting.lock().is_last = true;
+        self.changed.notify_one();
+    }
+
+    /// Whole lines of at most so many bytes, or one that is longer; `None` at the end.
+    async fn next(&self, bytes_max: usize) -> Option<Vec<u8>> {
+        loop {
+            {
+                let mut waiting = self.waiting.lock();
+                if waiting.text.is_empty() && waiting.lost > 0 {
+                    let lost = std::mem::take(&mut waiting.lost);
+                    warn!(
+                        "{lost} entries of the audit log are lost: they came faster than they could be written"
+                    );
+                    let line = json!({ "time": time(&*self.clock), "lost": lost });
+                    return Some(format!("{line}\n").into_bytes());
+                }
+                if !waiting.text.is_empty() {
+                    return Some(cut(&mut waiting.text, bytes_max));
+                }
+                if waiting.is_last {
+                    return None;
+                }
+            }
+            self.changed.notified().await;
+        }
+    }
+
+    /// Has `place` take all lines, until the end. What it cannot take it is given again.
+    pub(crate) async fn write_to(&self, place: &impl Place) {
+        let mut is_failing = false;
+        while let Some(text) = self.next(place.bytes_max()).await {
+            while let Err(why) = place.write(text.clone()).await {
+                if !std::mem::replace(&mut is_failing, true) {
+                    warn!("cannot write the audit log to {place}, and will try again: {why}");
+                }
+                if self.waiting.lock().is_last {
+                    return warn!("the end of the audit log is lost: {place} does not take it");
+                }
+                self.clock.wait(RETRY_PAUSE).await;
+            }
+            if std::mem::take(&mut is_failing) {
+                info!("the audit log goes to {place} again");
+            }
+        }
+    }
+}
+
+impl fmt::Display for File {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.0.display())
+    }
+}
+
+impl Place for File {
+    fn bytes_max(&self) -> usize {
+        usize::MAX
+    }
+
+    async fn write(&self, text: Vec<u8>) -> Result<(), String> {
+        let path = self.0.clone();
+        let written = spawn_blocking(move || append(&path, &text)).await;
+        written.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
+    }
+}
+
+/// Takes whole lines from the front.
+fn cut(text: &mut Vec<u8>, bytes_max: usize) -> Vec<u8> {
+    if text.len() <= bytes_max {
+        return std::mem::take(text);
+    }
+    let is_end = |byte: &u8| *byte == b'\n';
+    let end = text[..bytes_max].iter().rposition(is_end).or_else(|| text.iter().position(is_end));
+    let rest = text.split_off(end.map_or(text.len(), |end| end + 1));
+    std::mem::replace(text, rest)
+}
+
+/// Opened for each write: whoever renames the file finds another one in its place. A part of a line does not stay.
+fn append(path: &Path, text: &[u8]) -> io::Result<()> {
+    let mut file = OpenOptions::new().append(true).create(true).mode(0o600).open(path)?;
+    let before = fs::metadata(path)?;
+    file.write_all(text).inspect_err(|_| {
+        if before.is_file() {
+            // What is left of it is repeated.
+            let _ = file.set_len(before.len());
+        }
+    })
+}
+
+impl Journal for Listening {
+    fn note(&self, rule: &Rule<'_>, wish: &Wish<'_>) {
+        if rule.allows() && (!self.has_allowed || self.is_by_itself(wish)) {
+            return;
+        }
+        let (resource_type, resource) = wish.resource;
+        self.lines.push(&json!({
+            "time": time(&*self.lines.clock),
+            "principal": short(&wish.asker.principal),
+            "host": wish.asker.host.to_string(),
+            "operation": wish.operation.name(),
+            "resource_type": resource_type.name(),
+            "resource": short(resource),
+            "allowed": rule.allows(),
+            "rule": short(&rule.to_string()),
+            "request": wish.api.name(),
+            "references": wish.references,
+        }));
+    }
+}
+
+impl Listening {
+    /// Whether it is about a write to the topic that the log goes to: each entry would bring the next one.
+    fn is_by_itself(&self, wish: &Wish<'_>) -> bool {
+        wish.api == ApiKey::Produce
+            && wish.operation == Operation::Write
+            && wish.resource.0 == ResourceType::Topic
+            && self.topic.as_ref().is_some_and(|topic| topic.as_str() == wish.resource.1)
+    }
+}
+
+fn short(name: &str) -> &str {
+    name.char_indices().nth(NAME_CHARACTERS_MAX).map_or(name, |(end, _)| &name[..end])
+}
+
+fn time(clock: &dyn Clock) -> String {
+    Timestamp::from_millisecond(clock.now_ms()).unwrap_or_default().to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::IpAddr;
+
+    use klamm_security::rights::Asker;
+    use klamm_types::ManualClock;
+
+    use super::*;
+
+    fn listening(has_allowed: bool) -> Listening {
+        let topic = Some(TopicName::new("audit").unwrap());
+        Listening { lines: Lines::new(ManualClock::new(1_798_000_000_500)), has_allowed, topic }
+    }
+
+    fn note(listening: &Listening, allows: bool, topic: &str) {
+        let asker = Asker { principal: "User:\"a\"\n".to_owned(), host: IpAddr::from([10, 0, 0, 7]) };
+        let wish = Wish {
+            asker: &asker,
+            api: ApiKey::Produce,
+            operation: Operation::Write,
+            resource: (ResourceType::Topic, topic),
+            references: 2,
+        };
+        listening.note(&Rule::Default { allows }, &wish);
+    }
+
+    async fn next(lines: &Lines) -> Vec<Value> {
+        let text = String::from_utf8(lines.next(usize::MAX).await.unwrap()).unwrap();
+        text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+    }
+
+    #[tokio::test]
+    async fn what_is_denied_is_one_line_and_what_is_allowed_another_where_somebody_wants_it() {
+        let log = listening(false);
+        note(&log, true, "orders");
+        note(&log, false, "orders");
+        let expected = json!({
+            "time": "2026-12-23T04:26:40.5Z",
+            "principal": "User:\"a\"\n",
+            "host": "10.0.0.7",
+            "operation": "WRITE",
+            "resource_type": "TOPIC",
+            "resource": "orders",
+            "allowed": false,
+            "rule": "DefaultDeny",
+            "request": "Produce",
+            "references": 2
+        });
+        assert_eq!(next(&log.lines).await, [expected]);
+        let log = listening(true);
+        // The log's own writes bring no others.
+        note(&log, true, "audit");
+        note(&log, true, "orders");
+        note(&log, false, "audit");
+        let found = next(&log.lines).await;
+        let found: Vec<_> =
+            found.iter().map(|it| (it["resource"].as_str(), it["allowed"].as_bool())).collect();
+        assert_eq!(found, [(Some("orders"), Some(true)), (Some("audit"), Some(false))]);
+    }
+
+    #[tokio::test]
+    async fn what_comes_too_fast_is_lost_and_counted() {
+        let log = listening(false);
+        let long = "x".repeat(100_000);
+        (0..5_000).for_each(|_| note(&log, false, &long));
+        let kept = next(&log.lines).await;
+        assert!(kept.iter().all(|it| it["resource"].as_str().unwrap().len() == NAME_CHARACTERS_MAX));
+        let said = next(&log.lines).await;
+        assert_eq!(said[0]["lost"].as_u64().unwrap() + kept.len() as u64, 5_000);
+        log.lines.end();
+        assert_eq!(log.lines.next(1).await, None);
+    }
+
+    #[test]
+    fn lines_are_cut_where_they_end() {
+        let mut text = b"one\ntwo\nthree\n".to_vec();
+        assert_eq!(cut(&mut text, 9), b"one\ntwo\n");
+        assert_eq!(cut(&mut text, 2), b"three\n");
+        assert_eq!(text, b"");
+    }
+
+    #[tokio::test]
+    async fn a_file_that_was_renamed_is_made_anew() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("audit.json");
+        append(&path, b"one\n").unwrap();
+        fs::rename(&path, folder.path().join("old")).unwrap();
+        append(&path, b"two\n").unwrap();
+        assert_eq!(fs::read(&path).unwrap(), b"two\n");
+    }
+}

@@ -1,0 +1,123 @@
+//! The keys that tokens are checked with, from an identity provider's address. No login waits for it: they are fetched
+//! before the listeners open, then every `sasl.oauthbearer.jwks.endpoint.refresh.ms`, and soon after a token has named a key
+//! that is not there. While the provider does not answer, the keys stay as they are.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use arc_swap::ArcSwapOption;
+use klamm_config::{KeyRefresh, TlsSettings};
+use klamm_net::http::Url;
+use klamm_net::tls::TlsClient;
+use klamm_security::jaas::Entry;
+use klamm_security::jwks::Jwks;
+use klamm_security::{Refused, Secret, jwt};
+use klamm_types::Clock;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use tracing::{info, warn};
+
+use super::keys::KeysError;
+
+/// What a provider's keys may take.
+const KEYS_BYTES_MAX: usize = 1 << 20;
+
+/// Whoever sends tokens with keys that nobody has makes this node ask no more often than so.
+const UNKNOWN_KEY_PAUSE: Duration = Duration::from_secs(10);
+/// The shortest time between two refreshes, whatever is configured.
+const REFRESH_MIN: Duration = Duration::from_secs(1);
+
+pub(crate) struct KeyEndpoint {
+    url: Url,
+    tls: Option<Arc<TlsClient>>,
+    refresh: KeyRefresh,
+    known: ArcSwapOption<Jwks>,
+    /// A token has named a key that is not there.
+    is_missing: Notify,
+    /// The provider did not answer the last time, and how long to wait until the next.
+    retry: Mutex<Option<Duration>>,
+}
+
+impl KeyEndpoint {
+    /// The keys at `url`. The login module may say whom to trust there, in the words of `ssl.*`.
+    pub(super) fn new(url: Url, refresh: KeyRefresh, module: Option<&Entry>) -> Result<Arc<Self>, KeysError> {
+        let tls = url.has_tls.then(|| {
+            let option = |name: &str| Some(module?.option(name)?.reveal().to_owned());
+            let settings =
+                TlsSettings::read(option).map_err(|wrong| format!("{}: {}", wrong.key, wrong.why))?;
+            TlsClient::new(&settings, &|path| std::fs::read(path)).map_err(|error| error.to_string())
+        });
+        let tls = tls.transpose().map_err(|why| KeysError::Tls { url: url.to_string(), why })?.map(Arc::new);
+        if !url.is_safe() {
+            warn!(%url, "the keys of tokens come without TLS: whoever is on their way can let in anybody");
+        }
+        Ok(Arc::new(Self {
+            url,
+            tls,
+            refresh,
+            known: ArcSwapOption::empty(),
+            is_missing: Notify::new(),
+            retry: Mutex::default(),
+        }))
+    }
+
+    /// Accepts a token by the keys that are known.
+    pub(super) fn check(
+        &self,
+        token: &Secret,
+        rules: &jwt::Rules,
+        now_ms: i64,
+    ) -> Result<jwt::Accepted, Refused> {
+        let Some(keys) = self.known.load_full() else {
+            return Err(Refused::new(format!("{} has not given the keys of tokens yet", self.url)));
+        };
+        if jwt::key_id(token).is_some_and(|id| !keys.has(&id)) {
+            self.is_missing.notify_one();
+        }
+        jwt::check_signed(token, &keys, rules, now_ms)
+    }
+
+    /// Asks the provider once.
+    pub(super) async fn fetch(&self, clock: &dyn Clock) {
+        let outcome = match self.url.get(self.tls.as_ref(), KEYS_BYTES_MAX, clock).await {
+            Ok(document) => Jwks::read(&String::from_utf8_lossy(&document))
+                .map_err(|why| format!("it is no set of keys: {why}")),
+            Err(error) => Err(error.to_string()),
+        };
+        let mut retry = self.retry.lock();
+        match outcome {
+            Ok(keys) => {
+                if retry.take().is_some() || self.known.load().is_none() {
+                    info!(url = %self.url, "the keys of tokens are here");
+                }
+                self.known.store(Some(Arc::new(keys)));
+            }
+            Err(why) => {
+                let KeyRefresh { retry_min, retry_max, .. } = self.refresh;
+                if retry.is_none() {
+                    let keys = if self.known.load().is_some() { "stay as they were" } else { "are missing" };
+                    warn!(url = %self.url, "the keys of tokens {keys}, and are asked for again: {why}");
+                }
+                *retry = Some(retry.map_or(retry_min, |pause| pause * 2).min(retry_max));
+            }
+        }
+    }
+
+    /// Keeps the keys up to date, after the first [`KeyEndpoint::fetch`].
+    pub(super) async fn keep(self: Arc<Self>, clock: Arc<dyn Clock>) {
+        loop {
+            let fetched = clock.elapsed();
+            let retry = *self.retry.lock();
+            let pause = retry.unwrap_or_else(|| self.refresh.every.max(REFRESH_MIN));
+            let missing = async {
+                self.is_missing.notified().await;
+                clock.wait_until(fetched + UNKNOWN_KEY_PAUSE).await;
+            };
+            tokio::select! {
+                () = clock.wait(pause) => {}
+                () = missing => {}
+            }
+            self.fetch(&*clock).await;
+        }
+    }
+}

@@ -1,0 +1,49 @@
+//! SASL authentication: the mechanisms that each listener offers, and how credentials are verified. The per-connection
+//! state machine is `request::sasl`.
+
+mod calls;
+pub(crate) mod exchange;
+mod key_endpoint;
+mod keys;
+pub(crate) mod rules;
+mod tokens;
+
+use std::sync::Arc;
+
+use klamm_controller::Controller;
+use klamm_types::Clock;
+use tokio::task::JoinSet;
+
+pub(crate) use self::calls::login as login_to;
+pub use self::rules::{LoginError, Rules};
+use self::tokens::TokenLogins;
+
+/// What the logins of a node share.
+pub struct Logins {
+    pub(crate) rules: Rules,
+    pub(crate) tokens: TokenLogins,
+    pub(crate) controller: Controller,
+    pub(crate) clock: Arc<dyn Clock>,
+}
+
+impl Logins {
+    /// Logins by these rules, of the users that the cluster has.
+    pub fn new(rules: Rules, controller: Controller, clock: Arc<dyn Clock>) -> Arc<Self> {
+        let tokens = TokenLogins::new(controller.token_key());
+        Arc::new(Self { rules, tokens, controller, clock })
+    }
+
+    /// Keeps up to date what comes from addresses, for as long as it is polled.
+    pub async fn keep_keys(self: Arc<Self>) {
+        let mut keepers = JoinSet::new();
+        for endpoint in self.rules.key_endpoints() {
+            keepers.spawn(Arc::clone(endpoint).keep(Arc::clone(&self.clock)));
+        }
+        while keepers.join_next().await.is_some() {}
+    }
+}
+
+/// The beginning of a text that a stranger chose, for the log.
+pub(crate) fn shown(text: &str) -> String {
+    text.chars().take(64).collect()
+}

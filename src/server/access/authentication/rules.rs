@@ -1,0 +1,309 @@
+//! What the configuration asks of logins, checked at the start: which mechanisms a listener has, and what each of them
+//! goes by. The JAAS lines of Kafka are read for whose passwords they have.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use klamm_config::{BrokerConfig, ListenerSasl, NODES, SaslMechanism};
+use klamm_net::outgoing::Login;
+use klamm_security::client::Proof;
+use klamm_security::jaas::{self, Entry, JaasError, Module};
+use klamm_security::scram::{Credential, Hash, ITERATIONS};
+use klamm_security::{Mechanism, Secret, jwt};
+use klamm_types::{Clock, duration_of_ms, random};
+use thiserror::Error;
+use tracing::warn;
+
+use super::calls;
+use super::key_endpoint::KeyEndpoint;
+use super::keys::{Keys, KeysError};
+
+/// Kerberos, by its names in SASL and in people's mouths.
+const KERBEROS: &str = "GSSAPI";
+
+/// Kafka's classes that check tokens.
+const SIGNED_TOKENS: &str = "OAuthBearerValidatorCallbackHandler";
+const UNSECURED_TOKENS: &str = "OAuthBearerUnsecuredValidatorCallbackHandler";
+
+/// Why nobody could log in at a listener as it is configured.
+#[derive(Debug, Error)]
+#[error("listener {listener}: {why}")]
+pub struct LoginError {
+    /// Its name.
+    pub listener: String,
+    pub why: Why,
+}
+
+/// See [`LoginError`].
+#[derive(Debug, Error)]
+pub enum Why {
+    #[error(
+        "klamm does not support GSSAPI (Kerberos), and no other mechanism is enabled: set \
+        sasl.enabled.mechanisms=SCRAM-SHA-512, and add users with 'klamm users add'"
+    )]
+    KerberosAlone,
+    #[error(
+        "there is no SASL mechanism {0:?}; klamm supports PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER"
+    )]
+    UnknownMechanism(String),
+    #[error(
+        "PLAIN is enabled, and nobody has a password: set {key}=org.apache.kafka.common.security.plain.PlainLoginModule \
+        required user_NAME=\"PASSWORD\";"
+    )]
+    NoPasswords {
+        /// The key that names users.
+        key: String,
+    },
+    #[error("{key}: {error}")]
+    Jaas { key: String, error: JaasError },
+    /// What answers for a mechanism is code that Kafka would load.
+    #[error("{key}={class} is a Java class, which klamm cannot run")]
+    JavaClass { key: String, class: String },
+    #[error(
+        "OAUTHBEARER is enabled, and nothing says whose tokens are good: set sasl.oauthbearer.jwks.endpoint.url"
+    )]
+    NoKeys,
+    #[error(
+        "OAUTHBEARER accepts tokens for anybody without {0}: set it, or sasl.oauthbearer.allow.unverified.{1}=true"
+    )]
+    Unverified(&'static str, &'static str),
+    /// This node would have to log in to others by it.
+    #[error(
+        "klamm's nodes log in to each other by SCRAM-SHA-512, SCRAM-SHA-256 or PLAIN, not by {mechanism}: set {key}"
+    )]
+    NotAmongNodes {
+        /// The key that chooses.
+        key: &'static str,
+        mechanism: String,
+    },
+    #[error(
+        "this node has no name to log in to others with: set {key}=org.apache.kafka.common.security.{module} required \
+        username=\"NAME\" password=\"PASSWORD\";"
+    )]
+    NoName { key: String, module: &'static str },
+    #[error("sasl.oauthbearer.jwks.endpoint.url: {0}")]
+    Keys(#[from] KeysError),
+}
+
+/// The logins of a node.
+pub struct Rules {
+    listeners: Vec<Arc<ListenerRules>>,
+    /// What [`NODES`] log in by. Each of them has the password, so that no change of the cluster's users parts them.
+    pub(crate) nodes: Option<(Hash, Credential)>,
+    /// `sasl.server.max.receive.size`
+    pub(crate) receive_bytes_max: usize,
+    /// `connection.failed.authentication.delay.ms`
+    pub(crate) refusal_delay: Duration,
+}
+
+/// What one listener asks for.
+pub(crate) struct ListenerRules {
+    name: String,
+    mechanisms: Vec<Arc<MechanismRules>>,
+}
+
+/// One mechanism at one listener.
+pub(crate) struct MechanismRules {
+    pub(crate) mechanism: Mechanism,
+    pub(crate) check: Check,
+    /// `connections.max.reauth.ms`
+    reauthentication: Option<Duration>,
+}
+
+/// What somebody's proof is held against.
+pub(crate) enum Check {
+    /// The passwords of a JAAS line.
+    Passwords(BTreeMap<String, Secret>),
+    /// The cluster's users.
+    Users,
+    Tokens(Keys, jwt::Rules),
+    /// Tokens that nobody has signed.
+    UnsecuredTokens(jwt::Rules),
+}
+
+impl Rules {
+    /// Reads what a node is configured with.
+    pub fn read(config: &BrokerConfig) -> Result<Self, LoginError> {
+        let listeners = config.sasl.iter().map(|(name, sasl)| {
+            let rules = ListenerRules::read(name, sasl);
+            rules.map(Arc::new).map_err(|why| LoginError { listener: name.clone(), why })
+        });
+        Ok(Self {
+            listeners: listeners.collect::<Result<_, _>>()?,
+            nodes: credential_of_nodes(config),
+            receive_bytes_max: config.sasl_receive_bytes_max,
+            refusal_delay: Duration::from_millis(config.failed_authentication_delay_ms),
+        })
+    }
+
+    /// The addresses that keys come from.
+    pub(crate) fn key_endpoints(&self) -> impl Iterator<Item = &Arc<KeyEndpoint>> {
+        let mechanisms = self.listeners.iter().flat_map(|listener| &listener.mechanisms);
+        mechanisms.filter_map(|rules| match &rules.check {
+            Check::Tokens(Keys::Endpoint(endpoint), _) => Some(endpoint),
+            _ => None,
+        })
+    }
+
+    /// Asks for the keys that come from addresses. Whoever does not answer is asked again later.
+    pub async fn fetch_keys(&self, clock: &dyn Clock) {
+        for endpoint in self.key_endpoints() {
+            endpoint.fetch(clock).await;
+        }
+    }
+
+    /// Those of the listener of this name, where it asks for a login.
+    pub(crate) fn of(&self, listener: &str) -> Option<&Arc<ListenerRules>> {
+        self.listeners.iter().find(|rules| rules.name == listener)
+    }
+}
+
+impl ListenerRules {
+    fn read(name: &str, sasl: &ListenerSasl) -> Result<Self, Why> {
+        let mut mechanisms = Vec::new();
+        for settings in &sasl.mechanisms {
+            if settings.name.eq_ignore_ascii_case(KERBEROS) {
+                continue;
+            }
+            let mechanism = Mechanism::from_name(&settings.name)
+                .ok_or_else(|| Why::UnknownMechanism(settings.name.clone()))?;
+            mechanisms.push(Arc::new(MechanismRules::read(name, mechanism, settings)?));
+        }
+        if mechanisms.is_empty() {
+            return Err(Why::KerberosAlone);
+        }
+        if mechanisms.len() < sasl.mechanisms.len() {
+            warn!(
+                listener = name,
+                "klamm does not support GSSAPI (Kerberos): clients that log in by it are refused"
+            );
+        }
+        Ok(Self { name: name.to_owned(), mechanisms })
+    }
+
+    pub(crate) fn mechanism(&self, name: &str) -> Option<&Arc<MechanismRules>> {
+        self.mechanisms.iter().find(|rules| rules.mechanism.name() == name)
+    }
+
+    /// The mechanisms that a client is told.
+    pub(crate) fn names(&self) -> impl Iterator<Item = &'static str> {
+        self.mechanisms.iter().map(|rules| rules.mechanism.name())
+    }
+}
+
+impl MechanismRules {
+    fn read(listener: &str, mechanism: Mechanism, settings: &SaslMechanism) -> Result<Self, Why> {
+        let key = |name: &str| own_key(listener, settings, name);
+        let jaas = jaas_of(listener, settings)?;
+        let foreign = jaas.iter().find_map(|entry| match &entry.module {
+            Module::Other(class) => Some((key("sasl.jaas.config"), class.clone())),
+            _ => None,
+        });
+        let handler = settings.callback_handler.as_deref().unwrap_or_default();
+        let handler = handler.rsplit('.').next().unwrap_or_default();
+        let is_kafkas = match mechanism {
+            Mechanism::OAuthBearer => matches!(handler, "" | SIGNED_TOKENS | UNSECURED_TOKENS),
+            Mechanism::Plain | Mechanism::Scram(_) => {
+                matches!(handler, "" | "PlainServerCallbackHandler" | "ScramServerCallbackHandler")
+            }
+        };
+        let foreign = foreign.or_else(|| {
+            let class = settings.callback_handler.clone().filter(|_| !is_kafkas)?;
+            Some((key("sasl.server.callback.handler.class"), class))
+        });
+        if let Some((key, class)) = foreign {
+            return Err(Why::JavaClass { key, class });
+        }
+        let check = match mechanism {
+            Mechanism::Plain => {
+                let entries = jaas.iter().filter(|entry| entry.module == Module::Plain);
+                let passwords: BTreeMap<String, Secret> = entries
+                    .flat_map(Entry::users)
+                    .map(|(user, password)| (user.to_owned(), password.clone()))
+                    .collect();
+                if passwords.is_empty() {
+                    return Err(Why::NoPasswords { key: key("sasl.jaas.config") });
+                }
+                Check::Passwords(passwords)
+            }
+            Mechanism::Scram(_) => Check::Users,
+            Mechanism::OAuthBearer => tokens(listener, settings, &jaas, handler)?,
+        };
+        let reauthentication = settings.reauthentication_ms.map(Duration::from_millis);
+        Ok(Self { mechanism, check, reauthentication })
+    }
+
+    /// How long a login holds whose proof expires after so many milliseconds; `None` is for ever.
+    pub(crate) fn lifetime(&self, expires_after_ms: Option<i64>) -> Option<Duration> {
+        let expires_after = expires_after_ms.map(duration_of_ms);
+        self.reauthentication.into_iter().chain(expires_after).min()
+    }
+}
+
+/// `None` where brokers have another login, or cannot log in to each other: that is told where they try.
+fn credential_of_nodes(config: &BrokerConfig) -> Option<(Hash, Credential)> {
+    let listener = config.replication.inter_broker_listener.as_deref()?;
+    match &*calls::login(config, listener).ok()?? {
+        Login::By(Proof::Scram { hash, user, password, by_token: false }) if user == NODES => {
+            let salt = random::bytes::<16>();
+            Some((*hash, Credential::new(*hash, password.reveal(), &salt, *ITERATIONS.start())))
+        }
+        _ => None,
+    }
+}
+
+/// The finest key of this name, which holds for one mechanism at one listener.
+pub(crate) fn own_key(listener: &str, settings: &SaslMechanism, name: &str) -> String {
+    let (listener, mechanism) = (listener.to_ascii_lowercase(), settings.name.to_ascii_lowercase());
+    format!("listener.name.{listener}.{mechanism}.{name}")
+}
+
+/// What the JAAS line of a mechanism says.
+pub(crate) fn jaas_of(listener: &str, settings: &SaslMechanism) -> Result<Vec<Entry>, Why> {
+    let Some(line) = &settings.jaas else { return Ok(Vec::new()) };
+    let key = || own_key(listener, settings, "sasl.jaas.config");
+    jaas::parse(line.reveal()).map_err(|error| Why::Jaas { key: key(), error })
+}
+
+fn tokens(listener: &str, settings: &SaslMechanism, jaas: &[Entry], handler: &str) -> Result<Check, Why> {
+    let oauth = &settings.oauthbearer;
+    let module = jaas.iter().find(|entry| entry.module == Module::OAuthBearer);
+    if let Some(url) = oauth.jwks_url.as_deref().filter(|_| handler != UNSECURED_TOKENS) {
+        if oauth.audiences.is_empty() && !oauth.allow_unverified_audience {
+            return Err(Why::Unverified("sasl.oauthbearer.expected.audience", "audience"));
+        }
+        if oauth.issuer.is_none() && !oauth.allow_unverified_issuer {
+            return Err(Why::Unverified("sasl.oauthbearer.expected.issuer", "issuer"));
+        }
+        let rules = jwt::Rules {
+            audiences: oauth.audiences.clone(),
+            issuer: oauth.issuer.clone(),
+            subject_claim: oauth.subject_claim.clone(),
+            scope_claim: oauth.scope_claim.clone(),
+            required_scopes: Vec::new(),
+            clock_skew_ms: oauth.clock_skew_ms,
+        };
+        return Ok(Check::Tokens(Keys::open(url, oauth.jwks_refresh, module)?, rules));
+    }
+    // As in Kafka, whoever names the login module and no keys gets tokens that nobody has signed: for tests.
+    let Some(module) = module.filter(|_| handler != SIGNED_TOKENS) else { return Err(Why::NoKeys) };
+    warn!(
+        listener,
+        "OAUTHBEARER accepts tokens that nobody has signed, so anybody can log in as anybody: set \
+        sasl.oauthbearer.jwks.endpoint.url"
+    );
+    let option = |name: &str| module.option(&format!("unsecuredValidator{name}")).map(Secret::reveal);
+    let default = jwt::Rules::default();
+    Ok(Check::UnsecuredTokens(jwt::Rules {
+        subject_claim: option("PrincipalClaimName").map_or(default.subject_claim, str::to_owned),
+        scope_claim: option("ScopeClaimName").map_or(default.scope_claim, str::to_owned),
+        required_scopes: option("RequiredScope")
+            .unwrap_or_default()
+            .split_whitespace()
+            .map(str::to_owned)
+            .collect(),
+        clock_skew_ms: option("AllowableClockSkewMs").and_then(|ms| ms.parse().ok()).unwrap_or(0),
+        ..default
+    }))
+}

@@ -1,0 +1,252 @@
+//! What clients are held to: their quotas, and how much of them they have used lately.
+//!
+//! A request is charged to its client when it is answered. The answer says for how long the client is over a quota, and
+//! the connection is not read for that time (KIP-219, `net/connection`). While nobody has a quota nothing is counted.
+
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use arc_swap::ArcSwapOption;
+use klamm_protocol::{ApiKey, Str};
+use klamm_security::Principal;
+use klamm_security::quotas::{Limits, Quota, Settings, Share, Shares};
+use klamm_types::{Clock, Rate, RateWindow};
+use parking_lot::Mutex;
+use tracing::debug;
+
+/// The quotas of users and clients at this broker.
+pub struct ClientQuotas {
+    clock: Arc<dyn Clock>,
+    window: RateWindow,
+    /// `None` where nobody is limited.
+    limits: ArcSwapOption<Limits>,
+    limits_time: AtomicBool,
+    /// What the limits were made from.
+    settings: Mutex<Arc<Settings>>,
+    /// What was used lately.
+    used: Mutex<Shares<Rate>>,
+}
+
+impl fmt::Debug for ClientQuotas {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ClientQuotas").field("limits", &self.limits).finish_non_exhaustive()
+    }
+}
+
+impl ClientQuotas {
+    /// Quotas that are measured over `window`.
+    #[must_use]
+    pub fn new(clock: Arc<dyn Clock>, window: RateWindow, settings: &Arc<Settings>) -> Arc<Self> {
+        let quotas = Self {
+            clock,
+            window,
+            limits: ArcSwapOption::empty(),
+            limits_time: AtomicBool::new(false),
+            settings: Mutex::default(),
+            used: Mutex::default(),
+        };
+        quotas.follow(settings);
+        Arc::new(quotas)
+    }
+
+    /// Takes over what the cluster has agreed on; whether that is something else. What was used until now stays used.
+    pub fn follow(&self, settings: &Arc<Settings>) -> bool {
+        let mut known = self.settings.lock();
+        if Arc::ptr_eq(&known, settings) {
+            return false;
+        }
+        let limits = Limits::of(settings);
+        self.limits_time.store(limits.has(Quota::RequestPercentage), Ordering::Relaxed);
+        if limits.is_empty() {
+            self.limits.store(None);
+            *self.used.lock() = Shares::default();
+        } else {
+            self.limits.store(Some(Arc::new(limits)));
+        }
+        *known = Arc::clone(settings);
+        true
+    }
+
+    /// Whether the processor time of connections is limited.
+    #[must_use]
+    pub fn limits_time(&self) -> bool {
+        self.limits_time.load(Ordering::Relaxed)
+    }
+
+    /// Adds to what a client has used: for how many milliseconds it is over its limit.
+    fn charge(&self, limits: &Limits, client: &Client, quota: Quota, amount: f64) -> i64 {
+        let Some(share) = client.share(limits, quota) else { return 0 };
+        let now_ms = self.clock.elapsed_ms();
+        let mut used = self.used.lock();
+        used.sweep(now_ms, self.window.length_ms(), |rate| rate.recent(self.window, now_ms).is_some());
+        let rate = used.of(quota, &share, Rate::default);
+        rate.record(self.window, now_ms, amount);
+        let excess_ms = rate.excess_ms(self.window, now_ms, share.rate);
+        if excess_ms > 0 {
+            debug!(
+                user = share.user,
+                client_id = share.client_id,
+                quota = quota.name(),
+                excess_ms,
+                "throttled"
+            );
+        }
+        excess_ms
+    }
+}
+
+/// Whom a request comes from, as quotas tell clients apart.
+#[derive(Debug)]
+struct Client {
+    principal: Arc<Principal>,
+    id: Str,
+}
+
+impl Client {
+    fn share(&self, limits: &Limits, quota: Quota) -> Option<Share<'_>> {
+        limits.find(quota, &self.principal.name, &self.id)
+    }
+}
+
+/// Whom the requests of a connection are charged to.
+#[derive(Debug)]
+pub struct Account {
+    quotas: Arc<ClientQuotas>,
+    /// Who asked last. A connection seldom has more than one client id.
+    client: Option<Arc<Client>>,
+}
+
+impl Account {
+    /// Nothing was asked yet.
+    #[must_use]
+    pub fn new(quotas: &Arc<ClientQuotas>) -> Self {
+        Self { quotas: Arc::clone(quotas), client: None }
+    }
+
+    /// The charge for one request of the client `id`.
+    pub fn charge(&mut self, principal: &Arc<Principal>, id: Str, request_bytes: usize) -> Charge {
+        let client = match self.client.take() {
+            Some(client) if client.id == id && client.principal == *principal => client,
+            _ => Arc::new(Client { principal: Arc::clone(principal), id }),
+        };
+        self.client = Some(Arc::clone(&client));
+        Charge { quotas: Arc::clone(&self.quotas), client, request_bytes }
+    }
+
+    /// Whether there is no quota for anybody.
+    pub(crate) fn is_free(&self) -> bool {
+        self.quotas.limits.load().is_none()
+    }
+
+    /// The connection took processor time, which counts when the next request is answered.
+    pub fn spend(&self, time: Duration) {
+        if let (Some(client), Some(limits)) = (&self.client, &*self.quotas.limits.load()) {
+            self.quotas.charge(limits, client, Quota::RequestPercentage, time.as_secs_f64() * 100.0);
+        }
+    }
+}
+
+/// A request that is charged to its client once it is answered.
+#[derive(Debug)]
+pub struct Charge {
+    quotas: Arc<ClientQuotas>,
+    client: Arc<Client>,
+    request_bytes: usize,
+}
+
+impl Charge {
+    /// Charges the request, whose answer has so many bytes: for how many milliseconds its client is to be held back.
+    #[must_use]
+    pub fn settle(&self, key: ApiKey, answer_bytes: usize) -> i32 {
+        let limits = self.quotas.limits.load();
+        let Some(limits) = &*limits else { return 0 };
+        let charge = |quota, amount| self.quotas.charge(limits, &self.client, quota, amount);
+        let bytes_ms = match key {
+            ApiKey::Produce => charge(Quota::ProducerByteRate, self.request_bytes as f64),
+            ApiKey::Fetch | ApiKey::ShareFetch => charge(Quota::ConsumerByteRate, answer_bytes as f64),
+            _ => 0,
+        };
+        // As in Kafka, nobody is held back for longer than one sample because of processor time.
+        let time_ms = charge(Quota::RequestPercentage, 0.0).min(self.quotas.window.sample_ms);
+        i32::try_from(bytes_ms.max(time_ms)).unwrap_or(i32::MAX)
+    }
+
+    /// The most bytes that a fetch may bring: more would hold the client back for longer than a window.
+    #[must_use]
+    pub fn fetch_bytes_max(&self) -> usize {
+        let limits = self.quotas.limits.load();
+        let share = limits.as_ref().and_then(|limits| self.client.share(limits, Quota::ConsumerByteRate));
+        // Rounds down, and ends at the largest number.
+        share.map_or(usize::MAX, |share| self.quotas.window.burst(share.rate) as usize)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use klamm_types::ManualClock;
+
+    use super::*;
+
+    const WINDOW: RateWindow = RateWindow { samples: 11, sample_ms: 1_000 };
+
+    fn settings(rates: &[(&str, f64)]) -> Arc<Settings> {
+        let rates = rates.iter().map(|(name, rate)| ((*name).to_owned(), *rate)).collect();
+        Arc::new(BTreeMap::from([(vec![("client-id".to_owned(), None)], rates)]))
+    }
+
+    fn charge(quotas: &Arc<ClientQuotas>, id: &str, request_bytes: usize) -> Charge {
+        let client = Client { principal: Arc::new(Principal::anonymous()), id: id.into() };
+        Charge { quotas: Arc::clone(quotas), client: Arc::new(client), request_bytes }
+    }
+
+    #[test]
+    fn requests_and_answers_count_by_their_bytes() {
+        let clock = ManualClock::new(0);
+        let rates = settings(&[("producer_byte_rate", 100.0), ("consumer_byte_rate", 200.0)]);
+        let quotas = ClientQuotas::new(clock, WINDOW, &rates);
+        let request = charge(&quotas, "app", 1_100);
+        assert_eq!(request.settle(ApiKey::Metadata, 1 << 20), 0, "other requests are free");
+        assert_eq!(request.settle(ApiKey::Produce, 1 << 20), 1_000);
+        assert_eq!(request.settle(ApiKey::Fetch, 2_000), 0);
+        assert_eq!(request.settle(ApiKey::Fetch, 200), 1_000);
+        assert_eq!(charge(&quotas, "other", 1_000).settle(ApiKey::Produce, 0), 0, "each client has its own");
+        assert_eq!(request.fetch_bytes_max(), 2_000);
+        quotas.follow(&settings(&[("producer_byte_rate", 1e6)]));
+        assert_eq!((request.settle(ApiKey::Produce, 0), request.fetch_bytes_max()), (0, usize::MAX));
+    }
+
+    #[test]
+    fn processor_time_holds_nobody_back_for_longer_than_a_sample() {
+        let quotas =
+            ClientQuotas::new(ManualClock::new(0), WINDOW, &settings(&[("request_percentage", 1.0)]));
+        assert!(quotas.limits_time());
+        let request = charge(&quotas, "app", 0);
+        let account = Account { quotas: Arc::clone(&quotas), client: Some(Arc::clone(&request.client)) };
+        account.spend(Duration::from_millis(100));
+        assert_eq!(request.settle(ApiKey::Metadata, 0), 0, "a tenth of a second in ten seconds");
+        account.spend(Duration::from_millis(5));
+        assert_eq!(request.settle(ApiKey::Metadata, 0), 500);
+        account.spend(Duration::from_secs(1));
+        assert_eq!(request.settle(ApiKey::Metadata, 0), 1_000);
+    }
+
+    #[test]
+    fn clients_that_left_are_forgotten() {
+        let clock = ManualClock::new(0);
+        let handle: Arc<dyn Clock> = Arc::<ManualClock>::clone(&clock);
+        let quotas = ClientQuotas::new(handle, WINDOW, &settings(&[("producer_byte_rate", 100.0)]));
+        for id in 0..1_000 {
+            let _ = charge(&quotas, &id.to_string(), 1).settle(ApiKey::Produce, 0);
+        }
+        assert_eq!(quotas.used.lock().len(), 1_000);
+        clock.advance(Duration::from_secs(11));
+        let _ = charge(&quotas, "one more", 1).settle(ApiKey::Produce, 0);
+        assert_eq!(quotas.used.lock().len(), 1);
+        quotas.follow(&Arc::default());
+        assert!(quotas.used.lock().is_empty() && !quotas.limits_time());
+    }
+}

@@ -1,0 +1,49 @@
+//! [`Broker`] holds every part of a broker. Only the dispatch table, handlers that span features, metrics and the code
+//! that starts the broker use it; a feature holds the [`Core`] and its own state.
+
+use std::sync::Arc;
+
+use klamm_replication::{SessionCache, Throttle};
+use klamm_security::rights::Authorizer;
+
+use crate::access::authentication::Logins;
+use crate::access::certificates::Certificates;
+use crate::access::client_quotas::ClientQuotas;
+use crate::core::Core;
+use crate::groups::Groups;
+use crate::inter_broker::end_offsets::Leaders;
+use crate::request::census::Census;
+use crate::request::request_times::RequestTimes;
+use crate::schema_check::SchemaCheck;
+use crate::share::{ShareStates, Shares};
+use crate::tasks::isr::IsrQueue;
+use crate::tasks::mover::Mover;
+use crate::telemetry::Telemetry;
+use crate::transactions::Transactions;
+use crate::transactions::verifier::TransactionVerifier;
+
+pub(crate) struct Broker {
+    pub core: Arc<Core>,
+    pub groups: Arc<Groups>,
+    pub transactions: Arc<Transactions>,
+    pub verifier: TransactionVerifier,
+    pub share_states: Arc<ShareStates>,
+    pub shares: Arc<Shares>,
+    /// Incremental fetch sessions.
+    pub sessions: SessionCache,
+    /// Limits what is sent to throttled followers.
+    pub leader_throttle: Throttle,
+    pub isr: Arc<IsrQueue>,
+    pub mover: Arc<Mover>,
+    pub leaders: Arc<Leaders>,
+    pub schemas: SchemaCheck,
+    pub certificates: Arc<Certificates>,
+    pub logins: Arc<Logins>,
+    /// `None` if ACLs are not enforced.
+    pub authorizer: Option<Arc<Authorizer>>,
+    pub quotas: Arc<ClientQuotas>,
+    pub census: Arc<Census>,
+    /// `None` without a metrics listener.
+    pub request_times: Option<Arc<RequestTimes>>,
+    pub telemetry: Telemetry,
+}

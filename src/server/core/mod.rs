@@ -1,0 +1,165 @@
+//! What every feature of a broker needs: its identity, clock, configuration, metadata image, controller, partitions and
+//! log directories. [`Core`] names no feature, so a feature can hold it without reaching the others.
+
+pub(crate) mod acknowledgement;
+pub(crate) mod error_map;
+mod failures;
+
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use klamm_config::BrokerConfig;
+use klamm_controller::Controller;
+use klamm_metadata::rights::{AllowedTopic, Denied};
+use klamm_metadata::{Image, Rights};
+use klamm_net::outgoing::ConnectionOptions;
+use klamm_protocol::ErrorCode;
+use klamm_replication::{Partition, PartitionError, Partitions, Topic};
+use klamm_security::rights::Operation;
+use klamm_storage::{AppendError, Checkpoint, LogDirectories, ReadError};
+use klamm_types::{BrokerId, Clock, Uuid};
+use tokio::sync::watch;
+use tracing::error;
+
+pub use self::failures::Failures;
+
+/// The state of a broker that all of its features share.
+pub struct Core {
+    pub id: BrokerId,
+    pub cluster_id: String,
+    pub clock: Arc<dyn Clock>,
+    pub controller: Controller,
+    pub partitions: Arc<Partitions>,
+    pub directories: Arc<LogDirectories>,
+    pub failures: Failures,
+    /// TLS and SASL for connections to other brokers.
+    pub inter_broker_options: ConnectionOptions,
+    pub(crate) config: ArcSwap<BrokerConfig>,
+    pub(crate) stopping: watch::Sender<bool>,
+}
+
+/// Why a partition that a request names cannot be asked.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Absence {
+    /// The cluster has it, and its log is being made here.
+    Expected,
+    /// Its log directory has failed.
+    Offline,
+    /// Other brokers have it.
+    Elsewhere,
+    /// There is no such partition here.
+    Unknown,
+}
+
+impl Core {
+    /// What the cluster has agreed on.
+    #[must_use]
+    pub fn image(&self) -> Arc<Image> {
+        self.controller.image()
+    }
+
+    /// The configuration in force.
+    #[must_use]
+    pub fn config(&self) -> Arc<BrokerConfig> {
+        self.config.load_full()
+    }
+
+    /// A partition that a request names by topic.
+    pub fn partition(&self, topic: AllowedTopic<'_>, index: i32) -> Result<Arc<Partition>, ErrorCode> {
+        let topic = topic.name();
+        let found = self.partitions.topic(topic);
+        if let Some(partition) = found.as_ref().and_then(|topic| topic.partition(index)) {
+            return Ok(Arc::clone(partition));
+        }
+        Err(match self.absence(found.as_deref(), topic, index) {
+            Absence::Expected | Absence::Elsewhere => ErrorCode::NotLeaderOrFollower,
+            Absence::Offline => ErrorCode::KafkaStorageError,
+            Absence::Unknown => ErrorCode::UnknownTopicOrPartition,
+        })
+    }
+
+    /// Why [`Topic::partition`] finds nothing.
+    #[must_use]
+    pub fn absence(&self, found: Option<&Topic>, name: &str, index: i32) -> Absence {
+        if found.is_some_and(|topic| topic.is_offline(index)) {
+            return Absence::Offline;
+        }
+        match self.image().partition(name, index) {
+            Some(registration) if registration.replicas.contains(&self.id.0) => Absence::Expected,
+            Some(_) => Absence::Elsewhere,
+            None => Absence::Unknown,
+        }
+    }
+
+    /// Resolves when every partition of the image as it is now has been made here, or deleted.
+    pub async fn partitions_made(&self) {
+        let wanted = self.image().end_offset();
+        let mut applied = self.partitions.applied();
+        tokio::select! {
+            _ = applied.wait_for(|applied| *applied >= wanted) => {}
+            () = self.stopping() => {}
+        }
+    }
+
+    /// Resolves when the broker begins to stop.
+    pub async fn stopping(&self) {
+        let mut stopping = self.stopping.subscribe();
+        // The sender lives in this node.
+        let _ = stopping.wait_for(|stopping| *stopping).await;
+    }
+
+    pub(crate) fn is_stopping(&self) -> bool {
+        *self.stopping.borrow()
+    }
+
+    /// Looks whether a directory has failed, after an error at one of its partitions.
+    pub fn note_failure(&self, partition: &Partition, error: &PartitionError) {
+        let is_storage = matches!(
+            error,
+            PartitionError::Storage(_)
+                | PartitionError::Append(AppendError::Storage(_))
+                | PartitionError::Read(ReadError::Storage(_))
+        );
+        if is_storage {
+            error!(partition = %partition.id(), "{error}");
+            self.failures.look();
+        }
+    }
+
+    /// Writes the log start offsets of all partitions to their checkpoints. One write serves all that was deleted before
+    /// it; there is none where nothing was.
+    pub fn store_log_starts(&self) {
+        self.partitions.with_points(None, |points| {
+            self.directories.write_checkpoint(Checkpoint::LogStartOffset, &points);
+        });
+        self.failures.look_again();
+    }
+
+    /// The topic of this id, if its partitions are here.
+    #[must_use]
+    pub fn topic_by_id(&self, id: Uuid) -> Option<TopicById> {
+        self.partitions.topic_by_id(id).map(TopicById)
+    }
+
+    /// The topic of this name, if its partitions are here.
+    #[must_use]
+    pub fn topic_by_name(&self, name: AllowedTopic<'_>) -> Option<Arc<Topic>> {
+        self.partitions.topic(name.name())
+    }
+}
+
+/// A topic that a request names by its id: only now can be asked whether the client may have it.
+pub struct TopicById(Arc<Topic>);
+
+impl TopicById {
+    /// The topic, for somebody who may do this to it; the request names so many partitions of it.
+    pub fn for_client(
+        self,
+        rights: &Rights,
+        operation: Operation,
+        partitions: usize,
+    ) -> Result<Arc<Topic>, Denied> {
+        rights.topic_with(operation, &self.0.text, partitions)?;
+        Ok(self.0)
+    }
+}

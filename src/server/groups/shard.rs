@@ -1,0 +1,96 @@
+//! Groups as the runtime has them coordinated, in `__consumer_offsets`.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use klamm_config::BrokerConfig;
+use klamm_coordinator::{Answer, LogError, Request, StateErrand, StateReport, Surroundings, replay};
+use klamm_metadata::rights::named;
+use klamm_protocol::messages::create_topics_request::CreatableTopic;
+use klamm_types::{Offset, random, task};
+
+use super::share_state_changes;
+use crate::coordinators::{Around, Asked, Coordinators, Effects, Shard, Slot, Step, codec_of};
+use crate::inter_broker::internal_producer::setting;
+use crate::share::Persister;
+
+/// The coordinators of groups.
+pub type Groups = Coordinators<klamm_coordinator::Shard>;
+
+impl Shard for klamm_coordinator::Shard {
+    const TOPIC: &'static str = "__consumer_offsets";
+    const WHAT: &'static str = "groups";
+    type Named = named::Group;
+    type Request = Request;
+    type Answer = Answer;
+    type News = StateReport;
+    type Errand = StateErrand;
+    type Services = Persister;
+
+    fn topic(config: &BrokerConfig, replicas: i16) -> CreatableTopic {
+        CreatableTopic {
+            num_partitions: config.groups.offsets_topic_partitions,
+            replication_factor: config.offsets_topic_replication_factor.unwrap_or(replicas),
+            configs: vec![
+                setting("compression.type", "producer"),
+                setting("cleanup.policy", "compact"),
+                setting("segment.bytes", &config.groups.offsets_topic_segment_bytes),
+            ],
+            ..CreatableTopic::default()
+        }
+    }
+
+    fn replay(&mut self, bytes: &Bytes, from: Offset) -> Result<Offset, LogError> {
+        replay(self, bytes, from)
+    }
+
+    fn step(
+        &mut self,
+        around: &Around<'_>,
+        _: &Persister,
+        step: Step<'_, Self>,
+    ) -> Result<Effects<Self>, LogError> {
+        let surroundings = Surroundings {
+            now: around.now,
+            image: around.image,
+            settings: &around.config.groups,
+            record_bytes_max: around.record_bytes_max,
+            draw_id: &mut random::id,
+        };
+        let effects = match step {
+            Step::Loaded => self.loaded(surroundings),
+            Step::Handle(Asked { token, client, version, request }) => {
+                self.handle(surroundings, klamm_coordinator::Asked { token, client, version, request })
+            }
+            Step::Tick => self.tick(surroundings).unwrap_or_default(),
+            Step::Expire => self.expire(surroundings),
+            Step::Follow(changes) => self.follow(surroundings, changes),
+            Step::Hear(report) => self.hear(surroundings, &report),
+        };
+        let compression = codec_of(around.config.groups.offsets_topic_codec);
+        let batches = effects.batches(around.now.wall_ms, compression, around.record_bytes_max)?;
+        Ok(Effects { batches, answers: effects.answers, errands: effects.errands })
+    }
+
+    fn next_deadline_ms(&self) -> Option<i64> {
+        self.next_deadline_ms()
+    }
+
+    fn count(&self) -> usize {
+        self.group_count()
+    }
+
+    fn expiry_interval_ms(config: &BrokerConfig) -> i64 {
+        config.groups.offsets_retention_check_interval_ms
+    }
+
+    fn commit_timeout_ms(config: &BrokerConfig) -> i64 {
+        config.groups.offsets_commit_timeout_ms
+    }
+
+    fn run(slot: &Arc<Slot<Self>>, errands: Vec<StateErrand>) {
+        for errand in errands {
+            task::spawn(share_state_changes::run(Arc::clone(slot), errand));
+        }
+    }
+}

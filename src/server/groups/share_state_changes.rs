@@ -1,0 +1,65 @@
+//! The errands of share groups: their coordinator has share coordinators initialise and delete state.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use klamm_coordinator::share::ShareKey;
+use klamm_coordinator::{Shard, StateChange, StateErrand};
+use klamm_protocol::ErrorCode;
+use tokio::task::JoinSet;
+
+use crate::coordinators::Slot;
+use crate::share::Persister;
+
+/// Asks for all changes at once, and reports when all are answered or the errand's time is over.
+pub(super) async fn run(slot: Arc<Slot<Shard>>, errand: StateErrand) {
+    let group: Arc<str> = errand.group_id.as_str().into();
+    let mut report = errand.report();
+    let mut asked = JoinSet::new();
+    for (&(topic_id, partition), &change) in &errand.changes {
+        let (persister, key) =
+            (Arc::clone(&slot.services), ShareKey { group: Arc::clone(&group), topic_id, partition });
+        asked.spawn(async move {
+            ((topic_id, partition), make(&persister, &key, errand.state_epoch, change).await)
+        });
+    }
+    let mut deadline = slot.core.clock.wait_until(Duration::from_millis(errand.deadline_ms.unsigned_abs()));
+    loop {
+        let answered = tokio::select! {
+            answered = asked.join_next() => answered,
+            () = &mut deadline => None,
+        };
+        match answered {
+            Some(Ok((partition, Ok(())))) => {
+                report.failures.remove(&partition);
+            }
+            Some(Ok((partition, Err((code, stored_epoch))))) => {
+                report.failures.insert(partition, code);
+                report.fencing_epoch = report.fencing_epoch.max(stored_epoch);
+            }
+            Some(Err(_)) | None => break,
+        }
+    }
+    asked.shutdown().await;
+    slot.hear(report);
+}
+
+/// Makes one change. A failure comes with the state epoch that fenced it, or 0.
+async fn make(
+    persister: &Persister,
+    key: &ShareKey,
+    state_epoch: i32,
+    change: StateChange,
+) -> Result<(), (ErrorCode, i32)> {
+    let made = match change {
+        StateChange::Initialize(start_offset) => persister.initialize(key, state_epoch, start_offset).await,
+        StateChange::Delete => persister.delete(key).await,
+    };
+    match made {
+        // An earlier group of this name has left state behind.
+        Err(code @ ErrorCode::FencedStateEpoch) => {
+            Err((code, persister.summary(key).await.map_or(0, |stored| stored.state_epoch)))
+        }
+        made => made.map_err(|code| (code, 0)),
+    }
+}

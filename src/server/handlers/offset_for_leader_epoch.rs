@@ -1,0 +1,66 @@
+//! OffsetForLeaderEpoch (23), versions 2 to 4: the end offset of a leader epoch. Clients find with it where a log
+//! was truncated (KIP-320).
+
+use klamm_metadata::Rights;
+use klamm_metadata::rights::AllowedTopic;
+use klamm_net::Reply;
+use klamm_protocol::messages::offset_for_leader_epoch_request::{
+    OffsetForLeaderEpochRequest, OffsetForLeaderPartition,
+};
+use klamm_protocol::messages::offset_for_leader_epoch_response::{
+    EpochEndOffset, OffsetForLeaderEpochResponse, OffsetForLeaderTopicResult,
+};
+use klamm_protocol::{DecodeError, ErrorCode};
+use klamm_security::rights::Operation;
+use klamm_storage::EpochEnd;
+use klamm_types::LeaderEpoch;
+
+use crate::core::Core;
+use crate::core::error_map;
+use crate::request::call::Call;
+
+/// Answers for each partition: the largest epoch at or below the one asked for, and its end.
+pub fn handle(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
+    let request: OffsetForLeaderEpochRequest = call.decode()?;
+    let mut response = OffsetForLeaderEpochResponse::default();
+    let is_broker = call.rights.may(Operation::ClusterAction);
+    let rights = if is_broker { &Rights::ALL } else { &call.rights };
+    for topic in &request.topics {
+        let allowed = rights.topic(Operation::Describe, &topic.topic).map_err(ErrorCode::from);
+        let partitions = topic.partitions.iter().map(|asked| look_up(core, allowed, asked));
+        response.topics.push(OffsetForLeaderTopicResult {
+            topic: topic.topic.clone(),
+            partitions: partitions.collect(),
+            ..OffsetForLeaderTopicResult::default()
+        });
+    }
+    Ok(call.reply(&response))
+}
+
+fn look_up(
+    core: &Core,
+    topic: Result<AllowedTopic<'_>, ErrorCode>,
+    asked: &OffsetForLeaderPartition,
+) -> EpochEndOffset {
+    let mut answer = EpochEndOffset { partition: asked.partition, ..EpochEndOffset::default() };
+    match topic.and_then(|topic| find(core, topic, asked)) {
+        Ok(known) => {
+            answer.leader_epoch = known.epoch.0;
+            answer.end_offset = known.end_offset.0;
+        }
+        Err(code) => answer.error_code = code.code(),
+    }
+    answer
+}
+
+fn find(
+    core: &Core,
+    topic: AllowedTopic<'_>,
+    asked: &OffsetForLeaderPartition,
+) -> Result<EpochEnd, ErrorCode> {
+    let partition = core.partition(topic, asked.partition)?;
+    let requested = LeaderEpoch(asked.leader_epoch);
+    partition
+        .with_led_log(asked.current_leader_epoch, |log| Ok(log.epoch_end_offset(requested)))
+        .map_err(|error| error_map::of_partition(&error))
+}

@@ -1,0 +1,86 @@
+//! WriteTxnMarkers (27), versions 1 and 2: a transaction's coordinator ends it on the partitions that this broker
+//! leads. All are answered when every marker that was taken is committed.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use klamm_net::Reply;
+use klamm_protocol::messages::write_txn_markers_request::{WritableTxnMarkerTopic, WriteTxnMarkersRequest};
+use klamm_protocol::messages::write_txn_markers_response::{
+    WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
+    WriteTxnMarkersResponse,
+};
+use klamm_protocol::{DecodeError, ErrorCode, Str};
+use klamm_security::rights::Operation;
+
+use crate::core::Core;
+use crate::groups::Groups;
+use crate::request::call::Call;
+use crate::transactions::marker_writer::{self, Written};
+
+/// Writes markers, and answers when they are committed.
+pub fn write(core: &Arc<Core>, groups: &Groups, mut call: Call) -> Result<Reply, DecodeError> {
+    let request: WriteTxnMarkersRequest = call.decode()?;
+    // Either right will do: administrators end hanging transactions with it.
+    if !call.rights.may(Operation::Alter)
+        && let Err(denied) = call.rights.as_broker()
+    {
+        return Ok(call.reply(&refused(&request, denied.into())));
+    }
+    let mut written: Vec<Written> =
+        request.markers.iter().flat_map(|marker| marker_writer::write(core, groups, marker)).collect();
+    drop(request);
+    call.forget_frame();
+    if !marker_writer::is_waiting(&written) {
+        return Ok(call.reply(&respond(written)));
+    }
+    let core = Arc::clone(core);
+    Ok(Reply::Later(Box::pin(async move {
+        marker_writer::until_committed(&core, &mut written).await;
+        call.answer(&respond(written))
+    })))
+}
+
+fn refused(request: &WriteTxnMarkersRequest, error: ErrorCode) -> WriteTxnMarkersResponse {
+    let partition = |&partition_index: &i32| WritableTxnMarkerPartitionResult {
+        partition_index,
+        error_code: error.code(),
+        ..WritableTxnMarkerPartitionResult::default()
+    };
+    let topic = |topic: &WritableTxnMarkerTopic| WritableTxnMarkerTopicResult {
+        name: topic.name.clone(),
+        partitions: topic.partition_indexes.iter().map(partition).collect(),
+        ..WritableTxnMarkerTopicResult::default()
+    };
+    let markers = request.markers.iter().map(|marker| WritableTxnMarkerResult {
+        producer_id: marker.producer_id,
+        topics: marker.topics.iter().map(topic).collect(),
+        ..WritableTxnMarkerResult::default()
+    });
+    WriteTxnMarkersResponse { markers: markers.collect(), ..WriteTxnMarkersResponse::default() }
+}
+
+/// One result for each producer: whoever reads the answer looks for it by the producer's id.
+fn respond(written: Vec<Written>) -> WriteTxnMarkersResponse {
+    let mut producers: BTreeMap<i64, BTreeMap<Str, Vec<WritableTxnMarkerPartitionResult>>> = BTreeMap::new();
+    for written in written {
+        let error_code = written.code().code();
+        let topics = producers.entry(written.producer_id).or_default();
+        topics.entry(written.topic).or_default().push(WritableTxnMarkerPartitionResult {
+            partition_index: written.partition_index,
+            error_code,
+            ..WritableTxnMarkerPartitionResult::default()
+        });
+    }
+    let topic = |(name, partitions)| WritableTxnMarkerTopicResult {
+        name,
+        partitions,
+        ..WritableTxnMarkerTopicResult::default()
+    };
+    let markers = producers.into_iter().map(|(producer_id, topics)| WritableTxnMarkerResult {
+        producer_id,
+        topics: topics.into_iter().map(topic).collect(),
+        ..WritableTxnMarkerResult::default()
+    });
+    WriteTxnMarkersResponse { markers: markers.collect(), ..WriteTxnMarkersResponse::default() }
+}

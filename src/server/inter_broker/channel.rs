@@ -1,0 +1,262 @@
+//! Connections to other brokers, each for one purpose and with one round of requests at a time: what comes up while it is
+//! on its way goes with the next, if somebody still waits for its answer then. Nobody waits for a broker that the cluster
+//! has fenced: it may never answer.
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::hash::Hash;
+use std::sync::Arc;
+
+use klamm_config::BrokerConfig;
+use klamm_metadata::{BrokerRegistration, Image};
+use klamm_net::outgoing::{Address, Connection, ConnectionError, ConnectionOptions};
+use klamm_protocol::{ErrorCode, Request};
+use klamm_types::{duration_of_ms, task};
+use parking_lot::Mutex;
+use tokio::sync::{oneshot, watch};
+use tracing::{info, warn};
+
+use crate::core::Core;
+
+/// Something that brokers are asked, many at a time.
+pub trait Gathered: Send + Sized + 'static {
+    /// Which answer is whose. What has the same key goes into different requests.
+    type Key: Eq + Hash + Clone + Send;
+    /// What is answered.
+    type Answer: Send + 'static;
+    /// What carries the questions.
+    type Request: Request<Response: Send> + Send;
+    /// What it is for, in client ids.
+    const PURPOSE: &'static str;
+    /// The first version that brokers ask each other in.
+    const VERSION_MIN: i16;
+
+    /// See [`Gathered::Key`].
+    fn key(&self) -> Self::Key;
+
+    /// Its group, where a request is for one group only. The requests of a round leave without waiting for each other.
+    fn group(&self) -> Option<Arc<str>> {
+        None
+    }
+
+    /// One request for all.
+    fn request(gathered: Vec<Self>) -> Self::Request;
+
+    /// The answers by key, or why there are none.
+    fn answers(
+        response: <Self::Request as Request>::Response,
+    ) -> Result<HashMap<Self::Key, Self::Answer>, ErrorCode>;
+}
+
+/// The connections for one purpose.
+pub struct BrokerLanes<G: Gathered> {
+    by_broker: Mutex<HashMap<i32, Arc<Lane<G>>>>,
+}
+
+impl<G: Gathered> Default for BrokerLanes<G> {
+    fn default() -> Self {
+        Self { by_broker: Mutex::default() }
+    }
+}
+
+impl<G: Gathered> BrokerLanes<G> {
+    /// Asks a broker.
+    ///
+    /// # Errors
+    /// NETWORK_EXCEPTION where no answer came, or none is to be expected; what the broker says where it refuses.
+    pub async fn ask(
+        &self,
+        core: &Core,
+        broker: &BrokerRegistration,
+        question: G,
+    ) -> Result<G::Answer, ErrorCode> {
+        let config = core.config();
+        let address = inter_broker_address(&config, broker).ok_or(ErrorCode::NetworkException)?;
+        let options = ConnectionOptions {
+            client_id: format!("broker-{}-{}", core.id.0, G::PURPOSE).into(),
+            request_timeout: duration_of_ms(config.request_timeout_ms),
+            ..core.inter_broker_options.clone()
+        };
+        let end = End { broker: broker.id, epoch: broker.epoch, address };
+        self.lane(end).ask(&options, core.controller.changes(), question).await
+    }
+
+    fn lane(&self, end: End) -> Arc<Lane<G>> {
+        let mut by_broker = self.by_broker.lock();
+        let known = by_broker.get(&end.broker).filter(|lane| lane.end == end);
+        if let Some(lane) = known {
+            return Arc::clone(lane);
+        }
+        let (broker, lane) = (end.broker, Lane::new(end));
+        by_broker.insert(broker, Arc::clone(&lane));
+        lane
+    }
+}
+
+/// The other end of a lane: a broker in one of its lives.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct End {
+    pub(crate) broker: i32,
+    /// Of its registration.
+    pub(crate) epoch: i64,
+    pub(crate) address: Address,
+}
+
+impl End {
+    fn is_gone(&self, image: &Image) -> bool {
+        let registered = image.broker(self.broker).filter(|broker| broker.epoch == self.epoch);
+        registered.is_none_or(|broker| broker.fenced)
+    }
+}
+
+/// The connection to one broker.
+pub(crate) struct Lane<G: Gathered> {
+    end: End,
+    queue: Mutex<Queue<G>>,
+}
+
+/// A question, and who waits for its answer.
+type Waiting<G> = (G, oneshot::Sender<Result<<G as Gathered>::Answer, ErrorCode>>);
+
+struct Queue<G: Gathered> {
+    waiting: Vec<Waiting<G>>,
+    /// Somebody sends requests until nothing waits.
+    is_served: bool,
+    /// Kept for the next time.
+    connection: Option<Connection>,
+}
+
+impl<G: Gathered> Lane<G> {
+    pub(crate) fn new(end: End) -> Arc<Self> {
+        let queue = Queue { waiting: Vec::new(), is_served: false, connection: None };
+        Arc::new(Self { end, queue: Mutex::new(queue) })
+    }
+
+    pub(crate) async fn ask(
+        self: &Arc<Self>,
+        options: &ConnectionOptions,
+        changes: watch::Receiver<Arc<Image>>,
+        question: G,
+    ) -> Result<G::Answer, ErrorCode> {
+        let (answer, receiver) = oneshot::channel();
+        if self.enqueue(question, answer) {
+            // A task of its own: whoever asked first may go before the others have their answers.
+            task::spawn(Arc::clone(self).serve(options.clone(), changes));
+        }
+        receiver.await.unwrap_or(Err(ErrorCode::NetworkException))
+    }
+
+    /// Whether nothing waits.
+    #[cfg(test)]
+    pub(crate) fn is_idle(&self) -> bool {
+        self.queue.lock().waiting.is_empty()
+    }
+
+    /// `true` where nobody serves the queue yet.
+    fn enqueue(&self, question: G, answer: oneshot::Sender<Result<G::Answer, ErrorCode>>) -> bool {
+        let mut queue = self.queue.lock();
+        queue.waiting.push((question, answer));
+        !std::mem::replace(&mut queue.is_served, true)
+    }
+
+    async fn serve(self: Arc<Self>, options: ConnectionOptions, mut changes: watch::Receiver<Arc<Image>>) {
+        let mut connection = self.queue.lock().connection.take();
+        while let Some(round) = self.next_round(&mut connection) {
+            let (mut requests, mut askers) = (Vec::new(), Vec::new());
+            for waiting in round {
+                let (questions, answers): (Vec<G>, Vec<_>) = waiting.into_iter().unzip();
+                askers.push(questions.iter().map(G::key).zip(answers).collect::<Vec<_>>());
+                requests.push(G::request(questions));
+            }
+            let answered = tokio::select! {
+                biased;
+                Ok(_) = changes.wait_for(|image| self.end.is_gone(image)) => None,
+                answered = self.send(&mut connection, &options, requests) => Some(answered),
+            };
+            let responses = match answered {
+                Some(Ok(responses)) => responses,
+                Some(Err(error)) => {
+                    warn!(broker = %self.end.address, "no answer for the {}: {error}", G::PURPOSE);
+                    Vec::new()
+                }
+                None => {
+                    connection = None;
+                    info!(broker = %self.end.address, "fenced: no answer is awaited for the {}", G::PURPOSE);
+                    Vec::new()
+                }
+            };
+            // Whoever is left without a response finds its channel closed.
+            for (askers, response) in askers.into_iter().zip(responses) {
+                let mut results = G::answers(response);
+                for (key, answer) in askers {
+                    let result = match &mut results {
+                        Ok(results) => results.remove(&key).ok_or(ErrorCode::NetworkException),
+                        Err(code) => Err(*code),
+                    };
+                    // Whoever asked may be gone.
+                    let _ = answer.send(result);
+                }
+            }
+        }
+    }
+
+    /// What each of the next requests carries; `None` where nothing waits: the connection is put by then.
+    fn next_round(&self, connection: &mut Option<Connection>) -> Option<Vec<Vec<Waiting<G>>>> {
+        let mut queue = self.queue.lock();
+        // Whoever has to be heard waits for the answer: a question that is given up is asked in another way, or not at all.
+        queue.waiting.retain(|(_, answer)| !answer.is_closed());
+        if queue.waiting.is_empty() {
+            queue.is_served = false;
+            queue.connection = connection.take();
+            return None;
+        }
+        let mut keys = HashSet::new();
+        let mut by_group: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for waiting in
+            queue.waiting.extract_if(.., |(question, _)| keys.insert((question.group(), question.key())))
+        {
+            by_group.entry(waiting.0.group()).or_default().push(waiting);
+        }
+        Some(by_group.into_values().collect())
+    }
+
+    async fn send(
+        &self,
+        connection: &mut Option<Connection>,
+        options: &ConnectionOptions,
+        requests: Vec<G::Request>,
+    ) -> Result<Vec<<G::Request as Request>::Response>, ConnectionError> {
+        let open = match connection.take().filter(|open| open.broken().is_none()) {
+            Some(open) => open,
+            None => Connection::connect(&self.end.address, options).await?,
+        };
+        let version = open.version_of::<G::Request>(i16::MAX)?;
+        if version < G::VERSION_MIN {
+            return Err(ConnectionError::UnsupportedVersion {
+                peer: open.peer().into(),
+                api: G::Request::KEY,
+                theirs: format!("has versions up to {version}"),
+                ours: format!("needs version {} or later", G::VERSION_MIN),
+            });
+        }
+        let started =
+            requests.into_iter().map(|request| open.start(&request, version, options.request_timeout));
+        let started = started.collect::<Result<Vec<_>, _>>()?;
+        let mut responses = Vec::with_capacity(started.len());
+        for pending in started {
+            responses.push(pending.answer().await?);
+        }
+        *connection = Some(open);
+        Ok(responses)
+    }
+}
+
+/// Where brokers reach each other: `inter.broker.listener.name`, or the first listener that is not TLS or SASL.
+#[must_use]
+pub fn inter_broker_address(config: &BrokerConfig, broker: &BrokerRegistration) -> Option<Address> {
+    let wanted = config.replication.inter_broker_listener.as_deref();
+    let endpoint = match wanted {
+        Some(name) => broker.endpoints.iter().find(|endpoint| endpoint.name == name),
+        None => broker.endpoints.iter().find(|endpoint| endpoint.security_protocol == 0),
+    }?;
+    Address::from_metadata(&endpoint.host, i32::from(endpoint.port))
+}

@@ -1,0 +1,101 @@
+//! The ends of partitions, from their leaders: what the lags of groups are measured against.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+
+use klamm_metadata::rights::Allowed;
+use klamm_protocol::messages::list_offsets_request::{
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
+};
+use klamm_protocol::messages::list_offsets_response::ListOffsetsResponse;
+use klamm_protocol::{ErrorCode, Str};
+use tokio::task::JoinSet;
+
+use crate::core::Core;
+use crate::inter_broker::channel::{BrokerLanes, Gathered};
+
+/// The ListOffsets timestamp that requests the end offset.
+pub(crate) const LATEST: i64 = -1;
+/// Nobody waits longer for another broker: what it does not say is left out.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+/// High watermarks by topic and partition.
+pub type Ends = HashMap<(Str, i32), i64>;
+
+/// What one broker is asked: partitions by topic.
+pub struct Question(BTreeMap<Str, Vec<i32>>);
+
+/// The way to the leaders.
+pub type Leaders = BrokerLanes<Question>;
+
+impl Gathered for Question {
+    /// One question at a time: each has an answer of its own.
+    type Key = ();
+    type Answer = Ends;
+    type Request = ListOffsetsRequest;
+    const PURPOSE: &'static str = "ends";
+    const VERSION_MIN: i16 = 1;
+
+    fn key(&self) {}
+
+    fn request(gathered: Vec<Self>) -> ListOffsetsRequest {
+        let partition = |partition_index| ListOffsetsPartition {
+            partition_index,
+            current_leader_epoch: -1,
+            timestamp: LATEST,
+            ..ListOffsetsPartition::default()
+        };
+        let topics = gathered.into_iter().flat_map(|question| question.0);
+        let topics = topics.map(|(name, partitions)| ListOffsetsTopic {
+            name,
+            partitions: partitions.into_iter().map(partition).collect(),
+            ..ListOffsetsTopic::default()
+        });
+        ListOffsetsRequest { replica_id: -1, topics: topics.collect(), ..ListOffsetsRequest::default() }
+    }
+
+    fn answers(response: ListOffsetsResponse) -> Result<HashMap<(), Ends>, ErrorCode> {
+        let mut ends = Ends::new();
+        for topic in response.topics {
+            for partition in topic.partitions.iter().filter(|it| it.error_code == 0 && it.offset >= 0) {
+                ends.insert((topic.name.detached(), partition.partition_index), partition.offset);
+            }
+        }
+        Ok(HashMap::from([((), ends)]))
+    }
+}
+
+/// Asks the leaders of `partitions`.
+pub async fn ask(core: &Arc<Core>, leaders: &Arc<Leaders>, partitions: Vec<(Str, i32)>) -> Ends {
+    let image = core.image();
+    let mut questions: BTreeMap<i32, BTreeMap<Str, Vec<i32>>> = BTreeMap::new();
+    let mut ends = Ends::new();
+    for (topic, index) in partitions {
+        let Some(partition) = image.partition(&topic, index) else { continue };
+        if partition.leader == core.id.0 {
+            let own = core.partition(Allowed::by_broker(&topic), index).ok();
+            ends.extend(own.map(|own| ((topic, index), own.look(|log| log.high_watermark().0))));
+        } else {
+            questions.entry(partition.leader).or_default().entry(topic).or_default().push(index);
+        }
+    }
+    let mut asked = JoinSet::new();
+    for (leader, question) in questions {
+        let Some(broker) = image.broker(leader).filter(|broker| !broker.fenced).cloned() else { continue };
+        let (core, leaders) = (Arc::clone(core), Arc::clone(leaders));
+        asked.spawn(async move { leaders.ask(&core, &broker, Question(question)).await });
+    }
+    let mut deadline = core.clock.wait(PATIENCE);
+    loop {
+        tokio::select! {
+            answered = asked.join_next() => match answered {
+                Some(Ok(Ok(some))) => ends.extend(some),
+                // What a broker does not say is left out.
+                Some(_) => {}
+                None => return ends,
+            },
+            () = &mut deadline => return ends,
+        }
+    }
+}

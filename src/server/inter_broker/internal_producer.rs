@@ -1,0 +1,130 @@
+//! The broker as a producer to topics of users: of its audit log and of dead letters. It writes with acks=all.
+
+use std::collections::HashMap;
+
+use bytes::Bytes;
+use klamm_metadata::rights::Allowed;
+use klamm_protocol::messages::create_topics_request::{
+    CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
+};
+use klamm_protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
+use klamm_protocol::messages::produce_response::ProduceResponse;
+use klamm_protocol::{ErrorCode, Records, Str};
+use klamm_record::{Rewrite, Scratch, rewrite, walk};
+use klamm_replication::Acks;
+use klamm_types::{Uuid, duration_of_ms};
+
+use crate::core::Core;
+use crate::core::acknowledgement::until_safe;
+use crate::core::error_map::{self, Failure};
+use crate::inter_broker::channel::{BrokerLanes, Gathered};
+
+#[derive(Default)]
+pub struct OwnProducer {
+    others: BrokerLanes<Batch>,
+}
+
+impl OwnProducer {
+    /// Writes a batch to a partition, whoever leads it.
+    pub async fn write(&self, core: &Core, topic: &str, index: i32, records: Bytes) -> Result<(), ErrorCode> {
+        let image = core.image();
+        let found = image.topic(topic).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        let leader = found.partitions.get(&index).ok_or(ErrorCode::UnknownTopicOrPartition)?.leader;
+        if leader == core.id.0 {
+            return write_here(core, topic, index, records).await.map_err(|failure| failure.code);
+        }
+        let broker = image.broker(leader).ok_or(ErrorCode::LeaderNotAvailable)?;
+        let batch = Batch { topic: topic.into(), topic_id: found.id, index, records };
+        let code = self.others.ask(core, broker, batch).await?;
+        if code == ErrorCode::None { Ok(()) } else { Err(code) }
+    }
+}
+
+async fn write_here(core: &Core, topic: &str, index: i32, mut records: Bytes) -> Result<(), Failure> {
+    let partition = core.partition(Allowed::by_broker(topic), index)?;
+    // The topic's rules hold as they would on another broker.
+    let rules = partition.walk_rules(core.clock.now_ms());
+    let walked = walk(&records, &rules, &mut Scratch::default())?;
+    if !matches!(walked.rewrite, Rewrite::None) {
+        records = rewrite(&records, &walked, &rules, &mut Scratch::default())?.into();
+    }
+    let accepted = partition.append(&records, Acks::All, -1, rules.now_ms).map_err(|error| {
+        core.note_failure(&partition, &error);
+        error_map::of_partition(&error)
+    })?;
+    let deadline = core.clock.elapsed() + duration_of_ms(core.config().request_timeout_ms);
+    until_safe(core, &partition, &accepted.durability, deadline).await
+}
+
+/// Makes a topic with these settings, and with the cluster's defaults for all else.
+pub async fn make_topic(core: &Core, topic: &str, settings: &[(&str, &str)]) -> Result<(), ErrorCode> {
+    let topic = CreatableTopic {
+        name: topic.into(),
+        configs: settings.iter().map(|(name, value)| setting(name, value)).collect(),
+        num_partitions: -1,
+        replication_factor: -1,
+        ..CreatableTopic::default()
+    };
+    let request = CreateTopicsRequest { topics: vec![topic], ..CreateTopicsRequest::default() };
+    let answer = core.controller.create_topics(request).await;
+    let codes = answer.topics.iter().map(|topic| ErrorCode::from_wire(topic.error_code));
+    match codes.into_iter().find(|code| !matches!(code, ErrorCode::None | ErrorCode::TopicAlreadyExists)) {
+        Some(code) => Err(code),
+        None => {
+            core.partitions_made().await;
+            Ok(())
+        }
+    }
+}
+
+/// One key of a new topic.
+pub fn setting(name: &str, value: &(impl ToString + ?Sized)) -> CreatableTopicConfig {
+    CreatableTopicConfig {
+        name: name.into(),
+        value: Some(Str::from(value.to_string())),
+        ..CreatableTopicConfig::default()
+    }
+}
+
+/// A batch for another broker.
+struct Batch {
+    topic: Str,
+    topic_id: Uuid,
+    index: i32,
+    records: Bytes,
+}
+
+impl Gathered for Batch {
+    type Key = ();
+    type Answer = ErrorCode;
+    type Request = ProduceRequest;
+    const PURPOSE: &'static str = "producer";
+    const VERSION_MIN: i16 = 3;
+
+    /// Each request has one.
+    fn key(&self) {}
+
+    fn request(batches: Vec<Self>) -> ProduceRequest {
+        let topic_data = batches.into_iter().map(|batch| TopicProduceData {
+            name: batch.topic,
+            topic_id: batch.topic_id,
+            partition_data: vec![PartitionProduceData {
+                index: batch.index,
+                records: Some(Records::Inline(batch.records)),
+                ..PartitionProduceData::default()
+            }],
+            ..TopicProduceData::default()
+        });
+        ProduceRequest {
+            acks: -1,
+            timeout_ms: 30_000,
+            topic_data: topic_data.collect(),
+            ..ProduceRequest::default()
+        }
+    }
+
+    fn answers(response: ProduceResponse) -> Result<HashMap<(), ErrorCode>, ErrorCode> {
+        let partitions = response.responses.into_iter().flat_map(|topic| topic.partition_responses);
+        Ok(partitions.map(|partition| ((), ErrorCode::from_wire(partition.error_code))).collect())
+    }
+}

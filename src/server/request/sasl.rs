@@ -1,0 +1,265 @@
+//! Logins (SASL) at the listeners that ask for one: what a connection may say before it, who it is after it, and when
+//! it has to prove that again (KIP-368).
+//!
+//! ```text
+//! SaslHandshake 1, SaslAuthenticate 0 to 2     tokens come in requests
+//! SaslHandshake 0, tokens                      bare, with their size alone, from clients before Kafka 1.0
+//! ```
+//! Promised: before its login nothing of a client is parsed but ApiVersions and these requests; a refusal is told late,
+//! does not say whether there is such a user, and is the last that the connection hears.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use klamm_net::frames::REQUEST_BYTES_MIN;
+use klamm_net::{Answer, Peer, Piece, Reply, Stranger};
+use klamm_protocol::messages::sasl_authenticate_request::SaslAuthenticateRequest;
+use klamm_protocol::messages::sasl_authenticate_response::SaslAuthenticateResponse;
+use klamm_protocol::messages::sasl_handshake_request::SaslHandshakeRequest;
+use klamm_protocol::messages::sasl_handshake_response::SaslHandshakeResponse;
+use klamm_protocol::{ApiKey, ErrorCode, Request};
+use klamm_security::{Mechanism, Principal};
+
+use super::call::{Call, Refusal, text};
+use crate::access::authentication::exchange::{self, Exchange, Step, World};
+use crate::access::authentication::rules::{ListenerRules, MechanismRules};
+use crate::access::authentication::{Logins, shown};
+
+/// From this version of SaslHandshake on, tokens come in requests.
+const TOKENS_IN_REQUESTS_FROM: i16 = 1;
+/// A connection proves no more often than this again who it is.
+const REAUTHENTICATION_PAUSE: Duration = Duration::from_secs(1);
+
+/// The login of one connection.
+pub(crate) struct Login {
+    logins: Arc<Logins>,
+    listener: Arc<ListenerRules>,
+    state: State,
+}
+
+enum State {
+    Stranger,
+    /// Tokens go to and fro.
+    Proving(Proving),
+    Known(Known),
+    /// The answer that ends the connection is on its way.
+    Refused,
+}
+
+struct Proving {
+    mechanism: Arc<MechanismRules>,
+    exchange: Exchange,
+    is_bare: bool,
+    /// Who proves it once more.
+    before: Option<Known>,
+}
+
+#[derive(Clone)]
+struct Known {
+    mechanism: Mechanism,
+    principal: Arc<Principal>,
+    /// When it proved that again, if it has.
+    again: Option<Duration>,
+    /// When it has to have proved again who it is.
+    until: Option<Duration>,
+}
+
+impl fmt::Debug for Login {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Login").finish_non_exhaustive()
+    }
+}
+
+/// What became of a frame.
+pub(crate) enum Taken {
+    /// It is for the listener's APIs.
+    Passed,
+    Answered(Reply),
+    /// It was the last of a login: the client is this one now.
+    Proved(Arc<Peer>, Reply),
+}
+
+impl Login {
+    /// The state of a new connection; `None` if its listener requires no authentication.
+    pub(crate) fn begin(logins: &Arc<Logins>, peer: &Peer) -> Option<Box<Self>> {
+        let listener = Arc::clone(logins.rules.of(&peer.listener)?);
+        Some(Box::new(Self { logins: Arc::clone(logins), listener, state: State::Stranger }))
+    }
+
+    /// What holds until the client has proved who it is.
+    pub(crate) fn stranger(&self) -> Option<Stranger> {
+        let is_bare = match &self.state {
+            State::Known(_) => return None,
+            State::Proving(Proving { before: Some(_), .. }) => return None,
+            State::Proving(proving) => proving.is_bare,
+            State::Stranger | State::Refused => false,
+        };
+        let min = if is_bare { 0 } else { REQUEST_BYTES_MIN };
+        Some(Stranger { frame_bytes: min..=self.logins.rules.receive_bytes_max })
+    }
+
+    /// Serves what belongs to the login, and ends the connection for what must not come before it.
+    pub(crate) fn take(&mut self, peer: &Arc<Peer>, frame: &Bytes) -> Taken {
+        let now = self.logins.clock.elapsed();
+        match std::mem::replace(&mut self.state, State::Refused) {
+            State::Refused => Taken::Answered(Reply::Now(Answer::Silence)),
+            State::Proving(proving) => self.prove(proving, peer, frame),
+            State::Stranger => match api_key(frame) {
+                Some(ApiKey::ApiVersions) => {
+                    self.state = State::Stranger;
+                    Taken::Passed
+                }
+                Some(ApiKey::SaslHandshake) => self.shake_hands(None, peer, frame),
+                Some(other) => closed(format!("{} before the login", other.name())),
+                None => closed("the client sent no request of Kafka's before its login"),
+            },
+            State::Known(known) => {
+                let is_soon = known.again.is_some_and(|again| now < again + REAUTHENTICATION_PAUSE);
+                if known.until.is_some() && !is_soon && api_key(frame) == Some(ApiKey::SaslHandshake) {
+                    return self.shake_hands(Some(known), peer, frame);
+                }
+                if known.until.is_some_and(|until| now > until) {
+                    return closed(
+                        "the client has not proved again in time who it is (connections.max.reauth.ms)",
+                    );
+                }
+                self.state = State::Known(known);
+                Taken::Passed
+            }
+        }
+    }
+
+    /// Whether the client has logged in, and that has not run out.
+    pub(crate) fn holds(&self) -> bool {
+        let State::Known(known) = &self.state else { return false };
+        known.until.is_none_or(|until| self.logins.clock.elapsed() <= until)
+    }
+
+    /// The client names its mechanism.
+    fn shake_hands(&mut self, before: Option<Known>, peer: &Arc<Peer>, frame: &Bytes) -> Taken {
+        let (call, request) = match read::<SaslHandshakeRequest>(peer, frame) {
+            Ok(read) => read,
+            Err(refusal) => return closed(refusal.to_string()),
+        };
+        let wanted = request.mechanism.as_str();
+        let known = self.listener.mechanism(wanted);
+        // Whoever is in stays with its mechanism.
+        let found =
+            known.filter(|found| before.as_ref().is_none_or(|before| before.mechanism == found.mechanism));
+        let mechanisms = self.listener.names().map(Into::into).collect();
+        let Some(mechanism) = found.map(Arc::clone) else {
+            let error_code = ErrorCode::UnsupportedSaslMechanism.code();
+            let response = SaslHandshakeResponse { error_code, mechanisms };
+            let reason = format!("the listener has no login by {:?}", shown(wanted));
+            return self.refuse(call.answer(&response), reason);
+        };
+        let is_bare = call.version < TOKENS_IN_REQUESTS_FROM;
+        let exchange = Exchange::begin(mechanism.mechanism);
+        self.state = State::Proving(Proving { mechanism, exchange, is_bare, before });
+        Taken::Answered(call.reply(&SaslHandshakeResponse { mechanisms, ..Default::default() }))
+    }
+
+    /// The client sends a token.
+    fn prove(&mut self, proving: Proving, peer: &Arc<Peer>, frame: &Bytes) -> Taken {
+        let Proving { mechanism, exchange, is_bare, before } = proving;
+        let (call, token) = if is_bare {
+            (None, frame.clone())
+        } else {
+            match read::<SaslAuthenticateRequest>(peer, frame) {
+                Ok((call, request)) => (Some(call), request.auth_bytes),
+                Err(refusal) => return closed(refusal.to_string()),
+            }
+        };
+        let image = self.logins.controller.image();
+        let world = World {
+            image: &image,
+            nodes: self.logins.rules.nodes.as_ref(),
+            tokens: &self.logins.tokens,
+            now_ms: self.logins.clock.now_ms(),
+        };
+        let step = exchange
+            .step(&token, &mechanism, &world)
+            .and_then(|step| step.by(before.as_ref().map(|it| &*it.principal)));
+        match step {
+            Ok(Step::Asked(question, exchange)) => {
+                self.state = State::Proving(Proving { mechanism, exchange, is_bare, before });
+                Taken::Answered(Reply::Now(answer(call.as_ref(), &question, None)))
+            }
+            Ok(Step::Proved { last, principal, expires_ms }) => {
+                let lifetime = mechanism.lifetime(expires_ms.map(|expires_ms| expires_ms - world.now_ms));
+                let now = self.logins.clock.elapsed();
+                let principal = Arc::new(principal);
+                self.state = State::Known(Known {
+                    mechanism: mechanism.mechanism,
+                    principal: Arc::clone(&principal),
+                    again: before.map(|_| now),
+                    until: lifetime.map(|lifetime| now + lifetime),
+                });
+                tracing::debug!(peer = &*peer.address, %principal, "logged in by {}", mechanism.mechanism);
+                let reply = Reply::Now(answer(call.as_ref(), &last, lifetime));
+                Taken::Proved(Arc::new(Peer { principal, ..Peer::clone(peer) }), reply)
+            }
+            Err(refused) => {
+                let told = exchange::told(mechanism.mechanism, before.is_some());
+                let response = SaslAuthenticateResponse {
+                    error_code: ErrorCode::SaslAuthenticationFailed.code(),
+                    error_message: text(told),
+                    ..SaslAuthenticateResponse::default()
+                };
+                // Whoever sends bare tokens is told by the connection's end.
+                let last = call.map_or(Answer::Silence, |call| call.answer(&response));
+                self.refuse(last, format!("a login by {} is refused: {refused}", mechanism.mechanism))
+            }
+        }
+    }
+
+    /// Ends the connection with this answer, after the delay that makes guessing slow.
+    fn refuse(&self, last: Answer, reason: String) -> Taken {
+        let pieces = if let Answer::Send(pieces) = last { pieces } else { Vec::new() };
+        let (clock, delay) = (Arc::clone(&self.logins.clock), self.logins.rules.refusal_delay);
+        Taken::Answered(Reply::Later(Box::pin(async move {
+            clock.wait(delay).await;
+            Answer::Last { pieces, reason }
+        })))
+    }
+}
+
+/// What a frame asks for; nothing else of it is read.
+fn api_key(frame: &Bytes) -> Option<ApiKey> {
+    let key = frame.get(..2)?;
+    ApiKey::from_key(i16::from_be_bytes([key[0], key[1]]))
+}
+
+fn closed(reason: impl Into<String>) -> Taken {
+    Taken::Answered(Reply::Now(Answer::Close { reason: reason.into() }))
+}
+
+/// The one request that may come now.
+fn read<R: Request>(peer: &Arc<Peer>, frame: &Bytes) -> Result<(Call, R), Refusal> {
+    if api_key(frame) != Some(R::KEY) {
+        return Err(Refusal::OutOfTurn { expected: R::KEY.name() });
+    }
+    let call = Call::parse(frame.clone(), peer)?;
+    if !R::KEY.api().versions().contains(&call.version) {
+        return Err(Refusal::UnsupportedVersion { api: R::KEY.name(), version: call.version });
+    }
+    let request = call.decode()?;
+    Ok((call, request))
+}
+
+/// A token of the broker's, as the client's came.
+fn answer(call: Option<&Call>, token: &[u8], lifetime: Option<Duration>) -> Answer {
+    let token = Bytes::copy_from_slice(token);
+    let Some(call) = call else {
+        let size = u32::try_from(token.len()).unwrap_or(u32::MAX).to_be_bytes();
+        return Answer::Send(vec![Piece::Bytes(Bytes::copy_from_slice(&size)), Piece::Bytes(token)]);
+    };
+    let lifetime_ms = lifetime.map_or(0, |lifetime| lifetime.as_millis());
+    call.answer(&SaslAuthenticateResponse {
+        auth_bytes: token,
+        session_lifetime_ms: i64::try_from(lifetime_ms).unwrap_or(i64::MAX),
+        ..SaslAuthenticateResponse::default()
+    })
+}

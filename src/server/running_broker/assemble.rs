@@ -1,0 +1,130 @@
+//! Opens the logs and wires the parts of a broker together.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use klamm_metadata::Image;
+use klamm_metadata::rights::authorizer_of;
+use klamm_replication::{Partitions, SessionCache, Throttle};
+use klamm_types::{BrokerId, TopicPartition, Uuid, random};
+use tokio::sync::watch;
+use tracing::error;
+
+use super::absent_directory::AbsentDirectory;
+use super::metadata_publisher::warn_of_passed_over;
+use super::{BrokerError, BrokerOptions};
+use crate::access::client_quotas::ClientQuotas;
+use crate::broker::Broker;
+use crate::core::{Core, Failures};
+use crate::groups::Groups;
+use crate::request::request_times::RequestTimes;
+use crate::schema_check::SchemaCheck;
+use crate::share::{Persister, ShareStates, Shares};
+use crate::tasks::flusher::{Flusher, OnFailure};
+use crate::tasks::isr::{AskController, IsrQueue};
+use crate::telemetry::Telemetry;
+use crate::transactions::verifier::TransactionVerifier;
+use crate::transactions::{TransactionServices, Transactions};
+
+/// Opens the logs that the metadata assigns to this broker, on up to `threads` threads. Blocks.
+pub(super) fn open_core(options: &BrokerOptions, threads: usize) -> Result<Arc<Core>, BrokerError> {
+    let BrokerOptions { node_id, controller, directories, clock, .. } = options;
+    let (id, image) = (BrokerId(*node_id), controller.image());
+    let config = Arc::new(image.broker_config(&options.config, id.0));
+    warn_of_passed_over(&options.config, &config);
+    let partitions = Arc::new(Partitions::open(
+        id,
+        Arc::clone(directories),
+        Arc::clone(clock),
+        Arc::clone(&image),
+        Arc::clone(&config),
+        threads,
+    )?);
+    report_absent_directories(options, &image, &partitions);
+    let metadata_dir = config.metadata_log_dir.clone();
+    Ok(Arc::new(Core {
+        id,
+        cluster_id: options.cluster_id.clone(),
+        clock: Arc::clone(clock),
+        controller: controller.clone(),
+        failures: Failures::new(
+            Arc::clone(&partitions),
+            Arc::clone(directories),
+            controller.clone(),
+            metadata_dir,
+        ),
+        partitions,
+        directories: Arc::clone(directories),
+        inter_broker_options: options.calls.brokers.clone(),
+        config: ArcSwap::new(config),
+        stopping: watch::Sender::new(false),
+    }))
+}
+
+/// Names the directories that the metadata has offline partitions in, and that this node was not started with.
+fn report_absent_directories(options: &BrokerOptions, image: &Image, partitions: &Partitions) {
+    let mut absent: BTreeMap<Uuid, Vec<TopicPartition>> = BTreeMap::new();
+    let present = options.directories.log_dir_ids();
+    for topic in image.topics().iter() {
+        let Some(here) = partitions.topic_by_id(topic.id) else { continue };
+        for (index, registered) in topic.partitions.iter().filter(|(index, _)| here.is_offline(**index)) {
+            let directory = registered.directory_of(options.node_id);
+            if !directory.is_reserved() && !present.contains(&directory) {
+                absent.entry(directory).or_default().push(TopicPartition::new(topic.name.clone(), *index));
+            }
+        }
+    }
+    for (id, partitions) in absent {
+        error!(
+            "{}. They stay offline until the node is started with that directory: mount its disk, and name it with -d \
+            or in log.dirs. If it is lost for good, delete their topics ('klamm topics delete')",
+            AbsentDirectory { id, partitions }
+        );
+    }
+}
+
+pub(super) fn start_flusher(core: &Core) -> Result<Flusher, BrokerError> {
+    let failures = core.failures.clone();
+    let on_failure: Arc<OnFailure> = Arc::new(move |partition, error| {
+        error!(partition = %partition.id(), "cannot flush the log: {error}");
+        failures.look();
+    });
+    Flusher::start(core.partitions.surroundings(), &on_failure)
+        .map_err(|error| BrokerError::Internal(format!("cannot start a thread to flush logs: {error}")))
+}
+
+pub(super) fn assemble(core: Arc<Core>, options: &BrokerOptions) -> Arc<Broker> {
+    let (config, image) = (core.config(), core.image());
+    let share_states = ShareStates::new(&core, Arc::new(()));
+    let persister = Persister::new(&share_states);
+    let groups = Groups::new(&core, Arc::clone(&persister));
+    let transactions = Transactions::new(&core, TransactionServices::new(Arc::clone(&groups)));
+    let schemas = SchemaCheck::default();
+    schemas.set_awaited(options.awaits_schemas);
+    Arc::new(Broker {
+        groups,
+        verifier: TransactionVerifier::new(&transactions),
+        transactions,
+        share_states,
+        shares: Shares::new(&core, persister),
+        sessions: SessionCache::new(config.fetch_session_slots_max, random::seed()),
+        leader_throttle: Throttle::new(config.quota_windows.replication),
+        isr: Arc::new(IsrQueue::new(Box::new(AskController(core.controller.clone())))),
+        mover: Arc::default(),
+        leaders: Arc::default(),
+        schemas,
+        certificates: Arc::clone(&options.certificates),
+        logins: Arc::clone(&options.logins),
+        authorizer: config.authorizer.as_ref().map(authorizer_of),
+        quotas: ClientQuotas::new(
+            Arc::clone(&core.clock),
+            config.quota_windows.clients,
+            image.client_quotas(),
+        ),
+        census: Arc::default(),
+        request_times: config.metrics_listener.is_some().then(|| RequestTimes::new(Arc::clone(&core.clock))),
+        telemetry: Telemetry::default(),
+        core,
+    })
+}

@@ -1,0 +1,71 @@
+//! The task that applies each new image of the metadata to a broker.
+
+use std::sync::Arc;
+
+use klamm_config::{BrokerConfig, consequence_for_topics};
+use klamm_net::quotas::ConnectionQuotas;
+use klamm_replication::Fetchers;
+use klamm_security::quotas::AddressRates;
+use tokio::task::spawn_blocking;
+use tracing::{error, warn};
+
+use crate::access::connection_limits;
+use crate::broker::Broker;
+use crate::tasks::fetcher_sources::NodeSources;
+
+/// Follows the images until the broker begins to stop: dynamic configuration first, then partitions. What it is at
+/// then it ends.
+pub(super) async fn follow(broker: Arc<Broker>, quotas: ConnectionQuotas) {
+    let mut changes = broker.core.controller.changes();
+    let fetchers = Fetchers::new(Arc::new(NodeSources(Arc::clone(&broker.core))));
+    loop {
+        let image = Arc::clone(&changes.borrow_and_update());
+        let (worker, quotas) = (Arc::clone(&broker), quotas.clone());
+        let applied = spawn_blocking(move || {
+            let before = worker.core.config();
+            let config = Arc::new(image.broker_config(&before, worker.core.id.0));
+            let config = if *before == *config {
+                // The same settings keep their identity: nothing is applied anew.
+                before
+            } else {
+                warn_of_passed_over(&before, &config);
+                limit_connections(&quotas, &config);
+                worker.certificates.follow(&config);
+                config
+            };
+            worker.core.config.store(Arc::clone(&config));
+            if worker.quotas.follow(image.client_quotas()) {
+                quotas.set_address_rates(AddressRates::of(image.client_quotas()));
+            }
+            worker.core.partitions.apply(image, config);
+            worker.shares.follow();
+            worker.groups.follow();
+            worker.transactions.follow();
+            worker.share_states.follow();
+        });
+        if let Err(error) = applied.await {
+            error!("cannot apply the metadata: {error}");
+        }
+        fetchers.follow(&broker.core.partitions.take_changed());
+        tokio::select! {
+            changed = changes.changed() => if changed.is_err() { break },
+            () = broker.core.stopping() => break,
+        }
+    }
+    fetchers.close().await;
+}
+
+pub(super) fn limit_connections(quotas: &ConnectionQuotas, config: &BrokerConfig) {
+    match connection_limits::of(config) {
+        Ok(limits) => quotas.set_limits(limits),
+        Err(error) => warn!("{error}"),
+    }
+}
+
+/// Says of each dynamic setting once that it is passed over: `before` were others.
+pub(super) fn warn_of_passed_over(before: &BrokerConfig, config: &BrokerConfig) {
+    let known: Vec<_> = before.passed_over().collect();
+    for error in config.passed_over().filter(|error| !known.contains(error)) {
+        warn!("a dynamic broker setting is ignored: {error}{}", consequence_for_topics(error));
+    }
+}

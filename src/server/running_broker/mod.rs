@@ -1,0 +1,230 @@
+//! Starts and stops a broker. The caller owns the rest of the node: its directories, its controller, and the broker's
+//! registration and heartbeats.
+
+mod absent_directory;
+mod assemble;
+mod maintenance;
+mod metadata_publisher;
+
+use std::sync::Arc;
+use std::thread::available_parallelism;
+use std::time::Duration;
+
+use klamm_config::BrokerConfig;
+use klamm_controller::Controller;
+use klamm_net::Peer;
+use klamm_net::budget::Budget;
+use klamm_net::listener::{Attacher, Gate, Listener};
+use klamm_net::quotas::{ConnectionLimits, ConnectionQuotas};
+use klamm_net::socket::Socket;
+use klamm_security::quotas::AddressRates;
+use klamm_storage::{LogDirectories, LogPoint, StorageError};
+use klamm_types::{Clock, task};
+use thiserror::Error;
+use tokio::task::{JoinError, JoinHandle, spawn_blocking};
+
+pub use self::absent_directory::{AbsentDirectory, abbreviated_list};
+pub use self::maintenance::Work;
+use self::metadata_publisher::limit_connections;
+use crate::access::audit_log::AuditLog;
+use crate::access::authentication::Logins;
+use crate::access::certificates::{Calls, Certificates};
+use crate::access::{audit_topic, connection_limits};
+use crate::broker::Broker;
+use crate::coordinators;
+use crate::core::Core;
+use crate::metrics::Subject;
+use crate::schema_check::KnowSchemas;
+use crate::tasks::flusher::Flusher;
+use crate::tasks::replica_directories::{self, Untold};
+use crate::tasks::{cleaner, housekeeping, isr, mover};
+use crate::transactions::verifier::VerifyTransactions;
+
+/// Logs closed concurrently per processor: closing waits for the disk, not for the CPU.
+const CLOSING_THREADS: usize = 8;
+
+/// What a broker is started with.
+pub struct BrokerOptions {
+    pub node_id: i32,
+    pub cluster_id: String,
+    /// The static configuration; dynamic settings come from the metadata.
+    pub config: Arc<BrokerConfig>,
+    pub clock: Arc<dyn Clock>,
+    /// Its metadata image must already contain this broker's registration.
+    pub controller: Controller,
+    pub directories: Arc<LogDirectories>,
+    pub certificates: Arc<Certificates>,
+    pub calls: Calls,
+    pub logins: Arc<Logins>,
+    pub connection_limits: ConnectionLimits,
+    /// Whether the caller will call [`RunningBroker::know_schemas_by`].
+    pub awaits_schemas: bool,
+    /// The client listeners: bound, but not yet accepting.
+    pub listeners: Vec<Listener>,
+}
+
+/// Why a broker did not start, or did not stop cleanly.
+#[derive(Debug, Error)]
+pub enum BrokerError {
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+    /// A task panicked, or a thread could not be started.
+    #[error("{0}")]
+    Internal(String),
+}
+
+impl From<JoinError> for BrokerError {
+    fn from(error: JoinError) -> Self {
+        Self::Internal(error.to_string())
+    }
+}
+
+/// A broker that serves clients. Dropping it without [`RunningBroker::stop`] is an unclean shutdown.
+pub struct RunningBroker {
+    broker: Arc<Broker>,
+    gate: Gate<Broker>,
+    flusher: Flusher,
+    /// Aborted at shutdown.
+    tasks: Vec<JoinHandle<()>>,
+    /// Awaited at shutdown: they watch [`Core::stopping`].
+    workers: Vec<JoinHandle<()>>,
+}
+
+impl RunningBroker {
+    /// Opens the logs, starts the background tasks and accepts connections.
+    pub async fn start(options: BrokerOptions) -> Result<Self, BrokerError> {
+        let open = move || {
+            // Recovery may log a line for each of thousands of partitions.
+            let core = klamm_observe::with_all_distinct_lines(|| assemble::open_core(&options, processors()));
+            core.map(|core| (core, options))
+        };
+        let (core, options) = spawn_blocking(open).await??;
+        let flusher = assemble::start_flusher(&core)?;
+        let broker = assemble::assemble(Arc::clone(&core), &options);
+        let config = core.config();
+        let rates = AddressRates::of(core.image().client_quotas());
+        let quotas = ConnectionQuotas::new(Arc::clone(&core.clock), options.connection_limits, rates);
+        limit_connections(&quotas, &config);
+        let limits = connection_limits::of_each(&config);
+        let budget =
+            Budget::new(config.queued_max_request_bytes.map_or(usize::MAX / 2, |bytes| bytes as usize));
+        let gate = Gate::new(Arc::clone(&broker), limits, quotas.clone(), budget, Arc::clone(&core.clock));
+        let mut running = Self { broker, gate, flusher, tasks: Vec::new(), workers: Vec::new() };
+        let is_standalone = !core.controller.is_member();
+        let mut untold = Untold::default();
+        if is_standalone {
+            // The local controller responds immediately.
+            untold.tell(&core).await;
+        }
+        running.spawn_background_tasks(quotas, untold);
+        if is_standalone {
+            // A partition that was found in another directory gets its leader with the image that records this.
+            core.partitions_made().await;
+        }
+        options.listeners.into_iter().for_each(|listener| running.gate.open(listener));
+        Ok(running)
+    }
+
+    fn spawn_background_tasks(&mut self, quotas: ConnectionQuotas, untold: Untold) {
+        let broker = Arc::clone(&self.broker);
+        let core = || Arc::clone(&broker.core);
+        self.spawn(coordinators::run(Arc::clone(&broker.groups)));
+        self.spawn(coordinators::run(Arc::clone(&broker.transactions)));
+        self.spawn(coordinators::run(Arc::clone(&broker.share_states)));
+        self.spawn(Arc::clone(&broker.certificates).watch(Arc::clone(&broker.core.clock)));
+        self.spawn(broker.core.controller.clone().remove_expired_tokens());
+        self.spawn(Arc::clone(&broker.logins).keep_keys());
+        broker.groups.follow();
+        broker.transactions.follow();
+        broker.share_states.follow();
+        self.spawn_worker(metadata_publisher::follow(Arc::clone(&broker), quotas));
+        self.spawn_worker(housekeeping::run(core()));
+        self.spawn_worker(cleaner::run(core()));
+        self.spawn_worker(mover::run(core(), Arc::clone(&broker.mover)));
+        self.spawn_worker(isr::run(core(), Arc::clone(&broker.isr)));
+        self.spawn_worker(replica_directories::run(core(), untold));
+    }
+
+    /// Runs a task that is aborted at shutdown.
+    pub fn spawn(&mut self, task: impl Future<Output = ()> + Send + 'static) {
+        self.tasks.push(task::spawn(task));
+    }
+
+    /// Runs a task that shutdown waits for. It must end after [`Core::stopping`] resolves.
+    pub fn spawn_worker(&mut self, worker: impl Future<Output = ()> + Send + 'static) {
+        self.workers.push(task::spawn(worker));
+    }
+
+    #[must_use]
+    pub fn core(&self) -> &Arc<Core> {
+        &self.broker.core
+    }
+
+    #[must_use]
+    pub fn certificates(&self) -> &Arc<Certificates> {
+        &self.broker.certificates
+    }
+
+    #[must_use]
+    pub fn metrics_subject(&self) -> Subject {
+        Subject::of_broker(&self.broker)
+    }
+
+    /// Serves a connection that did not come through a listener.
+    pub fn attach(&self, socket: Socket, peer: Peer) {
+        self.gate.attach(socket, peer);
+    }
+
+    /// [`RunningBroker::attach`] as a function that other tasks can hold.
+    #[must_use]
+    pub fn attacher(&self) -> Attacher {
+        self.gate.attacher()
+    }
+
+    /// Sets the validator for topics with schema validation. Only the first call takes effect.
+    pub fn know_schemas_by(&self, known: Arc<dyn KnowSchemas>) {
+        let _ = self.broker.schemas.known.set(known);
+    }
+
+    /// Replaces the local transaction coordinator in transaction verification, so that tests can script its responses.
+    pub fn verify_transactions_by(&self, own: Arc<dyn VerifyTransactions>) {
+        self.broker.verifier.set_own(own);
+    }
+
+    /// Starts writing the audit log if its target is a topic. For a file, see [`AuditLog::into_file`].
+    pub fn write_audit(&mut self, log: &AuditLog) {
+        if let Some((topic, lines)) = log.for_topic() {
+            self.spawn_worker(audit_topic::run(Arc::clone(self.core()), topic, lines));
+        }
+    }
+
+    /// Resolves when the broker can no longer serve because its log directories have failed.
+    pub async fn failed(&self) {
+        self.broker.core.failures.fatal().await;
+    }
+
+    /// Gives clients up to `drain` to receive outstanding responses, ends the tasks, and closes the logs. Returns the
+    /// offsets to checkpoint.
+    pub async fn stop(self, drain: Duration) -> Result<Vec<LogPoint>, BrokerError> {
+        let Self { broker, gate, flusher, tasks, workers } = self;
+        broker.core.stopping.send_replace(true);
+        gate.close(drain).await;
+        for task in tasks {
+            task.abort();
+            // The expected outcome is cancellation.
+            let _ = task.await;
+        }
+        for worker in workers {
+            worker.await?;
+        }
+        let close = move || {
+            flusher.close();
+            broker.core.partitions.close(processors() * CLOSING_THREADS)
+        };
+        Ok(spawn_blocking(close).await?)
+    }
+}
+
+fn processors() -> usize {
+    available_parallelism().map_or(2, usize::from)
+}

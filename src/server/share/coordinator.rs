@@ -1,0 +1,134 @@
+//! The states of share partitions as the runtime has them coordinated, in `__share_group_state`.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use klamm_config::BrokerConfig;
+use klamm_coordinator::share::state::{self, Answer, Request, Surroundings, batches_of, replay};
+use klamm_coordinator::{Client, LogError};
+use klamm_metadata::rights::{Allowed, named};
+use klamm_protocol::messages::create_topics_request::CreatableTopic;
+use klamm_replication::PartitionError;
+use klamm_types::Offset;
+use tokio::task::spawn_blocking;
+
+use crate::coordinators::{
+    Around, Asked, Asking, Coordinators, Effects, MIN_IN_SYNC, Shard, Slot, Step, codec_of,
+};
+use crate::inter_broker::internal_producer::setting;
+
+/// The share coordinators.
+pub type ShareStates = Coordinators<state::Shard>;
+
+/// The log below this offset may be deleted.
+pub struct Prune(Offset);
+
+impl ShareStates {
+    /// Asks for this broker or another. `id` is the request's key as text.
+    pub fn ask_as_broker(&self, id: &str, request: Request) -> Asking<Answer> {
+        self.ask(Ok(Allowed::by_broker(id)), Client::default(), 0, request)
+    }
+}
+
+impl Shard for state::Shard {
+    const TOPIC: &'static str = "__share_group_state";
+    const WHAT: &'static str = "share partitions";
+    type Named = named::Group;
+    type Request = Request;
+    type Answer = Answer;
+    type News = std::convert::Infallible;
+    type Errand = Prune;
+    type Services = ();
+
+    fn topic(config: &BrokerConfig, replicas: i16) -> CreatableTopic {
+        let settings = &config.groups.share.coordinator;
+        let replicas = settings.topic_replication_factor.unwrap_or(replicas);
+        let min_isr = settings.topic_min_isr.unwrap_or_else(|| MIN_IN_SYNC.min(replicas.into()));
+        CreatableTopic {
+            num_partitions: settings.topic_partitions,
+            replication_factor: replicas,
+            configs: vec![
+                setting("compression.type", "producer"),
+                // Updates have one key and all count: the coordinator alone knows what may go.
+                setting("cleanup.policy", "delete"),
+                setting("retention.ms", &-1),
+                // Kafka leaves this one to the broker's default, which then deletes states that are in use.
+                setting("retention.bytes", &-1),
+                setting("min.insync.replicas", &min_isr),
+                setting("segment.bytes", &settings.topic_segment_bytes),
+            ],
+            ..CreatableTopic::default()
+        }
+    }
+
+    fn replay(&mut self, bytes: &Bytes, from: Offset) -> Result<Offset, LogError> {
+        replay(self, bytes, from)
+    }
+
+    fn step(
+        &mut self,
+        around: &Around<'_>,
+        (): &(),
+        step: Step<'_, Self>,
+    ) -> Result<Effects<Self>, LogError> {
+        let Around { now, image, record_bytes_max, log_end, .. } = *around;
+        let settings = &around.config.groups.share.coordinator;
+        let around = Surroundings { now, image, settings, record_bytes_max, log_end };
+        let (mut records, mut answers, mut errands) = (Vec::new(), Vec::new(), Vec::new());
+        match step {
+            Step::Loaded => self.loaded(&around),
+            Step::Handle(Asked { token, request, .. }) => {
+                let (record, answer) = self.handle(&around, request);
+                records.extend(record);
+                answers.push((token, answer));
+            }
+            Step::Tick => records = self.tick(&around),
+            Step::Follow(changes) if changes.gone.is_empty() => {}
+            Step::Follow(_) => records = self.forget_deleted(&around),
+            Step::Expire => {
+                // A topic may have been deleted while nobody coordinated this partition.
+                records = self.forget_deleted(&around);
+                errands.push(Prune(self.needed_from(log_end)));
+            }
+        }
+        let batches = batches_of(&records, now.wall_ms, codec_of(settings.topic_codec), record_bytes_max)?;
+        Ok(Effects { batches, answers, errands })
+    }
+
+    fn next_deadline_ms(&self) -> Option<i64> {
+        self.next_deadline_ms()
+    }
+
+    fn count(&self) -> usize {
+        self.count()
+    }
+
+    fn expiry_interval_ms(config: &BrokerConfig) -> i64 {
+        config.groups.share.coordinator.prune_interval_ms
+    }
+
+    fn commit_timeout_ms(config: &BrokerConfig) -> i64 {
+        config.groups.share.coordinator.write_timeout_ms
+    }
+
+    fn run(slot: &Arc<Slot<Self>>, errands: Vec<Prune>) {
+        let Ok(start) = slot.partition.with_log(slot.epoch.0, |log| Ok(log.log_start_offset())) else {
+            return;
+        };
+        for Prune(offset) in errands.into_iter().filter(|prune| prune.0 > start) {
+            let slot = Arc::clone(slot);
+            spawn_blocking(move || {
+                // The next round tries again, here or at the next leader.
+                if let Err(error) = prune(&slot, offset) {
+                    slot.core.note_failure(&slot.partition, &error);
+                }
+            });
+        }
+    }
+}
+
+fn prune(slot: &Slot<state::Shard>, offset: Offset) -> Result<Offset, PartitionError> {
+    // A power cut must not take the new snapshots once the old ones are gone.
+    slot.partition.flush()?;
+    slot.partition.delete_records_before(Some(offset))
+}

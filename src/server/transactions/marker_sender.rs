@@ -1,0 +1,184 @@
+//! Tells partitions how transactions ended (WriteTxnMarkers): those that this broker leads at once, the others through
+//! their leaders. What comes of it goes back to the coordinator, which says what is to be sent again. Where a leader leads
+//! none of them any more, its successors are told at once.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+
+use klamm_coordinator::transactions::{Marked, Marker, MarkerResult, Partition, Shard};
+use klamm_metadata::Image;
+use klamm_protocol::messages::write_txn_markers_request::{
+    WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
+};
+use klamm_protocol::messages::write_txn_markers_response::WriteTxnMarkersResponse;
+use klamm_protocol::{ErrorCode, Str};
+use klamm_types::task;
+
+use super::marker_writer::{self, Written};
+use crate::coordinators::Slot;
+use crate::groups::Groups;
+use crate::inter_broker::channel::{BrokerLanes, Gathered};
+
+/// The way of markers to their partitions.
+pub struct MarkerSender {
+    groups: Arc<Groups>,
+    others: BrokerLanes<WritableTxnMarker>,
+}
+
+impl MarkerSender {
+    pub fn new(groups: Arc<Groups>) -> Self {
+        Self { groups, others: BrokerLanes::default() }
+    }
+
+    /// Sends markers of `slot`, which hears what became of each partition.
+    pub fn send(&self, slot: &Arc<Slot<Shard>>, markers: Vec<Marker>) {
+        let image = slot.core.image();
+        let mut known = Vec::new();
+        for marker in markers {
+            let mut by_leader: BTreeMap<i32, Vec<Partition>> = BTreeMap::new();
+            for (topic, index) in &marker.partitions {
+                let leader = image.partition(topic, *index).map_or(-1, |partition| partition.leader);
+                by_leader.entry(leader).or_default().push((topic.clone(), *index));
+            }
+            for (leader, partitions) in by_leader {
+                if leader == slot.core.id.0 {
+                    known.extend(write_here(slot, &marker, &partitions));
+                } else if image.broker(leader).is_some_and(|broker| !broker.fenced) {
+                    task::spawn(send_there(Arc::clone(slot), marker.clone(), leader, partitions));
+                } else {
+                    known.push(all(&marker, partitions, MarkerResult::Retry));
+                }
+            }
+        }
+        if !known.is_empty() {
+            slot.hear(known);
+        }
+    }
+}
+
+/// Writes a marker to partitions that this broker leads. What has to be replicated first is told later.
+fn write_here(slot: &Arc<Slot<Shard>>, marker: &Marker, partitions: &[Partition]) -> Option<Marked> {
+    let mut written =
+        marker_writer::write(&slot.core, &slot.services.markers.groups, &writable(marker, partitions));
+    if !marker_writer::is_waiting(&written) {
+        return Some(marked(marker, written.into_iter().map(result_of)));
+    }
+    let (slot, marker) = (Arc::clone(slot), marker.clone());
+    task::spawn(async move {
+        marker_writer::until_committed(&slot.core, &mut written).await;
+        let results = written.into_iter().map(result_of);
+        slot.hear(vec![marked(&marker, results)]);
+    });
+    None
+}
+
+async fn send_there(slot: Arc<Slot<Shard>>, marker: Marker, leader: i32, partitions: Vec<Partition>) {
+    let image = slot.core.image();
+    let question = writable(&marker, &partitions);
+    let answered = async {
+        let broker = image.broker(leader).ok_or(ErrorCode::NotLeaderOrFollower)?;
+        slot.services.markers.others.ask(&slot.core, broker, question).await
+    };
+    let leads_none = |image: &Arc<Image>| {
+        partitions.iter().all(|(topic, index)| {
+            image.partition(topic, *index).is_none_or(|partition| partition.leader != leader)
+        })
+    };
+    let mut changes = slot.core.controller.changes();
+    let answered = tokio::select! {
+        biased;
+        () = slot.core.stopping() => return,
+        Ok(_) = changes.wait_for(leads_none) => {
+            // A marker that is written twice counts once.
+            return slot.services.markers.send(&slot, vec![Marker { partitions, ..marker }]);
+        }
+        answered = answered => answered,
+    };
+    let marked = match answered {
+        Ok(mut codes) => {
+            // Who says nothing of a partition has not written there.
+            let code = |partition: Partition| {
+                let code = codes.remove(&partition).unwrap_or(ErrorCode::NetworkException);
+                (partition, code)
+            };
+            marked(&marker, partitions.into_iter().map(code))
+        }
+        Err(code) => all(&marker, partitions, MarkerResult::of(code)),
+    };
+    slot.hear(vec![marked]);
+}
+
+fn result_of(written: Written) -> (Partition, ErrorCode) {
+    let code = written.code();
+    ((written.topic, written.partition_index), code)
+}
+
+fn marked(marker: &Marker, codes: impl Iterator<Item = (Partition, ErrorCode)>) -> Marked {
+    Marked {
+        id: marker.id,
+        transactional_id: marker.transactional_id.clone(),
+        results: codes.map(|(partition, code)| (partition, MarkerResult::of(code))).collect(),
+    }
+}
+
+fn all(marker: &Marker, partitions: Vec<Partition>, result: MarkerResult) -> Marked {
+    Marked {
+        id: marker.id,
+        transactional_id: marker.transactional_id.clone(),
+        results: partitions.into_iter().map(|partition| (partition, result)).collect(),
+    }
+}
+
+/// A marker for some of its partitions, which are in the order of their topics.
+fn writable(marker: &Marker, partitions: &[Partition]) -> WritableTxnMarker {
+    let mut topics: Vec<WritableTxnMarkerTopic> = Vec::new();
+    for (name, index) in partitions {
+        match topics.last_mut().filter(|topic| topic.name == *name) {
+            Some(topic) => topic.partition_indexes.push(*index),
+            None => topics.push(WritableTxnMarkerTopic {
+                name: name.clone(),
+                partition_indexes: vec![*index],
+                ..WritableTxnMarkerTopic::default()
+            }),
+        }
+    }
+    WritableTxnMarker {
+        producer_id: marker.producer_id.0,
+        producer_epoch: marker.producer_epoch.0,
+        transaction_result: marker.commits,
+        topics,
+        coordinator_epoch: marker.coordinator_epoch,
+        transaction_version: i8::try_from(marker.transaction_version).unwrap_or_default(),
+        ..WritableTxnMarker::default()
+    }
+}
+
+impl Gathered for WritableTxnMarker {
+    type Key = i64;
+    type Answer = HashMap<(Str, i32), ErrorCode>;
+    type Request = WriteTxnMarkersRequest;
+    const PURPOSE: &'static str = "transaction-markers";
+    const VERSION_MIN: i16 = 1;
+
+    /// A producer has one transaction at a time.
+    fn key(&self) -> i64 {
+        self.producer_id
+    }
+
+    fn request(markers: Vec<Self>) -> WriteTxnMarkersRequest {
+        WriteTxnMarkersRequest { markers, ..WriteTxnMarkersRequest::default() }
+    }
+
+    fn answers(response: WriteTxnMarkersResponse) -> Result<HashMap<i64, Self::Answer>, ErrorCode> {
+        let markers = response.markers.into_iter().map(|marker| {
+            let partitions = marker.topics.into_iter().flat_map(|topic| {
+                let name = topic.name;
+                topic.partitions.into_iter().map(move |partition| {
+                    ((name.clone(), partition.partition_index), ErrorCode::from_wire(partition.error_code))
+                })
+            });
+            (marker.producer_id, partitions.collect())
+        });
+        Ok(markers.collect())
+    }
+}

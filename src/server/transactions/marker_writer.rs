@@ -1,0 +1,110 @@
+//! Markers that end transactions, written to the partitions that this broker leads: for other brokers' coordinators
+//! (`handlers/markers`) and for its own (`tasks/marker_sender`).
+//!
+//! A marker for `__consumer_offsets` goes through the coordinator of that partition's groups: with it the offsets of the
+//! transaction hold, or are dropped.
+
+use std::sync::Arc;
+
+use klamm_metadata::rights::Allowed;
+use klamm_protocol::messages::write_txn_markers_request::WritableTxnMarker;
+use klamm_protocol::{ErrorCode, Str};
+use klamm_record::BatchBuilder;
+use klamm_replication::{Accepted, Acks, Partition, Writer};
+use klamm_types::{ProducerEpoch, ProducerId, duration_of_ms};
+
+use crate::core::Core;
+use crate::core::acknowledgement::until_safe;
+use crate::core::error_map;
+use crate::groups::{EndOfTransaction, Groups, OFFSETS_TOPIC};
+
+/// What became of a marker in one partition.
+pub struct Written {
+    /// Whose transaction it ends.
+    pub producer_id: i64,
+    /// The partition's topic.
+    pub topic: Str,
+    /// Its number.
+    pub partition_index: i32,
+    outcome: Result<(Arc<Partition>, Accepted), ErrorCode>,
+}
+
+impl Written {
+    /// What its coordinator is told.
+    pub fn code(&self) -> ErrorCode {
+        self.outcome.as_ref().err().copied().unwrap_or(ErrorCode::None)
+    }
+}
+
+/// Writes one marker to the partitions that it names. They are answered for by themselves.
+pub fn write(core: &Core, groups: &Groups, marker: &WritableTxnMarker) -> Vec<Written> {
+    let mut written = Vec::new();
+    let (id, epoch) = (ProducerId(marker.producer_id), ProducerEpoch(marker.producer_epoch));
+    let (now_ms, commits) = (core.clock.now_ms(), marker.transaction_result);
+    let end = BatchBuilder::end_marker(id, epoch, now_ms, commits, marker.coordinator_epoch);
+    let writer = Writer::Marker { transaction_version: marker.transaction_version.into() };
+    let end = end.map(|batch| EndOfTransaction { producer_id: id, commits, writer, batch });
+    for topic in &marker.topics {
+        for &partition_index in &topic.partition_indexes {
+            let outcome = match &end {
+                Ok(end) if *topic.name == *OFFSETS_TOPIC => groups.end_transaction(partition_index, end),
+                Ok(end) => append(core, &topic.name, partition_index, end),
+                Err(_) => Err(ErrorCode::UnknownServerError),
+            };
+            written.push(Written {
+                producer_id: marker.producer_id,
+                topic: topic.name.detached(),
+                partition_index,
+                outcome: outcome.map_err(as_coordinators_know),
+            });
+        }
+    }
+    written
+}
+
+/// Whether any of these has to be committed before it is answered.
+pub fn is_waiting(written: &[Written]) -> bool {
+    written.iter().any(|written| {
+        written.outcome.as_ref().is_ok_and(|(_, accepted)| !accepted.durability.is_immediate())
+    })
+}
+
+/// Waits until all of these are committed, or have failed.
+pub async fn until_committed(core: &Core, written: &mut [Written]) {
+    let timeout_ms = core.config().request_timeout_ms;
+    let deadline = core.clock.elapsed() + duration_of_ms(timeout_ms);
+    for Written { outcome, .. } in written {
+        if let Ok((partition, accepted)) = outcome
+            && let Err(failure) = until_safe(core, partition, &accepted.durability, deadline).await
+        {
+            *outcome = Err(as_coordinators_know(failure.code));
+        }
+    }
+}
+
+fn append(
+    core: &Core,
+    topic: &str,
+    index: i32,
+    end: &EndOfTransaction,
+) -> Result<(Arc<Partition>, Accepted), ErrorCode> {
+    let partition = core.partition(Allowed::by_broker(topic), index)?;
+    let appended = partition.append_by(end.writer, &end.batch, Acks::All, -1, core.clock.now_ms());
+    let accepted = appended.map_err(|error| {
+        core.note_failure(&partition, &error);
+        error_map::of_partition(&error)
+    })?;
+    Ok((partition, accepted))
+}
+
+/// A transaction's coordinator tries again after these codes; others it takes for the end of the matter.
+fn as_coordinators_know(code: ErrorCode) -> ErrorCode {
+    match code {
+        ErrorCode::CoordinatorNotAvailable
+        | ErrorCode::CoordinatorLoadInProgress
+        | ErrorCode::NotCoordinator
+        | ErrorCode::FencedLeaderEpoch
+        | ErrorCode::UnknownLeaderEpoch => ErrorCode::NotLeaderOrFollower,
+        code => code,
+    }
+}

@@ -1,0 +1,147 @@
+//! Transactions as the runtime has them coordinated, in `__transaction_state`.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use klamm_config::BrokerConfig;
+use klamm_coordinator::LogError;
+use klamm_coordinator::transactions::{
+    self, Answer, Marked, Marker, Request, Surroundings, batches_of, replay,
+};
+use klamm_metadata::rights::named;
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::create_topics_request::CreatableTopic;
+use klamm_types::{Offset, task};
+
+use super::marker_sender::MarkerSender;
+use super::producer_ids::ProducerIds;
+use crate::coordinators::{Around, Asked, Coordinators, Effects, MIN_IN_SYNC, Shard, Slot, Step};
+use crate::groups::Groups;
+use crate::inter_broker::internal_producer::setting;
+
+/// The coordinators of transactions.
+pub type Transactions = Coordinators<transactions::Shard>;
+
+/// What the transaction coordinator needs besides its log.
+pub struct TransactionServices {
+    pub producer_ids: ProducerIds,
+    pub(super) markers: MarkerSender,
+}
+
+impl TransactionServices {
+    /// Markers for `__consumer_offsets` are written through `groups`.
+    pub fn new(groups: Arc<Groups>) -> Arc<Self> {
+        Arc::new(Self { producer_ids: ProducerIds::default(), markers: MarkerSender::new(groups) })
+    }
+}
+
+/// What follows a decision on a transaction.
+pub enum Errand {
+    /// The partitions of a transaction are told how it ended.
+    Mark(Marker),
+    /// Producer ids are running out.
+    DrawProducerIds,
+}
+
+impl Shard for transactions::Shard {
+    const TOPIC: &'static str = "__transaction_state";
+    const WHAT: &'static str = "transactions";
+    type Named = named::TransactionalId;
+    type Request = Request;
+    type Answer = Answer;
+    type News = Vec<Marked>;
+    type Errand = Errand;
+    type Services = TransactionServices;
+
+    fn topic(config: &BrokerConfig, replicas: i16) -> CreatableTopic {
+        let settings = &config.transactions;
+        let replicas = settings.topic_replication_factor.unwrap_or(replicas);
+        let min_isr = settings.topic_min_isr.unwrap_or_else(|| MIN_IN_SYNC.min(replicas.into()));
+        CreatableTopic {
+            num_partitions: settings.topic_partitions,
+            replication_factor: replicas,
+            configs: vec![
+                setting("compression.type", "uncompressed"),
+                setting("cleanup.policy", "compact"),
+                setting("min.insync.replicas", &min_isr),
+                setting("segment.bytes", &settings.topic_segment_bytes),
+                setting("unclean.leader.election.enable", &false),
+            ],
+            ..CreatableTopic::default()
+        }
+    }
+
+    fn replay(&mut self, bytes: &Bytes, from: Offset) -> Result<Offset, LogError> {
+        replay(self, bytes, from)
+    }
+
+    fn step(
+        &mut self,
+        around: &Around<'_>,
+        services: &TransactionServices,
+        step: Step<'_, Self>,
+    ) -> Result<Effects<Self>, LogError> {
+        let mut producer_ids = || services.producer_ids.next();
+        let surroundings = Surroundings {
+            now: around.now,
+            image: around.image,
+            settings: &around.config.transactions,
+            coordinator_epoch: around.epoch.0,
+            producer_ids: &mut producer_ids,
+        };
+        let effects = match step {
+            Step::Loaded => self.loaded(surroundings),
+            Step::Handle(Asked { token, client, version, request }) => {
+                self.handle(surroundings, transactions::Asked { token, client, version, request })
+            }
+            Step::Tick => self.tick(surroundings).unwrap_or_default(),
+            Step::Expire => self.expire(surroundings),
+            Step::Follow(changes) => self.follow(surroundings, changes),
+            Step::Hear(marked) => self.marked(surroundings, &marked),
+        };
+        let batches = batches_of(&effects.records, around.now.wall_ms, around.record_bytes_max)?;
+        // Whoever came while there was no producer id comes again, and finds some.
+        let refused = effects.again.iter().map(|asked| {
+            (asked.token, asked.request.refuse(asked.version, ErrorCode::CoordinatorLoadInProgress))
+        });
+        let answers = effects.answers.into_iter().chain(refused).collect();
+        let draws = effects.needs_producer_ids.then_some(Errand::DrawProducerIds);
+        let errands = effects.markers.into_iter().map(Errand::Mark).chain(draws).collect();
+        Ok(Effects { batches, answers, errands })
+    }
+
+    fn next_deadline_ms(&self) -> Option<i64> {
+        self.next_deadline_ms()
+    }
+
+    fn count(&self) -> usize {
+        self.transaction_count()
+    }
+
+    fn expiry_interval_ms(config: &BrokerConfig) -> i64 {
+        config.transactions.id_expiration_interval_ms
+    }
+
+    fn commit_timeout_ms(config: &BrokerConfig) -> i64 {
+        config.request_timeout_ms
+    }
+
+    fn run(slot: &Arc<Slot<Self>>, errands: Vec<Errand>) {
+        let mut markers = Vec::new();
+        for errand in errands {
+            match errand {
+                Errand::Mark(marker) => markers.push(marker),
+                Errand::DrawProducerIds => {
+                    let slot = Arc::clone(slot);
+                    // Where there are none to be had, the next one who needs one asks again.
+                    task::spawn(async move {
+                        let _ = slot.services.producer_ids.refill(&slot.core).await;
+                    });
+                }
+            }
+        }
+        if !markers.is_empty() {
+            slot.services.markers.send(slot, markers);
+        }
+    }
+}

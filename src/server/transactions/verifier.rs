@@ -1,0 +1,428 @@
+//! Asks the coordinators of transactions about partitions that a transaction comes to for the first time (KIP-890).
+//!
+//! This broker's own coordinator is asked without a socket. Another broker gets one AddPartitionsToTxn request at a
+//! time, for all transactions that have come up meanwhile; one of them that comes up twice waits for the next. Where
+//! another broker takes the coordinator over, that one is asked at once.
+
+use std::collections::HashMap;
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::Arc;
+
+use klamm_coordinator::Client;
+use klamm_coordinator::transactions::{Answer, Request, Shard};
+use klamm_metadata::Image;
+use klamm_metadata::rights::Allowed;
+use klamm_protocol::messages::add_partitions_to_txn_request::{
+    AddPartitionsToTxnRequest, AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
+};
+use klamm_protocol::messages::add_partitions_to_txn_response::{
+    AddPartitionsToTxnResponse, AddPartitionsToTxnResult,
+};
+use klamm_protocol::{ErrorCode, Message as _, Str};
+use klamm_types::{ProducerEpoch, ProducerId};
+use parking_lot::Mutex;
+
+use super::shard::Transactions;
+use crate::coordinators::{Shard as _, coordinator_of};
+use crate::core::Core;
+use crate::inter_broker::channel::{BrokerLanes, Gathered};
+
+/// An answer to come.
+pub type Answering = Pin<Box<dyn Future<Output = Result<AddPartitionsToTxnResult, ErrorCode>> + Send>>;
+
+/// A coordinator of transactions, as the leaders of partitions ask it.
+pub trait VerifyTransactions: Send + Sync {
+    /// Adds partitions to a transaction, or with `verify_only` says whether they belong to it: what a coordinator makes of
+    /// one transaction in AddPartitionsToTxn 5.
+    fn add_partitions(&self, transaction: AddPartitionsToTxnTransaction) -> Answering;
+}
+
+/// What a client makes of transactions, by the version of its request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Understanding {
+    /// It knows the first errors only.
+    Plain,
+    /// It knows TRANSACTION_ABORTABLE.
+    Abortable,
+    /// It adds partitions by writing to them, and has an epoch for each transaction.
+    ImplicitAdds,
+}
+
+impl Understanding {
+    /// Of a producer, by the version of Produce.
+    #[must_use]
+    pub fn of_produce(version: i16) -> Self {
+        match version {
+            ..=10 => Self::Plain,
+            11 => Self::Abortable,
+            12.. => Self::ImplicitAdds,
+        }
+    }
+
+    /// Of a producer, by the version of TxnOffsetCommit.
+    #[must_use]
+    pub fn of_offset_commit(version: i16) -> Self {
+        match version {
+            ..=3 => Self::Plain,
+            4 => Self::Abortable,
+            5.. => Self::ImplicitAdds,
+        }
+    }
+
+    /// Whether its partitions are added to the transaction, and not only looked for in it.
+    #[must_use]
+    pub fn adds(self) -> bool {
+        self == Self::ImplicitAdds
+    }
+
+    fn translate(self, code: ErrorCode) -> ErrorCode {
+        match code {
+            // The one that producers expect where they write.
+            ErrorCode::ProducerFenced => ErrorCode::InvalidProducerEpoch,
+            ErrorCode::TransactionAbortable if self == Self::Plain => ErrorCode::InvalidTxnState,
+            code => code,
+        }
+    }
+}
+
+/// A transaction, and the partitions that are new to it.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Question {
+    pub transactional_id: Str,
+    pub producer_id: ProducerId,
+    pub producer_epoch: ProducerEpoch,
+    /// By topic and number.
+    pub partitions: Vec<(Str, i32)>,
+    /// Who is to understand the answer.
+    pub understanding: Understanding,
+}
+
+impl Question {
+    fn transaction(&self) -> AddPartitionsToTxnTransaction {
+        let mut topics: Vec<AddPartitionsToTxnTopic> = Vec::new();
+        for (name, index) in &self.partitions {
+            match topics.last_mut().filter(|topic| topic.name == *name) {
+                Some(topic) => topic.partitions.push(*index),
+                None => topics.push(AddPartitionsToTxnTopic {
+                    name: name.clone(),
+                    partitions: vec![*index],
+                    ..AddPartitionsToTxnTopic::default()
+                }),
+            }
+        }
+        AddPartitionsToTxnTransaction {
+            transactional_id: self.transactional_id.clone(),
+            producer_id: self.producer_id.0,
+            producer_epoch: self.producer_epoch.0,
+            verify_only: !self.understanding.adds(),
+            topics,
+            ..AddPartitionsToTxnTransaction::default()
+        }
+    }
+
+    /// What the answer says of each partition, in their order.
+    fn read(&self, answer: Result<AddPartitionsToTxnResult, ErrorCode>) -> Vec<ErrorCode> {
+        let result = match answer {
+            Ok(result) => result,
+            Err(code) => return vec![self.understanding.translate(code); self.partitions.len()],
+        };
+        let mut codes = HashMap::new();
+        for topic in &result.topic_results {
+            for partition in &topic.results_by_partition {
+                let code = ErrorCode::from_wire(partition.partition_error_code);
+                codes.insert((&*topic.name, partition.partition_index), code);
+            }
+        }
+        let code = |(name, index): &(Str, i32)| {
+            // Who says nothing has not said yes.
+            let said = codes.get(&(&**name, *index)).copied().unwrap_or(ErrorCode::NetworkException);
+            self.understanding.translate(said)
+        };
+        self.partitions.iter().map(code).collect()
+    }
+}
+
+/// The way to the coordinators of transactions.
+pub struct TransactionVerifier {
+    core: Arc<Core>,
+    transactions: Arc<Transactions>,
+    /// On this broker.
+    own: Mutex<Option<Arc<dyn VerifyTransactions>>>,
+    others: BrokerLanes<AddPartitionsToTxnTransaction>,
+}
+
+impl TransactionVerifier {
+    pub fn new(transactions: &Arc<Transactions>) -> Self {
+        Self {
+            core: Arc::clone(&transactions.core),
+            transactions: Arc::clone(transactions),
+            own: Mutex::default(),
+            others: BrokerLanes::default(),
+        }
+    }
+
+    /// From now on `own` answers where this broker is the coordinator.
+    pub fn set_own(&self, own: Arc<dyn VerifyTransactions>) {
+        *self.own.lock() = Some(own);
+    }
+
+    /// Asks a transaction's coordinator. Returns a code for each partition, in their order.
+    pub async fn verify(&self, question: &Question) -> Vec<ErrorCode> {
+        let answer = tokio::select! {
+            answer = self.ask(question) => answer,
+            // A client that is kept waiting would keep the broker from stopping.
+            () = self.core.stopping() => Err(ErrorCode::NetworkException),
+        };
+        question.read(answer)
+    }
+
+    async fn ask(&self, question: &Question) -> Result<AddPartitionsToTxnResult, ErrorCode> {
+        let mut changes = self.core.controller.changes();
+        loop {
+            let image = Arc::clone(&changes.borrow_and_update());
+            let broker = coordinator_of(&image, Shard::TOPIC, &question.transactional_id);
+            let broker = broker.ok_or(ErrorCode::CoordinatorNotAvailable)?;
+            let transaction = question.transaction();
+            if broker.id == self.core.id.0 {
+                let own = self.own.lock().clone();
+                return match own {
+                    Some(own) => own.add_partitions(transaction).await,
+                    None => ask_own(&self.transactions, transaction).await,
+                };
+            }
+            let is_another = |image: &Arc<Image>| {
+                let now = coordinator_of(image, Shard::TOPIC, &question.transactional_id);
+                now.is_none_or(|now| (now.id, now.epoch) != (broker.id, broker.epoch))
+            };
+            tokio::select! {
+                biased;
+                // To ask twice does no harm: a transaction has a partition or has it not.
+                Ok(_) = changes.wait_for(is_another) => {}
+                answer = self.others.ask(&self.core, broker, transaction) => return answer,
+            }
+        }
+    }
+}
+
+/// Asks this broker's own coordinator.
+async fn ask_own(
+    transactions: &Transactions,
+    transaction: AddPartitionsToTxnTransaction,
+) -> Result<AddPartitionsToTxnResult, ErrorCode> {
+    let id = transaction.transactional_id.clone();
+    let request = Request::AddPartitions { transaction, unauthorized: Vec::new() };
+    let (client, version) = (Client::default(), *AddPartitionsToTxnRequest::VERSIONS.end());
+    let asking = transactions.ask(Ok(Allowed::by_broker(&id)), client, version, request);
+    match asking.outcome().await? {
+        Answer::AddPartitions(result) => Ok(result),
+        _ => Err(ErrorCode::UnknownServerError),
+    }
+}
+
+impl Gathered for AddPartitionsToTxnTransaction {
+    type Key = Str;
+    type Answer = AddPartitionsToTxnResult;
+    type Request = AddPartitionsToTxnRequest;
+    const PURPOSE: &'static str = "transaction-verifier";
+    const VERSION_MIN: i16 = 4;
+
+    fn key(&self) -> Str {
+        self.transactional_id.clone()
+    }
+
+    fn request(transactions: Vec<Self>) -> AddPartitionsToTxnRequest {
+        AddPartitionsToTxnRequest { transactions, ..AddPartitionsToTxnRequest::default() }
+    }
+
+    fn answers(
+        response: AddPartitionsToTxnResponse,
+    ) -> Result<HashMap<Str, AddPartitionsToTxnResult>, ErrorCode> {
+        match ErrorCode::from_wire(response.error_code) {
+            ErrorCode::None => {}
+            // This broker may not ask; its client has done nothing wrong, but is not verified either.
+            ErrorCode::ClusterAuthorizationFailed => return Err(ErrorCode::InvalidTxnState),
+            code => return Err(code),
+        }
+        let results = response.results_by_transaction.into_iter();
+        Ok(results.map(|result| (result.transactional_id.clone(), result)).collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::VecDeque;
+    use std::time::Duration;
+
+    use klamm_net::outgoing::{Address, ConnectionOptions};
+    use klamm_protocol::ApiKey;
+    use klamm_protocol::messages::add_partitions_to_txn_response::{
+        AddPartitionsToTxnPartitionResult, AddPartitionsToTxnTopicResult,
+    };
+    use klamm_protocol::messages::register_broker_record::RegisterBrokerRecord;
+    use klamm_test_support::mock_broker::{Asked, Reply, api_versions, listen_tcp};
+    use klamm_types::{LeaderEpoch, Offset};
+    use tokio::sync::{mpsc, watch};
+
+    use super::*;
+    use crate::inter_broker::channel::{End, Lane as BrokerLane};
+
+    type Lane = BrokerLane<AddPartitionsToTxnTransaction>;
+
+    /// What a coordinator does with one request.
+    #[derive(Clone, Copy)]
+    enum Act {
+        Agree,
+        Refuse(ErrorCode),
+        HangUp,
+        KeepSilent,
+    }
+
+    /// A coordinator that tells who was in each request, and then does what comes next.
+    async fn coordinator(
+        highest: i16,
+        acts: impl IntoIterator<Item = Act>,
+    ) -> (Arc<Lane>, mpsc::UnboundedReceiver<Vec<String>>) {
+        let (told, asked_for) = mpsc::unbounded_channel();
+        let acts = Mutex::new(acts.into_iter().collect::<VecDeque<_>>());
+        let address = listen_tcp(move |mut asked: Asked| {
+            if asked.key() == ApiKey::ApiVersions {
+                let mut versions = api_versions();
+                let api = versions.api_keys.iter_mut().find(|api| api.api_key == 24).unwrap();
+                api.max_version = highest;
+                return asked.answer(&versions);
+            }
+            let request: AddPartitionsToTxnRequest = asked.read();
+            let ids = request.transactions.iter().map(|it| it.transactional_id.to_string());
+            told.send(ids.collect()).unwrap();
+            match acts.lock().pop_front().unwrap_or(Act::Agree) {
+                Act::Agree => asked.answer(&agree(&request)),
+                Act::Refuse(code) => asked.answer(&AddPartitionsToTxnResponse {
+                    error_code: code.code(),
+                    ..AddPartitionsToTxnResponse::default()
+                }),
+                Act::HangUp => Reply::Close,
+                Act::KeepSilent => Reply::Nothing,
+            }
+        })
+        .await;
+        let address = Address::Tcp { host: address.ip().to_string(), port: address.port() };
+        (Lane::new(End { broker: 2, epoch: 7, address }), asked_for)
+    }
+
+    /// Brokers and their epochs; broker 2 in its life 7 is the coordinator.
+    fn image(epoch: i64, fenced: bool) -> Arc<Image> {
+        let mut builder = Image::default().builder();
+        let broker = RegisterBrokerRecord { broker_id: 2, broker_epoch: epoch, fenced, ..Default::default() };
+        builder.apply(broker.into()).unwrap();
+        Arc::new(builder.finish(Offset(1), LeaderEpoch(1)))
+    }
+
+    fn agree(request: &AddPartitionsToTxnRequest) -> AddPartitionsToTxnResponse {
+        let result = |transaction: &AddPartitionsToTxnTransaction| AddPartitionsToTxnResult {
+            transactional_id: transaction.transactional_id.clone(),
+            topic_results: vec![AddPartitionsToTxnTopicResult {
+                name: "t".into(),
+                results_by_partition: vec![AddPartitionsToTxnPartitionResult::default()],
+                ..AddPartitionsToTxnTopicResult::default()
+            }],
+            ..AddPartitionsToTxnResult::default()
+        };
+        AddPartitionsToTxnResponse {
+            results_by_transaction: request.transactions.iter().map(result).collect(),
+            ..AddPartitionsToTxnResponse::default()
+        }
+    }
+
+    fn question(id: &str, understanding: Understanding) -> Question {
+        Question {
+            transactional_id: id.into(),
+            producer_id: ProducerId(7),
+            producer_epoch: ProducerEpoch(0),
+            partitions: vec![("t".into(), 0)],
+            understanding,
+        }
+    }
+
+    async fn ask(lane: &Arc<Lane>, id: &str) -> ErrorCode {
+        ask_while(lane, id, watch::Sender::new(image(7, false)).subscribe()).await
+    }
+
+    async fn ask_while(lane: &Arc<Lane>, id: &str, changes: watch::Receiver<Arc<Image>>) -> ErrorCode {
+        let question = question(id, Understanding::ImplicitAdds);
+        let options =
+            ConnectionOptions { request_timeout: Duration::from_secs(3_600), ..ConnectionOptions::default() };
+        let answer = lane.ask(&options, changes, question.transaction()).await;
+        question.read(answer)[0]
+    }
+
+    #[tokio::test]
+    async fn one_request_serves_all_that_came_while_another_was_on_its_way() {
+        let (lane, mut asked) = coordinator(5, []).await;
+        // None of them has run before all are queued: this runtime has one thread.
+        let codes = tokio::join!(ask(&lane, "a"), ask(&lane, "b"), ask(&lane, "a"), ask(&lane, "c"));
+        assert_eq!(codes, (ErrorCode::None, ErrorCode::None, ErrorCode::None, ErrorCode::None));
+        assert_eq!(asked.recv().await.unwrap(), ["a", "b", "c"]);
+        assert_eq!(asked.recv().await.unwrap(), ["a"], "twice in one request would be one answer");
+        assert_eq!(ask(&lane, "d").await, ErrorCode::None);
+        assert!(lane.is_idle());
+    }
+
+    #[tokio::test]
+    async fn what_nobody_waits_for_any_more_is_not_asked() {
+        let (lane, mut asked) = coordinator(5, []).await;
+        tokio::select! {
+            biased;
+            code = ask(&lane, "gone") => panic!("{code:?}"),
+            () = std::future::ready(()) => {}
+        }
+        assert_eq!(ask(&lane, "a").await, ErrorCode::None);
+        assert_eq!(asked.recv().await.unwrap(), ["a"]);
+    }
+
+    #[tokio::test]
+    async fn a_coordinator_that_hangs_up_or_refuses_is_asked_again_by_the_next() {
+        let refuse = [Act::HangUp, Act::Refuse(ErrorCode::ClusterAuthorizationFailed)];
+        let (lane, _asked) = coordinator(5, refuse).await;
+        assert_eq!(ask(&lane, "a").await, ErrorCode::NetworkException);
+        assert_eq!(ask(&lane, "a").await, ErrorCode::InvalidTxnState);
+        assert_eq!(ask(&lane, "a").await, ErrorCode::None);
+    }
+
+    #[tokio::test]
+    async fn nobody_waits_for_a_coordinator_that_is_fenced_or_lives_anew() {
+        for after in [image(7, true), image(8, false), Arc::default()] {
+            let (lane, mut asked) = coordinator(5, [Act::KeepSilent]).await;
+            let changes = watch::Sender::new(image(7, false));
+            // The second question waits for the answer to the first.
+            let then = async {
+                assert_eq!(asked.recv().await.unwrap(), ["a"]);
+                let fence = async { changes.send_replace(after) };
+                tokio::join!(ask_while(&lane, "b", changes.subscribe()), fence).0
+            };
+            let codes = tokio::join!(ask_while(&lane, "a", changes.subscribe()), then);
+            assert_eq!(codes, (ErrorCode::NetworkException, ErrorCode::NetworkException));
+            // Back again, over a connection of its own.
+            changes.send_replace(image(7, false));
+            assert_eq!(ask_while(&lane, "c", changes.subscribe()).await, ErrorCode::None);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_broker_that_cannot_verify_confirms_nothing() {
+        let (lane, _asked) = coordinator(3, []).await;
+        assert_eq!(ask(&lane, "a").await, ErrorCode::NetworkException);
+    }
+
+    #[test]
+    fn a_partition_that_is_not_in_the_answer_is_not_confirmed() {
+        let mut question = question("a", Understanding::Plain);
+        question.partitions = vec![("t".into(), 0), ("t".into(), 1), ("u".into(), 0)];
+        let transaction = question.transaction();
+        assert!(transaction.verify_only);
+        assert_eq!(transaction.topics.len(), 2);
+        let request = AddPartitionsToTxnRequest { transactions: vec![transaction], ..Default::default() };
+        let codes = question.read(Ok(agree(&request).results_by_transaction.remove(0)));
+        assert_eq!(codes, [ErrorCode::None, ErrorCode::NetworkException, ErrorCode::NetworkException]);
+    }
+}
