@@ -82,7 +82,7 @@ async fn probe(controller: Controller, broker: i32, epoch: i64) {
             if is_its_life(&controller, broker, epoch) {
                 info!(
                     broker,
-                    "the broker is fenced: its connection is closed and its port refuses connections"
+                    "fencing the broker: its heartbeat connection closed and its port refuses connections"
                 );
                 controller.connection_lost(broker);
             }

@@ -166,9 +166,7 @@ impl Lines {
                 let mut waiting = self.waiting.lock();
                 if waiting.text.is_empty() && waiting.lost > 0 {
                     let lost = std::mem::take(&mut waiting.lost);
-                    warn!(
-                        "{lost} entries of the audit log are lost: they came faster than they could be written"
-                    );
+                    warn!("dropped {lost} audit log entries: they arrived faster than they could be written");
                     let line = json!({ "time": time(&*self.clock), "lost": lost });
                     return Some(format!("{line}\n").into_bytes());
                 }
@@ -189,15 +187,15 @@ impl Lines {
         while let Some(text) = self.next(place.bytes_max()).await {
             while let Err(why) = place.write(text.clone()).await {
                 if !std::mem::replace(&mut is_failing, true) {
-                    warn!("cannot write the audit log to {place}, and will try again: {why}");
+                    warn!("cannot write the audit log to {place}, retrying: {why}");
                 }
                 if self.waiting.lock().is_last {
-                    return warn!("the end of the audit log is lost: {place} does not take it");
+                    return warn!("dropped the last audit log entries at shutdown: cannot write to {place}");
                 }
                 self.clock.wait(RETRY_PAUSE).await;
             }
             if std::mem::take(&mut is_failing) {
-                info!("the audit log goes to {place} again");
+                info!("resumed writing the audit log to {place}");
             }
         }
     }

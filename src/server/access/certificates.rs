@@ -171,12 +171,14 @@ impl Certificates {
         let taken = taken.and_then(|()| client.map_or(Ok(()), |client| client.renew(&tls.settings, &read)));
         match taken {
             Ok(()) => {
-                info!(listener = name, "new certificates are in use; connections go on with the old ones");
+                info!(listener = name, "reloaded the TLS certificates; open connections keep the old ones");
                 if let Some(server) = server {
                     warn_of_its_end(name, server);
                 }
             }
-            Err(error) => warn!(listener = name, "the old certificates stay in use: {error}"),
+            Err(error) => {
+                warn!(listener = name, "cannot reload the TLS certificates, keeping the old ones: {error}")
+            }
         }
     }
 }

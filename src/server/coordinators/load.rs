@@ -29,9 +29,9 @@ enum LoadError {
     Partition(#[from] PartitionError),
     #[error(transparent)]
     Records(#[from] LogError),
-    #[error("the segment could not be read: {0}")]
+    #[error("cannot read the segment: {0}")]
     Read(#[from] std::io::Error),
-    #[error("there is no whole batch at offset {0}")]
+    #[error("incomplete batch at offset {0}")]
     Torn(Offset),
 }
 
@@ -98,7 +98,7 @@ fn load<S: Shard>(slot: &Arc<Slot<S>>) {
             slot.loaded(shard, end);
             if count > 0 {
                 let took_ms = (slot.core.clock.elapsed().saturating_sub(begun)).as_millis();
-                info!(partition = %slot.partition.id(), count, took_ms, "{} are loaded", S::WHAT);
+                info!(partition = %slot.partition.id(), count, took_ms, "loaded {}", S::WHAT);
             }
         }
         // Another leader was elected meanwhile: its coordinator reads the log.
@@ -108,7 +108,7 @@ fn load<S: Shard>(slot: &Arc<Slot<S>>) {
         Err(error) if error.is_damage() => {
             error!(
                 partition = %slot.partition.id(),
-                "{} cannot be loaded: {error}. Stop the node, and run 'klamm verify --repair {}'",
+                "cannot load {}: {error}. Stop the node, and run 'klamm verify --repair {}'",
                 S::WHAT,
                 slot.partition.directory().display()
             );
@@ -116,7 +116,7 @@ fn load<S: Shard>(slot: &Arc<Slot<S>>) {
             slot.failed(ErrorCode::UnknownServerError);
         }
         Err(error) => {
-            error!(partition = %slot.partition.id(), "{} cannot be loaded: {error}", S::WHAT);
+            error!(partition = %slot.partition.id(), "cannot load {}: {error}", S::WHAT);
             if let LoadError::Partition(error) = &error {
                 slot.core.note_failure(&slot.partition, error);
             }

@@ -208,7 +208,7 @@ impl<S: Shard> Coordinators<S> {
 
 /// Does what is due by the clock, for as long as the broker runs: sessions, rebalances, expiry.
 pub async fn run<S: Shard>(coordinators: Arc<Coordinators<S>>) {
-    info!("{} are coordinated", S::WHAT);
+    info!("started the coordinator for {}", S::WHAT);
     let core = &coordinators.core;
     loop {
         let slots = coordinators.all();

@@ -379,7 +379,7 @@ impl<S: Shard> Slot<S> {
         failure: &AppendFailure,
         trigger: Trigger,
     ) -> ErrorCode {
-        error!(partition = %self.partition.id(), "cannot write records of {}: {failure}", S::WHAT);
+        error!(partition = %self.partition.id(), "the coordinator for {} cannot append to its log: {failure}", S::WHAT);
         let code = failure.code();
         if let State::Active(active) = std::mem::replace(state, State::Loading) {
             active.refuse_waiting(code);

@@ -27,7 +27,7 @@ impl<S: Shard> Coordinators<S> {
         let response = core.controller.create_topics(request).await;
         for result in &response.topics {
             match ErrorCode::from_wire(result.error_code) {
-                ErrorCode::None => info!(topic = S::TOPIC, "topic created for the first of the {}", S::WHAT),
+                ErrorCode::None => info!(topic = S::TOPIC, "created the internal topic for {}", S::WHAT),
                 ErrorCode::TopicAlreadyExists => {}
                 code => warn!(
                     topic = S::TOPIC,

@@ -44,13 +44,13 @@ fn filter(components: &[ComponentData]) -> Result<Vec<(&str, Name<'_>)>, Failure
     for component in components {
         let kind = component.entity_type.as_str();
         if !["user", "client-id", "ip"].contains(&kind) {
-            let message = format!("{kind:?} has no quotas; users, client ids and IP addresses have");
+            let message = format!("unsupported quota entity type {kind:?}: expected user, client-id or ip");
             let code =
                 if kind.is_empty() { ErrorCode::InvalidRequest } else { ErrorCode::UnsupportedVersion };
             return Err(Failure::new(code, message));
         }
         if !seen.insert(kind) {
-            return Err(invalid(format!("the filter has the entity type {kind} more than once")));
+            return Err(invalid(format!("duplicate entity type {kind} in the filter")));
         }
         filter.push((
             kind,
@@ -58,16 +58,18 @@ fn filter(components: &[ComponentData]) -> Result<Vec<(&str, Name<'_>)>, Failure
                 (0, Some(name)) => Name::Exactly(name),
                 (1, None) => Name::Default,
                 (2, None) => Name::Any,
-                (0, None) => return Err(invalid(format!("which {kind}? An exact match needs a name"))),
+                (0, None) => {
+                    return Err(invalid(format!("an exact match on entity type {kind} requires a name")));
+                }
                 (1 | 2, Some(_)) => {
-                    return Err(invalid(format!("only an exact match of the type {kind} has a name")));
+                    return Err(invalid(format!("a name for entity type {kind} requires an exact match")));
                 }
                 (other, _) => return Err(invalid(format!("unknown match type {other}"))),
             },
         ));
     }
     if seen.contains("ip") && seen.len() > 1 {
-        return Err(invalid("an IP address has no user and no client id".to_owned()));
+        return Err(invalid("entity type ip cannot be combined with user or client-id".to_owned()));
     }
     Ok(filter)
 }

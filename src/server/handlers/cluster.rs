@@ -28,8 +28,12 @@ impl EndpointType {
     /// Why a listener that serves `self` does not describe the others.
     fn mismatch(self) -> &'static str {
         match self {
-            Self::Brokers => "this is a broker's listener: ask a controller's listener for the controllers",
-            Self::Controllers => "this is a controller's listener: ask a broker's listener for the brokers",
+            Self::Brokers => {
+                "this is a broker listener: send requests for controller endpoints to a controller listener"
+            }
+            Self::Controllers => {
+                "this is a controller listener: send requests for broker endpoints to a broker listener"
+            }
         }
     }
 }

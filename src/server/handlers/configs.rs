@@ -189,7 +189,7 @@ fn refuse_here(core: &Core, call: &Call, resource_type: i8, name: &str) -> Optio
     if name.is_empty() || name.parse() == Ok(core.id.0) {
         return None;
     }
-    let message = format!("The settings of broker {name:?} were sent to broker {}.", core.id);
+    let message = format!("The configuration change for broker {name:?} was sent to broker {}.", core.id);
     Some(Failure::new(ErrorCode::InvalidRequest, message))
 }
 

@@ -133,7 +133,7 @@ fn begin_move(core: &Core, mover: &Mover, path: &str, topic: &str, index: i32) -
         .map_err(|error| failure(ErrorCode::InvalidTopicException, error.to_string()))
         .map(|name| TopicPartition::new(name, index))?;
     if folder_name_for_future(&id, Uuid::ZERO).is_none() {
-        let why = format!("the topic's name in {id} is too long for the name of a second folder");
+        let why = format!("the topic name in {id} is too long for the directory name of a future replica");
         return Err(failure(ErrorCode::InvalidTopicException, why));
     }
     let Some(directory) = core.directories.log_dirs().find(|directory| *name_of(directory.path()) == *path)
@@ -148,7 +148,7 @@ fn begin_move(core: &Core, mover: &Mover, path: &str, topic: &str, index: i32) -
     };
     let partition = core.partition(Allowed::by_broker(topic), index).map_err(|code| match code {
         ErrorCode::NotLeaderOrFollower => {
-            failure(ErrorCode::ReplicaNotAvailable, "this broker has no replica of it".to_owned())
+            failure(ErrorCode::ReplicaNotAvailable, "this broker has no replica of the partition".to_owned())
         }
         code => code.into(),
     })?;

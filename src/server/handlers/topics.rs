@@ -27,7 +27,9 @@ pub async fn create_automatically(core: &Arc<Core>, call: &Call, names: Vec<Topi
     let response = call.controller(&core.controller).create_topics(request).await;
     for result in &response.topics {
         match ErrorCode::from_code(result.error_code) {
-            Some(ErrorCode::None) => info!(topic = %result.name, "created because a client asked for it"),
+            Some(ErrorCode::None) => {
+                info!(topic = %result.name, "topic created automatically (auto.create.topics.enable)")
+            }
             // The client asks again, and more often than is worth a line.
             Some(ErrorCode::TopicAlreadyExists | ErrorCode::ThrottlingQuotaExceeded) => {}
             _ => warn!(

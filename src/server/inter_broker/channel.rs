@@ -175,12 +175,12 @@ impl<G: Gathered> Lane<G> {
             let responses = match answered {
                 Some(Ok(responses)) => responses,
                 Some(Err(error)) => {
-                    warn!(broker = %self.end.address, "no answer for the {}: {error}", G::PURPOSE);
+                    warn!(broker = %self.end.address, "{} request failed: {error}", <G::Request as Request>::KEY.name());
                     Vec::new()
                 }
                 None => {
                     connection = None;
-                    info!(broker = %self.end.address, "fenced: no answer is awaited for the {}", G::PURPOSE);
+                    info!(broker = %self.end.address, "abandoned the {} request: the broker is fenced", <G::Request as Request>::KEY.name());
                     Vec::new()
                 }
             };

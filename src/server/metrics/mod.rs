@@ -159,7 +159,7 @@ impl Desk {
         }
         let is_fenced =
             broker.core.image().broker(broker.core.id.0).is_none_or(|registration| registration.fenced);
-        is_fenced.then_some("the cluster has fenced the broker")
+        is_fenced.then_some("the broker is fenced")
     }
 
     async fn metrics(&self) -> Page {

@@ -203,23 +203,23 @@ static ROWS: &[Row] = &[
 
     // What passes through
     broker(of_topic("kafka_server_brokertopicmetrics_messagesin_total",
-        "Records appended. Without a topic: of all topics, as with the next ones."),
+        "Records appended. The series without a topic label is the total over all topics."),
         |it, out| passed(it, out, Passed::MessagesIn)),
-    broker(of_topic("kafka_server_brokertopicmetrics_bytesin_total", "Bytes of batches appended."),
+    broker(of_topic("kafka_server_brokertopicmetrics_bytesin_total", "Bytes of record batches appended."),
         |it, out| passed(it, out, Passed::BytesIn)),
-    broker(of_topic("kafka_server_brokertopicmetrics_bytesout_total", "Bytes of batches sent to consumers."),
+    broker(of_topic("kafka_server_brokertopicmetrics_bytesout_total", "Bytes of record batches sent to consumers."),
         |it, out| passed(it, out, Passed::BytesOut)),
     broker(of_topic("kafka_server_brokertopicmetrics_totalproducerequests_total",
-        "Batches that were to be appended: one for each partition of a request."),
+        "Produce requests, counted once per partition."),
         |it, out| passed(it, out, Passed::ProduceRequests)),
     broker(of_topic("kafka_server_brokertopicmetrics_failedproducerequests_total",
-        "Batches that were refused, and not because another broker leads."),
+        "Failed produce requests, counted per partition, excluding NOT_LEADER_OR_FOLLOWER."),
         |it, out| passed(it, out, Passed::FailedProduceRequests)),
     broker(of_topic("kafka_server_brokertopicmetrics_totalfetchrequests_total",
-        "Partitions that were fetched from, by consumers and followers."),
+        "Fetch requests from consumers and followers, counted once per partition."),
         |it, out| passed(it, out, Passed::FetchRequests)),
     broker(of_topic("kafka_server_brokertopicmetrics_failedfetchrequests_total",
-        "Fetches from a partition that failed because of this broker."),
+        "Fetch requests that failed with a storage or server error, counted per partition."),
         |it, out| passed(it, out, Passed::FailedFetchRequests)),
 
     // Replicas of this broker
@@ -228,29 +228,29 @@ static ROWS: &[Row] = &[
     broker(gauge("kafka_server_replicamanager_leadercount", "Partitions that this broker leads."),
         |it, out| count_led(it, out, |_| true)),
     broker(gauge("kafka_server_replicamanager_underreplicatedpartitions",
-        "Partitions led here that lack replicas in sync."),
+        "Under-replicated partitions that this broker leads."),
         |it, out| count_led(it, out, is_under_replicated)),
     broker(gauge("kafka_server_replicamanager_underminisrpartitioncount",
-        "Partitions led here with fewer replicas in sync than min.insync.replicas: acks=all is refused."),
+        "Partitions led by this broker whose ISR is smaller than min.insync.replicas: acks=all is rejected."),
         |it, out| count_led(it, out, is_under_min)),
     broker(gauge("kafka_server_replicamanager_atminisrpartitioncount",
-        "Partitions led here with just min.insync.replicas in sync."),
+        "Partitions led by this broker whose ISR has exactly min.insync.replicas members."),
         |it, out| count_led(it, out, is_at_min)),
     broker(counter("kafka_server_replicamanager_isrshrinks_total",
-        "How often replicas left the in-sync replicas of a partition led here."),
+        "ISR shrinks of partitions that this broker leads."),
         |it, out| out.add([], it.isr_shrinks)),
     broker(counter("kafka_server_replicamanager_isrexpands_total",
-        "How often replicas joined the in-sync replicas of a partition led here."),
+        "ISR expansions of partitions that this broker leads."),
         |it, out| out.add([], it.isr_expansions)),
-    broker(of_partition("kafka_cluster_partition_underminisr", "1 with fewer replicas in sync than min.insync.replicas, else 0."),
+    broker(of_partition("kafka_cluster_partition_underminisr", "1 if the ISR is smaller than min.insync.replicas, else 0."),
         |it, out| led(it, out, |_, led| is_under_min(led).into())),
-    broker(of_partition("kafka_cluster_partition_atminisr", "1 with just min.insync.replicas in sync, else 0."),
+    broker(of_partition("kafka_cluster_partition_atminisr", "1 if the ISR has exactly min.insync.replicas members, else 0."),
         |it, out| led(it, out, |_, led| is_at_min(led).into())),
-    broker(of_partition("kafka_cluster_partition_replicascount", "Replicas that the partition should have."),
+    broker(of_partition("kafka_cluster_partition_replicascount", "Replicas assigned to the partition."),
         |it, out| led(it, out, |_, led| number(led.replicas))),
-    broker(of_partition("kafka_cluster_partition_insyncreplicascount", "Replicas in sync."),
+    broker(of_partition("kafka_cluster_partition_insyncreplicascount", "In-sync replicas of the partition."),
         |it, out| led(it, out, |_, led| number(led.in_sync))),
-    broker(of_partition("kafka_log_log_size", "Bytes of the replica on this broker."), |it, out| {
+    broker(of_partition("kafka_log_log_size", "Size of the replica on this broker, in bytes."), |it, out| {
         it.replicas.iter().for_each(|it| out.add([&it.topic, &it.partition], it.size_bytes));
     }),
     node(gauge("kafka_log_logmanager_offlinelogdirectorycount", "Log directories that have failed."),
@@ -260,60 +260,60 @@ static ROWS: &[Row] = &[
     node(gauge("kafka_controller_kafkacontroller_activecontrollercount", "1 on the active controller, else 0."),
         |it, out| out.add([], u8::from(it.is_active_controller))),
     node(gauge("kafka_controller_kafkacontroller_offlinepartitionscount",
-        "Partitions without a leader, as the active controller knows; 0 elsewhere."),
+        "Partitions without a leader. Reported by the active controller; 0 on other nodes."),
         |it, out| out.add([], if it.is_active_controller { it.offline_partitions() } else { 0 })),
     node(counter("kafka_controller_controllerstats_uncleanleaderelections_total",
-        "Leaders elected by this controller that may lack committed records."),
+        "Unclean leader elections by this controller: the new leader may lack committed records."),
         |it, out| out.add([], it.unclean_elections)),
 
     // The quorum
-    node(metric("kafka_server_raftmetrics_current_state", Kind::Gauge, &["current_state"], "1 for what the node is to the quorum."),
+    node(metric("kafka_server_raftmetrics_current_state", Kind::Gauge, &["current_state"], "1, with the node's role in the quorum as the label."),
         |it, out| if let Some(quorum) = &it.quorum && let Some(role) = quorum.role {
             let votes = quorum.nodes.iter().any(|voter| voter.key.id == it.id);
             out.add([state_name(role, votes)], 1);
         }),
-    node(gauge("kafka_server_raftmetrics_current_leader", "Id of the active controller; -1 where it is not known."),
+    node(gauge("kafka_server_raftmetrics_current_leader", "Id of the active controller; -1 if unknown."),
         |it, out| it.quorum.iter().for_each(|quorum| out.add([], quorum.leader_id.unwrap_or(-1)))),
-    node(gauge("kafka_server_raftmetrics_current_vote", "Whom the node has voted for in this epoch; -1 for nobody."),
+    node(gauge("kafka_server_raftmetrics_current_vote", "Id of the candidate that the node voted for in this epoch; -1 if none."),
         |it, out| it.quorum.iter().for_each(|quorum| out.add([], quorum.voted_for.unwrap_or(-1)))),
-    node(gauge("kafka_server_raftmetrics_current_epoch", "The epoch of the quorum."),
+    node(gauge("kafka_server_raftmetrics_current_epoch", "Current leader epoch of the quorum."),
         |it, out| it.quorum.iter().for_each(|quorum| out.add([], quorum.epoch))),
-    node(gauge("kafka_server_raftmetrics_high_watermark", "Up to where the metadata log is agreed on; -1 where that is not known."),
+    node(gauge("kafka_server_raftmetrics_high_watermark", "High watermark of the metadata log; -1 if unknown."),
         |it, out| it.quorum.iter().for_each(|quorum| out.add([], quorum.high_watermark.0))),
-    node(gauge("kafka_server_raftmetrics_log_end_offset", "The end of the node's metadata log."),
+    node(gauge("kafka_server_raftmetrics_log_end_offset", "Log end offset of the node's metadata log."),
         |it, out| it.quorum.iter().for_each(|quorum| out.add([], quorum.end_offset.0))),
     node(gauge("kafka_server_raftmetrics_commit_latency_avg",
-        "Milliseconds until what the node has appended to the metadata log was agreed on."),
+        "Average time from this node's append to the metadata log until its commit, in milliseconds."),
         |it, out| out.add([], it.rates.commit.as_secs_f64() * 1_000.0)),
-    node(gauge("kafka_server_raftmetrics_append_records_rate", "Metadata records in a second that the node has appended as the active controller."),
+    node(gauge("kafka_server_raftmetrics_append_records_rate", "Metadata records appended per second as the active controller."),
         |it, out| out.add([], it.rates.appended)),
-    node(gauge("kafka_server_raftmetrics_fetch_records_rate", "Metadata records in a second that came from the active controller."),
+    node(gauge("kafka_server_raftmetrics_fetch_records_rate", "Metadata records fetched per second from the active controller."),
         |it, out| out.add([], it.rates.fetched)),
-    node(counter("kafka_server_raftchannelmetrics_request_total", "Requests to other nodes of the quorum."),
+    node(counter("kafka_server_raftchannelmetrics_request_total", "Requests sent to other quorum nodes."),
         |it, out| out.add([], it.channel[0].0)),
-    node(counter("kafka_server_raftchannelmetrics_outgoing_byte_total", "Their bytes."),
+    node(counter("kafka_server_raftchannelmetrics_outgoing_byte_total", "Bytes of requests sent to other quorum nodes."),
         |it, out| out.add([], it.channel[0].1)),
-    node(counter("kafka_server_raftchannelmetrics_response_total", "Answers of other nodes of the quorum."),
+    node(counter("kafka_server_raftchannelmetrics_response_total", "Responses received from other quorum nodes."),
         |it, out| out.add([], it.channel[1].0)),
-    node(counter("kafka_server_raftchannelmetrics_incoming_byte_total", "The bytes of these answers."),
+    node(counter("kafka_server_raftchannelmetrics_incoming_byte_total", "Bytes of responses received from other quorum nodes."),
         |it, out| out.add([], it.channel[1].1)),
 
     // Threads and connections
     node(gauge("kafka_network_socketserver_networkprocessoravgidle_percent",
-        "Share of time, 0 to 1, that the threads have nothing to do. The same threads serve sockets and requests."),
+        "Fraction of time, 0 to 1, that the network threads are idle. The same threads handle requests."),
         |it, out| out.add([], it.rates.idle)),
     node(gauge("kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent",
-        "The same: there is one pool of threads."),
+        "Fraction of time, 0 to 1, that the request handler threads are idle. The same threads serve the network."),
         |it, out| out.add([], it.rates.idle)),
-    broker(metric("kafka_server_socket_server_metrics_connection_count", Kind::Gauge, &["listener"], "Connections."), |it, out| {
+    broker(metric("kafka_server_socket_server_metrics_connection_count", Kind::Gauge, &["listener"], "Open connections per listener."), |it, out| {
         it.listeners.iter().for_each(|(listener, count)| out.add([listener], count));
     }),
     broker(metric("klamm_connections", Kind::Gauge, &["listener", "software", "version"],
-        "Connections by the software that clients say they are."), |it, out| {
+        "Open connections by client software name and version."), |it, out| {
         it.connections.iter().for_each(|(kind, count)| out.add([&kind.listener, &kind.software, &kind.version], count));
     }),
     broker(metric("klamm_request_seconds", Kind::Histogram, &["api"],
-        "Time until a request is answered, with what it asks to wait for (a fetch: until there are records)."), |it, out| {
+        "Time from request to response, including requested waits such as a fetch's wait for records."), |it, out| {
         for (api, times) in &it.request_times {
             let mut sum = 0;
             for (count, bound) in times.buckets.iter().zip(BOUNDS_MICROS) {
@@ -328,10 +328,10 @@ static ROWS: &[Row] = &[
     }),
 
     // The machine
-    node(metric("klamm_log_dir_total_bytes", Kind::Gauge, &["dir"], "Size of the log directory's disk."), |it, out| {
+    node(metric("klamm_log_dir_total_bytes", Kind::Gauge, &["dir"], "Size of the log directory's file system, in bytes."), |it, out| {
         it.directories.iter().for_each(|(dir, room)| out.add([dir], room.total_bytes));
     }),
-    node(metric("klamm_log_dir_free_bytes", Kind::Gauge, &["dir"], "What may still be written there."), |it, out| {
+    node(metric("klamm_log_dir_free_bytes", Kind::Gauge, &["dir"], "Usable space on the log directory's file system, in bytes."), |it, out| {
         it.directories.iter().for_each(|(dir, room)| out.add([dir], room.usable_bytes));
     }),
     node(metric("klamm_certificate_expiry_seconds", Kind::Gauge, &["listener"],
@@ -344,13 +344,13 @@ static ROWS: &[Row] = &[
         |it, out| it.process.disk_read_bytes.iter().for_each(|bytes| out.add([], bytes))),
     node(counter("kafka_server_kafkaserver_linux_disk_write_bytes", "Bytes that the process has written to disks."),
         |it, out| it.process.disk_written_bytes.iter().for_each(|bytes| out.add([], bytes))),
-    node(counter("process_cpu_seconds_total", "Processor time of the process."),
+    node(counter("process_cpu_seconds_total", "CPU time of the process, in seconds."),
         |it, out| it.process.processor_time.iter().for_each(|time| out.add([], time.as_secs_f64()))),
     node(gauge("process_open_fds", "Open files and sockets."),
         |it, out| it.process.open_files.iter().for_each(|count| out.add([], count))),
-    node(gauge("process_max_fds", "How many may be open."),
+    node(gauge("process_max_fds", "Limit on open files and sockets."),
         |it, out| it.process.open_files_max.iter().for_each(|count| out.add([], count))),
-    node(gauge("process_resident_memory_bytes", "Memory in use."),
+    node(gauge("process_resident_memory_bytes", "Resident memory, in bytes."),
         |it, out| it.process.resident_bytes.iter().for_each(|bytes| out.add([], bytes))),
     node(gauge("process_start_time_seconds", "When the node was started, in seconds since 1970."),
         |it, out| out.add([], it.started.as_secs_f64())),

@@ -45,7 +45,7 @@ pub(super) fn handle(
             Reply::Later(Box::pin(async move { call.answer(&wrapped(answer.await)) }))
         }
         Err(refusal) => {
-            warn!(peer = &*call.peer.address, %refusal, "a request that a broker forwarded is refused");
+            warn!(peer = &*call.peer.address, %refusal, "rejected a forwarded request (Envelope)");
             call.reply(&refused(ErrorCode::InvalidRequest))
         }
     })

@@ -14,8 +14,11 @@ pub struct ControllerRuntime(Option<Runtime>);
 
 impl ControllerRuntime {
     pub fn new() -> io::Result<Self> {
-        let runtime =
-            Builder::new_multi_thread().worker_threads(1).thread_name("quorum-door").enable_all().build()?;
+        let runtime = Builder::new_multi_thread()
+            .worker_threads(1)
+            .thread_name("controller-net")
+            .enable_all()
+            .build()?;
         Ok(Self(Some(runtime)))
     }
 

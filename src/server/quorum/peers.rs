@@ -37,7 +37,7 @@ fn answer<M: Message + 'static>(
     match asked {
         Err(code) => {
             let (peer, api) = (&*call.peer.address, call.key.name());
-            warn!(peer, api, code = code.name(), "a request to the quorum is refused");
+            warn!(peer, api, code = code.name(), "rejected a quorum request");
             call.reply(&refused(code))
         }
         Ok(request) => {

@@ -105,10 +105,10 @@ fn described(known: &QuorumDescription) -> DescribeQuorumResponse {
 /// Why this node does not describe the quorum.
 fn not_leading(leader: Option<i32>) -> Str {
     Str::from(match leader {
-        None => "The quorum has no leader. Check that most of the voters run.".to_owned(),
+        None => "The quorum has no leader. Check that a majority of the voters is running.".to_owned(),
         Some(id) => {
             format!(
-                "This node does not lead the quorum, and the leader does not answer. The last known leader is node \
+                "This node is not the quorum leader, and the leader is unreachable. The last known leader is node \
                 {id}."
             )
         }

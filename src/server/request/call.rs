@@ -20,13 +20,13 @@ use crate::access::client_quotas::Charge;
 #[derive(Debug, Error)]
 pub enum Refusal {
     /// The bytes are not the request that the header announces.
-    #[error("a malformed request: {0}")]
+    #[error("malformed request: {0}")]
     Malformed(#[from] DecodeError),
     /// No such API, or none that is served here.
-    #[error("API key {0} is not served here")]
+    #[error("API key {0} is not supported on this listener")]
     UnknownApi(i16),
     /// Another request has to come first.
-    #[error("the client has to send {expected} now")]
+    #[error("unexpected request, expected {expected}")]
     OutOfTurn {
         /// The API's name.
         expected: &'static str,

@@ -112,8 +112,12 @@ impl Login {
                     Taken::Passed
                 }
                 Some(ApiKey::SaslHandshake) => self.shake_hands(None, peer, frame),
-                Some(other) => closed(format!("{} before the login", other.name())),
-                None => closed("the client sent no request of Kafka's before its login"),
+                Some(other) => {
+                    closed(format!("unexpected {} request before SASL authentication", other.name()))
+                }
+                None => {
+                    closed("the client sent something other than a Kafka request before SASL authentication")
+                }
             },
             State::Known(known) => {
                 let is_soon = known.again.is_some_and(|again| now < again + REAUTHENTICATION_PAUSE);
@@ -122,7 +126,7 @@ impl Login {
                 }
                 if known.until.is_some_and(|until| now > until) {
                     return closed(
-                        "the client has not proved again in time who it is (connections.max.reauth.ms)",
+                        "the SASL session expired without re-authentication (connections.max.reauth.ms)",
                     );
                 }
                 self.state = State::Known(known);
@@ -152,7 +156,7 @@ impl Login {
         let Some(mechanism) = found.map(Arc::clone) else {
             let error_code = ErrorCode::UnsupportedSaslMechanism.code();
             let response = SaslHandshakeResponse { error_code, mechanisms };
-            let reason = format!("the listener has no login by {:?}", shown(wanted));
+            let reason = format!("SASL mechanism {:?} is not enabled on this listener", shown(wanted));
             return self.refuse(call.answer(&response), reason);
         };
         let is_bare = call.version < TOKENS_IN_REQUESTS_FROM;
@@ -197,7 +201,7 @@ impl Login {
                     again: before.map(|_| now),
                     until: lifetime.map(|lifetime| now + lifetime),
                 });
-                tracing::debug!(peer = &*peer.address, %principal, "logged in by {}", mechanism.mechanism);
+                tracing::debug!(peer = &*peer.address, %principal, "authenticated with {}", mechanism.mechanism);
                 let reply = Reply::Now(answer(call.as_ref(), &last, lifetime));
                 Taken::Proved(Arc::new(Peer { principal, ..Peer::clone(peer) }), reply)
             }
@@ -210,7 +214,7 @@ impl Login {
                 };
                 // Whoever sends bare tokens is told by the connection's end.
                 let last = call.map_or(Answer::Silence, |call| call.answer(&response));
-                self.refuse(last, format!("a login by {} is refused: {refused}", mechanism.mechanism))
+                self.refuse(last, format!("{} authentication failed: {refused}", mechanism.mechanism))
             }
         }
     }

@@ -78,7 +78,7 @@ fn report_absent_directories(options: &BrokerOptions, image: &Image, partitions:
     for (id, partitions) in absent {
         error!(
             "{}. They stay offline until the node is started with that directory: mount its disk, and name it with -d \
-            or in log.dirs. If it is lost for good, delete their topics ('klamm topics delete')",
+            or in log.dirs. If it is permanently lost, delete their topics ('klamm topics delete')",
             AbsentDirectory { id, partitions }
         );
     }

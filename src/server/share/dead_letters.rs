@@ -32,7 +32,7 @@ pub(super) async fn write(shares: &Shares, slot: &ShareSlot, letters: &[DeadLett
         async { Post::open(shares, slot, topic).await?.write(letters, settings.copies_dead_letters).await };
     let Err(failure) = written.await else { return true };
     let may_pass = failure.code.is_retriable();
-    let then = if may_pass { "klamm tries again" } else { "records are archived without them" };
+    let then = if may_pass { "retrying" } else { "records are archived without them" };
     error!(
         group = &*slot.key.group,
         partition = %slot.partition.id(),
@@ -64,12 +64,14 @@ impl<'a> Post<'a> {
         let prefix = &config.groups.share.dead_letter_prefix;
         if topic.starts_with("__") || !topic.starts_with(prefix) {
             return refuse(format!(
-                "the topic's name has to begin with {prefix:?} (errors.deadletterqueue.topic.name.prefix)"
+                "the topic name must start with {prefix:?} (errors.deadletterqueue.topic.name.prefix)"
             ));
         }
         if shares.core.image().topic(topic).is_none() {
             if !config.groups.share.creates_dead_letter_topics {
-                return refuse(format!("there is no such topic; create it with {DEAD_LETTERS_ENABLE}=true"));
+                return refuse(format!(
+                    "the topic does not exist; create it with {DEAD_LETTERS_ENABLE}=true"
+                ));
             }
             make_topic(
                 &shares.core,
@@ -153,7 +155,7 @@ impl<'a> Post<'a> {
                 partition = %self.slot.partition.id(),
                 offset,
                 topic = self.topic,
-                "a dead letter has no copy of its record, which is too large; raise the topic's max.message.bytes"
+                "the record is too large to copy into its dead letter; raise the topic's max.message.bytes"
             );
         }
         let (key, value) = content.unwrap_or((place, None));

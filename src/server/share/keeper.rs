@@ -86,7 +86,7 @@ impl Keeper {
             warn!(
                 group = &*slot.key.group,
                 partition = %slot.partition.id(),
-                "the share group starts at offset {}, behind the log's end at {log_end}, and gets no records below that; \
+                "the share group's start offset {} is beyond the log end offset {log_end}, so it skips the records in between; \
                  `klamm groups reset` moves it",
                 stored.start_offset
             );
@@ -195,11 +195,11 @@ fn for_members(code: ErrorCode) -> Failure {
         ErrorCode::FencedLeaderEpoch | ErrorCode::FencedStateEpoch => ErrorCode::NotLeaderOrFollower,
         ErrorCode::GroupIdNotFound | ErrorCode::UnknownTopicOrPartition => code,
         ErrorCode::InvalidRequest => {
-            let message = "the group has no state for the partition; fetch what a heartbeat has assigned";
+            let message = "the share partition is not initialized; fetch only partitions that ShareGroupHeartbeat assigned";
             return Failure::new(ErrorCode::UnknownServerError, message);
         }
         code if code.is_retriable() => ErrorCode::CoordinatorNotAvailable,
         _ => ErrorCode::UnknownServerError,
     };
-    Failure::new(known, format!("the share coordinator answered {}", code.name()))
+    Failure::new(known, format!("the share coordinator returned {}", code.name()))
 }

@@ -30,7 +30,7 @@ use crate::core::Core;
 
 /// What a client is told where [`is_switched_on`] does not hold.
 pub const SWITCHED_OFF: &str =
-    "share groups are switched off; `klamm cluster set-feature share.version=2 --execute` switches them on";
+    "share groups are disabled; enable them with `klamm cluster set-feature share.version=2 --execute`";
 
 /// Whether the cluster has share groups.
 #[must_use]

@@ -151,7 +151,7 @@ impl Shares {
         let mut groups = self.groups.lock();
         let session = session_of(&mut groups, group.name(), member)?;
         if epoch != CLOSING_EPOCH && epoch != session.next_epoch {
-            let message = format!("the session expects epoch {}, not {epoch}", session.next_epoch);
+            let message = format!("unexpected share session epoch {epoch}, expected {}", session.next_epoch);
             return Err(Failure::new(ErrorCode::InvalidShareSessionEpoch, message));
         }
         session.next_epoch = session.next_epoch.checked_add(1).unwrap_or(1);
@@ -183,7 +183,7 @@ impl Shares {
         if partitions.len() + new.len() > PARTITIONS_MAX {
             return Err(Failure::new(
                 ErrorCode::InvalidRequest,
-                format!("a session has at most {PARTITIONS_MAX} partitions"),
+                format!("a share session can have at most {PARTITIONS_MAX} partitions"),
             ));
         }
         partitions.extend(&new);

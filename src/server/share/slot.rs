@@ -137,8 +137,9 @@ impl ShareSlot {
     pub fn acknowledge(&self, turn: &Turn, said: &[Acknowledgement]) -> Result<Receipt, Failure> {
         let mut held = self.lock();
         held.end.clone().map_or(Ok(()), Err)?;
-        let lost =
-            || Failure::new(ErrorCode::InvalidRecordState, "the partition's locks went with its last leader");
+        let lost = || {
+            Failure::new(ErrorCode::InvalidRecordState, "the acquisition locks were lost in a leader change")
+        };
         let share = held.share.as_mut().ok_or_else(lost)?;
         let outcome = share.acknowledge(&turn.member, said, self.terms(&turn.settings));
         outcome.map_err(|error| Failure::new(error.code(), error.to_string()))?;

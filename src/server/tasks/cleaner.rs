@@ -62,7 +62,7 @@ pub async fn run(core: Arc<Core>) {
                 Ok(Some(job)) => drop(running.spawn(clean(Arc::clone(&cleaner), job))),
                 Ok(None) => break,
                 Err(error) => {
-                    error!("the cleaner has panicked: {error}");
+                    error!("the log cleaner panicked: {error}");
                     break;
                 }
             }
@@ -121,7 +121,7 @@ async fn clean(cleaner: Arc<Cleaner>, job: Job) {
                 job = back;
                 pause
             }
-            Err(error) => return error!("the cleaner has panicked: {error}"),
+            Err(error) => return error!("the log cleaner panicked: {error}"),
         };
         if let Pause::Rest(rest) = pause {
             tokio::select! {
@@ -137,7 +137,7 @@ async fn clean(cleaner: Arc<Cleaner>, job: Job) {
             Pause::Rest(_) => {}
         });
         if let Err(error) = finished.await {
-            error!("the cleaner has panicked: {error}");
+            error!("the log cleaner panicked: {error}");
         }
         return;
     }
@@ -262,7 +262,7 @@ impl Cleaner {
             CleanError::Aborted => debug!(partition = %partition.id(), "cleaning aborted"),
             CleanError::Storage(StorageError::Offline(_)) => self.core.failures.look(),
             why => {
-                warn!(partition = %partition.id(), "cannot clean the log; it stays as it is until the next start: {why}");
+                warn!(partition = %partition.id(), "cannot clean the log; it is marked uncleanable until the next restart: {why}");
                 self.uncleanable.lock().insert((partition.topic_id(), partition.id().partition));
                 self.core.failures.look();
             }

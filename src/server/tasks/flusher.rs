@@ -47,7 +47,7 @@ impl Flusher {
         // While one is waited for, another may still make one more.
         while let Some(thread) = self.crew.take_thread() {
             if thread.join().is_err() {
-                error!("a flushing thread has panicked");
+                error!("a log flusher thread panicked");
             }
         }
     }

@@ -107,7 +107,7 @@ async fn ask(core: &Core, isr: &IsrQueue, partitions: &VecDeque<Arc<Partition>>)
     let response = isr.controller.alter_partition(request_of(core, &proposals)).await;
     if response.error_code != 0 {
         debug!(
-            "the controller refuses to change in-sync replicas: {}",
+            "the controller rejected AlterPartition: {}",
             ErrorCode::from_wire(response.error_code).name()
         );
         return false;
@@ -168,10 +168,10 @@ fn settle(
             };
             match &outcome {
                 Ok(granted) => {
-                    info!(partition = %partition.id(), isr = ?granted.isr, "the in-sync replicas have changed");
+                    info!(partition = %partition.id(), isr = ?granted.isr, "ISR updated");
                 }
                 Err(code) => {
-                    info!(partition = %partition.id(), "the controller refuses to change the in-sync replicas: {}", code.name());
+                    info!(partition = %partition.id(), "the controller rejected the ISR change: {}", code.name());
                 }
             }
             is_settled &= partition.answered(proposal, outcome) != After::Again;

@@ -36,7 +36,7 @@ pub async fn watch(controller: Controller, config: Arc<BrokerConfig>, calls: Con
             () = clock.wait(PAUSES[PAUSES.len().min(lines + 1) - 1]) => {
                 lines += 1;
                 match silent(quorum, config.node_id, &calls).await {
-                    names if names.is_empty() => warn!("waiting for the quorum to elect a leader; the controllers answer"),
+                    names if names.is_empty() => warn!("waiting for the quorum to elect a leader; all controllers are reachable"),
                     names => warn!("waiting for the quorum: {}", names.join("; ")),
                 }
             }
@@ -62,7 +62,7 @@ async fn silent(quorum: &QuorumConfig, own: Option<i32>, calls: &ConnectionOptio
     for (id, ControllerAddress { host, port }) in controllers {
         let address = Address::Tcp { host: host.clone(), port: *port };
         if let Err(error) = Connection::connect(&address, &options).await {
-            silent.push(format!("{id}{host}:{port} does not answer ({})", reason(error)));
+            silent.push(format!("{id}{host}:{port} is unreachable ({})", reason(error)));
         }
     }
     silent

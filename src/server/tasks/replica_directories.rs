@@ -38,17 +38,13 @@ impl Untold {
         match core.controller.assign_directories(told.collect()).await {
             Ok(()) => {
                 if count > 0 {
-                    debug!(partitions = count, "the metadata has the directories of all replicas again");
+                    debug!(partitions = count, "the controller recorded the log directories of replicas");
                 }
                 self.replicas.clear();
                 true
             }
             Err(code) => {
-                warn!(
-                    partitions = count,
-                    "the controller refuses to record the directories of replicas: {}",
-                    code.message()
-                );
+                warn!(partitions = count, "the controller rejected AssignReplicasToDirs: {}", code.message());
                 false
             }
         }

@@ -274,7 +274,7 @@ impl Subscriptions {
             // Java has patterns that klamm has not. The controller refuses them; one of Kafka's may have taken them.
             let parsed = MetricsSubscription::parse(settings);
             parsed
-                .inspect_err(|error| warn!(name, %error, "a subscription to client metrics is passed over"))
+                .inspect_err(|error| warn!(name, %error, "ignoring an invalid client metrics subscription"))
                 .ok()
         };
         self.parsed = image.metrics_subscriptions().filter_map(parse).collect();

@@ -106,7 +106,7 @@ const LABELS_BYTES: usize = 600;
 /// Why a push is not taken.
 #[derive(Debug, Error)]
 pub(super) enum PushError {
-    #[error("the bytes are no metrics: {0}")]
+    #[error("malformed OTLP metrics: {0}")]
     Malformed(#[from] prost::DecodeError),
     /// Its attributes belong to each of its samples, so that a short push can be worth a long page.
     #[error("the metrics take more than {0} bytes")]

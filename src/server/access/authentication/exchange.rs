@@ -63,7 +63,9 @@ impl Step {
         match (&self, before) {
             (Self::Proved { principal, .. }, Some(before)) if !principal.is_same_as(before) => {
                 let principal = shown(&principal.to_string());
-                Err(Refused::new(format!("{before} cannot become {principal} on the same connection")))
+                Err(Refused::new(format!(
+                    "re-authentication cannot change the principal from {before} to {principal}"
+                )))
             }
             _ => Ok(self),
         }
@@ -143,14 +145,16 @@ fn about(user: &str, refused: &Refused) -> Refused {
 
 /// Whoever does not exist has a password too, which nobody can give.
 fn check_password(login: &plain::Login, check: &Check) -> Result<(), Refused> {
-    let Check::Passwords(passwords) = check else { return Err(Refused::new("PLAIN has no passwords")) };
+    let Check::Passwords(passwords) = check else {
+        return Err(Refused::new("no passwords are configured for PLAIN"));
+    };
     let nobodys = Secret::default();
     let known = passwords.get(&login.user);
     let is_right = known.unwrap_or(&nobodys).is(login.password.reveal());
     match (known.is_some(), is_right) {
         (true, true) => Ok(()),
-        (true, false) => Err(about(&login.user, &Refused::new("the password is wrong"))),
-        (false, _) => Err(about(&login.user, &Refused::new("there is no such user"))),
+        (true, false) => Err(about(&login.user, &Refused::new("wrong password"))),
+        (false, _) => Err(about(&login.user, &Refused::new("unknown user"))),
     }
 }
 
@@ -165,7 +169,7 @@ fn find_user(hash: Hash, user: &str, world: &World<'_>) -> (Credential, Result<S
     let nobodys = Credential::of_nobody(hash, user, neighbour.as_ref());
     match image.scram_credential(hash.id(), user) {
         Some(known) => (of_record(known), found()),
-        None => (nobodys, Err(Refused::new("there is no such user"))),
+        None => (nobodys, Err(Refused::new("unknown user"))),
     }
 }
 
@@ -182,11 +186,13 @@ fn accept(bearer: &Bearer, check: &Check, now_ms: i64) -> Result<jwt::Accepted, 
     let accepted = match check {
         Check::Tokens(keys, rules) => keys.check(&bearer.token, rules, now_ms),
         Check::UnsecuredTokens(rules) => jwt::check_unsecured(&bearer.token, rules, now_ms),
-        Check::Passwords(_) | Check::Users => Err(Refused::new("OAUTHBEARER has no keys")),
+        Check::Passwords(_) | Check::Users => Err(Refused::new("no keys are configured for OAUTHBEARER")),
     }?;
     if !bearer.authzid.is_empty() && bearer.authzid != accepted.subject {
         let (user, wanted) = (shown(&accepted.subject), shown(&bearer.authzid));
-        return Err(Refused::new(format!("{user:?} asks to act as {wanted:?}")));
+        return Err(Refused::new(format!(
+            "authorization id {wanted:?} differs from the token's subject {user:?}"
+        )));
     }
     Ok(accepted)
 }

@@ -49,7 +49,7 @@ impl KeyEndpoint {
         });
         let tls = tls.transpose().map_err(|why| KeysError::Tls { url: url.to_string(), why })?.map(Arc::new);
         if !url.is_safe() {
-            warn!(%url, "the keys of tokens come without TLS: whoever is on their way can let in anybody");
+            warn!(%url, "the JWKS is fetched without TLS: anyone on the network path can forge tokens");
         }
         Ok(Arc::new(Self {
             url,
@@ -69,7 +69,7 @@ impl KeyEndpoint {
         now_ms: i64,
     ) -> Result<jwt::Accepted, Refused> {
         let Some(keys) = self.known.load_full() else {
-            return Err(Refused::new(format!("{} has not given the keys of tokens yet", self.url)));
+            return Err(Refused::new(format!("the JWKS has not been fetched from {} yet", self.url)));
         };
         if jwt::key_id(token).is_some_and(|id| !keys.has(&id)) {
             self.is_missing.notify_one();
@@ -80,23 +80,28 @@ impl KeyEndpoint {
     /// Asks the provider once.
     pub(super) async fn fetch(&self, clock: &dyn Clock) {
         let outcome = match self.url.get(self.tls.as_ref(), KEYS_BYTES_MAX, clock).await {
-            Ok(document) => Jwks::read(&String::from_utf8_lossy(&document))
-                .map_err(|why| format!("it is no set of keys: {why}")),
+            Ok(document) => {
+                Jwks::read(&String::from_utf8_lossy(&document)).map_err(|why| format!("invalid JWKS: {why}"))
+            }
             Err(error) => Err(error.to_string()),
         };
         let mut retry = self.retry.lock();
         match outcome {
             Ok(keys) => {
                 if retry.take().is_some() || self.known.load().is_none() {
-                    info!(url = %self.url, "the keys of tokens are here");
+                    info!(url = %self.url, "fetched the JWKS");
                 }
                 self.known.store(Some(Arc::new(keys)));
             }
             Err(why) => {
                 let KeyRefresh { retry_min, retry_max, .. } = self.refresh;
                 if retry.is_none() {
-                    let keys = if self.known.load().is_some() { "stay as they were" } else { "are missing" };
-                    warn!(url = %self.url, "the keys of tokens {keys}, and are asked for again: {why}");
+                    let keys = if self.known.load().is_some() {
+                        "keeping the previous keys"
+                    } else {
+                        "no keys are available"
+                    };
+                    warn!(url = %self.url, "cannot fetch the JWKS, retrying ({keys}): {why}");
                 }
                 *retry = Some(retry.map_or(retry_min, |pause| pause * 2).min(retry_max));
             }

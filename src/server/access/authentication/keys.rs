@@ -19,15 +19,13 @@ use super::key_endpoint::KeyEndpoint;
 /// Why there are no keys.
 #[derive(Debug, Error)]
 pub enum KeysError {
-    #[error(
-        "{url:?} is no address of keys: {why} (expected https://HOST/PATH, http://HOST/PATH or file:///PATH)"
-    )]
+    #[error("invalid JWKS URL {url:?}: {why} (expected https://HOST/PATH, http://HOST/PATH or file:///PATH)")]
     NoUrl { url: String, why: &'static str },
     #[error("{url}: {why}")]
     Tls { url: String, why: String },
     #[error("cannot read {}: {error}", .path.display())]
     Unreadable { path: PathBuf, error: io::Error },
-    #[error("{} is no set of keys: {why}", .path.display())]
+    #[error("{} is not a valid JWKS: {why}", .path.display())]
     NoKeys { path: PathBuf, why: Refused },
 }
 
@@ -85,12 +83,12 @@ impl KeyFile {
         }
         match read(&self.path) {
             Ok(read) => {
-                info!(file = %self.path.display(), "read the keys of tokens again");
+                info!(file = %self.path.display(), "reloaded the JWKS");
                 *self.known.lock() = read.clone();
                 jwt::check_signed(token, &read.keys, rules, now_ms)
             }
             Err(error) => {
-                warn!("the keys of tokens stay as they were: {error}");
+                warn!("cannot reload the JWKS, keeping the previous keys: {error}");
                 jwt::check_signed(token, &known.keys, rules, now_ms)
             }
         }

@@ -44,11 +44,11 @@ pub enum Why {
     )]
     KerberosAlone,
     #[error(
-        "there is no SASL mechanism {0:?}; klamm supports PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER"
+        "unsupported SASL mechanism {0:?}; klamm supports PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER"
     )]
     UnknownMechanism(String),
     #[error(
-        "PLAIN is enabled, and nobody has a password: set {key}=org.apache.kafka.common.security.plain.PlainLoginModule \
+        "PLAIN is enabled without any passwords: set {key}=org.apache.kafka.common.security.plain.PlainLoginModule \
         required user_NAME=\"PASSWORD\";"
     )]
     NoPasswords {
@@ -60,17 +60,15 @@ pub enum Why {
     /// What answers for a mechanism is code that Kafka would load.
     #[error("{key}={class} is a Java class, which klamm cannot run")]
     JavaClass { key: String, class: String },
-    #[error(
-        "OAUTHBEARER is enabled, and nothing says whose tokens are good: set sasl.oauthbearer.jwks.endpoint.url"
-    )]
+    #[error("OAUTHBEARER is enabled without keys to validate tokens: set sasl.oauthbearer.jwks.endpoint.url")]
     NoKeys,
     #[error(
-        "OAUTHBEARER accepts tokens for anybody without {0}: set it, or sasl.oauthbearer.allow.unverified.{1}=true"
+        "OAUTHBEARER cannot validate the token's {1} without {0}: set it, or sasl.oauthbearer.allow.unverified.{1}=true"
     )]
     Unverified(&'static str, &'static str),
     /// This node would have to log in to others by it.
     #[error(
-        "klamm's nodes log in to each other by SCRAM-SHA-512, SCRAM-SHA-256 or PLAIN, not by {mechanism}: set {key}"
+        "nodes authenticate to each other with SCRAM-SHA-512, SCRAM-SHA-256 or PLAIN, not {mechanism}: set {key}"
     )]
     NotAmongNodes {
         /// The key that chooses.
@@ -78,7 +76,7 @@ pub enum Why {
         mechanism: String,
     },
     #[error(
-        "this node has no name to log in to others with: set {key}=org.apache.kafka.common.security.{module} required \
+        "this node has no credentials to authenticate to other nodes: set {key}=org.apache.kafka.common.security.{module} required \
         username=\"NAME\" password=\"PASSWORD\";"
     )]
     NoName { key: String, module: &'static str },
@@ -176,7 +174,7 @@ impl ListenerRules {
         if mechanisms.len() < sasl.mechanisms.len() {
             warn!(
                 listener = name,
-                "klamm does not support GSSAPI (Kerberos): clients that log in by it are refused"
+                "klamm does not support GSSAPI (Kerberos): clients that use it are rejected"
             );
         }
         Ok(Self { name: name.to_owned(), mechanisms })
@@ -290,7 +288,7 @@ fn tokens(listener: &str, settings: &SaslMechanism, jaas: &[Entry], handler: &st
     let Some(module) = module.filter(|_| handler != SIGNED_TOKENS) else { return Err(Why::NoKeys) };
     warn!(
         listener,
-        "OAUTHBEARER accepts tokens that nobody has signed, so anybody can log in as anybody: set \
+        "OAUTHBEARER accepts unsigned tokens, so a client can authenticate as any user: set \
         sasl.oauthbearer.jwks.endpoint.url"
     );
     let option = |name: &str| module.option(&format!("unsecuredValidator{name}")).map(Secret::reveal);

@@ -31,18 +31,18 @@ impl TokenLogins {
         world: &World<'_>,
     ) -> (Credential, Result<Subject, Refused>) {
         let Some(key) = &self.key else {
-            let why = "there are no delegation tokens without delegation.token.secret.key";
+            let why = "delegation tokens are disabled: delegation.token.secret.key is not set";
             return (Credential::of_nobody(hash, id, None), Err(Refused::new(why)));
         };
         let refused = |why: &str| (key.credential_of_nobody(hash, id), Err(Refused::new(why)));
         let Some(token) = world.image.delegation_tokens().get(id) else {
-            return refused("there is no such delegation token");
+            return refused("unknown delegation token");
         };
         if is_expired(token, world.now_ms) {
             return refused("the delegation token has expired");
         }
         let Ok(owner) = token.owner.parse::<Principal>() else {
-            return refused("the delegation token belongs to nobody");
+            return refused("the delegation token has an invalid owner");
         };
         let subject = Subject {
             principal: Principal { by_token: true, ..owner },

@@ -21,7 +21,8 @@ use crate::groups::Groups;
 use crate::handlers::coordinated::{answer, answer_all, client_of, failure};
 use crate::request::call::{Call, text};
 
-pub(super) const HIDDEN_TOPICS: &str = "The group reads topics that the client is not allowed to describe.";
+pub(super) const HIDDEN_TOPICS: &str =
+    "The group reads topics that the client is not authorized to describe.";
 
 /// ConsumerGroupHeartbeat, versions 0 and 1.
 pub fn heartbeat(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {

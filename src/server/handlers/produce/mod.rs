@@ -163,7 +163,7 @@ impl Job {
             (None, Str::from(topic.name.as_str()))
         };
         if is_internal(&name) && !self.call.from_admin_client {
-            let message = format!("{name} is one of Kafka's own topics; clients do not write to it");
+            let message = format!("cannot append to internal topic {name}");
             return Err(Failure::new(ErrorCode::InvalidTopicException, message));
         }
         Ok(Found { here, name })
@@ -397,7 +397,7 @@ fn refuse_whole(request: &ProduceRequest, rights: &Rights) -> Option<Failure> {
     };
     if request.topic_data.iter().flat_map(|topic| &topic.partition_data).any(is_transactional) {
         let Some(id) = &request.transactional_id else {
-            let message = "a transactional batch in a request without a transactional id";
+            let message = "the request has a transactional batch but no transactional id";
             return Some(Failure::new(ErrorCode::TransactionalIdAuthorizationFailed, message));
         };
         if let Err(denied) = rights.transactional_id(Operation::Write, id) {

@@ -21,13 +21,9 @@ pub(super) fn check(
     let Some(known) = schemas.known.get() else {
         if schemas.is_awaited() {
             // Producers send again after this code; after INVALID_RECORD they give their records up.
-            return Some(Failure::new(
-                ErrorCode::LeaderNotAvailable,
-                "the broker is still reading its schemas",
-            ));
+            return Some(Failure::new(ErrorCode::LeaderNotAvailable, "the broker is still loading schemas"));
         }
-        let message =
-            "the topic's records have to name a schema, and this broker knows none: start it with --registry";
+        let message = "the topic requires schema validation, but this broker has no schema registry: start it with --registry";
         return Some(Failure::new(ErrorCode::InvalidRecord, message));
     };
     let topic = partition.id().topic.as_str();
@@ -45,5 +41,10 @@ pub(super) fn check(
             },
         )
     };
-    super::objections::check(batch, scratch, &"records do not name a schema of their topic", &objection)
+    super::objections::check(
+        batch,
+        scratch,
+        &"schema validation failed: records do not reference a schema of their topic",
+        &objection,
+    )
 }

@@ -123,6 +123,6 @@ fn refusal(code: ErrorCode, understanding: Understanding) -> Failure {
         _ => false,
     };
     let told = if is_passing { ErrorCode::NotEnoughReplicas } else { code };
-    let message = format!("the transaction's coordinator did not confirm the partition: {}", code.name());
+    let message = format!("the transaction coordinator did not verify the partition: {}", code.name());
     Failure::new(told, message)
 }

@@ -42,7 +42,10 @@ pub fn acknowledge(shares: &Arc<Shares>, mut call: Call) -> Result<Reply, Decode
 fn begin(shares: &Shares, call: &Call, request: &ShareAcknowledgeRequest) -> Result<Turn, Failure> {
     let who = identify(shares, call, request.group_id.as_deref(), request.member_id.as_deref())?;
     if request.share_session_epoch == OPENING_EPOCH {
-        return Err(Failure::new(ErrorCode::InvalidShareSessionEpoch, "only a ShareFetch opens a session"));
+        return Err(Failure::new(
+            ErrorCode::InvalidShareSessionEpoch,
+            "only ShareFetch can open a share session",
+        ));
     }
     let mut turn = shares.turn(who, request.share_session_epoch)?;
     turn.is_uncounted =

@@ -111,13 +111,13 @@ impl Fetch {
         let limits = [request.max_wait_ms, request.min_bytes, request.max_bytes, request.max_records];
         if request.is_renew_ack && limits != [0; 4] {
             return Err(invalid(
-                "a request that renews fetches nothing: its wait, bytes and records have to be 0",
+                "a renew acknowledgement cannot fetch: MaxWaitMs, MinBytes, MaxBytes and MaxRecords must be 0",
             ));
         }
         let epoch = request.share_session_epoch;
         if epoch == OPENING_EPOCH {
             if acknowledges {
-                return Err(invalid("the request that opens a session cannot acknowledge"));
+                return Err(invalid("the request that opens a share session cannot carry acknowledgements"));
             }
             shares.open(who, &mut session.shares)?;
         }

@@ -43,10 +43,10 @@ fn identify<'a>(
         return Err(Failure::new(ErrorCode::UnsupportedVersion, SWITCHED_OFF));
     }
     let group =
-        group.filter(|group| !group.is_empty()).ok_or_else(|| invalid("the request names no group"))?;
+        group.filter(|group| !group.is_empty()).ok_or_else(|| invalid("the request has no group id"))?;
     let group = call.rights.group(Operation::Read, group)?;
     let member = member.filter(|member| (1..=MEMBER_ID_MAX).contains(&member.len()));
-    Ok((group, member.ok_or_else(|| invalid("a member id has 1 to 36 characters"))?))
+    Ok((group, member.ok_or_else(|| invalid("the member id must have 1 to 36 characters"))?))
 }
 
 fn invalid(message: &str) -> Failure {
