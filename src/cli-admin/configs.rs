@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use clap::Subcommand;
 use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::configs::{
-    Change, ConfigView, Entity, Home, Operation, alter, views_of, views_of_quotas,
+    Change, ConfigApi, ConfigView, Entity, Operation, alter, views_of, views_of_quotas,
 };
 use klamm_cli_base::denial::explain;
 use klamm_cli_base::directory::Directory;
@@ -93,12 +93,12 @@ struct SetArgs {
     changes: Vec<Change>,
 
     #[command(flatten)]
-    how: How,
+    options: ChangeOptions,
 }
 
 /// How a change is made and told.
 #[derive(Debug, clap::Args)]
-struct How {
+struct ChangeOptions {
     /// Only validate the change; do not apply it
     #[arg(long)]
     validate_only: bool,
@@ -128,17 +128,17 @@ struct UnsetArgs {
     keys: Vec<String>,
 
     #[command(flatten)]
-    how: How,
+    options: ChangeOptions,
 }
 
 pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     match args.action {
         Action::Get(args) => get(&args, output),
-        Action::Set(SetArgs { entity, changes, how }) => change(&entity, &changes, &how, output),
-        Action::Unset(UnsetArgs { entity, keys, how }) => {
+        Action::Set(SetArgs { entity, changes, options }) => change(&entity, &changes, &options, output),
+        Action::Unset(UnsetArgs { entity, keys, options }) => {
             let removals =
                 keys.into_iter().map(|key| Change { key, operation: Operation::Delete, value: None });
-            change(&entity, &removals.collect::<Vec<_>>(), &how, output)
+            change(&entity, &removals.collect::<Vec<_>>(), &options, output)
         }
     }
 }
@@ -151,17 +151,17 @@ fn get(args: &GetArgs, output: &mut Output) -> anyhow::Result<Exit> {
         }
         Target::Cluster(_) => block_on(0, async {
             let cluster = args.connection.cluster(output).await?;
-            let configs = match args.entity.home() {
-                Home::Quotas(holder) => views_of_quotas(quotas::of(&cluster, holder).await?),
-                Home::Configs(_) => ask(&cluster, args).await?,
+            let configs = match args.entity.api() {
+                ConfigApi::Quotas(quota_entity) => views_of_quotas(quotas::of(&cluster, quota_entity).await?),
+                ConfigApi::Configs(_) => describe(&cluster, args).await?,
             };
             print(args, configs, output)
         }),
     }
 }
 
-async fn ask(cluster: &Cluster, args: &GetArgs) -> anyhow::Result<Vec<ConfigView>> {
-    let Home::Configs(resource_type) = args.entity.home() else { return Ok(Vec::new()) };
+async fn describe(cluster: &Cluster, args: &GetArgs) -> anyhow::Result<Vec<ConfigView>> {
+    let ConfigApi::Configs(resource_type) = args.entity.api() else { return Ok(Vec::new()) };
     let keys = args.keys.iter().map(|key| key.as_str().into()).collect::<Vec<_>>();
     let resource = DescribeConfigsResource {
         resource_type,
@@ -196,7 +196,7 @@ fn quota_change(change: &Change) -> anyhow::Result<(&str, Option<f64>)> {
 }
 
 /// The same in few words, for people.
-fn source_words(source: &'static str) -> &'static str {
+fn source_label(source: &'static str) -> &'static str {
     match source {
         "DYNAMIC_TOPIC_CONFIG" => "this topic",
         "DYNAMIC_BROKER_CONFIG" => "this broker",
@@ -251,7 +251,7 @@ fn print(args: &GetArgs, mut configs: Vec<ConfigView>, output: &mut Output) -> a
         } else {
             let hidden = if config.sensitive { "(hidden)" } else { "" };
             let value = config.value.clone().unwrap_or_else(|| hidden.to_owned());
-            table.row([config.key.clone(), value, source_words(config.source).to_owned()]);
+            table.row([config.key.clone(), value, source_label(config.source).to_owned()]);
         }
     }
     output.table(&table)?;
@@ -261,24 +261,29 @@ fn print(args: &GetArgs, mut configs: Vec<ConfigView>, output: &mut Output) -> a
     Ok(Exit::failed_if(failed))
 }
 
-fn change(entity: &Entity, changes: &[Change], how: &How, output: &mut Output) -> anyhow::Result<Exit> {
+fn change(
+    entity: &Entity,
+    changes: &[Change],
+    options: &ChangeOptions,
+    output: &mut Output,
+) -> anyhow::Result<Exit> {
     for (index, change) in changes.iter().enumerate() {
         if changes[..index].iter().any(|other| other.key == change.key) {
             return Err(usage(format!("{} is given twice", change.key)));
         }
     }
-    let validate_only = how.validate_only;
-    how.connection.for_changing(output, async |cluster, output| {
-        match entity.home() {
-            Home::Quotas(holder) => {
+    let validate_only = options.validate_only;
+    options.connection.for_changing(output, async |cluster, output| {
+        match entity.api() {
+            ConfigApi::Quotas(quota_entity) => {
                 let changes = changes.iter().map(quota_change).collect::<anyhow::Result<Vec<_>>>()?;
-                quotas::change(&cluster, holder, changes, validate_only).await?;
+                quotas::change(&cluster, quota_entity, changes, validate_only).await?;
             }
-            Home::Configs(resource_type) => {
+            ConfigApi::Configs(resource_type) => {
                 alter(&cluster, entity, resource_type, changes, validate_only).await?;
             }
         }
-        if how.json {
+        if options.json {
             for change in changes {
                 output.json(&serde_json::json!({
                     "entity": entity.to_string(),

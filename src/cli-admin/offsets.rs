@@ -76,8 +76,8 @@ Examples:
   klamm offsets trim orders=end --execute      # all partitions, everything")]
 struct TrimArgs {
     /// Partitions and the first offset to keep; 'end' deletes all records
-    #[arg(required = true, value_name = "TOPIC[:PARTITIONS]=OFFSET", value_parser = parse_cut)]
-    cuts: Vec<Cut>,
+    #[arg(required = true, value_name = "TOPIC[:PARTITIONS]=OFFSET", value_parser = parse_trim)]
+    trims: Vec<Trim>,
 
     /// Delete the records; without this, only show what would be deleted
     #[arg(long)]
@@ -115,19 +115,19 @@ fn parse_point(text: &str) -> Result<Point, UnitError> {
 
 /// Where partitions are cut.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Cut {
+struct Trim {
     partitions: Partitions,
     before: i64,
 }
 
-fn parse_cut(text: &str) -> Result<Cut, String> {
+fn parse_trim(text: &str) -> Result<Trim, String> {
     let expected = || "TOPIC[:PARTITIONS]=OFFSET is expected, OFFSET a number or 'end'".to_owned();
     let (partitions, offset) = text.rsplit_once('=').ok_or_else(expected)?;
     let before = match offset {
         "end" | "latest" => TO_HIGH_WATERMARK,
         number => number.parse().ok().filter(|&offset: &i64| offset >= 0).ok_or_else(expected)?,
     };
-    Ok(Cut { partitions: partitions.parse()?, before })
+    Ok(Trim { partitions: partitions.parse()?, before })
 }
 
 pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
@@ -236,7 +236,7 @@ impl<'a> Printer<'a> {
 }
 
 /// One partition, where it is cut and what lies before and behind.
-struct PlannedCut {
+struct PlannedTrim {
     partition: TopicPartition,
     before: i64,
     start: i64,
@@ -246,7 +246,7 @@ struct PlannedCut {
 /// What the cuts come to, and whether some partition cannot be cut.
 #[derive(Default)]
 struct Plan {
-    cuts: Vec<PlannedCut>,
+    trims: Vec<PlannedTrim>,
     failed: bool,
 }
 
@@ -258,12 +258,12 @@ impl Plan {
         bounds: anyhow::Result<(FoundOffset, FoundOffset)>,
         output: &mut Output,
     ) -> anyhow::Result<()> {
-        if self.cuts.iter().any(|other| other.partition == partition) {
+        if self.trims.iter().any(|other| other.partition == partition) {
             bail!("{partition} is given twice");
         }
         match bounds.map(|(start, end)| (start.offset, end.offset)) {
             Ok((Some(start), Some(end))) => {
-                self.cuts.push(PlannedCut { partition, before, start: start.0, end: end.0 });
+                self.trims.push(PlannedTrim { partition, before, start: start.0, end: end.0 });
                 return Ok(());
             }
             Ok(_) => output.error(format_args!("{partition}: its start and end offsets are unknown")),
@@ -278,7 +278,7 @@ fn trim(args: &TrimArgs, output: &mut Output) -> anyhow::Result<Exit> {
     if args.execute {
         return args.connection.for_changing(output, async |cluster, output| {
             let plan = plan(args, &cluster, output).await?;
-            let failed = execute_cuts(args, &cluster, &plan.cuts, output).await?;
+            let failed = execute_trims(args, &cluster, &plan.trims, output).await?;
             Ok(Exit::failed_if(failed || plan.failed))
         });
     }
@@ -298,10 +298,10 @@ fn trim(args: &TrimArgs, output: &mut Output) -> anyhow::Result<Exit> {
             planned
         }
     };
-    for cut in &plan.cuts {
-        show_cut(args, cut, output)?;
+    for trim in &plan.trims {
+        show_trim(args, trim, output)?;
     }
-    if !plan.cuts.is_empty() {
+    if !plan.trims.is_empty() {
         output.say("nothing was deleted: add --execute to delete");
     }
     Ok(Exit::failed_if(plan.failed))
@@ -309,12 +309,12 @@ fn trim(args: &TrimArgs, output: &mut Output) -> anyhow::Result<Exit> {
 
 async fn plan(args: &TrimArgs, cluster: &Cluster, output: &mut Output) -> anyhow::Result<Plan> {
     let mut plan = Plan::default();
-    for cut in &args.cuts {
-        let (partitions, complete) = expand_in_cluster(cluster, [&cut.partitions], output).await?;
+    for trim in &args.trims {
+        let (partitions, complete) = expand_in_cluster(cluster, [&trim.partitions], output).await?;
         plan.failed |= !complete;
         for (partition, bounds) in queries::bounds_of(cluster, &partitions).await {
             let bounds = bounds.map_err(|error| anyhow!(trouble_with(&partition, &error)));
-            plan.add(partition, cut.before, bounds, output)?;
+            plan.add(partition, trim.before, bounds, output)?;
         }
     }
     Ok(plan)
@@ -322,15 +322,15 @@ async fn plan(args: &TrimArgs, cluster: &Cluster, output: &mut Output) -> anyhow
 
 fn plan_in(args: &TrimArgs, directory: &Directory, output: &mut Output) -> anyhow::Result<Plan> {
     let mut plan = Plan::default();
-    for cut in &args.cuts {
+    for trim in &args.trims {
         let of_topic = |topic: &str| directory.partitions_of(topic);
-        let (partitions, complete) = expand([&cut.partitions], of_topic, output);
+        let (partitions, complete) = expand([&trim.partitions], of_topic, output);
         plan.failed |= !complete;
         directory.report_damage_in_logs(&partitions);
         for partition in partitions {
             let start = directory.offset_at(&partition, EARLIEST);
             let bounds = start.and_then(|start| Ok((start, directory.offset_at(&partition, LATEST)?)));
-            plan.add(partition, cut.before, bounds, output)?;
+            plan.add(partition, trim.before, bounds, output)?;
         }
     }
     Ok(plan)
@@ -338,50 +338,50 @@ fn plan_in(args: &TrimArgs, directory: &Directory, output: &mut Output) -> anyho
 
 /// Cuts; true where some partition was not cut. A leader that moved or died meanwhile is looked for again: to cut twice at
 /// the same offset does nothing.
-async fn execute_cuts(
+async fn execute_trims(
     args: &TrimArgs,
     cluster: &Cluster,
-    cuts: &[PlannedCut],
+    trims: &[PlannedTrim],
     output: &mut Output,
 ) -> anyhow::Result<bool> {
     let options = cluster.options();
     let deadline = options.clock.elapsed() + options.api_timeout;
-    let (mut left, mut failures, mut failed) = (cuts.iter().collect::<Vec<_>>(), 0, false);
+    let (mut left, mut failures, mut failed) = (trims.iter().collect::<Vec<_>>(), 0, false);
     while !left.is_empty() {
-        let mut by_leader: BTreeMap<BrokerId, Vec<&PlannedCut>> = BTreeMap::new();
-        for cut in left.drain(..) {
-            let (leader, _) = cluster.leader(&cut.partition).await?;
-            by_leader.entry(leader).or_default().push(cut);
+        let mut by_leader: BTreeMap<BrokerId, Vec<&PlannedTrim>> = BTreeMap::new();
+        for trim in left.drain(..) {
+            let (leader, _) = cluster.leader(&trim.partition).await?;
+            by_leader.entry(leader).or_default().push(trim);
         }
         let may_try_again = options.clock.elapsed() < deadline;
-        for (leader, cuts) in by_leader {
-            let answer = match cluster.send(leader, &delete_records_request(&cuts)).await {
+        for (leader, trims) in by_leader {
+            let response = match cluster.send(leader, &delete_records_request(&trims)).await {
                 Err(ClientError::NoSuchBroker(_)) if may_try_again => {
-                    left.extend(cuts);
+                    left.extend(trims);
                     continue;
                 }
                 Err(error) if error.is_retriable() && may_try_again => {
-                    left.extend(cuts);
+                    left.extend(trims);
                     continue;
                 }
-                answer => answer?,
+                response => response?,
             };
-            for topic in &answer.topics {
+            for topic in &response.topics {
                 for partition in &topic.partitions {
-                    let asked = cuts.iter().copied().find(|cut| {
-                        cut.partition.topic.as_str() == topic.name
-                            && cut.partition.partition == partition.partition_index
+                    let planned = trims.iter().copied().find(|trim| {
+                        trim.partition.topic.as_str() == topic.name
+                            && trim.partition.partition == partition.partition_index
                     });
                     let is_retriable = ErrorCode::from_wire(partition.error_code).is_retriable();
-                    match asked.filter(|_| is_retriable && may_try_again) {
-                        Some(cut) => left.push(cut),
-                        None => failed |= !report_cut(args, asked, &topic.name, partition, output)?,
+                    match planned.filter(|_| is_retriable && may_try_again) {
+                        Some(trim) => left.push(trim),
+                        None => failed |= !report_trim(args, planned, &topic.name, partition, output)?,
                     }
                 }
             }
         }
         if !left.is_empty() {
-            left.iter().for_each(|cut| cluster.forget_topic(cut.partition.topic.as_str()));
+            left.iter().for_each(|trim| cluster.forget_topic(trim.partition.topic.as_str()));
             failures += 1;
             options.clock.wait(options.backoff.after(failures)).await;
         }
@@ -390,17 +390,17 @@ async fn execute_cuts(
 }
 
 /// Says what became of one partition; whether it is well.
-fn report_cut(
+fn report_trim(
     args: &TrimArgs,
-    asked: Option<&PlannedCut>,
+    planned: Option<&PlannedTrim>,
     topic: &str,
     partition: &DeleteRecordsPartitionResult,
     output: &mut Output,
 ) -> anyhow::Result<bool> {
     let about = format!("{topic}-{}", partition.partition_index);
     if let Err(error) = BrokerError::check(partition.error_code, || about.clone(), None) {
-        match asked.filter(|_| error.code == ErrorCode::OffsetOutOfRange) {
-            Some(PlannedCut { before, start, end, .. }) => output.error(format_args!(
+        match planned.filter(|_| error.code == ErrorCode::OffsetOutOfRange) {
+            Some(PlannedTrim { before, start, end, .. }) => output.error(format_args!(
                 "{about}: {before} is out of range, {start} to {end} ({}); '{topic}:{}=end' deletes all records",
                 error.code.name(),
                 partition.partition_index
@@ -422,34 +422,34 @@ fn report_cut(
     Ok(true)
 }
 
-fn show_cut(args: &TrimArgs, cut: &PlannedCut, output: &mut Output) -> anyhow::Result<()> {
-    let before = if cut.before == TO_HIGH_WATERMARK { cut.end } else { cut.before };
-    let count = (Offset(before.min(cut.end)) - Offset(cut.start)).max(0);
+fn show_trim(args: &TrimArgs, trim: &PlannedTrim, output: &mut Output) -> anyhow::Result<()> {
+    let before = if trim.before == TO_HIGH_WATERMARK { trim.end } else { trim.before };
+    let count = (Offset(before.min(trim.end)) - Offset(trim.start)).max(0);
     if args.json {
         return Ok(output.json(&json!({
-            "topic": cut.partition.topic.as_str(),
-            "partition": cut.partition.partition,
-            "start_offset": cut.start,
-            "end_offset": cut.end,
+            "topic": trim.partition.topic.as_str(),
+            "partition": trim.partition.partition,
+            "start_offset": trim.start,
+            "end_offset": trim.end,
             "before": before,
             "offsets": count,
             "deleted": false,
         }))?);
     }
-    let beyond = if before > cut.end { "; this is beyond its end: the broker will refuse it" } else { "" };
+    let beyond = if before > trim.end { "; this is beyond its end: the broker will refuse it" } else { "" };
     Ok(output.line(format_args!(
         "would delete {count} offsets of {}: from {} up to {before} (it ends at {}){beyond}",
-        cut.partition, cut.start, cut.end
+        trim.partition, trim.start, trim.end
     ))?)
 }
 
-fn delete_records_request(cuts: &[&PlannedCut]) -> DeleteRecordsRequest {
+fn delete_records_request(trims: &[&PlannedTrim]) -> DeleteRecordsRequest {
     let mut topics: BTreeMap<&str, Vec<DeleteRecordsPartition>> = BTreeMap::new();
-    for cut in cuts {
-        topics.entry(cut.partition.topic.as_str()).or_default().push(DeleteRecordsPartition {
-            partition_index: cut.partition.partition,
+    for trim in trims {
+        topics.entry(trim.partition.topic.as_str()).or_default().push(DeleteRecordsPartition {
+            partition_index: trim.partition.partition,
             // What came since the end was looked up stays, however often it is asked.
-            offset: if cut.before == TO_HIGH_WATERMARK { cut.end } else { cut.before },
+            offset: if trim.before == TO_HIGH_WATERMARK { trim.end } else { trim.before },
             ..Default::default()
         });
     }
@@ -473,12 +473,12 @@ mod tests {
     }
 
     #[test]
-    fn cuts_name_partitions_and_the_first_offset_to_keep() {
-        let cut = parse_cut("orders:0=1000").unwrap();
-        assert_eq!((cut.partitions.topic.as_str(), cut.before), ("orders", 1000));
-        assert_eq!(parse_cut("orders=end").unwrap().before, TO_HIGH_WATERMARK);
+    fn trims_name_partitions_and_the_first_offset_to_keep() {
+        let trim = parse_trim("orders:0=1000").unwrap();
+        assert_eq!((trim.partitions.topic.as_str(), trim.before), ("orders", 1000));
+        assert_eq!(parse_trim("orders=end").unwrap().before, TO_HIGH_WATERMARK);
         for bad in ["orders", "orders:0=-1", "orders:0=x", "=1", "orders:x=1"] {
-            assert!(parse_cut(bad).is_err(), "{bad}");
+            assert!(parse_trim(bad).is_err(), "{bad}");
         }
     }
 }

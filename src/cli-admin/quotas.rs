@@ -7,7 +7,7 @@ use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::directory::Directory;
 use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::{Output, Table};
-use klamm_cli_base::quotas::{Holder, Quotas, change, list, of};
+use klamm_cli_base::quotas::{QuotaEntity, Quotas, change, list, of};
 use klamm_config::suggest;
 use klamm_security::quotas::Quota;
 use klamm_types::{ByteSize, plural};
@@ -52,7 +52,7 @@ Examples:
 struct ListArgs {
     /// Only entities that include user:NAME, client:NAME or ip:ADDRESS; without a name, the default entity
     #[arg(value_name = "ENTITY")]
-    holder: Option<Holder>,
+    entity: Option<QuotaEntity>,
 
     /// Print one JSON object per quota: entity, quota, value
     #[arg(long)]
@@ -74,14 +74,14 @@ struct SetArgs {
     /// user:NAME, client:NAME, user:NAME/client:NAME or ip:ADDRESS; without a name, the default for all that have no
     /// quota of their own
     #[arg(value_name = "ENTITY")]
-    holder: Holder,
+    entity: QuotaEntity,
 
     /// Quotas and their limits per second
     #[arg(required = true, value_name = "QUOTA=VALUE")]
     limits: Vec<Limit>,
 
     #[command(flatten)]
-    how: How,
+    options: ChangeOptions,
 }
 
 /// Remove quotas.
@@ -93,18 +93,18 @@ Examples:
 struct UnsetArgs {
     /// user:NAME, client:NAME, user:NAME/client:NAME or ip:ADDRESS; without a name, the default
     #[arg(value_name = "ENTITY")]
-    holder: Holder,
+    entity: QuotaEntity,
 
     /// Quotas to remove [default: all that are set]
     #[arg(value_name = "QUOTA", value_parser = quota_name)]
     quotas: Vec<&'static str>,
 
     #[command(flatten)]
-    how: How,
+    options: ChangeOptions,
 }
 
 #[derive(Debug, clap::Args)]
-struct How {
+struct ChangeOptions {
     /// Only validate the change; do not apply it
     #[arg(long)]
     validate_only: bool,
@@ -154,20 +154,20 @@ pub fn limit(quota: &str, text: &str) -> Result<f64, String> {
     {
         return Ok(number);
     }
-    if !is_of_bytes(quota) {
+    if !is_byte_rate(quota) {
         return Err(format!("{quota}={text}: a quota must be a number"));
     }
     text.parse::<ByteSize>().map(|size| size.0 as f64).map_err(|error| error.to_string())
 }
 
-fn is_of_bytes(quota: &str) -> bool {
+fn is_byte_rate(quota: &str) -> bool {
     quota.ends_with("byte_rate")
 }
 
 /// A limit for people.
-fn shown(quota: &str, value: f64) -> String {
+fn format_limit(quota: &str, value: f64) -> String {
     match quota {
-        _ if is_of_bytes(quota) => format!("{}/s", ByteSize(value as u64)),
+        _ if is_byte_rate(quota) => format!("{}/s", ByteSize(value as u64)),
         "request_percentage" => format!("{value}%"),
         _ => format!("{value}/s"),
     }
@@ -178,36 +178,36 @@ pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
         Action::List(args) => match args.connection.target()? {
             Target::Dir(dir) => {
                 let all = Directory::open(&dir)?.quotas()?;
-                let wanted =
-                    |(holder, _): &(Holder, _)| args.holder.as_ref().is_none_or(|part| holder.has(part));
-                print(&args, &all.into_iter().filter(wanted).collect::<Vec<_>>(), output)
+                let is_selected =
+                    |(entity, _): &(QuotaEntity, _)| args.entity.as_ref().is_none_or(|part| entity.has(part));
+                print(&args, &all.into_iter().filter(is_selected).collect::<Vec<_>>(), output)
             }
             Target::Cluster(_) => block_on(0, async {
                 let cluster = args.connection.cluster(output).await?;
-                print(&args, &list(&cluster, args.holder.as_ref()).await?, output)
+                print(&args, &list(&cluster, args.entity.as_ref()).await?, output)
             }),
         },
-        Action::Set(SetArgs { holder, limits, how }) => {
+        Action::Set(SetArgs { entity, limits, options }) => {
             let twice = |at: usize| limits[..at].iter().any(|other| other.quota == limits[at].quota);
             if let Some(at) = (0..limits.len()).find(|at| twice(*at)) {
                 return Err(usage(format!("{} is given twice", limits[at].quota)));
             }
-            alter(&holder, limits.iter().map(|it| (it.quota, Some(it.value))).collect(), &how, output)
+            alter(&entity, limits.iter().map(|it| (it.quota, Some(it.value))).collect(), &options, output)
         }
-        Action::Unset(UnsetArgs { holder, quotas, how }) => {
-            alter(&holder, quotas.into_iter().map(|quota| (quota, None)).collect(), &how, output)
+        Action::Unset(UnsetArgs { entity, quotas, options }) => {
+            alter(&entity, quotas.into_iter().map(|quota| (quota, None)).collect(), &options, output)
         }
     }
 }
 
-fn print(args: &ListArgs, found: &[(Holder, Quotas)], output: &mut Output) -> anyhow::Result<Exit> {
+fn print(args: &ListArgs, found: &[(QuotaEntity, Quotas)], output: &mut Output) -> anyhow::Result<Exit> {
     let mut table = Table::new(["WHO", "QUOTA", "LIMIT"]);
-    for (holder, quotas) in found {
+    for (entity, quotas) in found {
         for (quota, value) in quotas {
             if args.json {
-                output.json(&json!({ "entity": holder.to_string(), "quota": quota, "value": value }))?;
+                output.json(&json!({ "entity": entity.to_string(), "quota": quota, "value": value }))?;
             } else {
-                table.row([holder.to_string(), quota.clone(), shown(quota, *value)]);
+                table.row([entity.to_string(), quota.clone(), format_limit(quota, *value)]);
             }
         }
     }
@@ -220,14 +220,14 @@ fn print(args: &ListArgs, found: &[(Holder, Quotas)], output: &mut Output) -> an
 
 /// Sets and removes; without any quota all that are set are removed.
 fn alter(
-    holder: &Holder,
+    entity: &QuotaEntity,
     mut changes: Vec<(&'static str, Option<f64>)>,
-    how: &How,
+    options: &ChangeOptions,
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
-    how.connection.for_changing(output, async |cluster, output| {
+    options.connection.for_changing(output, async |cluster, output| {
         if changes.is_empty() {
-            let set = of(&cluster, holder).await?;
+            let set = of(&cluster, entity).await?;
             changes = Quota::ALL
                 .map(Quota::name)
                 .into_iter()
@@ -235,18 +235,18 @@ fn alter(
                 .map(|it| (it, None))
                 .collect();
         }
-        change(&cluster, holder, changes.iter().copied(), how.validate_only).await?;
-        for (quota, value) in changes.iter().filter(|_| how.json) {
+        change(&cluster, entity, changes.iter().copied(), options.validate_only).await?;
+        for (quota, value) in changes.iter().filter(|_| options.json) {
             output.json(&json!({
-                "entity": holder.to_string(),
+                "entity": entity.to_string(),
                 "quota": quota,
                 "value": value,
-                "applied": !how.validate_only,
+                "applied": !options.validate_only,
             }))?;
         }
-        if !how.json {
-            let verb = if how.validate_only { "validated" } else { "applied" };
-            output.say(format_args!("{holder}: {verb} {}", plural(changes.len(), "change")));
+        if !options.json {
+            let verb = if options.validate_only { "validated" } else { "applied" };
+            output.say(format_args!("{entity}: {verb} {}", plural(changes.len(), "change")));
         }
         Ok(Exit::Done)
     })
@@ -263,9 +263,9 @@ mod tests {
         assert_eq!(parse("request_percentage=12.5"), Ok(("request_percentage", 12.5)));
         assert!(parse("request_percentage=1MiB").is_err() && parse("producer_byte_rate=NaN").is_err());
         assert!(parse("producer_byterate=1").unwrap_err().contains("did you mean producer_byte_rate?"));
-        assert_eq!(shown("producer_byte_rate", 1_572_864.0), "1.5MiB/s");
+        assert_eq!(format_limit("producer_byte_rate", 1_572_864.0), "1.5MiB/s");
         assert_eq!(
-            (shown("request_percentage", 25.5), shown("controller_mutation_rate", 5.0)),
+            (format_limit("request_percentage", 25.5), format_limit("controller_mutation_rate", 5.0)),
             ("25.5%".into(), "5/s".into())
         );
     }

@@ -8,7 +8,7 @@ use klamm_cli_base::args::ClientProperties;
 use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::saved;
-use klamm_cli_base::schemas::{Registry, RegistryArgs, coded};
+use klamm_cli_base::schemas::{Registry, RegistryArgs, percent_encode};
 use klamm_client::ClientConfig;
 use klamm_schemas::Kind;
 use serde_json::{Value, json};
@@ -186,9 +186,12 @@ fn text<'a>(value: &'a Value, key: &str) -> &'a str {
 }
 
 async fn list(args: &ListArgs, registry: &Registry, output: &mut Output) -> anyhow::Result<Exit> {
-    let prefix =
-        args.prefix.as_deref().map(|prefix| format!("&subjectPrefix={}", coded(prefix))).unwrap_or_default();
-    let found = registry.ask("GET", &format!("/schemas?deleted={}{prefix}", args.deleted), None).await?;
+    let prefix = args
+        .prefix
+        .as_deref()
+        .map(|prefix| format!("&subjectPrefix={}", percent_encode(prefix)))
+        .unwrap_or_default();
+    let found = registry.request("GET", &format!("/schemas?deleted={}{prefix}", args.deleted), None).await?;
     let versions = found.as_array().map(Vec::as_slice).unwrap_or_default();
     if args.json {
         for version in versions {
@@ -213,10 +216,10 @@ async fn get(args: &GetArgs, registry: &Registry, output: &mut Output) -> anyhow
         (Some(id), _) => format!("/schemas/ids/{id}"),
         (None, subject) => {
             let subject = subject.as_deref().unwrap_or_default();
-            format!("/subjects/{}/versions/{}", coded(subject), coded(&args.version))
+            format!("/subjects/{}/versions/{}", percent_encode(subject), percent_encode(&args.version))
         }
     };
-    let found = registry.ask("GET", &path, None).await?;
+    let found = registry.request("GET", &path, None).await?;
     if args.json {
         output.json(&found)?;
     } else {
@@ -254,27 +257,27 @@ fn body(args: &RegisterArgs) -> anyhow::Result<Value> {
 }
 
 async fn register(args: &RegisterArgs, registry: &Registry, output: &mut Output) -> anyhow::Result<Exit> {
-    let path = format!("/subjects/{}/versions?normalize={}", coded(&args.subject), args.normalize);
-    let answer = registry.ask("POST", &path, Some(&body(args)?)).await?;
+    let path = format!("/subjects/{}/versions?normalize={}", percent_encode(&args.subject), args.normalize);
+    let response = registry.request("POST", &path, Some(&body(args)?)).await?;
     if args.json {
-        output.json(&answer)?;
+        output.json(&response)?;
     } else {
-        output.line(&answer["id"])?;
+        output.line(&response["id"])?;
     }
     Ok(Exit::Done)
 }
 
 async fn check(args: &RegisterArgs, registry: &Registry, output: &mut Output) -> anyhow::Result<Exit> {
     let query = format!("verbose=true&normalize={}", args.normalize);
-    let path = format!("/compatibility/subjects/{}/versions?{query}", coded(&args.subject));
-    let answer = registry.ask("POST", &path, Some(&body(args)?)).await?;
-    let is_compatible = answer.get("is_compatible") == Some(&Value::Bool(true));
+    let path = format!("/compatibility/subjects/{}/versions?{query}", percent_encode(&args.subject));
+    let response = registry.request("POST", &path, Some(&body(args)?)).await?;
+    let is_compatible = response.get("is_compatible") == Some(&Value::Bool(true));
     if args.json {
-        output.json(&answer)?;
+        output.json(&response)?;
     } else if is_compatible {
         output.say("compatible");
     } else {
-        for message in answer.get("messages").and_then(Value::as_array).into_iter().flatten() {
+        for message in response.get("messages").and_then(Value::as_array).into_iter().flatten() {
             output.line(message.as_str().unwrap_or_default())?;
         }
     }
@@ -282,12 +285,15 @@ async fn check(args: &RegisterArgs, registry: &Registry, output: &mut Output) ->
 }
 
 async fn delete(args: &DeleteArgs, registry: &Registry, output: &mut Output) -> anyhow::Result<Exit> {
-    let version =
-        args.version.as_deref().map(|version| format!("/versions/{}", coded(version))).unwrap_or_default();
-    let path = format!("/subjects/{}{version}?permanent={}", coded(&args.subject), args.permanent);
-    let answer = registry.ask("DELETE", &path, None).await?;
-    let numbers = answer.as_array().map_or_else(
-        || answer.to_string(),
+    let version = args
+        .version
+        .as_deref()
+        .map(|version| format!("/versions/{}", percent_encode(version)))
+        .unwrap_or_default();
+    let path = format!("/subjects/{}{version}?permanent={}", percent_encode(&args.subject), args.permanent);
+    let response = registry.request("DELETE", &path, None).await?;
+    let numbers = response.as_array().map_or_else(
+        || response.to_string(),
         |all| all.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "),
     );
     let how = if args.permanent { "permanently deleted" } else { "soft-deleted; records can still be read" };

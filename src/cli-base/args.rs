@@ -339,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn flags_beat_the_environment_and_two_variables_need_one() {
+    fn flags_override_the_environment_and_resolve_conflicting_variables() {
         let both = |name: &str| Some(OsString::from(if name == "KLAMM_DIR" { "/d" } else { "h:1" }));
         let flagged = connection(None, Some("/flag")).target_with(both).unwrap();
         assert_eq!(flagged, Target::Dir("/flag".into()));

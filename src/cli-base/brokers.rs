@@ -21,7 +21,7 @@ pub struct RegisteredBroker {
 /// The cluster's id and its brokers, in the order of their ids. Clusters before Kafka 2.8 have no DescribeCluster: there
 /// the metadata has the brokers that run.
 pub async fn registered(cluster: &Cluster) -> Result<(String, BTreeMap<i32, RegisteredBroker>), ClientError> {
-    let answer = match cluster.retrying(|| ask(cluster)).await {
+    let response = match cluster.retrying(|| describe_cluster(cluster)).await {
         Err(ClientError::Connection(ConnectionError::UnsupportedVersion { .. })) => {
             let metadata = cluster.metadata(Topics::None).await?;
             let brokers = metadata.brokers.iter().map(|(id, broker)| {
@@ -36,9 +36,9 @@ pub async fn registered(cluster: &Cluster) -> Result<(String, BTreeMap<i32, Regi
             });
             return Ok((metadata.cluster_id.clone().unwrap_or_default(), brokers.collect()));
         }
-        answer => answer?,
+        response => response?,
     };
-    let brokers = answer.brokers.iter().map(|broker| {
+    let brokers = response.brokers.iter().map(|broker| {
         let registered = RegisteredBroker {
             id: broker.broker_id,
             host: broker.host.to_string(),
@@ -48,22 +48,22 @@ pub async fn registered(cluster: &Cluster) -> Result<(String, BTreeMap<i32, Regi
         };
         (broker.broker_id, registered)
     });
-    Ok((answer.cluster_id.to_string(), brokers.collect()))
+    Ok((response.cluster_id.to_string(), brokers.collect()))
 }
 
-async fn ask(cluster: &Cluster) -> Result<DescribeClusterResponse, ClientError> {
+async fn describe_cluster(cluster: &Cluster) -> Result<DescribeClusterResponse, ClientError> {
     let request = |include_fenced_brokers| DescribeClusterRequest {
         include_fenced_brokers,
         endpoint_type: 1,
         ..Default::default()
     };
-    let answer = match cluster.any(&request(true)).await {
+    let response = match cluster.any(&request(true)).await {
         // A version that cannot ask for fenced brokers.
         Err(ClientError::Connection(ConnectionError::Encode { .. })) => cluster.any(&request(false)).await?,
-        answer => answer?,
+        response => response?,
     };
-    BrokerError::check(answer.error_code, || "the cluster".to_owned(), answer.error_message.as_deref())?;
-    Ok(answer)
+    BrokerError::check(response.error_code, || "the cluster".to_owned(), response.error_message.as_deref())?;
+    Ok(response)
 }
 
 #[cfg(test)]

@@ -112,10 +112,10 @@ impl StdoutClosed {
 
 /// An error with its causes, those left out that the text before them already says.
 pub fn in_one_line(error: &anyhow::Error) -> String {
-    error.chain().map(ToString::to_string).fold(String::new(), |said, cause| match said.is_empty() {
+    error.chain().map(ToString::to_string).fold(String::new(), |line, cause| match line.is_empty() {
         true => cause,
-        false if said.contains(&cause) => said,
-        false => format!("{said}: {cause}"),
+        false if line.contains(&cause) => line,
+        false => format!("{line}: {cause}"),
     })
 }
 

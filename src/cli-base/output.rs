@@ -26,10 +26,10 @@ const NO_WAIT: Timespec = Timespec { tv_sec: 0, tv_nsec: 0 };
 
 /// Set by a thread that waits for nothing else, and is started when somebody first asks.
 static STDOUT_IS_CLOSED: LazyLock<watch::Receiver<bool>> = LazyLock::new(|| {
-    let (tell, is_closed) = watch::channel(false);
+    let (sender, is_closed) = watch::channel(false);
     // Without the thread the next write finds out.
     let _ = std::thread::Builder::new().name("stdout".to_owned()).spawn(move || {
-        tell.send_replace(is_unread(io::stdout(), None));
+        sender.send_replace(is_unread(io::stdout(), None));
     });
     is_closed
 });
@@ -165,17 +165,17 @@ impl Output {
 
     /// Says something that is neither data nor a complaint, on stderr.
     pub fn say(&mut self, message: impl fmt::Display) {
-        self.talk("", Style::new(), &printable(&message.to_string()));
+        self.emit("", Style::new(), &printable(&message.to_string()));
     }
 
     /// Something is odd but the work goes on.
     pub fn warn(&mut self, message: impl fmt::Display) {
-        self.talk("warning: ", WARNING, &printable(&message.to_string()));
+        self.emit("warning: ", WARNING, &printable(&message.to_string()));
     }
 
     /// Something failed; the exit code will say so as well.
     pub fn error(&mut self, message: impl fmt::Display) {
-        self.talk("error: ", AnsiColor::Red.on_default().bold(), &printable(&message.to_string()));
+        self.emit("error: ", AnsiColor::Red.on_default().bold(), &printable(&message.to_string()));
     }
 
     /// A progress bar over `total` steps on stderr; draws nothing where stderr is no terminal.
@@ -216,12 +216,12 @@ impl Output {
     /// A table that is talk: it goes to stderr.
     pub fn say_table(&mut self, table: &Table) {
         if !table.rows.is_empty() {
-            self.talk("", Style::new(), table.render(screen_columns(io::stderr())).trim_end());
+            self.emit("", Style::new(), table.render(screen_columns(io::stderr())).trim_end());
         }
     }
 
     /// Data first, so that both streams read in order where they are the same terminal.
-    fn talk(&mut self, prefix: &str, style: Style, message: &str) {
+    fn emit(&mut self, prefix: &str, style: Style, message: &str) {
         let _ = self.flush();
         if matches!(self.sink, Sink::Nowhere) {
             return;
@@ -431,7 +431,7 @@ mod tests {
     }
 
     #[test]
-    fn what_others_chose_acts_on_no_terminal_and_json_keeps_its_value() {
+    fn control_characters_are_escaped_and_json_keeps_its_value() {
         let chosen = "a\x1b[2J\nb\u{9b}1m\u{202e}c\u{7f}";
         let shown = "a\\u{1b}[2J\\nb\\u{9b}1m\\u{202e}c\\u{7f}";
         let mut output = Output::in_memory();

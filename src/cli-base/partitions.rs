@@ -79,36 +79,36 @@ pub fn parse_ranges(text: &str) -> Result<Vec<(i32, i32)>, String> {
 /// The single partitions, by what there is in each topic, in order and each once. What is asked for and not
 /// there is said, and the second value is false.
 pub fn expand<'a>(
-    wanted: impl IntoIterator<Item = &'a Partitions>,
+    selection: impl IntoIterator<Item = &'a Partitions>,
     of_topic: impl Fn(&str) -> Option<Vec<i32>>,
     output: &mut Output,
 ) -> (Vec<TopicPartition>, bool) {
     let mut found = Vec::new();
     let mut complete = true;
-    for wanted in wanted {
-        let Some(existing) = of_topic(wanted.topic.as_str()) else {
-            output.error(no_such_topic(wanted.topic.as_str()));
+    for selection in selection {
+        let Some(existing) = of_topic(selection.topic.as_str()) else {
+            output.error(no_such_topic(selection.topic.as_str()));
             complete = false;
             continue;
         };
-        for &(first, last) in &wanted.ranges {
+        for &(first, last) in &selection.ranges {
             let beyond = existing.iter().max().map_or(0, |most| most + 1);
             if last >= beyond {
                 let missing = first.max(beyond);
                 output.error(format_args!(
                     "topic {} has no partition {missing}: it has {}",
-                    wanted.topic,
+                    selection.topic,
                     existing.len()
                 ));
                 complete = false;
             }
         }
-        let meant = |partition: &i32| {
-            wanted.ranges.is_empty()
-                || wanted.ranges.iter().any(|(first, last)| (first..=last).contains(&partition))
+        let selected = |partition: &i32| {
+            selection.ranges.is_empty()
+                || selection.ranges.iter().any(|(first, last)| (first..=last).contains(&partition))
         };
-        let meant = existing.into_iter().filter(meant);
-        found.extend(meant.map(|partition| TopicPartition::new(wanted.topic.clone(), partition)));
+        let selected = existing.into_iter().filter(selected);
+        found.extend(selected.map(|partition| TopicPartition::new(selection.topic.clone(), partition)));
     }
     found.sort();
     found.dedup();
@@ -118,31 +118,31 @@ pub fn expand<'a>(
 /// The partitions that are meant, by the cluster's metadata; false where some are not there.
 pub async fn expand_in_cluster<'a>(
     cluster: &Cluster,
-    wanted: impl IntoIterator<Item = &'a Partitions> + Clone,
+    selection: impl IntoIterator<Item = &'a Partitions> + Clone,
     output: &mut Output,
 ) -> anyhow::Result<(Vec<TopicPartition>, bool)> {
-    let names: Vec<&str> = wanted.clone().into_iter().map(|wanted| wanted.topic.as_str()).collect();
+    let names: Vec<&str> = selection.clone().into_iter().map(|selection| selection.topic.as_str()).collect();
     let metadata = cluster.metadata(Topics::Named { names: &names, create: false }).await?;
-    let is_hidden = |wanted: &&Partitions| {
-        let topic = metadata.topics.get(wanted.topic.as_str());
+    let is_hidden = |selection: &&Partitions| {
+        let topic = metadata.topics.get(selection.topic.as_str());
         topic.is_some_and(|topic| topic.error == ErrorCode::TopicAuthorizationFailed)
     };
-    let (hidden, wanted): (Vec<&Partitions>, Vec<_>) = wanted.into_iter().partition(is_hidden);
-    for wanted in &hidden {
-        output.error(hidden_topic(cluster, wanted.topic.as_str()));
+    let (hidden, selection): (Vec<&Partitions>, Vec<_>) = selection.into_iter().partition(is_hidden);
+    for selection in &hidden {
+        output.error(hidden_topic(cluster, selection.topic.as_str()));
     }
     let of_topic = |topic: &str| {
         let topic = metadata.topics.get(topic)?;
         let partitions: Vec<i32> = topic.partitions.iter().map(|partition| partition.partition).collect();
         (!partitions.is_empty()).then_some(partitions)
     };
-    let (found, complete) = expand(wanted, of_topic, output);
+    let (found, complete) = expand(selection, of_topic, output);
     Ok((found, complete && hidden.is_empty()))
 }
 
 /// Partitions as people write them: `orders:0,2-4 returns:1`.
 #[must_use]
-pub fn in_words(partitions: &BTreeMap<String, Vec<i32>>) -> String {
+pub fn format_partitions(partitions: &BTreeMap<String, Vec<i32>>) -> String {
     let topic = |(topic, partitions): (&String, &Vec<i32>)| {
         let mut sorted = partitions.clone();
         sorted.sort_unstable();
@@ -176,11 +176,11 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_there_is_said_and_the_rest_is_kept() {
-        let wanted: Vec<Partitions> =
+    fn missing_partitions_are_reported_and_the_rest_is_kept() {
+        let selection: Vec<Partitions> =
             ["t:1-5", "t:1", "gone"].iter().map(|text| text.parse().unwrap()).collect();
         let existing = |topic: &str| (topic == "t").then(|| vec![0, 1, 2]);
-        let (found, complete) = expand(&wanted, existing, &mut Output::in_memory());
+        let (found, complete) = expand(&selection, existing, &mut Output::in_memory());
         assert!(!complete);
         assert_eq!(found.iter().map(ToString::to_string).collect::<Vec<_>>(), ["t-1", "t-2"]);
     }
@@ -188,7 +188,7 @@ mod tests {
     #[test]
     fn partitions_are_written_as_they_are_read() {
         let partitions = BTreeMap::from([("t".to_owned(), vec![4, 0, 2, 3]), ("u".to_owned(), vec![1])]);
-        assert_eq!(in_words(&partitions), "t:0,2-4 u:1");
-        assert_eq!(in_words(&BTreeMap::new()), "");
+        assert_eq!(format_partitions(&partitions), "t:0,2-4 u:1");
+        assert_eq!(format_partitions(&BTreeMap::new()), "");
     }
 }

@@ -57,19 +57,19 @@ pub async fn offsets_within(
     cluster: &Cluster,
     partitions: &[TopicPartition],
     (timestamp, isolation): (i64, i8),
-    patience: Duration,
+    timeout: Duration,
 ) -> Offsets {
     let options = cluster.options();
     let start = options.clock.elapsed();
-    let may_try_at = |time, error: &_| time < start + patience.min(options.timeout_after(error));
+    let may_try_at = |time, error: &_| time < start + timeout.min(options.timeout_after(error));
     let mut found = Offsets::new();
     let mut missing: Vec<TopicPartition> = partitions.to_vec();
     for attempt in 1.. {
         let mut again = Vec::new();
         let pause = options.backoff.after(attempt);
-        for (partition, outcome) in ask_leaders(cluster, &missing, timestamp, isolation).await {
+        for (partition, outcome) in query_leaders(cluster, &missing, timestamp, isolation).await {
             match outcome {
-                Err(error) if is_passing(&error) && may_try_at(options.clock.elapsed() + pause, &error) => {
+                Err(error) if should_retry(&error) && may_try_at(options.clock.elapsed() + pause, &error) => {
                     cluster.forget_topic(partition.topic.as_str());
                     again.push(partition);
                 }
@@ -96,7 +96,7 @@ pub async fn bounds_of(
     let found = starts.iter().filter(|(_, start)| start.is_ok()).map(|(partition, _)| partition.clone());
     let mut ends = offsets_at(cluster, &found.collect::<Vec<_>>(), LATEST, 0).await;
     let both = starts.into_iter().map(|(partition, start)| {
-        let end = ends.remove(&partition).unwrap_or_else(|| Err(unanswered(&partition)));
+        let end = ends.remove(&partition).unwrap_or_else(|| Err(missing_from_response(&partition)));
         let both = start.and_then(|start| Ok((start, end?)));
         (partition, both)
     });
@@ -114,14 +114,14 @@ pub fn trouble_with(partition: &TopicPartition, error: &ClientError) -> String {
 }
 
 /// Whether another try may help. Where no broker answers, it was tried for long enough.
-fn is_passing(error: &ClientError) -> bool {
+fn should_retry(error: &ClientError) -> bool {
     error.is_retriable() && !matches!(error, ClientError::NoBroker { .. })
 }
 
 type Outcomes = Vec<(TopicPartition, Result<FoundOffset, ClientError>)>;
 
 /// One request to each leader, all at the same time.
-async fn ask_leaders(
+async fn query_leaders(
     cluster: &Cluster,
     partitions: &[TopicPartition],
     timestamp: i64,
@@ -140,7 +140,7 @@ async fn ask_leaders(
         let cluster = cluster.clone();
         running.spawn(async move {
             match list_offsets(&cluster, leader, &partitions, timestamp, isolation).await {
-                Ok(answer) => in_partitions(partitions, answer),
+                Ok(response) => outcomes_by_partition(partitions, response),
                 Err(error) => partitions.into_iter().map(|one| (one, Err(error.clone()))).collect(),
             }
         });
@@ -150,9 +150,9 @@ async fn ask_leaders(
 }
 
 /// What an answer says of each partition that was asked about.
-fn in_partitions(partitions: Vec<TopicPartition>, answer: ListOffsetsResponse) -> Outcomes {
-    let mut answers: BTreeMap<(Str, i32), Result<FoundOffset, ClientError>> = BTreeMap::new();
-    for topic in answer.topics {
+fn outcomes_by_partition(partitions: Vec<TopicPartition>, response: ListOffsetsResponse) -> Outcomes {
+    let mut results: BTreeMap<(Str, i32), Result<FoundOffset, ClientError>> = BTreeMap::new();
+    for topic in response.topics {
         for found in topic.partitions {
             let about = || format!("{}-{}", topic.name, found.partition_index);
             let checked = BrokerError::check(found.error_code, about, None);
@@ -161,18 +161,18 @@ fn in_partitions(partitions: Vec<TopicPartition>, answer: ListOffsetsResponse) -
                 timestamp_ms: (found.timestamp >= 0).then_some(found.timestamp),
                 leader_epoch: (found.leader_epoch >= 0).then_some(LeaderEpoch(found.leader_epoch)),
             });
-            answers.insert((topic.name.clone(), found.partition_index), outcome);
+            results.insert((topic.name.clone(), found.partition_index), outcome);
         }
     }
     let outcome = |partition: TopicPartition| {
         let key = (Str::from(partition.topic.as_str()), partition.partition);
-        let outcome = answers.remove(&key).unwrap_or_else(|| Err(unanswered(&partition)));
+        let outcome = results.remove(&key).unwrap_or_else(|| Err(missing_from_response(&partition)));
         (partition, outcome)
     };
     partitions.into_iter().map(outcome).collect()
 }
 
-fn unanswered(partition: &TopicPartition) -> ClientError {
+fn missing_from_response(partition: &TopicPartition) -> ClientError {
     BrokerError {
         code: ErrorCode::UnknownServerError,
         about: partition.to_string(),
@@ -267,9 +267,9 @@ pub async fn log_dirs(
         };
         topics.iter().map(topic).collect()
     });
-    let answer = cluster.send(broker, &DescribeLogDirsRequest { topics, ..Default::default() }).await?;
-    BrokerError::check(answer.error_code, || format!("broker {broker}"), None)?;
-    Ok(answer.results.iter().map(|result| log_dir(broker, result)).collect())
+    let response = cluster.send(broker, &DescribeLogDirsRequest { topics, ..Default::default() }).await?;
+    BrokerError::check(response.error_code, || format!("broker {broker}"), None)?;
+    Ok(response.results.iter().map(|result| log_dir(broker, result)).collect())
 }
 
 fn log_dir(broker: BrokerId, result: &DescribeLogDirsResult) -> LogDir {
@@ -334,7 +334,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn an_older_cluster_is_asked_nothing_that_it_would_take_for_something_else() {
+    async fn older_brokers_are_not_sent_fields_they_would_misread() {
         let script = |asked: Asked| asked.answer(&DescribeConfigsResponse::default());
         let bootstrap = Bootstrap::Dial(kafka_2_4(script));
         let cluster = Cluster::connect(bootstrap, ClientOptions::default()).await.unwrap();

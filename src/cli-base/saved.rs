@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn what_marks_nothing_is_refused_with_its_line_and_the_remedy() {
+    fn unmarked_encodings_are_rejected_with_line_and_remedy() {
         for (bytes, named) in [
             (&b"a\nb\nK\xf6ln"[..], ["line 3", "WINDOWS-1252"]),
             (b"a\0b\0", ["UTF-16LE", "iconv"]),
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mark_that_has_only_begun_is_waited_for() {
+    fn a_partial_byte_order_mark_needs_more_input() {
         assert!(Mark::may_follow(b"") && Mark::may_follow(b"\xef\xbb") && Mark::may_follow(b"\xff"));
         assert!(!Mark::may_follow(b"a") && !Mark::may_follow(b"\xef\xbb\xbf"));
     }

@@ -104,17 +104,17 @@ fn outline_topic(topic: &TopicMetadata) -> TopicView {
 
 /// Adds offsets, sizes, configurations and eligible leaders to outlines; returns what could not be learned.
 pub async fn complete(cluster: &Cluster, topics: &mut [TopicView]) -> Vec<ClientError> {
-    let mut troubles = Vec::new();
+    let mut errors = Vec::new();
     if !topics.is_empty() {
-        add_offsets(cluster, topics, &mut troubles).await;
-        add_sizes(cluster, topics, &mut troubles).await;
-        add_configs(cluster, topics, &mut troubles).await;
+        add_offsets(cluster, topics, &mut errors).await;
+        add_sizes(cluster, topics, &mut errors).await;
+        add_configs(cluster, topics, &mut errors).await;
         add_eligible_leaders(cluster, topics).await;
     }
-    troubles
+    errors
 }
 
-async fn add_offsets(cluster: &Cluster, topics: &mut [TopicView], troubles: &mut Vec<ClientError>) {
+async fn add_offsets(cluster: &Cluster, topics: &mut [TopicView], errors: &mut Vec<ClientError>) {
     // A partition without a leader has nobody to ask; the table says so by itself.
     let mut led: Vec<TopicPartition> = topics
         .iter()
@@ -125,9 +125,9 @@ async fn add_offsets(cluster: &Cluster, topics: &mut [TopicView], troubles: &mut
         })
         .collect();
     // One that has lost its leader since is nothing to wait for.
-    let patience = cluster.options().bootstrap_timeout;
+    let timeout = cluster.options().bootstrap_timeout;
     for timestamp in [EARLIEST, LATEST] {
-        let found = queries::offsets_within(cluster, &led, (timestamp, 0), patience).await;
+        let found = queries::offsets_within(cluster, &led, (timestamp, 0), timeout).await;
         // Who was not answered for once is asked about no second time.
         led.retain(|partition| found.get(partition).is_some_and(Result::is_ok));
         for (partition, outcome) in found {
@@ -138,24 +138,24 @@ async fn add_offsets(cluster: &Cluster, topics: &mut [TopicView], troubles: &mut
                 }
                 (Ok(found), Some(view)) => view.end_offset = found.offset.map(|o| o.0),
                 (Ok(_), None) => {}
-                (Err(error), _) => troubles.push(error),
+                (Err(error), _) => errors.push(error),
             }
         }
     }
 }
 
-async fn add_sizes(cluster: &Cluster, topics: &mut [TopicView], troubles: &mut Vec<ClientError>) {
-    let mut wanted: BTreeMap<String, Vec<i32>> = BTreeMap::new();
+async fn add_sizes(cluster: &Cluster, topics: &mut [TopicView], errors: &mut Vec<ClientError>) {
+    let mut partitions_by_topic: BTreeMap<String, Vec<i32>> = BTreeMap::new();
     for topic in topics.iter() {
         let partitions = topic.partitions.iter().map(|partition| partition.partition).collect();
-        wanted.insert(topic.topic.clone(), partitions);
+        partitions_by_topic.insert(topic.topic.clone(), partitions);
     }
     let brokers: Vec<_> = cluster.latest().brokers.keys().copied().collect();
     for broker in brokers {
-        let dirs = match queries::log_dirs(cluster, broker, Some(&wanted)).await {
+        let dirs = match queries::log_dirs(cluster, broker, Some(&partitions_by_topic)).await {
             Ok(dirs) => dirs,
             Err(error) => {
-                troubles.push(error);
+                errors.push(error);
                 continue;
             }
         };
@@ -169,7 +169,7 @@ async fn add_sizes(cluster: &Cluster, topics: &mut [TopicView], troubles: &mut V
     }
 }
 
-async fn add_configs(cluster: &Cluster, topics: &mut [TopicView], troubles: &mut Vec<ClientError>) {
+async fn add_configs(cluster: &Cluster, topics: &mut [TopicView], errors: &mut Vec<ClientError>) {
     let resources = topics.iter().map(|topic| DescribeConfigsResource {
         resource_type: TOPIC_RESOURCE,
         resource_name: topic.topic.as_str().into(),
@@ -178,7 +178,7 @@ async fn add_configs(cluster: &Cluster, topics: &mut [TopicView], troubles: &mut
     });
     let results = match queries::configs(cluster, None, resources.collect(), false).await {
         Ok(results) => results,
-        Err(error) => return troubles.push(error),
+        Err(error) => return errors.push(error),
     };
     for result in results {
         let Some(view) = topics.iter_mut().find(|topic| topic.topic == *result.resource_name) else {
@@ -206,8 +206,8 @@ async fn add_eligible_leaders(cluster: &Cluster, topics: &mut [TopicView]) {
         ..Default::default()
     };
     loop {
-        let Ok(answer) = cluster.any(&request).await else { return };
-        for topic in &answer.topics {
+        let Ok(response) = cluster.any(&request).await else { return };
+        for topic in &response.topics {
             for partition in &topic.partitions {
                 let name = topic.name.as_deref().unwrap_or_default();
                 if let Some(view) = find(topics, name, partition.partition_index) {
@@ -215,7 +215,7 @@ async fn add_eligible_leaders(cluster: &Cluster, topics: &mut [TopicView]) {
                 }
             }
         }
-        let Some(next) = answer.next_cursor else { return };
+        let Some(next) = response.next_cursor else { return };
         let cursor = klamm_protocol::messages::describe_topic_partitions_request::Cursor {
             topic_name: next.topic_name,
             partition_index: next.partition_index,

@@ -6,32 +6,32 @@
 use std::collections::VecDeque;
 use std::ffi::{OsStr, OsString};
 
-use Ours::{Always, Behind, Flag, Instead, Last, Named, Place, Says, Sub};
+use Alias::{Flag, Hint, Ignored, Positional, Prefixed, Subcommand, Suffix, Trailing, ValueMap};
 use clap::error::ErrorKind;
 use clap::{Arg, Args as _, Command};
 use klamm_cli_base::args::Connection;
 
 /// What a word of another tool is here.
 #[derive(Debug, Clone, Copy)]
-enum Ours {
+enum Alias {
     /// It asks for this command, wherever it stands.
-    Sub(&'static str),
+    Subcommand(&'static str),
     /// This flag means the same.
     Flag(&'static str),
     /// Its value is an argument without a flag, in this place.
-    Place(usize),
+    Positional(usize),
     /// Its value is an argument in this place, behind this word.
-    Named(usize, &'static str),
+    Prefixed(usize, &'static str),
     /// Its value stands behind the argument in this place, with this sign before it.
-    Behind(usize, &'static str),
-    /// Its value stands for these flags (`*`: any value), or it is like [`Ours::Instead`].
-    Says(&'static [(&'static str, &'static str)], &'static str),
+    Suffix(usize, &'static str),
+    /// Its value stands for these flags (`*`: any value), or it is like [`Alias::Hint`].
+    ValueMap(&'static [(&'static str, &'static str)], &'static str),
     /// It asks for what is always so.
-    Always,
+    Ignored,
     /// It asks this flag of the command that follows.
-    Last(&'static str),
+    Trailing(&'static str),
     /// Nothing means the same. This leads to what was wanted.
-    Instead(&'static str),
+    Hint(&'static str),
 }
 
 /// A word that is no flag, where a command takes none.
@@ -39,278 +39,275 @@ const FILE: &str = "FILE";
 
 /// For a command and all below it (`""`: in front of any, `"*"`: everywhere): words of other tools, and what they are
 /// here. Of several rows the one for the nearest command counts.
-const TABLE: &[(&str, &str, Ours)] = &[
-    ("*", "help", Last("--help")),
-    ("", "version", Last("--version")),
-    ("", "-C", Sub("consume")),
-    ("", "-P", Sub("produce")),
-    ("", "-L", Sub("topics describe")),
-    ("", "-Q", Instead("'klamm offsets get TOPIC --at TIME' finds offsets by time")),
-    ("", "-G", Instead("'klamm consume TOPIC -g GROUP' reads in a group")),
-    ("", "-t --topic", Instead("'klamm consume TOPIC' reads a topic, 'klamm produce TOPIC' writes to it")),
-    ("", "start", Instead("'klamm serve' starts a broker")),
-    ("", "format storage", Instead("'klamm serve -d DIR' formats a new directory")),
-    ("", "list ls", Instead("'klamm topics list' lists topics, 'klamm groups list' groups")),
+const TABLE: &[(&str, &str, Alias)] = &[
+    ("*", "help", Trailing("--help")),
+    ("", "version", Trailing("--version")),
+    ("", "-C", Subcommand("consume")),
+    ("", "-P", Subcommand("produce")),
+    ("", "-L", Subcommand("topics describe")),
+    ("", "-Q", Hint("'klamm offsets get TOPIC --at TIME' finds offsets by time")),
+    ("", "-G", Hint("'klamm consume TOPIC -g GROUP' reads in a group")),
+    ("", "-t --topic", Hint("'klamm consume TOPIC' reads a topic, 'klamm produce TOPIC' writes to it")),
+    ("", "start", Hint("'klamm serve' starts a broker")),
+    ("", "format storage", Hint("'klamm serve -d DIR' formats a new directory")),
+    ("", "list ls", Hint("'klamm topics list' lists topics, 'klamm groups list' groups")),
     ("*", "--bootstrap-server --bootstrap-servers --broker-list --brokers", Flag("--bootstrap")),
     ("*", "--consumer.config --producer.config", Flag("--command-config")),
     ("*", "--command-property --consumer-property --producer-property", Flag("-X")),
     ("*", "-m", Flag("--timeout")),
-    ("*", "-f --format", Instead("'--json' prints JSON")),
+    ("*", "-f --format", Hint("'--json' prints JSON")),
     ("*", "-J", Flag("--json")),
-    ("consume", "-t --topic", Place(0)),
-    ("consume", "-C -q --from-beginning --follow", Always),
+    ("consume", "-t --topic", Positional(0)),
+    ("consume", "-C -q --from-beginning --follow", Ignored),
     ("consume", "-n --num --max-messages", Flag("--count")),
     ("consume", "--partition", Flag("--partitions")),
     ("consume", "-G", Flag("--group")),
-    (
-        "consume",
-        "--include --whitelist",
-        Instead("'klamm consume PATTERN -g GROUP' reads topics by a pattern"),
-    ),
-    ("consume", "--timeout-ms", Instead("'--idle 10s' stops after 10 seconds without a record")),
-    ("consume", "--isolation-level", Instead("klamm shows committed records, and all with '--uncommitted'")),
-    ("consume", "--output", Instead("use '--json' or '-f FORMAT'")),
-    ("consume", "--read-committed", Always),
+    ("consume", "--include --whitelist", Hint("'klamm consume PATTERN -g GROUP' reads topics by a pattern")),
+    ("consume", "--timeout-ms", Hint("'--idle 10s' stops after 10 seconds without a record")),
+    ("consume", "--isolation-level", Hint("klamm shows committed records, and all with '--uncommitted'")),
+    ("consume", "--output", Hint("use '--json' or '-f FORMAT'")),
+    ("consume", "--read-committed", Ignored),
     (
         "consume",
         "--key-deserializer --value-deserializer",
-        Instead("'-f FORMAT' prints numbers: '%v{big32}\\n'"),
+        Hint("'-f FORMAT' prints numbers: '%v{big32}\\n'"),
     ),
     (
         "consume",
         "-O -s --property --formatter --formatter-property",
-        Instead("'-K DELIMITER' also prints keys, and '-f FORMAT' prints any field: '%p %o %T %h %k: %s\\n'"),
+        Hint("'-K DELIMITER' also prints keys, and '-f FORMAT' prints any field: '%p %o %T %h %k: %s\\n'"),
     ),
-    ("produce", "-t --topic", Place(0)),
-    ("produce", "-P -l -q", Always),
+    ("produce", "-t --topic", Positional(0)),
+    ("produce", "-P -l -q", Ignored),
     ("produce", "--compression-codec", Flag("--compression")),
     ("produce", "--request-required-acks", Flag("--acks")),
-    ("produce", "--batch-size", Instead("use '-X batch.size=BYTES'")),
-    ("produce", "--sync", Always),
-    ("produce", "--message-send-max-retries", Instead("'--timeout TIME' sets how long klamm retries")),
+    ("produce", "--batch-size", Hint("use '-X batch.size=BYTES'")),
+    ("produce", "--sync", Ignored),
+    ("produce", "--message-send-max-retries", Hint("'--timeout TIME' sets how long klamm retries")),
     (
         "produce",
         "--property --reader-property --line-reader",
-        Instead("'-K DELIMITER' separates keys from values, and '-f FORMAT' reads any field: '%k:%v\\n'"),
+        Hint("'-K DELIMITER' separates keys from values, and '-f FORMAT' reads any field: '%k:%v\\n'"),
     ),
-    ("work", "-t --topic", Place(0)),
+    ("work", "-t --topic", Positional(0)),
     ("work", "--max-messages", Flag("--count")),
     ("work", "-P --max-procs", Flag("--jobs")),
-    ("work", "--timeout-ms", Instead("'-e' stops when all existing records are processed")),
-    ("work", "--property --formatter --formatter-property", Instead("use '-K DELIMITER' or '-f FORMAT'")),
-    ("topics", "--list ls", Sub("list")),
-    ("topics", "--create", Sub("create")),
-    ("topics", "--describe", Sub("describe")),
-    ("topics", "--alter", Sub("alter")),
-    ("topics", "--delete", Sub("delete")),
-    ("topics", "-t --topic", Place(0)),
-    ("topics", "--exclude-internal", Always),
+    ("work", "--timeout-ms", Hint("'-e' stops when all existing records are processed")),
+    ("work", "--property --formatter --formatter-property", Hint("use '-K DELIMITER' or '-f FORMAT'")),
+    ("topics", "--list ls", Subcommand("list")),
+    ("topics", "--create", Subcommand("create")),
+    ("topics", "--describe", Subcommand("describe")),
+    ("topics", "--alter", Subcommand("alter")),
+    ("topics", "--delete", Subcommand("delete")),
+    ("topics", "-t --topic", Positional(0)),
+    ("topics", "--exclude-internal", Ignored),
     ("topics", "-c --topic-config", Flag("--config")),
     ("topics", "--under-replicated-partitions", Flag("--under-replicated")),
     ("topics", "--unavailable-partitions", Flag("--offline")),
     ("topics", "--under-min-isr-partitions", Flag("--under-min-isr")),
     ("topics", "--at-min-isr-partitions", Flag("--at-min-isr")),
-    ("topics", "--topics-with-overrides", Instead("'klamm configs get topic:NAME' shows a topic's settings")),
-    ("topics", "add-partitions", Instead("use 'klamm topics alter TOPIC --partitions COUNT'")),
-    ("topics", "alter-config", Instead("use 'klamm configs set topic:NAME KEY=VALUE'")),
-    ("topics describe", "-p --print-partitions -a --print-all", Always),
-    ("topics alter", "--config --delete-config", Instead("use 'klamm configs set' or 'klamm configs unset'")),
-    ("groups", "--list ls", Sub("list")),
-    ("groups", "--describe", Sub("describe")),
-    ("groups", "--delete", Sub("delete")),
-    ("groups", "--reset-offsets", Sub("reset")),
-    ("groups", "seek", Sub("reset")),
-    ("groups", "--delete-offsets", Sub("delete-offsets")),
-    ("groups", "-g -G --group", Place(0)),
-    ("groups", "--dry-run", Always),
+    ("topics", "--topics-with-overrides", Hint("'klamm configs get topic:NAME' shows a topic's settings")),
+    ("topics", "add-partitions", Hint("use 'klamm topics alter TOPIC --partitions COUNT'")),
+    ("topics", "alter-config", Hint("use 'klamm configs set topic:NAME KEY=VALUE'")),
+    ("topics describe", "-p --print-partitions -a --print-all", Ignored),
+    ("topics alter", "--config --delete-config", Hint("use 'klamm configs set' or 'klamm configs unset'")),
+    ("groups", "--list ls", Subcommand("list")),
+    ("groups", "--describe", Subcommand("describe")),
+    ("groups", "--delete", Subcommand("delete")),
+    ("groups", "--reset-offsets", Subcommand("reset")),
+    ("groups", "seek", Subcommand("reset")),
+    ("groups", "--delete-offsets", Subcommand("delete-offsets")),
+    ("groups", "-g -G --group", Positional(0)),
+    ("groups", "--dry-run", Ignored),
     ("groups describe", "--all-groups", Flag("--all")),
-    ("groups describe", "--offsets --state", Always),
-    ("groups describe", "--members", Instead("'klamm groups members GROUP' shows them")),
+    ("groups describe", "--offsets --state", Ignored),
+    ("groups describe", "--members", Hint("'klamm groups members GROUP' shows them")),
     ("groups reset", "--export", Flag("--csv")),
-    ("groups reset", "-t --topic", Place(1)),
-    ("groups delete-offsets", "-t --topic", Place(1)),
-    ("configs", "--describe", Sub("get")),
-    ("configs", "--alter", Instead("use 'klamm configs set topic:NAME KEY=VALUE' or 'klamm configs unset'")),
+    ("groups reset", "-t --topic", Positional(1)),
+    ("groups delete-offsets", "-t --topic", Positional(1)),
+    ("configs", "--describe", Subcommand("get")),
+    ("configs", "--alter", Hint("use 'klamm configs set topic:NAME KEY=VALUE' or 'klamm configs unset'")),
     (
         "configs",
         "--entity-type --entity-name --topic --entity-default",
-        Instead(
+        Hint(
             "specify the entity first: topic:NAME, broker:ID, broker, group:NAME, client:NAME, user:NAME, ip:ADDRESS",
         ),
     ),
-    ("cluster", "info metadata", Sub("nodes")),
-    ("cluster", "--describe", Sub("quorum")),
-    ("cluster quorum", "--status --replication --human-readable", Always),
-    ("cluster nodes", "--include-fenced-brokers", Always),
-    ("cluster unregister", "-i --id", Place(0)),
+    ("cluster", "info metadata", Subcommand("nodes")),
+    ("cluster", "--describe", Subcommand("quorum")),
+    ("cluster quorum", "--status --replication --human-readable", Ignored),
+    ("cluster nodes", "--include-fenced-brokers", Ignored),
+    ("cluster unregister", "-i --id", Positional(0)),
     (
         "cluster add-voter",
         "--dry-run",
-        Instead("'klamm cluster quorum' shows the observers that can become voters"),
+        Hint("'klamm cluster quorum' shows the observers that can become voters"),
     ),
-    ("cluster remove-voter", "-i --controller-id", Place(0)),
+    ("cluster remove-voter", "-i --controller-id", Positional(0)),
     ("cluster remove-voter", "--controller-directory-id", Flag("--directory")),
-    ("cluster remove-voter", "--dry-run", Always),
-    ("cluster features", "--node-id", Instead("'--json' shows what each broker supports")),
+    ("cluster remove-voter", "--dry-run", Ignored),
+    ("cluster features", "--node-id", Hint("'--json' shows what each broker supports")),
     (
         "cluster",
         "version-mapping feature-dependencies",
-        Instead("'klamm cluster features' shows the levels that the brokers support"),
+        Hint("'klamm cluster features' shows the levels that the brokers support"),
     ),
-    ("cluster", "disable", Instead("'klamm cluster set-feature FEATURE=0 --downgrade' turns a feature off")),
-    ("cluster set-feature", "--feature", Place(0)),
+    ("cluster", "disable", Hint("'klamm cluster set-feature FEATURE=0 --downgrade' turns a feature off")),
+    ("cluster set-feature", "--feature", Positional(0)),
     ("cluster set-feature", "--unsafe", Flag("--unsafe-downgrade")),
-    ("cluster set-feature", "--dry-run", Always),
+    ("cluster set-feature", "--dry-run", Ignored),
     (
         "cluster set-feature",
         "--metadata --release-version",
-        Instead("specify each feature as FEATURE=LEVEL; 'klamm cluster features' lists them"),
+        Hint("specify each feature as FEATURE=LEVEL; 'klamm cluster features' lists them"),
     ),
-    ("cluster elect-leaders", "--topic", Place(0)),
-    ("cluster elect-leaders", "--partition", Behind(0, ":")),
-    ("cluster elect-leaders", "--all-topic-partitions", Always),
+    ("cluster elect-leaders", "--topic", Positional(0)),
+    ("cluster elect-leaders", "--partition", Suffix(0, ":")),
+    ("cluster elect-leaders", "--all-topic-partitions", Ignored),
     (
         "cluster elect-leaders",
         "--election-type",
-        Says(&[("preferred", ""), ("unclean", "--unclean")], "'--unclean' elects out-of-sync replicas"),
+        ValueMap(&[("preferred", ""), ("unclean", "--unclean")], "'--unclean' elects out-of-sync replicas"),
     ),
     (
         "cluster elect-leaders",
         "--path-to-json-file",
-        Instead("specify the partitions: 'klamm cluster elect-leaders orders:0,2-4 returns'"),
+        Hint("specify the partitions: 'klamm cluster elect-leaders orders:0,2-4 returns'"),
     ),
     ("cluster elect-leaders", "--admin.config", Flag("--command-config")),
-    ("offsets", "-t --topic", Place(0)),
-    ("offsets", "--time", Instead("use 'klamm offsets get TOPIC --at TIME'")),
-    ("offsets", "--partitions", Instead("write them after the topic: orders:0,2-4")),
+    ("offsets", "-t --topic", Positional(0)),
+    ("offsets", "--time", Hint("use 'klamm offsets get TOPIC --at TIME'")),
+    ("offsets", "--partitions", Hint("write them after the topic: orders:0,2-4")),
     (
         "offsets get",
         "--time",
-        Instead("'--at latest' is Kafka's -1, '--at earliest' -2, '--at max-timestamp' -3"),
+        Hint("'--at latest' is Kafka's -1, '--at earliest' -2, '--at max-timestamp' -3"),
     ),
-    ("offsets trim", "--offset-json-file", Instead("use 'klamm offsets trim TOPIC:PARTITIONS=OFFSET'")),
-    ("reassign", "--generate", Sub("plan")),
-    ("reassign", "--execute", Sub("run")),
-    ("reassign", "--verify --list", Sub("status")),
-    ("reassign", "--cancel", Sub("cancel")),
-    ("reassign", "--reassignment-json-file", Instead("specify the topics: 'TOPIC[:PARTITIONS]…'")),
-    ("reassign run", "--reassignment-json-file", Place(0)),
+    ("offsets trim", "--offset-json-file", Hint("use 'klamm offsets trim TOPIC:PARTITIONS=OFFSET'")),
+    ("reassign", "--generate", Subcommand("plan")),
+    ("reassign", "--execute", Subcommand("run")),
+    ("reassign", "--verify --list", Subcommand("status")),
+    ("reassign", "--cancel", Subcommand("cancel")),
+    ("reassign", "--reassignment-json-file", Hint("specify the topics: 'TOPIC[:PARTITIONS]…'")),
+    ("reassign run", "--reassignment-json-file", Positional(0)),
     ("reassign plan", "--broker-list", Flag("--brokers")),
-    ("reassign plan", "--topics-to-move-json-file", Instead("specify the topics: 'TOPIC[:PARTITIONS]…'")),
+    ("reassign plan", "--topics-to-move-json-file", Hint("specify the topics: 'TOPIC[:PARTITIONS]…'")),
     ("serve", "--override", Flag("--set")),
     ("serve", FILE, Flag("--config")),
-    ("verify", "-t --topic", Place(0)),
-    ("bench", "--topic", Place(0)),
+    ("verify", "-t --topic", Positional(0)),
+    ("bench", "--topic", Positional(0)),
     ("bench", "--num-records --messages", Flag("--records")),
-    ("bench", "--print-metrics --show-detailed-stats --hide-header", Always),
-    ("bench", "--reporting-interval --date-format --socket-buffer-size", Says(&[("*", "")], "")),
+    ("bench", "--print-metrics --show-detailed-stats --hide-header", Ignored),
+    ("bench", "--reporting-interval --date-format --socket-buffer-size", ValueMap(&[("*", "")], "")),
     (
         "bench produce",
         "--throughput",
-        Says(&[("-1", "")], "'klamm bench latency TOPIC --rate N' sends N records per second"),
+        ValueMap(&[("-1", "")], "'klamm bench latency TOPIC --rate N' sends N records per second"),
     ),
     (
         "bench produce",
         "--payload-file --payload-delimiter --payload-monotonic",
-        Instead("'--record-size SIZE' generates records of a fixed size"),
+        Hint("'--record-size SIZE' generates records of a fixed size"),
     ),
     (
         "bench produce",
         "--transactional-id --transaction-duration-ms",
-        Instead("'klamm bench transactions TOPIC' measures transactions"),
+        Hint("'klamm bench transactions TOPIC' measures transactions"),
     ),
     ("bench consume", "--fetch-size", Flag("--max-bytes")),
-    ("bench consume", "--group", Says(&[("*", "")], "")),
-    ("bench consume", "--include", Instead("specify the topics by name")),
+    ("bench consume", "--group", ValueMap(&[("*", "")], "")),
+    ("bench consume", "--include", Hint("specify the topics by name")),
     (
         "bench consume",
         "--from-latest",
-        Instead("the benchmark always reads existing records from the beginning"),
+        Hint("the benchmark always reads existing records from the beginning"),
     ),
     ("bench share", "--threads", Flag("--connections")),
-    ("bench share", "--group", Says(&[("*", "")], "")),
+    ("bench share", "--group", ValueMap(&[("*", "")], "")),
     (
         "bench share",
         "--num-records --messages",
-        Instead("the benchmark reads all existing records, or stops after '--duration'"),
+        Hint("the benchmark reads all existing records, or stops after '--duration'"),
     ),
-    ("transactions", "--list ls", Sub("list")),
-    ("transactions", "--transactional-id", Place(0)),
-    ("transactions", "describe-producers", Sub("producers")),
-    ("transactions", "forceTerminateTransaction fence", Sub("terminate")),
-    ("transactions", "--topic", Place(0)),
-    ("transactions", "--partition", Behind(0, ":")),
+    ("transactions", "--list ls", Subcommand("list")),
+    ("transactions", "--transactional-id", Positional(0)),
+    ("transactions", "describe-producers", Subcommand("producers")),
+    ("transactions", "forceTerminateTransaction fence", Subcommand("terminate")),
+    ("transactions", "--topic", Positional(0)),
+    ("transactions", "--partition", Suffix(0, ":")),
     ("transactions", "--broker-id", Flag("--broker")),
     ("transactions list", "--transactional-id-pattern", Flag("--pattern")),
-    ("transactions list", "--duration-filter", Instead("use '--longer-than 10s'")),
-    ("transactions find-hanging", "--max-transaction-timeout", Instead("use '--longer-than 15m'")),
-    ("transactions abort", "--start-offset", Behind(0, "=")),
+    ("transactions list", "--duration-filter", Hint("use '--longer-than 10s'")),
+    ("transactions find-hanging", "--max-transaction-timeout", Hint("use '--longer-than 15m'")),
+    ("transactions abort", "--start-offset", Suffix(0, "=")),
     (
         "transactions abort",
         "--producer-id --producer-epoch --coordinator-epoch",
-        Instead(
+        Hint(
             "identify the transaction by its start offset: 'klamm transactions abort TOPIC:PARTITION=OFFSET'",
         ),
     ),
-    ("acls", "--list ls", Sub("list")),
-    ("acls", "--add create", Sub("allow")),
-    ("acls", "--remove delete", Sub("revoke")),
-    ("acls", "--allow-principal --principal", Place(0)),
-    ("acls", "--deny-principal", Instead("use 'klamm acls deny PRINCIPAL OPERATION RESOURCE'")),
-    ("acls", "--operation", Place(1)),
-    ("acls", "--topic", Named(2, "topic:")),
-    ("acls", "--group", Named(2, "group:")),
-    ("acls", "--transactional-id", Named(2, "transactional-id:")),
-    ("acls", "--delegation-token", Named(2, "delegation-token:")),
-    ("acls", "--user-principal", Named(2, "user:")),
-    ("acls", "--cluster", Instead("write it without dashes: 'klamm acls allow PRINCIPAL alter cluster'")),
+    ("acls", "--list ls", Subcommand("list")),
+    ("acls", "--add create", Subcommand("allow")),
+    ("acls", "--remove delete", Subcommand("revoke")),
+    ("acls", "--allow-principal --principal", Positional(0)),
+    ("acls", "--deny-principal", Hint("use 'klamm acls deny PRINCIPAL OPERATION RESOURCE'")),
+    ("acls", "--operation", Positional(1)),
+    ("acls", "--topic", Prefixed(2, "topic:")),
+    ("acls", "--group", Prefixed(2, "group:")),
+    ("acls", "--transactional-id", Prefixed(2, "transactional-id:")),
+    ("acls", "--delegation-token", Prefixed(2, "delegation-token:")),
+    ("acls", "--user-principal", Prefixed(2, "user:")),
+    ("acls", "--cluster", Hint("write it without dashes: 'klamm acls allow PRINCIPAL alter cluster'")),
     ("acls", "--allow-host --deny-host", Flag("--host")),
-    ("acls", "--producer", Instead("use 'klamm acls allow PRINCIPAL produce topic:NAME'")),
-    ("acls", "--consumer", Instead("use 'klamm acls allow PRINCIPAL consume topic:NAME group:NAME'")),
-    ("acls", "--idempotent", Instead("use 'klamm acls allow PRINCIPAL idempotent-write cluster'")),
+    ("acls", "--producer", Hint("use 'klamm acls allow PRINCIPAL produce topic:NAME'")),
+    ("acls", "--consumer", Hint("use 'klamm acls allow PRINCIPAL consume topic:NAME group:NAME'")),
+    ("acls", "--idempotent", Hint("use 'klamm acls allow PRINCIPAL idempotent-write cluster'")),
     (
         "acls",
         "--resource-pattern-type",
-        Instead("'topic:orders-*' matches every topic with that prefix, and 'topic:*' every topic"),
+        Hint("'topic:orders-*' matches every topic with that prefix, and 'topic:*' every topic"),
     ),
-    ("acls allow", "--force", Always),
+    ("acls allow", "--force", Ignored),
     ("acls revoke", "--force", Flag("--execute")),
     ("metrics", "--kafka.server", Flag("--bootstrap")),
     ("metrics", "--web.listen-address", Flag("--listen")),
-    ("metrics", "--web.telemetry-path", Instead("the metrics are always at /metrics")),
+    ("metrics", "--web.telemetry-path", Hint("the metrics are always at /metrics")),
     ("metrics", "--topic.filter", Flag("--topics")),
     ("metrics", "--topic.exclude", Flag("--exclude-topics")),
     ("metrics", "--topic.config", Flag("--topic-config")),
     ("metrics", "--group.filter", Flag("--groups")),
     ("metrics", "--group.exclude", Flag("--exclude-groups")),
-    ("metrics", "--offset.show-all", Always),
-    ("metrics", "--kafka.version --refresh.metadata", Instead("klamm determines this automatically")),
-    ("metrics", "--kafka.labels", Instead("add labels in Prometheus, with 'labels' in 'static_configs'")),
+    ("metrics", "--offset.show-all", Ignored),
+    ("metrics", "--kafka.version --refresh.metadata", Hint("klamm determines this automatically")),
+    ("metrics", "--kafka.labels", Hint("add labels in Prometheus, with 'labels' in 'static_configs'")),
     (
         "metrics",
         "--sasl.enabled --sasl.mechanism --sasl.username --sasl.password",
-        Instead(
+        Hint(
             "'-F FILE' takes Kafka's client properties: security.protocol, sasl.mechanism, sasl.jaas.config",
         ),
     ),
     (
         "metrics",
         "--tls.enabled --tls.ca-file --tls.cert-file --tls.key-file",
-        Instead("'-F FILE' takes Kafka's client properties: security.protocol, ssl.truststore.location"),
+        Hint("'-F FILE' takes Kafka's client properties: security.protocol, ssl.truststore.location"),
     ),
-    ("log-dirs", "--topic --topic-list", Place(0)),
+    ("log-dirs", "--topic --topic-list", Positional(0)),
     ("log-dirs", "--broker-list", Flag("--broker")),
-    ("log-dirs", "--describe", Always),
+    ("log-dirs", "--describe", Ignored),
 ];
 
 /// The row for `word` that is nearest to the command at `path`.
-fn look_up(path: &str, word: &str) -> Option<Ours> {
-    let holds = |at: &str| match path.strip_prefix(at) {
+fn look_up(path: &str, word: &str) -> Option<Alias> {
+    let applies = |at: &str| match path.strip_prefix(at) {
         Some(rest) => rest.is_empty() || (!at.is_empty() && rest.starts_with(' ')),
         None => at == "*",
     };
-    let rows = TABLE.iter().filter(|(at, words, _)| holds(at) && words.split(' ').any(|known| known == word));
-    rows.max_by_key(|(at, ..)| at.len()).map(|(.., ours)| *ours)
+    let rows =
+        TABLE.iter().filter(|(at, words, _)| applies(at) && words.split(' ').any(|known| known == word));
+    rows.max_by_key(|(at, ..)| at.len()).map(|(.., alias)| *alias)
 }
 
 /// `line`, the program's name first, in klamm's words; `None` where it is already.
@@ -321,16 +318,16 @@ pub fn in_our_words(tree: &Command, line: &[OsString]) -> Result<Option<Vec<OsSt
     let mut tree = tree.clone();
     tree.build();
     let mut rest: VecDeque<OsString> = line.iter().cloned().collect();
-    let mut said: Vec<OsString> = rest.pop_front().into_iter().collect();
-    let mut reading = Reading { command: &tree, path: Vec::new(), early: Vec::new(), rest };
-    reading.find_command()?;
-    said.extend(reading.path.iter().map(OsString::from));
-    said.extend(reading.arguments()?);
-    Ok((said != line).then_some(said))
+    let mut translated: Vec<OsString> = rest.pop_front().into_iter().collect();
+    let mut translator = Translator { command: &tree, path: Vec::new(), early: Vec::new(), rest };
+    translator.find_command()?;
+    translated.extend(translator.path.iter().map(OsString::from));
+    translated.extend(translator.arguments()?);
+    Ok((translated != line).then_some(translated))
 }
 
 /// A line, as far as it was read.
-struct Reading<'a> {
+struct Translator<'a> {
     command: &'a Command,
     /// The names that led to it.
     path: Vec<String>,
@@ -339,7 +336,7 @@ struct Reading<'a> {
     rest: VecDeque<OsString>,
 }
 
-impl Reading<'_> {
+impl Translator<'_> {
     /// Goes down to the command that is meant.
     fn find_command(&mut self) -> Result<(), clap::Error> {
         loop {
@@ -379,12 +376,12 @@ impl Reading<'_> {
                 continue;
             }
             match self.rest[at].to_str().and_then(|word| look_up(&path, word)) {
-                Some(Sub(names)) => {
+                Some(Subcommand(names)) => {
                     self.rest.remove(at);
                     names.rsplit(' ').for_each(|name| self.rest.push_front(name.into()));
                     return Ok(true);
                 }
-                Some(Last(flag)) => {
+                Some(Trailing(flag)) => {
                     self.rest.remove(at);
                     let names_a_command = !self.rest.is_empty();
                     self.rest.push_back(flag.into());
@@ -396,7 +393,7 @@ impl Reading<'_> {
         // Whatever flags say where to, the first word behind them tells what was wanted.
         let wanted = self.rest.get(early).and_then(|word| word.to_str()).unwrap_or_default();
         match look_up(&path, split(OsStr::new(wanted)).map_or(wanted, |(flag, _)| flag)) {
-            Some(Instead(advice)) => Err(self.advise(wanted, advice)),
+            Some(Hint(advice)) => Err(self.hint_error(wanted, advice)),
             _ => Ok(false),
         }
     }
@@ -408,7 +405,7 @@ impl Reading<'_> {
         let mut count = 0;
         while let Some((flag, value)) = self.rest.get(count).and_then(|word| split(word)) {
             let flag = match look_up("", flag) {
-                Some(Flag(ours)) => ours,
+                Some(Flag(alias)) => alias,
                 _ => flag,
             };
             let Some(argument) = find_argument(&shared, flag) else { break };
@@ -420,72 +417,75 @@ impl Reading<'_> {
     /// What follows the command, flag by flag; first what had a flag elsewhere and has none here.
     fn arguments(mut self) -> Result<Vec<OsString>, clap::Error> {
         let path = self.path.join(" ");
-        let mut placed = Vec::new();
-        let mut said = Vec::new();
+        let mut positionals = Vec::new();
+        let mut translated = Vec::new();
         self.rest = self.early.drain(..).chain(self.rest.drain(..)).collect();
         while let Some(word) = self.rest.pop_front() {
             if word == "--" {
-                said.push(word);
+                translated.push(word);
                 break;
             }
             let Some((flag, value)) = split(&word) else {
-                if let Some(Flag(ours)) = look_up(&path, FILE) {
-                    said.push(ours.into());
+                if let Some(Flag(alias)) = look_up(&path, FILE) {
+                    translated.push(alias.into());
                 }
-                said.push(word);
+                translated.push(word);
                 continue;
             };
             if let Some(argument) = find_argument(self.command, flag) {
                 match value {
                     // Further flags of one letter.
                     Some(more) if !takes_value(argument) && !flag.starts_with("--") => {
-                        said.push(flag.into());
+                        translated.push(flag.into());
                         self.rest.push_front(format!("-{more}").into());
                     }
                     None if takes_value(argument) => {
-                        said.push(word);
-                        said.extend(self.rest.pop_front());
+                        translated.push(word);
+                        translated.extend(self.rest.pop_front());
                     }
-                    _ => said.push(word),
+                    _ => translated.push(word),
                 }
                 continue;
             }
             match look_up(&path, flag) {
-                Some(Flag(ours)) if find_argument(self.command, ours).is_some() => {
-                    let equals = if ours.starts_with("--") { "=" } else { "" };
-                    let word = value.map_or(ours.to_owned(), |value| format!("{ours}{equals}{value}"));
+                Some(Flag(alias)) if find_argument(self.command, alias).is_some() => {
+                    let equals = if alias.starts_with("--") { "=" } else { "" };
+                    let word = value.map_or(alias.to_owned(), |value| format!("{alias}{equals}{value}"));
                     self.rest.push_front(word.into());
                 }
-                Some(Place(place)) => placed.extend(self.value(value).map(|value| (place, "", value))),
-                Some(Named(place, before)) => {
-                    placed.extend(self.value(value).map(|value| {
+                Some(Positional(place)) => {
+                    positionals.extend(self.value(value).map(|value| (place, "", value)))
+                }
+                Some(Prefixed(place, before)) => {
+                    positionals.extend(self.value(value).map(|value| {
                         let mut word = OsString::from(before);
                         word.push(value);
                         (place, "", word)
                     }));
                 }
-                Some(Behind(place, sign)) => {
-                    placed.extend(self.value(value).map(|value| (place, sign, value)));
+                Some(Suffix(place, sign)) => {
+                    positionals.extend(self.value(value).map(|value| (place, sign, value)));
                 }
-                Some(Says(meanings, advice)) => {
+                Some(ValueMap(meanings, advice)) => {
                     let value = self.value(value).unwrap_or_default().to_string_lossy().into_owned();
-                    let is_it = |said: &str| said == "*" || said.eq_ignore_ascii_case(&value);
-                    let Some((_, flags)) = meanings.iter().find(|(said, _)| is_it(said)) else {
-                        return Err(self.advise(&format!("{flag} {value}"), advice));
+                    let is_it =
+                        |translated: &str| translated == "*" || translated.eq_ignore_ascii_case(&value);
+                    let Some((_, flags)) = meanings.iter().find(|(translated, _)| is_it(translated)) else {
+                        return Err(self.hint_error(&format!("{flag} {value}"), advice));
                     };
-                    said.extend(flags.split_whitespace().map(OsString::from));
+                    translated.extend(flags.split_whitespace().map(OsString::from));
                 }
-                Some(Always) => {
+                Some(Ignored) => {
                     if let Some(more) = value.filter(|_| !flag.starts_with("--")) {
                         self.rest.push_front(format!("-{more}").into());
                     }
                 }
-                Some(Instead(advice)) => return Err(self.advise(flag, advice)),
-                _ => said.push(word),
+                Some(Hint(advice)) => return Err(self.hint_error(flag, advice)),
+                _ => translated.push(word),
             }
         }
-        said.extend(self.rest);
-        Ok(in_place(placed).into_iter().chain(said).collect())
+        translated.extend(self.rest);
+        Ok(join_positionals(positionals).into_iter().chain(translated).collect())
     }
 
     /// The value of a flag: the one attached to it, or else the next argument.
@@ -493,16 +493,16 @@ impl Reading<'_> {
         attached.map(OsString::from).or_else(|| self.rest.pop_front())
     }
 
-    fn advise(&self, word: &str, advice: &str) -> clap::Error {
+    fn hint_error(&self, word: &str, advice: &str) -> clap::Error {
         self.command.clone().error(ErrorKind::UnknownArgument, format!("'{word}' is not supported: {advice}"))
     }
 }
 
 /// Arguments in their places, each with what stands behind it: `:` before `=`.
-fn in_place(mut placed: Vec<(usize, &str, OsString)>) -> Vec<OsString> {
-    placed.sort_by_key(|(place, sign, _)| (*place, *sign));
+fn join_positionals(mut positionals: Vec<(usize, &str, OsString)>) -> Vec<OsString> {
+    positionals.sort_by_key(|(place, sign, _)| (*place, *sign));
     let mut words: Vec<OsString> = Vec::new();
-    for (_, sign, value) in placed {
+    for (_, sign, value) in positionals {
         match words.last_mut().filter(|_| !sign.is_empty()) {
             Some(word) => {
                 word.push(sign);
@@ -550,15 +550,15 @@ fn takes_value(argument: &Arg) -> bool {
 mod tests {
     use super::*;
 
-    fn ours(line: &str) -> Result<String, String> {
+    fn alias(line: &str) -> Result<String, String> {
         let words: Vec<OsString> = line.split(' ').map(OsString::from).collect();
-        let said = in_our_words(&crate::command(), &words).map_err(|error| error.to_string())?;
-        let said = said.unwrap_or(words);
-        Ok(said.iter().map(|word| word.to_str().unwrap()).collect::<Vec<_>>().join(" "))
+        let translated = in_our_words(&crate::command(), &words).map_err(|error| error.to_string())?;
+        let translated = translated.unwrap_or(words);
+        Ok(translated.iter().map(|word| word.to_str().unwrap()).collect::<Vec<_>>().join(" "))
     }
 
     #[test]
-    fn what_means_the_same_is_taken() {
+    fn equivalent_flags_are_translated() {
         for (theirs, expected) in [
             // Kafka's scripts.
             (
@@ -620,12 +620,12 @@ mod tests {
             ("klamm help topics create", "klamm topics create --help"),
             ("klamm version", "klamm --version"),
         ] {
-            assert_eq!(ours(theirs).as_deref(), Ok(expected), "{theirs}");
+            assert_eq!(alias(theirs).as_deref(), Ok(expected), "{theirs}");
         }
     }
 
     #[test]
-    fn klamms_own_words_and_what_nobody_knows_stay() {
+    fn native_and_unknown_flags_are_unchanged() {
         for line in [
             "klamm consume t -g g -o -5 --grep -t",
             "klamm produce t -- --topic",
@@ -636,19 +636,21 @@ mod tests {
             "klamm consume --frobnicate t",
             "klamm",
         ] {
-            assert_eq!(ours(line).as_deref(), Ok(line));
+            assert_eq!(alias(line).as_deref(), Ok(line));
         }
     }
 
     #[test]
     fn help_is_a_command_of_every_level() {
-        for (typed, meant) in [("klamm help", "klamm --help"), ("klamm topics help", "klamm topics --help")] {
-            assert_eq!(ours(typed).as_deref(), Ok(meant));
+        for (typed, selected) in
+            [("klamm help", "klamm --help"), ("klamm topics help", "klamm topics --help")]
+        {
+            assert_eq!(alias(typed).as_deref(), Ok(selected));
         }
     }
 
     #[test]
-    fn what_means_nothing_the_same_leads_to_klamms_word() {
+    fn flags_without_an_equivalent_produce_a_hint() {
         for (theirs, named) in [
             ("klamm -t orders", "klamm consume TOPIC"),
             ("klamm list", "klamm topics list"),
@@ -667,13 +669,13 @@ mod tests {
             ("klamm cluster disable --feature a", "klamm cluster set-feature FEATURE=0"),
             ("klamm bench produce --topic t --throughput 9", "klamm bench latency"),
         ] {
-            let error = ours(theirs).unwrap_err();
+            let error = alias(theirs).unwrap_err();
             assert!(error.contains(named) && error.contains("Usage: klamm"), "{theirs}: {error}");
         }
     }
 
     #[test]
-    fn every_word_of_ours_in_the_table_exists() {
+    fn every_alias_target_exists() {
         let mut tree = crate::command();
         tree.build();
         let find = |path: &str| {
@@ -681,21 +683,21 @@ mod tests {
                 .filter(|name| !name.is_empty())
                 .try_fold(&tree, |command, name| command.find_subcommand(name))
         };
-        for (at, words, ours) in TABLE {
+        for (at, words, alias) in TABLE {
             let command = find(at).unwrap_or_else(|| panic!("there is no command {at:?}"));
             let has = |flag: &str| {
                 let below =
                     command.get_subcommands().flat_map(|below| below.get_subcommands().chain([below]));
                 below.chain([command]).any(|command| find_argument(command, flag).is_some())
             };
-            match ours {
+            match alias {
                 Flag(flag) => assert!(has(flag), "{words}: {flag}"),
-                Sub(names) => assert!(find(&format!("{at} {names}")).is_some(), "{words}: {names}"),
-                Says(meanings, _) => {
+                Subcommand(names) => assert!(find(&format!("{at} {names}")).is_some(), "{words}: {names}"),
+                ValueMap(meanings, _) => {
                     let mut flags = meanings.iter().flat_map(|(_, flags)| flags.split_whitespace());
                     assert!(flags.all(has), "{words}: {meanings:?}");
                 }
-                Place(_) | Named(..) | Behind(..) | Always | Last(_) | Instead(_) => {}
+                Positional(_) | Prefixed(..) | Suffix(..) | Ignored | Trailing(_) | Hint(_) => {}
             }
         }
     }

@@ -52,7 +52,7 @@ const SCRIPTS: &[(&str, &str, &[&str])] = &[
 ];
 
 /// Flags of scripts that take one of the words above away.
-const INSTEAD: [(&str, &str); 2] = [("--dry-run", "--execute"), ("--unsafe", "--downgrade")];
+const OVERRIDES: [(&str, &str); 2] = [("--dry-run", "--execute"), ("--unsafe", "--downgrade")];
 
 /// Flags behind which `kafka-producer-perf-test` has properties of the producer, and those that are flags here.
 const PROPERTIES: [&str; 2] = ["--producer-props", "--command-property"];
@@ -82,7 +82,7 @@ pub(super) fn by_name(line: Vec<OsString>) -> Vec<OsString> {
         _ => {}
     }
     let mut words = words.to_vec();
-    for (theirs, ours) in INSTEAD {
+    for (theirs, ours) in OVERRIDES {
         if rest.iter().any(|word| word == theirs) {
             words.retain(|word| *word != ours);
         }
@@ -112,13 +112,13 @@ fn with_printer(mut rest: Vec<OsString>) -> Vec<OsString> {
 
 /// Each property as a flag of its own: one flag of the script has several.
 fn with_properties(rest: Vec<OsString>) -> Vec<OsString> {
-    let (mut said, mut are_properties) = (Vec::new(), false);
+    let (mut translated, mut are_properties) = (Vec::new(), false);
     for word in rest {
         let text = word.to_string_lossy();
         if text.starts_with('-') {
             are_properties = PROPERTIES.contains(&&*text);
             if !are_properties {
-                said.push(word);
+                translated.push(word);
             }
             continue;
         }
@@ -129,11 +129,11 @@ fn with_properties(rest: Vec<OsString>) -> Vec<OsString> {
             }
         });
         match flag {
-            Some(flag) => said.extend(flag),
-            None => said.push(word),
+            Some(flag) => translated.extend(flag),
+            None => translated.push(word),
         }
     }
-    said
+    translated
 }
 
 #[cfg(test)]

@@ -10,10 +10,10 @@ use klamm_security::rights::acl::{ANYBODY, PatternFilter};
 use klamm_security::rights::{AclFilter, Operation};
 use serde_json::{Value, json};
 
-use super::ask::with_authorizer;
+use super::decision::{Decision, Evaluator};
 use super::entry::Entry;
-use super::verdict::{Judge, Verdict};
-use super::words::{Resource, Who, Word, combine, word};
+use super::requests::with_authorizer;
+use super::syntax::{Principal, Resource, Term, combine, word};
 
 /// Check whether a principal is authorized for an operation, and show why. Exit 4 if it is not.
 #[derive(Debug, clap::Args)]
@@ -27,14 +27,14 @@ Examples:
 pub(super) struct CanArgs {
     /// A user name, or TYPE:NAME
     #[arg(value_name = "PRINCIPAL")]
-    who: Who,
+    who: Principal,
 
     /// Operations and resources, as for 'klamm acls allow'
-    #[arg(required = true, value_name = "OPERATION|RESOURCE", value_parser = Word::definite)]
-    words: Vec<Word>,
+    #[arg(required = true, value_name = "OPERATION|RESOURCE", value_parser = Term::parse_concrete)]
+    terms: Vec<Term>,
 
     #[command(flatten)]
-    how: How,
+    options: QueryOptions,
 }
 
 /// Show the effective permissions of a principal.
@@ -50,14 +50,14 @@ Examples:
 pub(super) struct OfArgs {
     /// A user name, or TYPE:NAME
     #[arg(value_name = "PRINCIPAL")]
-    who: Who,
+    who: Principal,
 
     #[command(flatten)]
-    how: How,
+    options: QueryOptions,
 }
 
 #[derive(Debug, clap::Args)]
-struct How {
+struct QueryOptions {
     /// Client address [default: an address that no ACL names]
     #[arg(long, value_name = "ADDRESS")]
     host: Option<IpAddr>,
@@ -71,13 +71,13 @@ struct How {
 }
 
 /// A question and its answer.
-struct Answer {
+struct AccessCheck {
     resource: Resource,
     operation: Operation,
-    verdict: Verdict,
+    decision: Decision,
 }
 
-impl Answer {
+impl AccessCheck {
     fn json(&self, who: &str) -> Value {
         json!({
             "principal": who,
@@ -85,72 +85,74 @@ impl Answer {
             "resource_type": self.resource.kind.name(),
             "resource_name": self.resource.name,
             "pattern_type": self.resource.pattern.name(),
-            "allowed": self.verdict.allows(),
-            "by": match &self.verdict {
-                Verdict::By(entry) => entry.json(None),
-                Verdict::SuperUser | Verdict::Open | Verdict::Unsaid { .. } => Value::Null,
+            "allowed": self.decision.allows(),
+            "by": match &self.decision {
+                Decision::By(entry) => entry.json(None),
+                Decision::SuperUser | Decision::Open | Decision::NoMatch { .. } => Value::Null,
             },
-            "reason": self.verdict.reason(self.operation),
+            "reason": self.decision.reason(self.operation),
         })
     }
 }
 
-fn yes_or_no(verdict: &Verdict) -> &'static str {
-    if verdict.allows() { "yes" } else { "no" }
+fn yes_or_no(decision: &Decision) -> &'static str {
+    if decision.allows() { "yes" } else { "no" }
 }
 
 /// Answers each question.
 pub(super) fn can(args: &CanArgs, output: &mut Output) -> anyhow::Result<Exit> {
-    let (who, how) = (&args.who.0, &args.how);
-    let questions = combine(&args.words)?.into_iter().flat_map(|(resource, operation)| {
+    let (who, options) = (&args.who.0, &args.options);
+    let requested = combine(&args.terms)?.into_iter().flat_map(|(resource, operation)| {
         let all = match operation {
             Operation::All => resource.kind.operations(),
             _ => &[],
         };
-        let asked = if all.is_empty() { vec![operation] } else { all.to_vec() };
-        asked.into_iter().map(move |operation| (resource.clone(), operation))
+        let operations = if all.is_empty() { vec![operation] } else { all.to_vec() };
+        operations.into_iter().map(move |operation| (resource.clone(), operation))
     });
-    let questions: Vec<(Resource, Operation)> = questions.collect();
+    let requested: Vec<(Resource, Operation)> = requested.collect();
     block_on(0, async {
-        let resources: BTreeSet<&Resource> = questions.iter().map(|(resource, _)| resource).collect();
-        let filters: Vec<AclFilter<'_>> = resources.into_iter().map(Resource::whatever_holds).collect();
-        let (entries, authorizer) = with_authorizer(&how.connection, &filters, output).await?;
+        let resources: BTreeSet<&Resource> = requested.iter().map(|(resource, _)| resource).collect();
+        let filters: Vec<AclFilter<'_>> = resources.into_iter().map(Resource::matching_filter).collect();
+        let (entries, authorizer) = with_authorizer(&options.connection, &filters, output).await?;
         let knows_super_users = authorizer.is_some();
-        let judge = Judge::new(&entries, how.host).with(authorizer.unwrap_or_default());
-        let answer = |(resource, operation): &(Resource, Operation)| Answer {
+        let evaluator = Evaluator::new(&entries, options.host).with(authorizer.unwrap_or_default());
+        let check = |(resource, operation): &(Resource, Operation)| AccessCheck {
             resource: resource.clone(),
             operation: *operation,
-            verdict: judge.decide(who, *operation, resource),
+            decision: evaluator.decide(who, *operation, resource),
         };
-        let answers: Vec<Answer> = questions.iter().map(answer).collect();
+        let checks: Vec<AccessCheck> = requested.iter().map(check).collect();
         let mut table = Table::new(["MAY", "RIGHT", "RESOURCE", "BECAUSE"]);
-        for answer in &answers {
-            let Answer { resource, operation, verdict } = answer;
-            match how.json {
-                true => output.json(&answer.json(who))?,
+        for check in &checks {
+            let AccessCheck { resource, operation, decision } = check;
+            match options.json {
+                true => output.json(&check.json(who))?,
                 false => table.row([
-                    yes_or_no(verdict),
+                    yes_or_no(decision),
                     &word(operation.name()),
                     &resource.to_string(),
-                    &verdict.reason(*operation),
+                    &decision.reason(*operation),
                 ]),
             }
         }
         output.table(&table)?;
-        let by_acls = answers.iter().filter(|answer| answer.verdict != Verdict::SuperUser);
-        let elsewhere = by_acls.flat_map(|it| judge.elsewhere(who, it.operation, &it.resource));
-        say_left_out(elsewhere, output);
-        let may_all = answers.iter().all(|answer| answer.verdict.allows());
+        let by_acls = checks.iter().filter(|check| check.decision != Decision::SuperUser);
+        let host_specific = by_acls.flat_map(|it| evaluator.host_specific(who, it.operation, &it.resource));
+        report_host_specific(host_specific, output);
+        let may_all = checks.iter().all(|check| check.decision.allows());
         if !may_all && !knows_super_users {
-            output.say("super users (super.users) are authorized regardless of ACLs; the list of super users is not available \
-                 here");
+            output.say(
+                "super users (super.users) are authorized regardless of ACLs; the list of super users is not \
+                 available here",
+            );
         }
         Ok(if may_all { Exit::Done } else { Exit::Condition })
     })
 }
 
 /// Says which entries hold for some addresses alone, and were not asked about.
-fn say_left_out<'e>(entries: impl Iterator<Item = &'e Entry>, output: &mut Output) {
+fn report_host_specific<'e>(entries: impl Iterator<Item = &'e Entry>, output: &mut Output) {
     for entry in entries.collect::<BTreeSet<_>>() {
         output.say(format_args!("not evaluated without '--host ADDRESS': {entry}"));
     }
@@ -158,28 +160,29 @@ fn say_left_out<'e>(entries: impl Iterator<Item = &'e Entry>, output: &mut Outpu
 
 /// Shows what follows from the entries about somebody.
 pub(super) fn of(args: &OfArgs, output: &mut Output) -> anyhow::Result<Exit> {
-    let (who, how) = (&*args.who.0, &args.how);
+    let (who, options) = (&*args.who.0, &args.options);
     block_on(0, async {
         let filters = [who, ANYBODY].map(|who| AclFilter { principal: Some(who), ..AclFilter::EVERY });
-        let (entries, authorizer) = with_authorizer(&how.connection, &filters, output).await?;
+        let (entries, authorizer) = with_authorizer(&options.connection, &filters, output).await?;
         let is_super_user = authorizer.is_some_and(|it| it.super_users.contains(who));
-        let judge = Judge::new(&entries, how.host);
+        let evaluator = Evaluator::new(&entries, options.host);
         let resources: BTreeSet<&Resource> = entries.iter().map(|entry| &entry.resource).collect();
         // By the entry that decides, so that a right to everything takes one line.
-        let mut rights: BTreeMap<(&Resource, Entry), Vec<Operation>> = BTreeMap::new();
+        let mut accesses: BTreeMap<(&Resource, Entry), Vec<Operation>> = BTreeMap::new();
         for resource in resources {
             for operation in resource.kind.operations() {
-                let Verdict::By(entry) = judge.decide(who, *operation, resource) else { continue };
-                rights.entry((resource, entry)).or_default().push(*operation);
+                let Decision::By(entry) = evaluator.decide(who, *operation, resource) else { continue };
+                accesses.entry((resource, entry)).or_default().push(*operation);
             }
         }
         let mut table = Table::new(["MAY", "RIGHTS", "RESOURCE", "BECAUSE"]);
-        for ((resource, entry), operations) in rights {
-            let verdict = Verdict::By(entry.clone());
-            if how.json {
+        for ((resource, entry), operations) in accesses {
+            let decision = Decision::By(entry.clone());
+            if options.json {
                 for operation in operations {
-                    let answer = Answer { resource: resource.clone(), operation, verdict: verdict.clone() };
-                    output.json(&answer.json(who))?;
+                    let check =
+                        AccessCheck { resource: resource.clone(), operation, decision: decision.clone() };
+                    output.json(&check.json(who))?;
                 }
                 continue;
             }
@@ -187,7 +190,7 @@ pub(super) fn of(args: &OfArgs, output: &mut Output) -> anyhow::Result<Exit> {
                 true => "all".to_owned(),
                 false => operations.iter().map(|it| word(it.name())).collect::<Vec<_>>().join(","),
             };
-            table.row([yes_or_no(&verdict), &names, &resource.to_string(), &entry.to_string()]);
+            table.row([yes_or_no(&decision), &names, &resource.to_string(), &entry.to_string()]);
         }
         output.table(&table)?;
         if entries.is_empty() {
@@ -198,8 +201,8 @@ pub(super) fn of(args: &OfArgs, output: &mut Output) -> anyhow::Result<Exit> {
                 "{who} is a super user (super.users) and is authorized for everything, regardless of ACLs"
             ));
         }
-        if how.host.is_none() {
-            say_left_out(entries.iter().filter(|entry| entry.host != "*"), output);
+        if options.host.is_none() {
+            report_host_specific(entries.iter().filter(|entry| entry.host != "*"), output);
         }
         Ok(Exit::Done)
     })
@@ -207,7 +210,7 @@ pub(super) fn of(args: &OfArgs, output: &mut Output) -> anyhow::Result<Exit> {
 
 impl Resource {
     /// Finds all entries that hold for it.
-    pub(super) fn whatever_holds(&self) -> AclFilter<'_> {
+    pub(super) fn matching_filter(&self) -> AclFilter<'_> {
         AclFilter {
             resource_type: Some(self.kind),
             resource_name: Some(&self.name),

@@ -9,11 +9,11 @@ use klamm_cli_base::output::Output;
 use klamm_security::rights::acl::{ANY, Permission};
 use klamm_security::rights::{AclFilter, Operation, ResourceType, check_range};
 
-use super::ask::{Entries, create, delete, of_cluster};
+use super::decision::{Decision, Evaluator};
 use super::entry::Entry;
-use super::verdict::{Judge, Verdict};
-use super::wanted::Wanted;
-use super::words::{Resource, Right, Who, Word, combine, word};
+use super::filter::EntryFilter;
+use super::requests::{Entries, create, delete, of_cluster};
+use super::syntax::{Access, Principal, Resource, Term, combine, word};
 
 /// Add ACLs that allow operations. They take effect immediately.
 #[derive(Debug, clap::Args)]
@@ -26,7 +26,7 @@ Examples:
   klamm acls allow '*' describe 'topic:*' --host 10.0.0.0/8")]
 pub(super) struct AllowArgs {
     #[command(flatten)]
-    new: New,
+    new: AddOptions,
 }
 
 /// Add ACLs that deny operations, overriding ACLs that allow them.
@@ -39,18 +39,18 @@ Examples:
   klamm acls deny '*' delete 'topic:*'")]
 pub(super) struct DenyArgs {
     #[command(flatten)]
-    new: New,
+    new: AddOptions,
 }
 
 #[derive(Debug, clap::Args)]
-struct New {
+struct AddOptions {
     /// A user name, or TYPE:NAME; '*' means all users
     #[arg(value_name = "PRINCIPAL")]
-    who: Who,
+    who: Principal,
 
     /// Operations and resources: topic:NAME, 'topic:PREFIX*' or 'topic:*'
-    #[arg(required = true, value_name = "OPERATION|RESOURCE", value_parser = Word::definite)]
-    words: Vec<Word>,
+    #[arg(required = true, value_name = "OPERATION|RESOURCE", value_parser = Term::parse_concrete)]
+    terms: Vec<Term>,
 
     /// Apply only to this client address or CIDR range; may be repeated [default: any address]
     #[arg(long, value_name = "ADDRESS", value_parser = host)]
@@ -78,7 +78,7 @@ Examples:
 pub(super) struct RevokeArgs {
     /// Principal, operations and resources, as for 'klamm acls allow'
     #[arg(required = true, value_name = "PRINCIPAL|OPERATION|RESOURCE")]
-    words: Vec<String>,
+    terms: Vec<String>,
 
     /// Only ACLs for this client address or CIDR range
     #[arg(long, value_name = "ADDRESS", value_parser = host)]
@@ -120,26 +120,31 @@ fn host(text: &str) -> Result<String, String> {
 }
 
 pub(super) fn allow(args: &AllowArgs, output: &mut Output) -> anyhow::Result<Exit> {
-    add(&args.new, Permission::Allow, &args.new.words, output)
+    add(&args.new, Permission::Allow, &args.new.terms, output)
 }
 
 pub(super) fn deny(args: &DenyArgs, output: &mut Output) -> anyhow::Result<Exit> {
     // Who may not write does not produce, and may still see the topic.
-    let deciding = |right: &Right| match right {
-        Right::Produce => Right::Operation(Operation::Write),
-        Right::Consume => Right::Operation(Operation::Read),
-        right => *right,
+    let deciding = |access: &Access| match access {
+        Access::Produce => Access::Operation(Operation::Write),
+        Access::Consume => Access::Operation(Operation::Read),
+        access => *access,
     };
-    let words = args.new.words.iter().map(|word| match word {
-        Word::Rights(rights) => Word::Rights(rights.iter().map(deciding).collect()),
+    let terms = args.new.terms.iter().map(|word| match word {
+        Term::Access(accesses) => Term::Access(accesses.iter().map(deciding).collect()),
         word => word.clone(),
     });
-    add(&args.new, Permission::Deny, &words.collect::<Vec<_>>(), output)
+    add(&args.new, Permission::Deny, &terms.collect::<Vec<_>>(), output)
 }
 
 /// Adds the entries that are not there yet.
-fn add(args: &New, permission: Permission, words: &[Word], output: &mut Output) -> anyhow::Result<Exit> {
-    let wishes = combine(words)?;
+fn add(
+    args: &AddOptions,
+    permission: Permission,
+    terms: &[Term],
+    output: &mut Output,
+) -> anyhow::Result<Exit> {
+    let operations = combine(terms)?;
     let anywhere = [ANY.to_owned()];
     let hosts = if args.host.is_empty() { &anywhere } else { &*args.host };
     let entry = |(resource, operation): &(Resource, Operation), host: &String| Entry {
@@ -150,10 +155,10 @@ fn add(args: &New, permission: Permission, words: &[Word], output: &mut Output) 
         host: host.clone(),
     };
     let entries: Entries =
-        hosts.iter().flat_map(|host| wishes.iter().map(move |wish| entry(wish, host))).collect();
+        hosts.iter().flat_map(|host| operations.iter().map(move |pair| entry(pair, host))).collect();
     args.connection.for_changing(output, async |cluster, output| {
         let resources: BTreeSet<&Resource> = entries.iter().map(|entry| &entry.resource).collect();
-        let filters: Vec<AclFilter<'_>> = resources.into_iter().map(Resource::whatever_holds).collect();
+        let filters: Vec<AclFilter<'_>> = resources.into_iter().map(Resource::matching_filter).collect();
         let mut all = of_cluster(&cluster, &filters, output).await?;
         let new: Vec<&Entry> = entries.difference(&all).collect();
         if !new.is_empty() {
@@ -168,10 +173,10 @@ fn add(args: &New, permission: Permission, words: &[Word], output: &mut Output) 
             }
         }
         all.extend(entries.iter().cloned());
-        say_denied(&entries, &all, output);
+        warn_still_denied(&entries, &all, output);
         let is_member =
-            |word: &Word| matches!(word, Word::Rights(rights) if rights.contains(&Right::Consume));
-        if words.iter().any(is_member)
+            |word: &Term| matches!(word, Term::Access(accesses) if accesses.contains(&Access::Consume));
+        if terms.iter().any(is_member)
             && entries.iter().all(|entry| entry.resource.kind != ResourceType::Group)
         {
             output.say("consumers in a group also need permission on the group: add 'group:NAME'");
@@ -187,16 +192,16 @@ fn add(args: &New, permission: Permission, words: &[Word], output: &mut Output) 
 }
 
 /// Warns of rights that were given and that other entries deny.
-fn say_denied(given: &Entries, all: &Entries, output: &mut Output) {
+fn warn_still_denied(given: &Entries, all: &Entries, output: &mut Output) {
     for (host, entries) in by_host(given) {
-        let judge = Judge::new(all, host);
+        let evaluator = Evaluator::new(all, host);
         for entry in entries.iter().filter(|entry| entry.permission == Permission::Allow) {
-            if let Verdict::By(other) = judge.decide(&entry.principal, entry.operation, &entry.resource)
+            if let Decision::By(other) = evaluator.decide(&entry.principal, entry.operation, &entry.resource)
                 && other.permission == Permission::Deny
             {
-                let right = word(entry.operation.name());
+                let access = word(entry.operation.name());
                 output.warn(format_args!(
-                    "{} is still denied '{right}' on {}: {other}",
+                    "{} is still denied '{access}' on {}: {other}",
                     entry.principal, entry.resource
                 ));
             }
@@ -205,19 +210,19 @@ fn say_denied(given: &Entries, all: &Entries, output: &mut Output) {
 }
 
 /// Warns of rights that were taken back and that other entries give.
-fn say_allowed(taken: &[&Entry], left: &Entries, output: &mut Output) {
+fn warn_still_allowed(taken: &[&Entry], left: &Entries, output: &mut Output) {
     let taken: Entries = taken.iter().map(|entry| (*entry).clone()).collect();
     for (host, entries) in by_host(&taken) {
-        let judge = Judge::new(left, host);
+        let evaluator = Evaluator::new(left, host);
         for entry in entries.iter().filter(|entry| entry.permission == Permission::Allow) {
-            let verdict = judge.decide(&entry.principal, entry.operation, &entry.resource);
-            if verdict.allows() {
+            let decision = evaluator.decide(&entry.principal, entry.operation, &entry.resource);
+            if decision.allows() {
                 output.warn(format_args!(
                     "{} is still allowed '{}' on {}: {}",
                     entry.principal,
                     word(entry.operation.name()),
                     entry.resource,
-                    verdict.reason(entry.operation)
+                    decision.reason(entry.operation)
                 ));
             }
         }
@@ -239,26 +244,27 @@ fn by_host(entries: &Entries) -> Vec<(Option<IpAddr>, Vec<&Entry>)> {
 
 /// Removes what is named, or shows what would be removed.
 pub(super) fn revoke(args: &RevokeArgs, output: &mut Output) -> anyhow::Result<Exit> {
-    let wanted = Wanted::read(&args.words)?;
-    let executes = args.execute || wanted.is_definite();
+    let selection = EntryFilter::read(&args.terms)?;
+    let executes = args.execute || selection.is_fully_specified();
     args.connection.for_changing(output, async |cluster, output| {
-        let mut all = of_cluster(&cluster, &wanted.surroundings(), output).await?;
-        let is_meant =
-            |entry: &&Entry| wanted.names(entry) && args.host.as_ref().is_none_or(|host| *host == entry.host);
-        let fitting: Entries = all.iter().filter(is_meant).cloned().collect();
-        let (meant, denials): (Vec<&Entry>, Vec<&Entry>) =
-            fitting.iter().partition(|entry| args.denials || entry.permission == Permission::Allow);
-        if executes && !meant.is_empty() {
-            delete(&cluster, &meant).await?;
+        let mut all = of_cluster(&cluster, &selection.describe_filters(), output).await?;
+        let is_selected = |entry: &&Entry| {
+            selection.names(entry) && args.host.as_ref().is_none_or(|host| *host == entry.host)
+        };
+        let matching: Entries = all.iter().filter(is_selected).cloned().collect();
+        let (selected, denials): (Vec<&Entry>, Vec<&Entry>) =
+            matching.iter().partition(|entry| args.denials || entry.permission == Permission::Allow);
+        if executes && !selected.is_empty() {
+            delete(&cluster, &selected).await?;
         }
-        for entry in &meant {
+        for entry in &selected {
             match (args.json, executes) {
                 (true, _) => output.json(&entry.json(Some(("removed", executes))))?,
                 (false, true) => output.say(format_args!("removed: {entry}")),
                 (false, false) => output.line(format_args!("would remove: {entry}"))?,
             }
         }
-        match (meant.is_empty(), executes) {
+        match (selected.is_empty(), executes) {
             (true, _) => output.say("nothing to do: no matching ACL"),
             (false, false) => output.say("nothing was removed: add --execute to remove"),
             (false, true) => {}
@@ -270,8 +276,8 @@ pub(super) fn revoke(args: &RevokeArgs, output: &mut Output) -> anyhow::Result<E
             });
         }
         if executes {
-            all.retain(|entry| !meant.contains(&entry));
-            say_allowed(&meant, &all, output);
+            all.retain(|entry| !selected.contains(&entry));
+            warn_still_allowed(&selected, &all, output);
         }
         Ok(Exit::Done)
     })

@@ -6,7 +6,7 @@ use klamm_security::rights::acl::{ANY, Permission};
 use klamm_security::rights::{Acl, Operation};
 use serde_json::{Value, json};
 
-use super::words::{Resource, word};
+use super::syntax::{Resource, word};
 
 /// See the module. The order is that of lists.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

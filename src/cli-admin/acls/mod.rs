@@ -1,14 +1,14 @@
 //! `klamm acls`: who may do what, in words. Kafka's access control list is a list of entries, each of which allows or denies
 //! somebody an operation on resources; here an entry is called an ACL, as Kafka's users call it.
 
-mod ask;
 mod can;
 mod change;
+mod decision;
 mod entry;
+mod filter;
+mod requests;
 mod show;
-mod verdict;
-mod wanted;
-mod words;
+mod syntax;
 
 use clap::Subcommand;
 use klamm_cli_base::exit::Exit;

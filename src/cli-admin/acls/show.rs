@@ -4,9 +4,9 @@ use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::{Output, Table};
 
-use super::ask::of_target;
-use super::wanted::Wanted;
-use super::words::word;
+use super::filter::EntryFilter;
+use super::requests::of_target;
+use super::syntax::word;
 
 /// List ACLs, optionally filtered by principal, operation or resource.
 ///
@@ -22,7 +22,7 @@ Examples:
 pub(super) struct ListArgs {
     /// Filter by principal, operation, resource or resource type [default: all]
     #[arg(value_name = "PRINCIPAL|OPERATION|RESOURCE")]
-    words: Vec<String>,
+    terms: Vec<String>,
 
     /// Print one JSON object per line: resource_type, resource_name, pattern_type, principal, permission, operation, host
     #[arg(long)]
@@ -34,10 +34,10 @@ pub(super) struct ListArgs {
 
 /// Prints a row for each entry.
 pub(super) fn list(args: &ListArgs, output: &mut Output) -> anyhow::Result<Exit> {
-    let wanted = Wanted::read(&args.words)?;
+    let selection = EntryFilter::read(&args.terms)?;
     block_on(0, async {
-        let mut entries = of_target(&args.connection, &wanted.surroundings(), output).await?;
-        entries.retain(|entry| wanted.concerns(entry));
+        let mut entries = of_target(&args.connection, &selection.describe_filters(), output).await?;
+        entries.retain(|entry| selection.concerns(entry));
         let mut table = Table::new(["RESOURCE", "PRINCIPAL", "PERMISSION", "RIGHT", "HOST"]);
         for entry in &entries {
             match args.json {
@@ -53,7 +53,7 @@ pub(super) fn list(args: &ListArgs, output: &mut Output) -> anyhow::Result<Exit>
         }
         output.table(&table)?;
         if entries.is_empty() && !args.json {
-            output.say(if args.words.is_empty() { "no ACLs" } else { "no matching ACLs" });
+            output.say(if args.terms.is_empty() { "no ACLs" } else { "no matching ACLs" });
         }
         Ok(Exit::Done)
     })

@@ -1,8 +1,8 @@
 //! `klamm check`: whether a client on this machine can work with a cluster, and if not, which step fails.
 
+mod connect;
 mod report;
-mod way;
-mod work;
+mod resources;
 
 use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::exit::{Exit, block_on, usage};
@@ -54,17 +54,18 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let mut home = None;
         for address in &addresses {
-            let arrival = way::to_first(address, &options, &mut report).await?;
+            let arrival = connect::check_bootstrap(address, &options, &mut report).await?;
             home = home.or(arrival);
         }
         let Some(home) = home else { return Ok(report.exit()) };
-        let reached = way::to_all(&home.metadata, &options, &mut report).await?;
+        let reached = connect::check_brokers(&home.metadata, &options, &mut report).await?;
         let who = options.login.as_ref().and_then(|login| login.user());
         for topic in &args.topic {
-            work::topic(&home.connection, topic, args.group.is_some(), (who, &reached), &mut report).await?;
+            resources::topic(&home.connection, topic, args.group.is_some(), (who, &reached), &mut report)
+                .await?;
         }
         if let Some(group) = &args.group {
-            work::group(&home.connection, group, &reached, &options, &mut report).await?;
+            resources::group(&home.connection, group, &reached, &options, &mut report).await?;
         }
         Ok(report.exit())
     })

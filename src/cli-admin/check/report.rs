@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_failure_decides_and_its_remedy_follows() {
+    fn one_failure_sets_the_exit_code_and_prints_its_remedy() {
         let mut output = Output::in_memory();
         let mut report = Report::new(&mut output, false);
         report.add(&Finding::ok("port", "127.0.0.1:9092")).unwrap();

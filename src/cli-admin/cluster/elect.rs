@@ -59,15 +59,15 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
         let metadata = cluster.metadata(Topics::All).await?;
-        let (meant, complete) = needing_election(args, &metadata, output);
-        if meant.is_empty() {
+        let (selected, complete) = needing_election(args, &metadata, output);
+        if selected.is_empty() {
             if complete {
                 output.say("no partition needs a new leader");
             }
             return Ok(Exit::failed_if(!complete));
         }
         if args.unclean && !args.execute {
-            for partition in &meant {
+            for partition in &selected {
                 output.say(format_args!(
                     "{partition} would be led by a replica that may lack acknowledged records"
                 ));
@@ -75,10 +75,10 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             output.say("nothing was changed; add --execute to apply it");
             return Ok(Exit::failed_if(!complete));
         }
-        let request = request(args, &meant);
-        let answer = cluster.controller(&request).await?;
-        BrokerError::check(answer.error_code, || "the election".to_owned(), None)?;
-        let failed = report(args, &answer, output)?;
+        let request = request(args, &selected);
+        let response = cluster.controller(&request).await?;
+        BrokerError::check(response.error_code, || "the election".to_owned(), None)?;
+        let failed = report(args, &response, output)?;
         Ok(Exit::failed_if(failed || !complete))
     })
 }
@@ -93,9 +93,9 @@ fn needing_election(
         let topic = metadata.topics.get(topic)?;
         Some(topic.partitions.iter().map(|one| one.partition).collect::<Vec<_>>())
     };
-    let (mut meant, complete) = expand(&args.partitions, of_topic, output);
+    let (mut selected, complete) = expand(&args.partitions, of_topic, output);
     if args.partitions.is_empty() {
-        meant = metadata
+        selected = metadata
             .topics
             .values()
             .filter_map(|topic| Some((TopicName::new(&topic.name).ok()?, &topic.partitions)))
@@ -104,7 +104,7 @@ fn needing_election(
             })
             .collect();
     }
-    meant.retain(|partition| {
+    selected.retain(|partition| {
         let topic = metadata.topics.get(partition.topic.as_str());
         let known = topic.and_then(|topic| topic.partition(partition.partition));
         known.is_some_and(|one| match args.unclean {
@@ -112,14 +112,14 @@ fn needing_election(
             false => one.leader.is_none() || one.leader != one.replicas.first().copied(),
         })
     });
-    (meant, complete)
+    (selected, complete)
 }
 
 /// Prints the result for each partition. Returns whether any election failed.
-fn report(args: &Args, answer: &ElectLeadersResponse, output: &mut Output) -> anyhow::Result<bool> {
+fn report(args: &Args, response: &ElectLeadersResponse, output: &mut Output) -> anyhow::Result<bool> {
     let mut failed = false;
     let mut elected = 0;
-    for topic in &answer.replica_election_results {
+    for topic in &response.replica_election_results {
         for result in &topic.partition_result {
             let about = || format!("{}-{}", topic.topic, result.partition_id);
             match BrokerError::check(result.error_code, about, result.error_message.as_deref()) {

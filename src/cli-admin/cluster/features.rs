@@ -96,7 +96,9 @@ impl Feature {
     }
 }
 
-async fn ask(cluster: &Cluster) -> Result<(BTreeMap<String, Feature>, BTreeSet<i32>), ClientError> {
+async fn describe_features(
+    cluster: &Cluster,
+) -> Result<(BTreeMap<String, Feature>, BTreeSet<i32>), ClientError> {
     let request = ApiVersionsRequest {
         client_software_name: "klamm".into(),
         client_software_version: env!("CARGO_PKG_VERSION").into(),
@@ -106,19 +108,19 @@ async fn ask(cluster: &Cluster) -> Result<(BTreeMap<String, Feature>, BTreeSet<i
     let brokers: BTreeSet<i32> = cluster.latest().brokers.keys().map(|id| id.0).collect();
     let mut newest = i64::MIN;
     for &broker in &brokers {
-        let answer = cluster.send(BrokerId(broker), &request).await?;
-        BrokerError::check(answer.error_code, || format!("broker {broker}"), None)?;
-        for supported in &answer.supported_features {
+        let response = cluster.send(BrokerId(broker), &request).await?;
+        BrokerError::check(response.error_code, || format!("broker {broker}"), None)?;
+        for supported in &response.supported_features {
             let feature = features.entry(supported.name.to_string()).or_default();
             feature.ranges.insert(broker, (supported.min_version, supported.max_version));
         }
         // Brokers learn of a change one after the other.
-        if answer.finalized_features_epoch < newest {
+        if response.finalized_features_epoch < newest {
             continue;
         }
-        newest = answer.finalized_features_epoch;
+        newest = response.finalized_features_epoch;
         features.values_mut().for_each(|feature| feature.level = 0);
-        for finalized in &answer.finalized_features {
+        for finalized in &response.finalized_features {
             features.entry(finalized.name.to_string()).or_default().level = finalized.max_version_level;
         }
     }
@@ -129,7 +131,7 @@ async fn ask(cluster: &Cluster) -> Result<(BTreeMap<String, Feature>, BTreeSet<i
 pub(super) fn show(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
-        let (features, brokers) = ask(&cluster).await?;
+        let (features, brokers) = describe_features(&cluster).await?;
         let mut table = Table::new(["FEATURE", ">LEVEL", ">MIN", ">MAX", "NOTE"]);
         for (name, feature) in &features {
             let range = feature.range(&brokers);
@@ -177,7 +179,7 @@ pub(super) fn set(args: &SetArgs, output: &mut Output) -> anyhow::Result<Exit> {
     }
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
-        let (known, _) = ask(&cluster).await?;
+        let (known, _) = describe_features(&cluster).await?;
         for (name, _) in &args.features {
             if !known.contains_key(name) {
                 let names: Vec<&str> = known.keys().map(String::as_str).collect();
@@ -202,10 +204,10 @@ pub(super) fn set(args: &SetArgs, output: &mut Output) -> anyhow::Result<Exit> {
             validate_only: !args.execute,
             ..Default::default()
         };
-        let answer = cluster.controller(&request).await?;
+        let response = cluster.controller(&request).await?;
         let names: Vec<&str> = args.features.iter().map(|(name, _)| name.as_str()).collect();
-        BrokerError::check(answer.error_code, || names.join(", "), answer.error_message.as_deref())?;
-        for result in &answer.results {
+        BrokerError::check(response.error_code, || names.join(", "), response.error_message.as_deref())?;
+        for result in &response.results {
             let about = || result.feature.to_string();
             BrokerError::check(result.error_code, about, result.error_message.as_deref())?;
         }
@@ -230,7 +232,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_all_brokers_can_is_the_range() {
+    fn the_supported_range_is_the_intersection_over_all_brokers() {
         let mut feature = Feature { level: 1, ranges: [(1, (0, 3)), (2, (1, 2))].into() };
         assert_eq!(feature.range(&[1, 2].into()), Some((1, 2)));
         assert_eq!(feature.range(&[1, 2, 3].into()), None, "broker 3 does not know it");

@@ -179,9 +179,9 @@ pub(super) fn unregister(args: &UnregisterArgs, output: &mut Output) -> anyhow::
         }
         if args.execute {
             let request = UnregisterBrokerRequest { broker_id: id, ..Default::default() };
-            let answer = cluster.controller(&request).await?;
-            let words = answer.error_message.as_deref();
-            BrokerError::check(answer.error_code, || format!("broker {id}"), words)?;
+            let response = cluster.controller(&request).await?;
+            let words = response.error_message.as_deref();
+            BrokerError::check(response.error_code, || format!("broker {id}"), words)?;
         }
         if args.json {
             let object = json!({ "broker": id, "replicas": replicas, "unregistered": args.execute });

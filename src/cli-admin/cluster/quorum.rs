@@ -169,17 +169,17 @@ pub(super) async fn describe(cluster: &Cluster) -> Result<Quorum, ClientError> {
         }],
         ..Default::default()
     };
-    let ask = || async {
-        let answer = cluster.any(&request).await?;
+    let send = || async {
+        let response = cluster.any(&request).await?;
         let about = || "the quorum".to_owned();
-        BrokerError::check(answer.error_code, about, answer.error_message.as_deref())?;
-        for partition in answer.topics.iter().flat_map(|topic| &topic.partitions) {
+        BrokerError::check(response.error_code, about, response.error_message.as_deref())?;
+        for partition in response.topics.iter().flat_map(|topic| &topic.partitions) {
             BrokerError::check(partition.error_code, about, partition.error_message.as_deref())?;
         }
-        Ok(answer)
+        Ok(response)
     };
-    let answer = cluster.retrying(ask).await?;
-    let addresses: BTreeMap<i32, String> = answer
+    let response = cluster.retrying(send).await?;
+    let addresses: BTreeMap<i32, String> = response
         .nodes
         .iter()
         .filter_map(|node| {
@@ -188,7 +188,7 @@ pub(super) async fn describe(cluster: &Cluster) -> Result<Quorum, ClientError> {
         })
         .collect();
     let mut quorum = Quorum { leader_epoch: -1, high_watermark: -1, nodes: Vec::new() };
-    for partition in answer.topics.iter().flat_map(|topic| &topic.partitions) {
+    for partition in response.topics.iter().flat_map(|topic| &topic.partitions) {
         quorum.leader_epoch = partition.leader_epoch;
         quorum.high_watermark = partition.high_watermark;
         let voters = partition.current_voters.iter().map(|state| {
@@ -311,10 +311,10 @@ pub(super) fn add(args: &AddArgs, output: &mut Output) -> anyhow::Result<Exit> {
             listeners: listeners.collect(),
             ..Default::default()
         };
-        let answer = cluster.controller(&request).await?;
+        let response = cluster.controller(&request).await?;
         let about = || format!("voter {}", args.node);
-        BrokerError::check(answer.error_code, about, answer.error_message.as_deref())?;
-        tell(args.node, directory, true, true, args.json, output)
+        BrokerError::check(response.error_code, about, response.error_message.as_deref())?;
+        report_change(args.node, directory, true, true, args.json, output)
     })
 }
 
@@ -335,11 +335,11 @@ pub(super) fn remove(args: &RemoveArgs, output: &mut Output) -> anyhow::Result<E
                 voter_directory_id: directory,
                 ..Default::default()
             };
-            let answer = cluster.controller(&request).await?;
+            let response = cluster.controller(&request).await?;
             let about = || format!("voter {}", args.node);
-            BrokerError::check(answer.error_code, about, answer.error_message.as_deref())?;
+            BrokerError::check(response.error_code, about, response.error_message.as_deref())?;
         }
-        tell(args.node, directory, false, args.execute, args.json, output)
+        report_change(args.node, directory, false, args.execute, args.json, output)
     })
 }
 
@@ -349,7 +349,7 @@ fn directory_of(quorum: &Quorum, node: i32, given: Option<Uuid>, role: &str) -> 
     given.or_else(|| quorum.nodes.iter().filter(is_it).max_by_key(|member| member.last_fetch_ms)?.directory)
 }
 
-fn tell(
+fn report_change(
     node: i32,
     directory: Uuid,
     voter: bool,

@@ -53,7 +53,7 @@ impl Row {
     /// Reads the row that `text` begins with, by the first of `separators` that fits, and returns the text behind it.
     /// `None` for a row that has no offset to give: empty cells, or the headings.
     pub(super) fn read<'t>(text: &'t str, separators: &[char]) -> Result<(Option<Self>, &'t str), String> {
-        let mut faults = Vec::new();
+        let mut errors = Vec::new();
         for &separator in separators {
             let (mut cells, rest) = split(text, separator);
             // A spreadsheet that took whole lines for one column quotes them.
@@ -64,32 +64,32 @@ impl Row {
             }
             match Self::of(&cells) {
                 Ok(row) => return Ok((row, rest)),
-                Err(fault) => faults.push(fault),
+                Err(error) => errors.push(error),
             }
         }
         // The separator that got furthest is the file's own.
-        Err(faults.into_iter().rev().max_by_key(Fault::progress).unwrap_or(Fault::Columns).message())
+        Err(errors.into_iter().rev().max_by_key(RowError::progress).unwrap_or(RowError::Columns).message())
     }
 
-    fn of(cells: &[Cell]) -> Result<Option<Self>, Fault> {
+    fn of(cells: &[Cell]) -> Result<Option<Self>, RowError> {
         let (group, topic, partition, offset) = match cells {
             [] => return Ok(None),
             [topic, partition, offset] => (None, topic, &partition.text, &offset.text),
             [group, topic, partition, offset] => (Some(group), topic, &partition.text, &offset.text),
-            _ => return Err(Fault::Columns),
+            _ => return Err(RowError::Columns),
         };
         if partition.eq_ignore_ascii_case("partition") && offset.eq_ignore_ascii_case("offset") {
             return Ok(None);
         }
         // No topic has an apostrophe of its own, so it is ours also where a spreadsheet has dropped the quotes.
         let topic =
-            TopicName::new(unescaped(&topic.text)).map_err(|error| Fault::Topic(error.to_string()))?;
+            TopicName::new(unescaped(&topic.text)).map_err(|error| RowError::Topic(error.to_string()))?;
         let group = group.map(|cell| if cell.is_quoted { unescaped(&cell.text) } else { &cell.text });
         Ok(Some(Self {
             group: group.map(str::to_owned),
             topic: topic.to_string(),
             partition: i32::try_from(number(partition)?)
-                .map_err(|_| Fault::Number(format!("{partition:?} is not a partition")))?,
+                .map_err(|_| RowError::Number(format!("{partition:?} is not a partition")))?,
             offset: number(offset)?,
         }))
     }
@@ -172,27 +172,27 @@ fn quoted(text: &str, separator: char) -> Option<(Cell, &str)> {
 }
 
 /// `1,200` is not guessed at: it is 1200 in one language and 1.2 in another.
-fn number(text: &str) -> Result<i64, Fault> {
+fn number(text: &str) -> Result<i64, RowError> {
     let is_of_format = |character: char| character.is_whitespace() || ",.'’Ee+".contains(character);
     let is_formatted = text.starts_with(|first: char| first.is_ascii_digit())
         && text.chars().all(|character| character.is_ascii_digit() || is_of_format(character))
         && text.contains(is_of_format);
     text.trim().parse().map_err(|_| match is_formatted {
-        true => Fault::Number(format!(
+        true => RowError::Number(format!(
             "{text:?} is not a plain number: save the column without thousands separators, decimals or exponents"
         )),
-        false => Fault::Number(format!("{text:?} is not a number")),
+        false => RowError::Number(format!("{text:?} is not a number")),
     })
 }
 
 /// Why some cells are not a row.
-enum Fault {
+enum RowError {
     Columns,
     Topic(String),
     Number(String),
 }
 
-impl Fault {
+impl RowError {
     fn progress(&self) -> u8 {
         match self {
             Self::Columns => 0,

@@ -125,7 +125,7 @@ fn is_in_use(view: &GroupView, output: &mut Output) -> bool {
         output.error(format_args!(
             "group {} is in use by {}: stop its members first",
             view.group,
-            view.members_in_words()
+            view.member_summary()
         ));
     }
     view.is_active()
@@ -136,8 +136,8 @@ pub(super) fn offsets(args: &DeleteOffsetsArgs, output: &mut Output) -> anyhow::
     if !args.execute {
         return block_on(0, async {
             let source = Source::open(&args.connection, output).await?;
-            let (_, meant) = meant(args, &source, output).await?;
-            for (partition, committed) in &meant {
+            let (_, selected) = selected(args, &source, output).await?;
+            for (partition, committed) in &selected {
                 match args.json {
                     true => output.json(&row(&args.group, partition, committed.offset, false))?,
                     false => output.line(format_args!(
@@ -152,13 +152,13 @@ pub(super) fn offsets(args: &DeleteOffsetsArgs, output: &mut Output) -> anyhow::
     }
     args.connection.for_changing(output, async |cluster, output| {
         let group = Group::new(&cluster, &args.group);
-        let (view, meant) = meant(args, &Source::Cluster(cluster), output).await?;
+        let (view, selected) = selected(args, &Source::Cluster(cluster), output).await?;
         let outcomes = match view.is_share() {
-            true => delete_share_offsets(&group, &meant).await?,
-            false => delete_offsets(&group, &meant).await?,
+            true => delete_share_offsets(&group, &selected).await?,
+            false => delete_offsets(&group, &selected).await?,
         };
         let mut failed = false;
-        for (partition, committed) in &meant {
+        for (partition, committed) in &selected {
             let key = (partition.topic.to_string(), partition.partition);
             match outcomes.get(&key).copied().unwrap_or(ErrorCode::UnknownServerError) {
                 ErrorCode::None if args.json => {
@@ -195,7 +195,7 @@ fn row(group: &str, partition: &TopicPartition, offset: i64, deleted: bool) -> s
 }
 
 /// What is committed for the partitions that are named. The topics themselves may be gone.
-async fn meant(
+async fn selected(
     args: &DeleteOffsetsArgs,
     source: &Source,
     output: &mut Output,
@@ -227,9 +227,9 @@ async fn meant(
 
 async fn delete_share_offsets(
     group: &Group,
-    meant: &BTreeMap<TopicPartition, Committed>,
+    selected: &BTreeMap<TopicPartition, Committed>,
 ) -> anyhow::Result<BTreeMap<(String, i32), ErrorCode>> {
-    let (partitions, mut outcomes) = (meant.keys().collect::<Vec<_>>(), BTreeMap::new());
+    let (partitions, mut outcomes) = (selected.keys().collect::<Vec<_>>(), BTreeMap::new());
     for own in partitions.chunk_by(|a, b| a.topic == b.topic) {
         let code = group.delete_share_offsets(own[0].topic.as_str()).await?;
         outcomes.extend(own.iter().map(|one| ((one.topic.to_string(), one.partition), code)));
@@ -239,10 +239,10 @@ async fn delete_share_offsets(
 
 async fn delete_offsets(
     group: &Group,
-    meant: &BTreeMap<TopicPartition, Committed>,
+    selected: &BTreeMap<TopicPartition, Committed>,
 ) -> anyhow::Result<BTreeMap<(String, i32), ErrorCode>> {
     let mut topics: BTreeMap<&str, Vec<OffsetDeleteRequestPartition>> = BTreeMap::new();
-    for partition in meant.keys() {
+    for partition in selected.keys() {
         let one = OffsetDeleteRequestPartition { partition_index: partition.partition };
         topics.entry(partition.topic.as_str()).or_default().push(one);
     }

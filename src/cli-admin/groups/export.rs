@@ -7,7 +7,7 @@ use klamm_cli_base::partitions::Partitions;
 use serde_json::json;
 
 use super::csv::Row;
-use super::show::{Which, views};
+use super::show::{GroupSelection, views};
 use super::source::Source;
 
 /// Print the committed offsets of groups, for a backup or to copy them to another cluster.
@@ -23,7 +23,7 @@ Examples:
   klamm groups export billing -b old:9092 | klamm groups reset billing --from-file - --execute -b new:9092")]
 pub(super) struct ExportArgs {
     #[command(flatten)]
-    which: Which,
+    which: GroupSelection,
 
     /// Only these topics and partitions; may be repeated
     #[arg(long, value_name = "TOPIC[:PARTITIONS]")]

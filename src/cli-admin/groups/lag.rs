@@ -11,7 +11,7 @@ use klamm_cli_base::partitions::Partitions;
 use klamm_types::{Clock, SystemClock, parse_duration, print_duration};
 use serde_json::json;
 
-use super::held::name_transactions;
+use super::blocked::name_transactions;
 use super::show::views;
 use super::source::Source;
 
@@ -88,7 +88,7 @@ pub(super) fn run(args: &LagArgs, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let clock = SystemClock::new();
         let mut source = Source::open(&args.connection, output).await?;
-        let mut exit = look(args, &source, clock.now_ms(), output).await?;
+        let mut exit = report_lag(args, &source, clock.now_ms(), output).await?;
         while let Some(interval) = args.watch
             && exit != Exit::Condition
         {
@@ -100,7 +100,7 @@ pub(super) fn run(args: &LagArgs, output: &mut Output) -> anyhow::Result<Exit> {
             if matches!(source, Source::Directory(_)) {
                 source = Source::open(&args.connection, output).await?;
             }
-            exit = match look(args, &source, clock.now_ms(), output).await {
+            exit = match report_lag(args, &source, clock.now_ms(), output).await {
                 Ok(exit) => exit,
                 Err(error) if StdoutClosed::is_in(&error) => return Err(error),
                 // A broker that restarts is no reason to stop watching.
@@ -114,14 +114,19 @@ pub(super) fn run(args: &LagArgs, output: &mut Output) -> anyhow::Result<Exit> {
     })
 }
 
-async fn look(args: &LagArgs, source: &Source, now_ms: i64, output: &mut Output) -> anyhow::Result<Exit> {
+async fn report_lag(
+    args: &LagArgs,
+    source: &Source,
+    now_ms: i64,
+    output: &mut Output,
+) -> anyhow::Result<Exit> {
     let (views, mut failed) = views(source, &args.groups, output).await?;
     let (progress, some_failed) = source.progress(&views, output).await?;
     failed |= some_failed;
     let mut all: Vec<Progress> = progress.into_iter().flatten().filter(|one| args.shows(one)).collect();
     if let Source::Cluster(cluster) = source {
-        let held = name_transactions(cluster, &mut all, now_ms).await;
-        held.iter().for_each(|message| output.warn(message));
+        let blocked = name_transactions(cluster, &mut all, now_ms).await;
+        blocked.iter().for_each(|message| output.warn(message));
     }
     source.add_ages(&mut all, now_ms).await;
     let mut totals: Totals<'_> = views.iter().map(|view| (view.group.as_str(), Total::default())).collect();
@@ -135,7 +140,7 @@ async fn look(args: &LagArgs, source: &Source, now_ms: i64, output: &mut Output)
         totals.retain(|group, _| by_group.contains_key(group));
     }
     print(args, &all, &totals, now_ms, output)?;
-    let is_above = judge(args, &by_group, &totals, failed, output);
+    let is_above = check_limits(args, &by_group, &totals, failed, output);
     // What could not be asked may be anything: that is a failure before it is a condition.
     Ok(if failed {
         Exit::Failed
@@ -158,20 +163,21 @@ struct Total {
     /// The longest that is known.
     longest: Option<Duration>,
     /// Why it is unknown for some records how long they have waited.
-    doubt: Option<String>,
+    unknown_reason: Option<String>,
 }
 
 impl Total {
     fn add(&mut self, one: &Progress) {
-        if one.is_unanswered {
+        if one.lookup_failed {
             self.is_partial = true;
-            self.doubt.get_or_insert_with(|| format!("no response for {}-{}", one.topic, one.partition));
+            self.unknown_reason
+                .get_or_insert_with(|| format!("no response for {}-{}", one.topic, one.partition));
         }
         let Some(lag) = one.lag else { return };
         self.records = Some(self.records.unwrap_or(0) + lag);
         match &one.age {
             Some(Ok(age)) => self.longest = self.longest.max(Some(*age)),
-            Some(Err(why)) if self.doubt.is_none() => self.doubt = Some(why.clone()),
+            Some(Err(why)) if self.unknown_reason.is_none() => self.unknown_reason = Some(why.clone()),
             _ => {}
         }
     }
@@ -183,12 +189,12 @@ impl Total {
 
     /// How long the oldest record has waited, where that is known of all.
     fn age(&self) -> Option<Duration> {
-        self.longest.filter(|_| self.doubt.is_none())
+        self.longest.filter(|_| self.unknown_reason.is_none())
     }
 
     /// Why a group of this name is too far behind, or may be.
     fn exceeds(&self, group: &str, limit: Limit) -> Option<String> {
-        match (limit, self.records, self.longest, &self.doubt) {
+        match (limit, self.records, self.longest, &self.unknown_reason) {
             (Limit::Records(most), Some(records), ..) if records > most => {
                 Some(format!("group {group} is {records} records behind, more than {most}"))
             }
@@ -206,7 +212,7 @@ impl Total {
 
 /// Says which groups are too far behind, and of which nobody knows; true where that is too far for `--fail-above`. Where
 /// something failed, what is not known has been said.
-fn judge(
+fn check_limits(
     args: &LagArgs,
     by_group: &BTreeMap<&str, &[Progress]>,
     totals: &Totals<'_>,
@@ -359,11 +365,11 @@ mod tests {
     }
 
     #[test]
-    fn what_is_unknown_of_one_partition_is_unknown_of_all_but_never_less_than_what_is_known() {
+    fn an_unknown_partition_makes_the_total_a_lower_bound() {
         let mut total =
             Total { records: Some(5), longest: Some(Duration::from_secs(60)), ..Total::default() };
         assert!(total.exceeds("g", Limit::Time(Duration::from_secs(61))).is_none());
-        total.doubt = Some("why".to_owned());
+        total.unknown_reason = Some("why".to_owned());
         assert_eq!(total.age(), None);
         let said = |limit| total.exceeds("g", Limit::Time(Duration::from_secs(limit))).unwrap();
         assert_eq!(said(30), "group g is 1m behind, more than 30s");

@@ -1,9 +1,9 @@
 //! `klamm groups`: consumer groups and share groups, who is in them, how far they are, and moving or forgetting their offsets.
 
+mod blocked;
 mod csv;
 mod delete;
 mod export;
-mod held;
 mod in_flight;
 mod lag;
 mod offsets_file;

@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn the_one_group_of_a_file_gives_way_to_the_one_that_is_named_and_one_of_several_does_not() {
+    fn only_a_single_group_file_applies_to_another_group() {
         let json = "{\"group\":\"old\",\"topic\":\"t\",\"partition\":0,\"offset\":5}\n";
         for one in [json, "old,t,0,5\n"] {
             let read = parse_file(one, "new").unwrap();
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn what_spreadsheets_save_is_read_as_kafkas_file() {
+    fn csv_saved_by_spreadsheets_is_read() {
         let clean = parse_file("g,t,0,5\ng,t,1,7\n", "g").unwrap().offsets;
         for saved in [
             "g;t;0;5\r\ng;t;1;7\r\n",
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_line_is_named_by_its_number() {
+    fn an_invalid_line_is_reported_with_its_number() {
         for (text, what) in [
             ("t,0,5\nt,0", "line 2: topic,partition,offset"),
             ("t,x,5", "line 1: \"x\""),

@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn what_lies_outside_becomes_what_is_nearest() {
+    fn out_of_range_offsets_are_clamped() {
         let change = |wanted| Change::new("g", &partition("t", 0), Some(7), wanted, (5, 10));
         assert_eq!((change(3).offset, change(3).is_clamped), (5, true));
         assert_eq!((change(12).offset, change(12).is_clamped), (10, true));

@@ -52,7 +52,7 @@ pub(super) struct ResetArgs {
     share: bool,
 
     #[command(flatten)]
-    to: To,
+    to: ResetOptions,
 
     /// Commit the offsets; without this, only show what would change
     #[arg(long, conflicts_with = "dry_run")]
@@ -77,7 +77,7 @@ pub(super) struct ResetArgs {
 /// Where to. What is hidden are the names of kafka-consumer-groups.
 #[derive(Debug, clap::Args)]
 #[group(multiple = false)]
-struct To {
+struct ResetOptions {
     /// New position: earliest, latest, current, an offset, or a time such as @2026-01-01T00:00:00Z or @-15m
     #[arg(long, value_name = "POSITION", allow_hyphen_values = true)]
     to: Option<String>,
@@ -110,13 +110,13 @@ struct To {
 }
 
 /// What was asked for.
-enum Wish {
+enum ResetSpec {
     Target(Target),
     File(FileOffsets),
 }
 
-impl To {
-    fn wish(&self, group: &str, now_ms: i64) -> anyhow::Result<Wish> {
+impl ResetOptions {
+    fn spec(&self, group: &str, now_ms: i64) -> anyhow::Result<ResetSpec> {
         let wrong = |flag: &str, error: &dyn std::fmt::Display| usage(format!("'--{flag}': {error}"));
         let target = if let Some(text) = &self.to {
             Target::parse(text, now_ms).map_err(|error| wrong("to", &error))?
@@ -132,7 +132,7 @@ impl To {
             let text = saved::read(file)?;
             let name = if file.as_os_str() == "-" { "standard input".into() } else { file.to_string_lossy() };
             let found = parse_file(&text, group).map_err(|error| bad_file(format!("{name}: {error}")))?;
-            return Ok(Wish::File(found));
+            return Ok(ResetSpec::File(found));
         } else if self.to_earliest {
             Target::Earliest
         } else if self.to_latest {
@@ -144,7 +144,7 @@ impl To {
                 "specify the new offsets: '--to POSITION', '--shift-by N' or '--from-file FILE'",
             ));
         };
-        Ok(Wish::Target(target))
+        Ok(ResetSpec::Target(target))
     }
 }
 
@@ -161,17 +161,17 @@ fn duration_ms(text: &str) -> Result<i64, String> {
 }
 
 pub(super) fn run(args: &ResetArgs, output: &mut Output) -> anyhow::Result<Exit> {
-    let wish = args.to.wish(&args.group, SystemClock::new().now_ms())?;
-    if matches!(wish, Wish::Target(_)) && args.partitions.is_empty() && !args.all_topics {
+    let spec = args.to.spec(&args.group, SystemClock::new().now_ms())?;
+    if matches!(spec, ResetSpec::Target(_)) && args.partitions.is_empty() && !args.all_topics {
         return Err(usage("specify the topics: 'TOPIC[:PARTITIONS]…' or '--all-topics'"));
     }
-    if let Wish::File(FileOffsets { of: Some(of), .. }) = &wish {
+    if let ResetSpec::File(FileOffsets { of: Some(of), .. }) = &spec {
         output.say(format_args!(
             "the file has the offsets of group {of}; they are used for group {}",
             args.group
         ));
     }
-    if let Wish::File(FileOffsets { similar: Some(similar), .. }) = &wish {
+    if let ResetSpec::File(FileOffsets { similar: Some(similar), .. }) = &spec {
         output.warn(format_args!(
             "ignoring the lines of group '{similar}': its name differs from '{}' by quotes or whitespace",
             args.group
@@ -181,7 +181,7 @@ pub(super) fn run(args: &ResetArgs, output: &mut Output) -> anyhow::Result<Exit>
         return block_on(0, async {
             let source = Source::open(&args.connection, output).await?;
             let view = idle_group(args, &source, output).await?;
-            let (changes, failed) = plan(args, &wish, view.as_ref(), &source, output).await?;
+            let (changes, failed) = plan(args, &spec, view.as_ref(), &source, output).await?;
             show(args, &changes, output)?;
             if !changes.is_empty() {
                 output.say("nothing was changed: add --execute to commit these offsets");
@@ -193,11 +193,11 @@ pub(super) fn run(args: &ResetArgs, output: &mut Output) -> anyhow::Result<Exit>
         let group = Group::new(&cluster, &args.group);
         let source = Source::Cluster(cluster);
         let view = idle_group(args, &source, output).await?;
-        let (changes, failed) = plan(args, &wish, view.as_ref(), &source, output).await?;
+        let (changes, failed) = plan(args, &spec, view.as_ref(), &source, output).await?;
         let is_share = view.map_or(args.share, |view| view.is_share());
-        let (done, refused) = commit(&group, is_share, changes, output).await?;
+        let (done, rejected) = commit(&group, is_share, changes, output).await?;
         show(args, &done, output)?;
-        Ok(Exit::failed_if(failed || refused))
+        Ok(Exit::failed_if(failed || rejected))
     })
 }
 
@@ -209,7 +209,7 @@ async fn idle_group(
 ) -> anyhow::Result<Option<GroupView>> {
     let view = source.describe(&args.group).await?;
     match &view {
-        Some(view) if view.is_active() => bail!(refusal(view)),
+        Some(view) if view.is_active() => bail!(in_use_message(view)),
         Some(view) if args.share && !view.is_share() => bail!("group {} is not a share group", view.group),
         Some(_) => {}
         None => output.say(format_args!("group {} does not exist yet", args.group)),
@@ -220,7 +220,7 @@ async fn idle_group(
 /// What would change. What cannot be is said, and the second value is true.
 async fn plan(
     args: &ResetArgs,
-    wish: &Wish,
+    spec: &ResetSpec,
     view: Option<&GroupView>,
     source: &Source,
     output: &mut Output,
@@ -229,27 +229,27 @@ async fn plan(
         Some(view) => source.committed(view, output).await?,
         None => Default::default(),
     };
-    let (partitions, complete) = scope(args, wish, &committed, source, output).await?;
+    let (partitions, complete) = scope(args, spec, &committed, source, output).await?;
     failed |= !complete;
     let (bounds, some_failed) = source.bounds(&partitions, output).await?;
     failed |= some_failed;
-    let times = match wish {
-        Wish::Target(Target::TimeMs(time)) => source.offsets(&partitions, *time).await,
+    let times = match spec {
+        ResetSpec::Target(Target::TimeMs(time)) => source.offsets(&partitions, *time).await,
         _ => BTreeMap::new(),
     };
     let mut changes = Vec::new();
     for partition in &partitions {
         let Some(&bounds) = bounds.get(partition) else { continue };
         let current = committed.get(partition).map(|committed| committed.offset);
-        match wanted(wish, partition, current, bounds, &times) {
-            Ok(wanted) => {
-                let mut change = Change::new(&args.group, partition, current, wanted.offset, bounds);
-                change.metadata = wanted.metadata;
+        match target_offset(spec, partition, current, bounds, &times) {
+            Ok(target_offset) => {
+                let mut change = Change::new(&args.group, partition, current, target_offset.offset, bounds);
+                change.metadata = target_offset.metadata;
                 if change.is_clamped {
                     let (start, end) = bounds;
-                    let (wanted, nearest) = (wanted.offset, change.offset);
+                    let (target_offset, nearest) = (target_offset.offset, change.offset);
                     output.warn(format_args!(
-                        "{partition}: offset {wanted} is out of range ({start} to {end}); the nearest is {nearest}"
+                        "{partition}: offset {target_offset} is out of range ({start} to {end}); the nearest is {nearest}"
                     ));
                 }
                 changes.push(change);
@@ -263,10 +263,10 @@ async fn plan(
     Ok((changes, failed))
 }
 
-fn refusal(view: &GroupView) -> String {
+fn in_use_message(view: &GroupView) -> String {
     let who = match view.members.is_empty() {
         true => String::new(),
-        false => format!(" by {}", view.members_in_words()),
+        false => format!(" by {}", view.member_summary()),
     };
     format!(
         "group {} is in use{who} ({}): stop its members first, or wait until their sessions expire",
@@ -276,20 +276,20 @@ fn refusal(view: &GroupView) -> String {
 
 async fn scope(
     args: &ResetArgs,
-    wish: &Wish,
+    spec: &ResetSpec,
     committed: &BTreeMap<TopicPartition, Committed>,
     source: &Source,
     output: &mut Output,
 ) -> anyhow::Result<(Vec<TopicPartition>, bool)> {
-    let wanted: Vec<Partitions> = match wish {
-        Wish::Target(_) if args.all_topics => {
+    let target_offset: Vec<Partitions> = match spec {
+        ResetSpec::Target(_) if args.all_topics => {
             if committed.is_empty() {
                 bail!("group {} has no committed offsets: specify the topics", args.group);
             }
             return Ok((committed.keys().cloned().collect(), true));
         }
-        Wish::Target(_) => args.partitions.clone(),
-        Wish::File(FileOffsets { offsets, .. }) => {
+        ResetSpec::Target(_) => args.partitions.clone(),
+        ResetSpec::File(FileOffsets { offsets, .. }) => {
             if offsets.is_empty() {
                 bail!("the file has no offsets for group {}", args.group);
             }
@@ -298,23 +298,23 @@ async fn scope(
             parsed.collect::<anyhow::Result<_>>()?
         }
     };
-    let names: Vec<&str> = wanted.iter().map(|wanted| wanted.topic.as_str()).collect();
+    let names: Vec<&str> = target_offset.iter().map(|target_offset| target_offset.topic.as_str()).collect();
     let existing = source.partitions_of(&names).await?;
-    Ok(expand(&wanted, |topic| existing.get(topic).cloned(), output))
+    Ok(expand(&target_offset, |topic| existing.get(topic).cloned(), output))
 }
 
-fn wanted(
-    wish: &Wish,
+fn target_offset(
+    spec: &ResetSpec,
     partition: &TopicPartition,
     current: Option<i64>,
     (start, end): (i64, i64),
     times: &BTreeMap<TopicPartition, Result<i64, String>>,
 ) -> Result<Committed, String> {
-    let target = match wish {
-        Wish::File(FileOffsets { offsets, .. }) => {
+    let target = match spec {
+        ResetSpec::File(FileOffsets { offsets, .. }) => {
             return Ok(offsets.get(partition).cloned().unwrap_or_default());
         }
-        Wish::Target(target) => *target,
+        ResetSpec::Target(target) => *target,
     };
     let offset = match target {
         Target::Earliest => start,
@@ -356,25 +356,25 @@ async fn commit(
     } else {
         group.commit(&Identity::default(), &offsets, &BTreeMap::new()).await?
     };
-    let mut refused = false;
+    let mut rejected = false;
     let mut done = Vec::new();
     for change in changes {
         let partition = TopicPartition::new(TopicName::new(&change.topic)?, change.partition);
         match outcomes.get(&partition).copied().unwrap_or(ErrorCode::UnknownServerError) {
             ErrorCode::None => done.push(change),
             ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration | ErrorCode::RebalanceInProgress => {
-                refused = true;
+                rejected = true;
                 output.error(format_args!(
                     "{partition}: a member has joined the group in the meantime: stop it first"
                 ));
             }
             code => {
-                refused = true;
+                rejected = true;
                 output.error(format_args!("{partition}: {} ({})", code.message(), code.name()));
             }
         }
     }
-    Ok((done, refused))
+    Ok((done, rejected))
 }
 
 fn show(args: &ResetArgs, changes: &[Change], output: &mut Output) -> anyhow::Result<()> {
@@ -409,7 +409,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn durations_are_kafkas_or_ours() {
+    fn durations_are_iso_8601_or_have_a_unit() {
         assert_eq!(duration_ms("PT15M"), Ok(900_000));
         assert_eq!(duration_ms("P1DT1H"), Ok(90_000_000));
         assert_eq!(duration_ms("15m"), Ok(900_000));
@@ -417,11 +417,12 @@ mod tests {
     }
 
     #[test]
-    fn every_target_comes_to_an_offset() {
+    fn every_target_resolves_to_an_offset() {
         let partition = TopicPartition::new(TopicName::new("t").unwrap(), 0);
         let times = BTreeMap::from([(partition.clone(), Ok(6))]);
         let offset = |target, current| {
-            wanted(&Wish::Target(target), &partition, current, (5, 10), &times).map(|wanted| wanted.offset)
+            target_offset(&ResetSpec::Target(target), &partition, current, (5, 10), &times)
+                .map(|target_offset| target_offset.offset)
         };
         assert_eq!(offset(Target::Earliest, None), Ok(5));
         assert_eq!(offset(Target::Latest, None), Ok(10));
@@ -431,7 +432,7 @@ mod tests {
         assert!(offset(Target::Shift(-2), None).is_err());
         assert_eq!(offset(Target::TimeMs(0), None), Ok(6));
         let none = BTreeMap::from([(partition.clone(), Ok(-1))]);
-        let young = wanted(&Wish::Target(Target::TimeMs(0)), &partition, None, (5, 10), &none);
-        assert_eq!(young.map(|wanted| wanted.offset), Ok(10));
+        let young = target_offset(&ResetSpec::Target(Target::TimeMs(0)), &partition, None, (5, 10), &none);
+        assert_eq!(young.map(|target_offset| target_offset.offset), Ok(10));
     }
 }

@@ -2,9 +2,9 @@
 
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::{Exit, block_on, usage};
-use klamm_cli_base::groups::view::{GroupView, Listed, MemberView};
+use klamm_cli_base::groups::view::{GroupListing, GroupView, MemberView};
 use klamm_cli_base::output::{Output, Table};
-use klamm_cli_base::partitions::in_words;
+use klamm_cli_base::partitions::format_partitions;
 
 use super::in_flight;
 use super::lag::progress_table;
@@ -62,7 +62,7 @@ Examples:
   klamm groups describe --all -d /var/lib/klamm")]
 pub(super) struct DescribeArgs {
     #[command(flatten)]
-    which: Which,
+    which: GroupSelection,
 
     /// Print one JSON object per group
     #[arg(long)]
@@ -80,7 +80,7 @@ Examples:
   klamm groups members --all --json")]
 pub(super) struct MembersArgs {
     #[command(flatten)]
-    which: Which,
+    which: GroupSelection,
 
     /// Print one JSON object per member
     #[arg(long)]
@@ -92,7 +92,7 @@ pub(super) struct MembersArgs {
 
 /// Which groups a command is about.
 #[derive(Debug, clap::Args)]
-pub(super) struct Which {
+pub(super) struct GroupSelection {
     /// Group ids
     #[arg(value_name = "GROUP")]
     pub(super) groups: Vec<String>,
@@ -102,7 +102,7 @@ pub(super) struct Which {
     pub(super) all: bool,
 }
 
-impl Which {
+impl GroupSelection {
     /// What is named; nothing for all.
     pub(super) fn named(&self) -> anyhow::Result<&[String]> {
         match self.all || !self.groups.is_empty() {
@@ -145,7 +145,7 @@ pub(super) fn list(args: &ListArgs, output: &mut Output) -> anyhow::Result<Exit>
 }
 
 impl ListArgs {
-    fn shows(&self, group: &Listed) -> bool {
+    fn shows(&self, group: &GroupListing) -> bool {
         let is_simple = group.kind == "classic" && group.protocol_type.is_empty();
         let of_kind = |kind: &&str| group.kind.eq_ignore_ascii_case(kind) || (*kind == "simple" && is_simple);
         (self.state.is_empty() || self.state.iter().any(|state| group.state.eq_ignore_ascii_case(state)))
@@ -271,9 +271,9 @@ fn member_table(views: &[GroupView]) -> Table {
 
 fn member_row(group: &str, member: &MemberView) -> [String; 8] {
     let count: usize = member.assignment.values().map(Vec::len).sum();
-    let mut assigned = in_words(&member.assignment);
+    let mut assigned = format_partitions(&member.assignment);
     if let Some(target) = &member.target {
-        assigned += &format!(" -> {}", in_words(target));
+        assigned += &format!(" -> {}", format_partitions(target));
     }
     [
         group.to_owned(),
@@ -292,7 +292,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn states_are_taken_as_people_write_them() {
+    fn states_ignore_case_and_separators() {
         assert_eq!(parse_state("preparing-rebalance"), Ok("PreparingRebalance"));
         assert_eq!(parse_state("Empty"), Ok("Empty"));
         assert!(parse_state("asleep").unwrap_err().contains("Stable"));

@@ -6,9 +6,9 @@ use std::time::Duration;
 use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::directory::Directory;
 use klamm_cli_base::directory::unread;
-use klamm_cli_base::groups::ask;
-use klamm_cli_base::groups::stored::Stored;
-use klamm_cli_base::groups::view::{GroupView, Listed, Progress};
+use klamm_cli_base::groups::requests;
+use klamm_cli_base::groups::stored::StoredGroups;
+use klamm_cli_base::groups::view::{GroupListing, GroupView, Progress};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::queries::{EARLIEST, LATEST, Offsets, offsets_at, trouble_with};
 use klamm_client::{
@@ -19,12 +19,12 @@ use klamm_protocol::in_flight::InFlight;
 use klamm_types::{TopicName, TopicPartition};
 
 /// For so long a new leader may show less than is committed: its followers' next fetches tell it.
-const END_LAGS_MAX: Duration = Duration::from_millis(500);
+const HIGH_WATERMARK_DELAY: Duration = Duration::from_millis(500);
 
 /// What groups are read from.
 pub(super) enum Source {
     Cluster(Cluster),
-    Directory(Box<Stored>),
+    Directory(Box<StoredGroups>),
 }
 
 /// Where logs begin and end. What is gone is not in it.
@@ -32,26 +32,26 @@ pub(super) type Bounds = BTreeMap<TopicPartition, (i64, i64)>;
 
 /// Where a group stands.
 #[derive(Default)]
-struct Standing {
+struct GroupOffsets {
     /// Of a share group, its start offsets.
     committed: CommittedOffsets,
     /// Of a share group, all its partitions with their lag: records behind the start offset may be finished.
     lags: BTreeMap<TopicPartition, Option<i64>>,
 }
 
-impl Standing {
+impl GroupOffsets {
     fn of_share_group(offsets: ShareOffsets) -> Self {
-        let mut standing = Self::default();
+        let mut offsets_of = Self::default();
         for (partition, found) in offsets {
-            standing.lags.insert(partition.clone(), found.ok().and_then(|found| found.lag));
+            offsets_of.lags.insert(partition.clone(), found.ok().and_then(|found| found.lag));
             if let Some(start) = found.map(|found| found.start).transpose() {
-                standing.committed.insert(
+                offsets_of.committed.insert(
                     partition,
                     start.map(|offset| Committed { offset, leader_epoch: -1, ..Default::default() }),
                 );
             }
         }
-        standing
+        offsets_of
     }
 }
 
@@ -59,17 +59,17 @@ impl Source {
     pub(super) async fn open(connection: &Connection, output: &mut Output) -> anyhow::Result<Self> {
         match connection.target()? {
             Target::Cluster(_) => Ok(Self::Cluster(connection.cluster(output).await?)),
-            Target::Dir(dir) => Ok(Self::Directory(Box::new(Stored::read(Directory::open(&dir)?)?))),
+            Target::Dir(dir) => Ok(Self::Directory(Box::new(StoredGroups::read(Directory::open(&dir)?)?))),
         }
     }
 
     /// All groups; true where some broker could not be asked, which has been said.
-    pub(super) async fn list(&self, output: &mut Output) -> (Vec<Listed>, bool) {
+    pub(super) async fn list(&self, output: &mut Output) -> (Vec<GroupListing>, bool) {
         match self {
             Self::Cluster(cluster) => {
-                let (listed, troubles) = ask::list(cluster).await;
-                troubles.iter().for_each(|trouble| output.error(trouble));
-                (listed, !troubles.is_empty())
+                let (listed, errors) = requests::list(cluster).await;
+                errors.iter().for_each(|error| output.error(error));
+                (listed, !errors.is_empty())
             }
             Self::Directory(stored) => (stored.list(), false),
         }
@@ -93,7 +93,7 @@ impl Source {
 
     pub(super) async fn describe(&self, name: &str) -> anyhow::Result<Option<GroupView>> {
         match self {
-            Self::Cluster(cluster) => Ok(ask::describe(cluster, name).await?),
+            Self::Cluster(cluster) => Ok(requests::describe(cluster, name).await?),
             Self::Directory(stored) => Ok(stored.describe(name)),
         }
     }
@@ -104,9 +104,9 @@ impl Source {
             Self::Cluster(cluster) => {
                 let describe = |name: String| {
                     let cluster = cluster.clone();
-                    async move { Ok(ask::describe(&cluster, &name).await?) }
+                    async move { Ok(requests::describe(&cluster, &name).await?) }
                 };
-                ask::each(names.iter().cloned(), describe).await
+                requests::concurrently(names.iter().cloned(), describe).await
             }
             Self::Directory(stored) => names.iter().map(|name| Ok(stored.describe(name))).collect(),
         }
@@ -118,36 +118,36 @@ impl Source {
         group: &GroupView,
         output: &mut Output,
     ) -> anyhow::Result<(BTreeMap<TopicPartition, Committed>, bool)> {
-        let found = self.standings(std::slice::from_ref(group)).await.pop().transpose()?;
+        let found = self.group_offsets(std::slice::from_ref(group)).await.pop().transpose()?;
         Ok(readable(&group.group, found.unwrap_or_default().committed, output))
     }
 
-    async fn standings(&self, groups: &[GroupView]) -> Vec<Result<Standing, ClientError>> {
+    async fn group_offsets(&self, groups: &[GroupView]) -> Vec<Result<GroupOffsets, ClientError>> {
         match self {
             Self::Cluster(cluster) => {
-                let standing = |view: &GroupView| {
+                let offsets_of = |view: &GroupView| {
                     let (group, is_share) = (Group::new(cluster, &view.group), view.is_share());
                     async move {
                         Ok(match is_share {
-                            true => Standing::of_share_group(group.share_offsets().await?),
-                            false => Standing {
+                            true => GroupOffsets::of_share_group(group.share_offsets().await?),
+                            false => GroupOffsets {
                                 committed: group.committed(None, false).await?,
                                 ..Default::default()
                             },
                         })
                     }
                 };
-                ask::each(groups, standing).await
+                requests::concurrently(groups, offsets_of).await
             }
             Self::Directory(stored) => {
                 let of = |view: &GroupView| {
-                    let Some(group) = stored.groups.get(&view.group) else { return Standing::default() };
+                    let Some(group) = stored.groups.get(&view.group) else { return GroupOffsets::default() };
                     if view.is_share() {
-                        return Standing::of_share_group(group.share_offsets.clone());
+                        return GroupOffsets::of_share_group(group.share_offsets.clone());
                     }
                     let offsets =
                         group.offsets.iter().map(|(partition, one)| (partition.clone(), Ok(one.clone())));
-                    Standing { committed: offsets.collect(), ..Default::default() }
+                    GroupOffsets { committed: offsets.collect(), ..Default::default() }
                 };
                 groups.iter().map(of).map(Ok).collect()
             }
@@ -259,7 +259,7 @@ impl Source {
         match self {
             _ if partitions.is_empty() => BTreeMap::new(),
             Self::Cluster(cluster) => {
-                cluster.options().clock.wait(END_LAGS_MAX).await;
+                cluster.options().clock.wait(HIGH_WATERMARK_DELAY).await;
                 let ends = self.offsets(&partitions, LATEST).await;
                 ends.into_iter().filter_map(|(partition, end)| Some((partition, end.ok()?))).collect()
             }
@@ -280,9 +280,9 @@ impl Source {
         output: &mut Output,
     ) -> anyhow::Result<(Vec<Vec<Progress>>, bool)> {
         let (mut of_groups, mut failed) = (Vec::new(), false);
-        for (group, found) in groups.iter().zip(self.standings(groups).await) {
+        for (group, found) in groups.iter().zip(self.group_offsets(groups).await) {
             failed |= found.is_err();
-            let Standing { committed, lags } =
+            let GroupOffsets { committed, lags } =
                 found.inspect_err(|error| output.error(error)).unwrap_or_default();
             let (committed, some_failed) = readable(&group.group, committed, output);
             failed |= some_failed;
@@ -304,7 +304,7 @@ impl Source {
         }
         let progress = of_groups.iter().map(|(group, partitions, committed, lags)| {
             let of = |partition| Progress {
-                is_unanswered: some_failed && !bounds.contains_key(partition),
+                lookup_failed: some_failed && !bounds.contains_key(partition),
                 ..progress_of(
                     group,
                     partition,
@@ -405,7 +405,7 @@ fn progress_of(
         start: position.as_ref().map(|position| position.start),
         end: position.as_ref().map(|position| position.end),
         lag: position.as_ref().and_then(Position::lag).map(|lag| lag.min(share_lag.unwrap_or(lag))),
-        is_unanswered: false,
+        lookup_failed: false,
         metadata: committed.map(|committed| committed.metadata.clone()).filter(|words| !words.is_empty()),
         transaction: None,
         member: member.map(|member| member.member.clone()),

@@ -73,18 +73,19 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
                     args.topics.iter().any(|topic| topic == replica.partition.topic.as_str())
                 });
             }
-            let is_meant = |topic: &str| args.topics.is_empty() || args.topics.iter().any(|it| it == topic);
-            directory.report_damage(&directory.own_partitions(is_meant));
+            let is_selected =
+                |topic: &str| args.topics.is_empty() || args.topics.iter().any(|it| it == topic);
+            directory.report_damage(&directory.own_partitions(is_selected));
             let exit = print(args, &[dir], output)?;
             let missing = args.topics.iter().filter(|topic| directory.partitions_of(topic).is_none());
             let missing = missing.map(|topic| output.error(no_such_topic(topic))).count();
             Ok(if missing > 0 { Exit::Failed } else { exit })
         }
-        Target::Cluster(_) => block_on(0, ask(args, output)),
+        Target::Cluster(_) => block_on(0, describe(args, output)),
     }
 }
 
-async fn ask(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
+async fn describe(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let cluster = args.connection.cluster(output).await?;
     let mut failed = false;
     let wanted = match args.topics.as_slice() {

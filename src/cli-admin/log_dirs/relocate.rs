@@ -20,7 +20,7 @@ use klamm_types::{BrokerId, Clock, SystemClock, TopicPartition};
 use serde_json::json;
 
 /// How often the broker is asked how far it is.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Move partitions to another log directory of their broker, without interrupting clients.
 ///
@@ -35,7 +35,7 @@ Examples:
 pub struct Args {
     /// Partitions and their target directory, written as in the broker's log.dirs
     #[arg(required = true, value_name = "TOPIC[:PARTITIONS]=DIR")]
-    moves: Vec<Wish>,
+    moves: Vec<MoveSpec>,
 
     /// Broker whose replicas to move; required if a partition has several replicas
     #[arg(long, value_name = "ID")]
@@ -55,12 +55,12 @@ pub struct Args {
 
 /// What is to go where.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Wish {
+struct MoveSpec {
     partitions: Partitions,
     directory: String,
 }
 
-impl FromStr for Wish {
+impl FromStr for MoveSpec {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -93,13 +93,13 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
         let (moves, mut failed) = plan(args, &cluster, output).await?;
-        let begun = begin(&cluster, moves, &mut failed, output).await?;
+        let started = begin(&cluster, moves, &mut failed, output).await?;
         if args.no_wait {
-            for each in &begun {
-                tell(args, each, false, output)?;
+            for each in &started {
+                report(args, each, false, output)?;
             }
         } else {
-            failed |= wait(args, &cluster, begun, output).await?;
+            failed |= wait(args, &cluster, started, output).await?;
         }
         Ok(Exit::failed_if(failed))
     })
@@ -107,7 +107,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
 
 /// The single replicas, and whether something that was asked for is not there.
 async fn plan(args: &Args, cluster: &Cluster, output: &mut Output) -> anyhow::Result<(Vec<Move>, bool)> {
-    let names: Vec<&str> = args.moves.iter().map(|wish| wish.partitions.topic.as_str()).collect();
+    let names: Vec<&str> = args.moves.iter().map(|spec| spec.partitions.topic.as_str()).collect();
     let metadata = cluster.metadata(Topics::Named { names: &names, create: false }).await?;
     let of_topic = |topic: &str| {
         let topic = metadata.topics.get(topic)?;
@@ -116,15 +116,15 @@ async fn plan(args: &Args, cluster: &Cluster, output: &mut Output) -> anyhow::Re
     };
     let mut moves: Vec<Move> = Vec::new();
     let mut failed = false;
-    for wish in &args.moves {
-        let (partitions, complete) = expand([&wish.partitions], of_topic, output);
+    for spec in &args.moves {
+        let (partitions, complete) = expand([&spec.partitions], of_topic, output);
         failed |= !complete;
         for partition in partitions {
             if moves.iter().any(|other| other.partition == partition) {
                 return Err(usage(format!("{partition} is given twice")));
             }
             let broker = broker_of(args, &metadata, &partition)?;
-            let directory = wish.directory.clone();
+            let directory = spec.directory.clone();
             moves.push(Move { partition, broker, directory });
         }
     }
@@ -160,19 +160,19 @@ async fn begin(
     for each in moves {
         by_broker.entry(each.broker).or_default().push(each);
     }
-    let mut begun = Vec::new();
+    let mut started = Vec::new();
     for (broker, moves) in by_broker {
-        let answer = cluster.send(broker, &request(&moves)).await?;
-        let mut refused = BTreeMap::new();
-        for topic in &answer.results {
+        let response = cluster.send(broker, &request(&moves)).await?;
+        let mut rejected = BTreeMap::new();
+        for topic in &response.results {
             for result in topic.partitions.iter().filter(|result| result.error_code != 0) {
                 let partition = format!("{}-{}", topic.topic_name, result.partition_index);
-                refused.insert(partition, result.error_code);
+                rejected.insert(partition, result.error_code);
             }
         }
         for each in moves {
-            match refused.get(&each.partition.to_string()) {
-                None => begun.push(each),
+            match rejected.get(&each.partition.to_string()) {
+                None => started.push(each),
                 Some(&code) => {
                     *failed = true;
                     explain(cluster, &each, code, output).await?;
@@ -180,7 +180,7 @@ async fn begin(
             }
         }
     }
-    Ok(begun)
+    Ok(started)
 }
 
 fn request(moves: &[Move]) -> AlterReplicaLogDirsRequest {
@@ -230,23 +230,23 @@ async fn wait(
     let (mut done_bytes, mut is_first) = (0, true);
     while !moves.is_empty() {
         if !is_first {
-            clock.wait(LOOK).await;
+            clock.wait(POLL_INTERVAL).await;
         }
         is_first = false;
-        let dirs = look(cluster, &moves).await?;
+        let dirs = poll(cluster, &moves).await?;
         let (mut total, mut copied) = (done_bytes, done_bytes);
         let mut left = Vec::new();
         for each in moves {
-            match stands(&each, &dirs).with_context(|| format!("broker {}", each.broker))? {
-                Stand::Arrived(bytes) => {
+            match state_of(&each, &dirs).with_context(|| format!("broker {}", each.broker))? {
+                MoveState::Complete(bytes) => {
                     done_bytes += bytes;
-                    tell(args, &each, true, output)?;
+                    report(args, &each, true, output)?;
                 }
-                Stand::UnderWay { of, bytes } => {
+                MoveState::InProgress { of, bytes } => {
                     (total, copied) = (total + of, copied + bytes.min(of));
                     left.push(each);
                 }
-                Stand::GivenUp => {
+                MoveState::Abandoned => {
                     failed = true;
                     let Move { partition, broker, directory } = &each;
                     output.error(format_args!(
@@ -263,7 +263,7 @@ async fn wait(
     Ok(failed)
 }
 
-async fn look(cluster: &Cluster, moves: &[Move]) -> anyhow::Result<Vec<LogDir>> {
+async fn poll(cluster: &Cluster, moves: &[Move]) -> anyhow::Result<Vec<LogDir>> {
     let mut wanted: BTreeMap<BrokerId, BTreeMap<String, Vec<i32>>> = BTreeMap::new();
     for Move { partition, broker, .. } in moves {
         let topics = wanted.entry(*broker).or_default();
@@ -277,16 +277,16 @@ async fn look(cluster: &Cluster, moves: &[Move]) -> anyhow::Result<Vec<LogDir>> 
 }
 
 /// How far a move is.
-enum Stand {
+enum MoveState {
     /// The replica is there, with so many bytes.
-    Arrived(u64),
+    Complete(u64),
     /// So many bytes of so many are.
-    UnderWay { of: u64, bytes: u64 },
+    InProgress { of: u64, bytes: u64 },
     /// It is not, and no copy of it.
-    GivenUp,
+    Abandoned,
 }
 
-fn stands(each: &Move, dirs: &[LogDir]) -> anyhow::Result<Stand> {
+fn state_of(each: &Move, dirs: &[LogDir]) -> anyhow::Result<MoveState> {
     let of_broker = dirs.iter().filter(|dir| dir.broker == Some(each.broker));
     let replicas: Vec<(&LogDir, &ReplicaSize)> = of_broker
         .flat_map(|dir| dir.replicas.iter().map(move |replica| (dir, replica)))
@@ -297,14 +297,16 @@ fn stands(each: &Move, dirs: &[LogDir]) -> anyhow::Result<Stand> {
     let there = replicas.iter().find(|(dir, _)| is_there(dir)).map(|(_, replica)| *replica);
     let current = replicas.iter().map(|(_, replica)| *replica).find(|replica| !replica.is_future);
     Ok(match (there, current) {
-        (Some(replica), _) if !replica.is_future => Stand::Arrived(bytes(replica)),
-        (Some(replica), current) => Stand::UnderWay { of: current.map_or(0, bytes), bytes: bytes(replica) },
-        (None, Some(_)) => Stand::GivenUp,
+        (Some(replica), _) if !replica.is_future => MoveState::Complete(bytes(replica)),
+        (Some(replica), current) => {
+            MoveState::InProgress { of: current.map_or(0, bytes), bytes: bytes(replica) }
+        }
+        (None, Some(_)) => MoveState::Abandoned,
         (None, None) => anyhow::bail!("{} is in none of its log directories", each.partition),
     })
 }
 
-fn tell(args: &Args, each: &Move, moved: bool, output: &mut Output) -> anyhow::Result<()> {
+fn report(args: &Args, each: &Move, moved: bool, output: &mut Output) -> anyhow::Result<()> {
     let Move { partition, broker, directory } = each;
     if args.json {
         output.json(&json!({
@@ -326,11 +328,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wish_names_partitions_and_a_directory() {
-        let wish: Wish = "orders:0,2=/disk=2/".parse().unwrap();
-        assert_eq!((wish.partitions.topic.as_str(), wish.directory.as_str()), ("orders", "/disk=2"));
+    fn a_move_names_partitions_and_a_directory() {
+        let spec: MoveSpec = "orders:0,2=/disk=2/".parse().unwrap();
+        assert_eq!((spec.partitions.topic.as_str(), spec.directory.as_str()), ("orders", "/disk=2"));
         for wrong in ["orders", "orders:0=", "=/disk2", "orders:x=/d"] {
-            assert!(wrong.parse::<Wish>().is_err(), "{wrong}");
+            assert!(wrong.parse::<MoveSpec>().is_err(), "{wrong}");
         }
     }
 }

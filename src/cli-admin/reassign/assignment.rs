@@ -31,12 +31,12 @@ pub(super) enum Source {
     /// Kafka's JSON.
     File(String),
     /// `TOPIC[:PARTITIONS]=BROKERS`.
-    Wish(Wish),
+    Inline(InlineAssignment),
 }
 
 /// These partitions on those brokers.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Wish {
+pub(super) struct InlineAssignment {
     partitions: Partitions,
     replicas: Vec<i32>,
 }
@@ -72,7 +72,7 @@ impl FromStr for Source {
                 let replicas: Option<Vec<i32>> = ids.collect();
                 let replicas = replicas.ok_or("broker ids are expected after '=', as in orders:0=1,2,3")?;
                 check_replicas(&replicas)?;
-                Ok(Self::Wish(Wish { partitions: partitions.parse()?, replicas }))
+                Ok(Self::Inline(InlineAssignment { partitions: partitions.parse()?, replicas }))
             }
             None if text == "-" => Ok(Self::Stdin),
             None => Ok(Self::File(text.to_owned())),
@@ -82,22 +82,22 @@ impl FromStr for Source {
 
 /// What all the sources come to, before the cluster is asked about their topics.
 #[derive(Debug, Default)]
-pub(super) struct Wanted {
+pub(super) struct RequestedAssignments {
     targets: Targets,
-    wishes: Vec<Wish>,
+    inline: Vec<InlineAssignment>,
 }
 
-impl Wanted {
+impl RequestedAssignments {
     /// Reads files and standard input.
     ///
     /// # Errors
     /// A file that cannot be read; a usage mistake for what cannot be meant.
     pub(super) fn read(sources: &[Source]) -> anyhow::Result<Self> {
-        let mut wanted = Self::default();
+        let mut requested = Self::default();
         for source in sources {
             let (name, path) = match source {
-                Source::Wish(wish) => {
-                    wanted.wishes.push(wish.clone());
+                Source::Inline(assignment) => {
+                    requested.inline.push(assignment.clone());
                     continue;
                 }
                 Source::Stdin => ("standard input", "-"),
@@ -106,17 +106,17 @@ impl Wanted {
             let text = saved::read(Path::new(path))?;
             let read = parse(&text).map_err(|why| bad_file(format!("{name}: {why}")))?;
             for (partition, replicas) in read {
-                wanted.add(partition, replicas).map_err(|why| bad_file(format!("{name}: {why}")))?;
+                requested.add(partition, replicas).map_err(|why| bad_file(format!("{name}: {why}")))?;
             }
         }
-        Ok(wanted)
+        Ok(requested)
     }
 
     /// The topics it is about.
     pub(super) fn topics(&self) -> Vec<String> {
-        let wished = self.wishes.iter().map(|wish| wish.partitions.topic.to_string());
+        let inline_topics = self.inline.iter().map(|assignment| assignment.partitions.topic.to_string());
         let mut topics: Vec<String> =
-            self.targets.keys().map(|partition| partition.topic.to_string()).chain(wished).collect();
+            self.targets.keys().map(|partition| partition.topic.to_string()).chain(inline_topics).collect();
         topics.sort();
         topics.dedup();
         topics
@@ -137,7 +137,7 @@ impl Wanted {
             (!partitions.is_empty()).then_some(partitions)
         };
         let mut complete = true;
-        for Wish { partitions, replicas } in std::mem::take(&mut self.wishes) {
+        for InlineAssignment { partitions, replicas } in std::mem::take(&mut self.inline) {
             let (found, all) = expand([&partitions], of_topic, output);
             complete &= all;
             for partition in found {
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn what_kafkas_tool_prints_is_read_with_its_headings() {
+    fn the_output_of_kafkas_tool_is_read_with_its_headings() {
         let plan = |broker: i32| {
             format!(
                 r#"{{"version":1,"partitions":[{{"topic":"a","partition":0,"replicas":[{broker}],"log_dirs":["any"]}}]}}"#
@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_meant_is_refused_with_its_place() {
+    fn invalid_assignments_are_rejected_with_their_location() {
         let entry = |inner: &str| format!("{{\"version\":1,\"partitions\":[{{\"topic\":\"a\",{inner}}}]}}");
         let cases = [
             ("{".to_owned(), "line 1"),
@@ -300,23 +300,25 @@ mod tests {
     }
 
     #[test]
-    fn a_wish_names_partitions_and_brokers() {
-        let wish = |text: &str| text.parse::<Source>();
-        assert!(matches!(wish("a:0,2-3=1,2"), Ok(Source::Wish(Wish { replicas, .. })) if replicas == [1, 2]));
-        assert_eq!(wish("-"), Ok(Source::Stdin));
-        assert_eq!(wish("plan.json"), Ok(Source::File("plan.json".to_owned())));
-        assert_eq!(wish("./a=b.json"), Ok(Source::File("./a=b.json".to_owned())));
+    fn an_inline_assignment_names_partitions_and_brokers() {
+        let assignment = |text: &str| text.parse::<Source>();
+        assert!(
+            matches!(assignment("a:0,2-3=1,2"), Ok(Source::Inline(InlineAssignment { replicas, .. })) if replicas == [1, 2])
+        );
+        assert_eq!(assignment("-"), Ok(Source::Stdin));
+        assert_eq!(assignment("plan.json"), Ok(Source::File("plan.json".to_owned())));
+        assert_eq!(assignment("./a=b.json"), Ok(Source::File("./a=b.json".to_owned())));
         for wrong in ["a:0=", "a:0=x", "a:0=1,1", "a:x=1", "=1", "a=-1"] {
-            assert!(wish(wrong).is_err(), "{wrong}");
+            assert!(assignment(wrong).is_err(), "{wrong}");
         }
     }
 
     #[test]
     fn a_partition_is_given_once() {
-        let mut wanted = Wanted::default();
+        let mut requested = RequestedAssignments::default();
         let partition = TopicPartition::from_dir_name("a-0").unwrap();
-        wanted.add(partition.clone(), vec![1]).unwrap();
-        assert!(wanted.add(partition, vec![2]).is_err());
-        assert_eq!(wanted.topics(), ["a"]);
+        requested.add(partition.clone(), vec![1]).unwrap();
+        assert!(requested.add(partition, vec![2]).is_err());
+        assert_eq!(requested.topics(), ["a"]);
     }
 }

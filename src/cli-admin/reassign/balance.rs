@@ -12,9 +12,10 @@ pub(super) fn racks(layout: &mut Layout<'_>, planned: &[usize]) {
             let better = (0..replicas.len()).rev().find_map(|place| {
                 let mut rest = replicas.clone();
                 rest.remove(place);
-                let taker = layout.best_taker(index, &rest).filter(|taker| !replicas.contains(taker))?;
+                let candidate =
+                    layout.best_broker(index, &rest).filter(|candidate| !replicas.contains(candidate))?;
                 let mut after = replicas.clone();
-                after[place] = taker;
+                after[place] = candidate;
                 (layout.racks_of(&after) > now).then_some(after)
             });
             match better {
@@ -59,10 +60,10 @@ fn next_move(
     amount: &impl Fn(&Layout<'_>, i32) -> i64,
     allows: &impl Fn(&Layout<'_>, usize, i32, i32) -> bool,
 ) -> Option<(usize, Vec<i32>)> {
-    let mut takers = layout.takers();
-    takers.sort_by_key(|&id| (amount(layout, id), layout.load(id), id));
-    for &from in takers.iter().rev() {
-        for &to in &takers {
+    let mut eligible_brokers = layout.eligible_brokers();
+    eligible_brokers.sort_by_key(|&id| (amount(layout, id), layout.load(id), id));
+    for &from in eligible_brokers.iter().rev() {
+        for &to in &eligible_brokers {
             if amount(layout, from) - amount(layout, to) < 2 {
                 break;
             }
@@ -97,13 +98,13 @@ pub(super) fn leaders(layout: &mut Layout<'_>, among: &[usize]) {
 }
 
 fn next_leader(layout: &Layout<'_>, among: &[usize]) -> Option<(usize, Vec<i32>)> {
-    let takers = layout.takers();
+    let eligible_brokers = layout.eligible_brokers();
     let gain = |index: usize| {
         let replicas = &layout.replicas[index];
         let (place, &least) = replicas
             .iter()
             .enumerate()
-            .filter(|(_, id)| takers.contains(id))
+            .filter(|(_, id)| eligible_brokers.contains(id))
             .min_by_key(|(_, id)| layout.leads(**id))?;
         let gain = layout.leads(*replicas.first()?) - layout.leads(least);
         (gain >= 2).then_some((gain, index, place))

@@ -10,9 +10,9 @@ use klamm_types::TopicPartition;
 use serde_json::json;
 
 use super::assignment::Targets;
-use super::facts::{Ongoing, ongoing};
 use super::ids;
 use super::run::{alter, remove_throttle};
+use super::snapshot::{Ongoing, ongoing};
 
 /// Cancel reassignments, leaving partitions on their previous brokers.
 ///
@@ -55,13 +55,13 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     }
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
-        let mut under_way = ongoing(&cluster).await?;
-        let is_meant = |partition: &TopicPartition, wanted: &Partitions| {
+        let mut in_progress = ongoing(&cluster).await?;
+        let is_selected = |partition: &TopicPartition, wanted: &Partitions| {
             wanted.names(partition.topic.as_str(), partition.partition)
         };
         let mut failed = false;
         for wanted in &args.partitions {
-            if !under_way.keys().any(|partition| is_meant(partition, wanted)) {
+            if !in_progress.keys().any(|partition| is_selected(partition, wanted)) {
                 failed = true;
                 output.error(format_args!(
                     "none of the specified partitions of topic {} is being reassigned",
@@ -69,37 +69,37 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
                 ));
             }
         }
-        under_way.retain(|partition, _| {
-            args.all || args.partitions.iter().any(|wanted| is_meant(partition, wanted))
+        in_progress.retain(|partition, _| {
+            args.all || args.partitions.iter().any(|wanted| is_selected(partition, wanted))
         });
-        if under_way.is_empty() {
+        if in_progress.is_empty() {
             if args.all {
                 output.say("nothing is being reassigned");
             }
             return Ok(Exit::failed_if(failed));
         }
-        let refused = match args.execute {
-            true => alter(&cluster, under_way.keys().map(|partition| (partition, None))).await?,
+        let rejected = match args.execute {
+            true => alter(&cluster, in_progress.keys().map(|partition| (partition, None))).await?,
             false => BTreeMap::new(),
         };
-        refused.values().for_each(|error| output.error(error));
-        under_way.retain(|partition, _| !refused.contains_key(partition));
-        for (partition, one) in &under_way {
-            tell(args, partition, one, output)?;
+        rejected.values().for_each(|error| output.error(error));
+        in_progress.retain(|partition, _| !rejected.contains_key(partition));
+        for (partition, one) in &in_progress {
+            report(args, partition, one, output)?;
         }
         if args.execute && !args.preserve_throttles {
             let targets: Targets =
-                under_way.iter().map(|(partition, one)| (partition.clone(), one.before())).collect();
+                in_progress.iter().map(|(partition, one)| (partition.clone(), one.before())).collect();
             remove_throttle(&cluster, &targets, output).await?;
         }
         if !args.execute {
             output.say("nothing was changed; add --execute to apply it");
         }
-        Ok(Exit::failed_if(failed || !refused.is_empty()))
+        Ok(Exit::failed_if(failed || !rejected.is_empty()))
     })
 }
 
-fn tell(args: &Args, partition: &TopicPartition, one: &Ongoing, output: &mut Output) -> anyhow::Result<()> {
+fn report(args: &Args, partition: &TopicPartition, one: &Ongoing, output: &mut Output) -> anyhow::Result<()> {
     let before = one.before();
     if args.json {
         output.json(&json!({

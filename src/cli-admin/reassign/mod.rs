@@ -6,15 +6,15 @@
 
 mod assignment;
 mod balance;
+mod blockers;
 mod cancel;
-mod facts;
 mod plan;
 mod planner;
 mod run;
+mod snapshot;
 mod status;
 mod throttle;
 mod watch;
-mod why;
 
 pub use assignment::parse as read_assignment;
 use clap::Subcommand;

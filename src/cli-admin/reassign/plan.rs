@@ -11,9 +11,9 @@ use klamm_client::{Cluster, ClusterMetadata, Topics};
 use klamm_types::{BrokerId, ByteSize, TopicPartition};
 
 use super::assignment::to_json;
-use super::facts::Sizes;
 use super::ids;
-use super::planner::{self, Broker, Change, Placed, Role, Wishes};
+use super::planner::{self, Broker, Change, CurrentAssignment, PlanOptions, Role};
+use super::snapshot::Sizes;
 
 /// Lines of the table before the rest is only counted.
 const ROWS_MAX: usize = 100;
@@ -75,12 +75,12 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         let Some(placed) = placed(args, &cluster, &metadata, output).await else {
             return Ok(Exit::Failed);
         };
-        let wishes = Wishes {
+        let options = PlanOptions {
             replication_factor: args.replication_factor.map(usize::from),
-            balances: args.balance || args.wishes_nothing(),
+            balances: args.balance || args.has_no_goal(),
             ignores_racks: args.ignore_racks,
         };
-        let changes = planner::plan(&placed, &brokers, wishes)?;
+        let changes = planner::plan(&placed, &brokers, options)?;
         let assignments = changes.iter().map(|change| (&change.partition, change.to.as_slice()));
         output.json(&to_json(assignments))?;
         if !args.quiet {
@@ -91,7 +91,7 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
 }
 
 impl Args {
-    fn wishes_nothing(&self) -> bool {
+    fn has_no_goal(&self) -> bool {
         self.replication_factor.is_none() && self.decommission.is_empty() && self.brokers.is_empty()
     }
 }
@@ -108,16 +108,16 @@ fn roles(args: &Args, registered: &BTreeMap<i32, RegisteredBroker>) -> anyhow::R
         let leaves = args.decommission.contains(&broker.id)
             || (!args.brokers.is_empty() && !args.brokers.contains(&broker.id));
         match (leaves, broker.is_fenced) {
-            (true, _) => Role::Leaves,
-            (false, true) => Role::Keeps,
-            (false, false) => Role::Takes,
+            (true, _) => Role::Excluded,
+            (false, true) => Role::Frozen,
+            (false, false) => Role::Eligible,
         }
     };
     let brokers = registered.values();
     let brokers: Vec<Broker> = brokers
         .map(|broker| Broker { id: broker.id, rack: broker.rack.clone(), role: role(broker) })
         .collect();
-    if !brokers.iter().any(|broker| broker.role == Role::Takes) {
+    if !brokers.iter().any(|broker| broker.role == Role::Eligible) {
         return Err(usage("no broker is left for the replicas"));
     }
     Ok(brokers)
@@ -129,20 +129,20 @@ async fn placed(
     cluster: &Cluster,
     metadata: &ClusterMetadata,
     output: &mut Output,
-) -> Option<Vec<Placed>> {
+) -> Option<Vec<CurrentAssignment>> {
     let of_topic = |topic: &str| {
         let topic = metadata.topics.get(topic)?;
         Some(topic.partitions.iter().map(|one| one.partition).collect::<Vec<_>>())
     };
-    let (meant, complete) = expand(&args.topics, of_topic, output);
-    let meant: BTreeSet<TopicPartition> = meant.into_iter().collect();
+    let (selected, complete) = expand(&args.topics, of_topic, output);
+    let selected: BTreeSet<TopicPartition> = selected.into_iter().collect();
     let mut placed = Vec::new();
     for topic in metadata.topics.values() {
         let Ok(name) = klamm_types::TopicName::new(&topic.name) else { continue };
         for one in &topic.partitions {
             let partition = TopicPartition::new(name.clone(), one.partition);
-            placed.push(Placed {
-                is_planned: args.topics.is_empty() || meant.contains(&partition),
+            placed.push(CurrentAssignment {
+                is_planned: args.topics.is_empty() || selected.contains(&partition),
                 partition,
                 replicas: one.replicas.iter().map(|id| id.0).collect(),
                 size_bytes: 0,
@@ -150,8 +150,8 @@ async fn placed(
         }
     }
     let alive: Vec<BrokerId> = metadata.brokers.keys().copied().collect();
-    let sizes = Sizes::ask(cluster, alive, placed.iter().map(|one| &one.partition)).await;
-    for (broker, why) in &sizes.troubles {
+    let sizes = Sizes::query(cluster, alive, placed.iter().map(|one| &one.partition)).await;
+    for (broker, why) in &sizes.errors {
         output.warn(format_args!("partition sizes are incomplete: broker {broker}: {why}"));
     }
     for one in &mut placed {
@@ -163,7 +163,7 @@ async fn placed(
 }
 
 /// Says what moves, and what brokers have before and after.
-fn explain(placed: &[Placed], brokers: &[Broker], changes: &[Change], output: &mut Output) {
+fn explain(placed: &[CurrentAssignment], brokers: &[Broker], changes: &[Change], output: &mut Output) {
     if changes.is_empty() {
         output.say("no partition has to move");
         return;
@@ -195,7 +195,7 @@ fn explain(placed: &[Placed], brokers: &[Broker], changes: &[Change], output: &m
 }
 
 #[derive(Debug, Default)]
-struct Share {
+struct BrokerLoad {
     before: usize,
     after: usize,
     leads: usize,
@@ -203,9 +203,9 @@ struct Share {
     incoming_bytes: u64,
 }
 
-fn by_broker(placed: &[Placed], brokers: &[Broker], changes: &[Change]) -> Table {
-    let mut shares: BTreeMap<i32, Share> =
-        brokers.iter().map(|broker| (broker.id, Share::default())).collect();
+fn by_broker(placed: &[CurrentAssignment], brokers: &[Broker], changes: &[Change]) -> Table {
+    let mut shares: BTreeMap<i32, BrokerLoad> =
+        brokers.iter().map(|broker| (broker.id, BrokerLoad::default())).collect();
     let changed: BTreeMap<&TopicPartition, &Change> =
         changes.iter().map(|change| (&change.partition, change)).collect();
     for one in placed {

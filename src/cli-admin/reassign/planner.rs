@@ -14,10 +14,10 @@ use super::balance;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Role {
     /// It keeps what it has, and may get more.
-    Takes,
-    Keeps,
+    Eligible,
+    Frozen,
     /// Nothing of what is planned for stays there.
-    Leaves,
+    Excluded,
 }
 
 /// A broker.
@@ -30,7 +30,7 @@ pub(super) struct Broker {
 
 /// A partition as it is.
 #[derive(Debug, Clone)]
-pub(super) struct Placed {
+pub(super) struct CurrentAssignment {
     pub(super) partition: TopicPartition,
     pub(super) replicas: Vec<i32>,
     pub(super) size_bytes: u64,
@@ -40,7 +40,7 @@ pub(super) struct Placed {
 
 /// What is wanted.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Wishes {
+pub(super) struct PlanOptions {
     /// Replicas of each partition; as many as it has, where that is not said.
     pub(super) replication_factor: Option<usize>,
     /// Whether what could stay is moved so that all brokers have as much.
@@ -72,7 +72,7 @@ impl Change {
 
 /// Why there is no plan.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-pub(super) enum NoPlan {
+pub(super) enum PlanError {
     /// Fewer brokers than replicas.
     #[error("{partition} needs {wanted} replicas, but only {there} brokers are eligible")]
     TooFewBrokers {
@@ -89,13 +89,17 @@ pub(super) enum NoPlan {
 }
 
 /// Makes the plan: what changes, in the order of the partitions.
-pub(super) fn plan(placed: &[Placed], brokers: &[Broker], wishes: Wishes) -> Result<Vec<Change>, NoPlan> {
-    let mut layout = Layout::new(placed, brokers, wishes.ignores_racks)?;
+pub(super) fn plan(
+    placed: &[CurrentAssignment],
+    brokers: &[Broker],
+    options: PlanOptions,
+) -> Result<Vec<Change>, PlanError> {
+    let mut layout = Layout::new(placed, brokers, options.ignores_racks)?;
     let planned: Vec<usize> = (0..placed.len()).filter(|&index| placed[index].is_planned).collect();
     for &index in &planned {
-        layout.settle(index, wishes.replication_factor)?;
+        layout.resize(index, options.replication_factor)?;
     }
-    if wishes.balances {
+    if options.balances {
         balance::racks(&mut layout, &planned);
         balance::replicas(&mut layout, &planned);
         balance::leaders(&mut layout, &planned);
@@ -117,7 +121,7 @@ pub(super) fn plan(placed: &[Placed], brokers: &[Broker], wishes: Wishes) -> Res
 
 /// Replicas on brokers while they are being moved about, and what that comes to.
 pub(super) struct Layout<'a> {
-    pub(super) placed: &'a [Placed],
+    pub(super) placed: &'a [CurrentAssignment],
     pub(super) replicas: Vec<Vec<i32>>,
     brokers: BTreeMap<i32, &'a Broker>,
     has_racks: bool,
@@ -129,12 +133,16 @@ pub(super) struct Layout<'a> {
 }
 
 impl<'a> Layout<'a> {
-    fn new(placed: &'a [Placed], brokers: &'a [Broker], ignores_racks: bool) -> Result<Self, NoPlan> {
-        let counting = brokers.iter().filter(|broker| broker.role != Role::Leaves);
+    fn new(
+        placed: &'a [CurrentAssignment],
+        brokers: &'a [Broker],
+        ignores_racks: bool,
+    ) -> Result<Self, PlanError> {
+        let counting = brokers.iter().filter(|broker| broker.role != Role::Excluded);
         let with = counting.clone().find(|broker| broker.rack.is_some());
         let without = counting.clone().find(|broker| broker.rack.is_none());
         if let (Some(with), Some(without), false) = (with, without, ignores_racks) {
-            return Err(NoPlan::SomeRacks { without: without.id, with: with.id });
+            return Err(PlanError::SomeRacks { without: without.id, with: with.id });
         }
         let mut layout = Self {
             placed,
@@ -171,9 +179,9 @@ impl<'a> Layout<'a> {
     }
 
     /// Brokers that may get replicas.
-    pub(super) fn takers(&self) -> Vec<i32> {
-        let takers = self.brokers.values().filter(|broker| broker.role == Role::Takes);
-        takers.map(|broker| broker.id).collect()
+    pub(super) fn eligible_brokers(&self) -> Vec<i32> {
+        let eligible_brokers = self.brokers.values().filter(|broker| broker.role == Role::Eligible);
+        eligible_brokers.map(|broker| broker.id).collect()
     }
 
     pub(super) fn load(&self, id: i32) -> i64 {
@@ -191,7 +199,7 @@ impl<'a> Layout<'a> {
 
     fn role(&self, id: i32) -> Role {
         // Who is not registered any more keeps nothing.
-        self.brokers.get(&id).map_or(Role::Leaves, |broker| broker.role)
+        self.brokers.get(&id).map_or(Role::Excluded, |broker| broker.role)
     }
 
     fn rack(&self, id: i32) -> Option<&str> {
@@ -213,12 +221,12 @@ impl<'a> Layout<'a> {
 
     /// How many racks replicas can be in.
     pub(super) fn racks(&self) -> usize {
-        self.racks_of(&self.takers())
+        self.racks_of(&self.eligible_brokers())
     }
 
     /// Where a further replica of a partition goes that has `replicas`; `None` where no broker is left.
-    pub(super) fn best_taker(&self, index: usize, replicas: &[i32]) -> Option<i32> {
-        let free = self.takers().into_iter().filter(|id| !replicas.contains(id));
+    pub(super) fn best_broker(&self, index: usize, replicas: &[i32]) -> Option<i32> {
+        let free = self.eligible_brokers().into_iter().filter(|id| !replicas.contains(id));
         free.min_by_key(|&id| (self.in_rack_of(id, replicas), self.of_topic(index, id), self.load(id), id))
     }
 
@@ -227,16 +235,17 @@ impl<'a> Layout<'a> {
     fn most_dispensable(&self, index: usize, replicas: &[i32]) -> Option<i32> {
         let others = replicas.iter().copied().skip(1);
         others.max_by_key(|&id| {
-            let is_weak = self.role(id) != Role::Takes;
+            let is_weak = self.role(id) != Role::Eligible;
             (is_weak, self.in_rack_of(id, replicas), self.of_topic(index, id), self.load(id), id)
         })
     }
 
     /// Has a partition keep what may stay, and as many replicas as are wanted.
-    fn settle(&mut self, index: usize, replication_factor: Option<usize>) -> Result<(), NoPlan> {
+    fn resize(&mut self, index: usize, replication_factor: Option<usize>) -> Result<(), PlanError> {
         let before = self.replicas[index].clone();
         let wanted = replication_factor.unwrap_or(before.len());
-        let mut kept: Vec<i32> = before.iter().copied().filter(|&id| self.role(id) != Role::Leaves).collect();
+        let mut kept: Vec<i32> =
+            before.iter().copied().filter(|&id| self.role(id) != Role::Excluded).collect();
         while kept.len() > wanted {
             let Some(dropped) = self.most_dispensable(index, &kept) else { break };
             kept.retain(|&id| id != dropped);
@@ -244,14 +253,14 @@ impl<'a> Layout<'a> {
         // Who comes takes the place of who goes, so that a preferred leader is replaced as one.
         let mut after: Vec<Option<i32>> = before.iter().map(|&id| kept.contains(&id).then_some(id)).collect();
         while kept.len() < wanted {
-            let Some(taker) = self.best_taker(index, &kept) else {
+            let Some(candidate) = self.best_broker(index, &kept) else {
                 let partition = self.placed[index].partition.clone();
-                return Err(NoPlan::TooFewBrokers { partition, wanted, there: kept.len() });
+                return Err(PlanError::TooFewBrokers { partition, wanted, there: kept.len() });
             };
-            kept.push(taker);
+            kept.push(candidate);
             match after.iter_mut().find(|place| place.is_none()) {
-                Some(place) => *place = Some(taker),
-                None => after.push(Some(taker)),
+                Some(place) => *place = Some(candidate),
+                None => after.push(Some(candidate)),
             }
         }
         self.set(index, after.into_iter().flatten().collect());
@@ -284,9 +293,9 @@ mod tests {
         roles.iter().enumerate().map(broker).collect()
     }
 
-    fn placed(name: &str, replicas: &[i32]) -> Placed {
+    fn placed(name: &str, replicas: &[i32]) -> CurrentAssignment {
         let partition = TopicPartition::from_dir_name(name).unwrap();
-        Placed { partition, replicas: replicas.to_vec(), size_bytes: 10, is_planned: true }
+        CurrentAssignment { partition, replicas: replicas.to_vec(), size_bytes: 10, is_planned: true }
     }
 
     fn targets(changes: &[Change]) -> Vec<(String, Vec<i32>)> {
@@ -295,10 +304,10 @@ mod tests {
 
     #[test]
     fn a_decommissioned_broker_is_emptied_and_nothing_else_moves() {
-        use Role::{Leaves, Takes};
+        use Role::{Eligible, Excluded};
         let there = [placed("a-0", &[1, 2]), placed("a-1", &[2, 3]), placed("a-2", &[3, 1])];
-        let brokers = brokers(&[Takes, Takes, Leaves, Takes], None);
-        let changes = plan(&there, &brokers, Wishes::default()).unwrap();
+        let brokers = brokers(&[Eligible, Eligible, Excluded, Eligible], None);
+        let changes = plan(&there, &brokers, PlanOptions::default()).unwrap();
         assert_eq!(
             targets(&changes),
             [("a-1".to_owned(), vec![2, 4]), ("a-2".to_owned(), vec![4, 1])],
@@ -309,46 +318,49 @@ mod tests {
 
     #[test]
     fn a_replication_factor_adds_and_removes_in_other_racks() {
-        use Role::Takes;
+        use Role::Eligible;
         let there = [placed("a-0", &[1])];
-        let brokers = brokers(&[Takes; 4], Some(2));
-        let wishes = Wishes { replication_factor: Some(2), ..Default::default() };
-        let more = plan(&there, &brokers, wishes).unwrap();
+        let brokers = brokers(&[Eligible; 4], Some(2));
+        let options = PlanOptions { replication_factor: Some(2), ..Default::default() };
+        let more = plan(&there, &brokers, options).unwrap();
         assert_eq!(targets(&more), [("a-0".to_owned(), vec![1, 2])], "3 shares the rack of 1");
         let there = [placed("a-0", &[1, 3, 2])];
-        let fewer = plan(&there, &brokers, wishes).unwrap();
+        let fewer = plan(&there, &brokers, options).unwrap();
         assert_eq!(targets(&fewer), [("a-0".to_owned(), vec![1, 2])]);
-        let wishes = Wishes { replication_factor: Some(5), ..Default::default() };
-        let error = plan(&there, &brokers, wishes).unwrap_err();
-        assert!(matches!(error, NoPlan::TooFewBrokers { wanted: 5, there: 4, .. }));
+        let options = PlanOptions { replication_factor: Some(5), ..Default::default() };
+        let error = plan(&there, &brokers, options).unwrap_err();
+        assert!(matches!(error, PlanError::TooFewBrokers { wanted: 5, there: 4, .. }));
     }
 
     #[test]
-    fn a_broker_that_is_down_keeps_and_takes_nothing() {
-        use Role::{Keeps, Takes};
+    fn a_broker_that_is_down_keeps_its_replicas_and_gets_no_new_ones() {
+        use Role::{Eligible, Frozen};
         let there = [placed("a-0", &[1, 3])];
-        let wishes = Wishes { replication_factor: Some(3), ..Default::default() };
-        let some = brokers(&[Takes, Takes, Keeps, Keeps], None);
-        let changes = plan(&there, &some, wishes).unwrap();
+        let options = PlanOptions { replication_factor: Some(3), ..Default::default() };
+        let some = brokers(&[Eligible, Eligible, Frozen, Frozen], None);
+        let changes = plan(&there, &some, options).unwrap();
         assert_eq!(targets(&changes), [("a-0".to_owned(), vec![1, 3, 2])]);
-        assert_eq!(plan(&there, &brokers(&[Takes, Takes, Keeps], None), Wishes::default()).unwrap(), []);
+        assert_eq!(
+            plan(&there, &brokers(&[Eligible, Eligible, Frozen], None), PlanOptions::default()).unwrap(),
+            []
+        );
     }
 
     #[test]
-    fn racks_on_some_brokers_only_are_refused() {
-        let mut some = brokers(&[Role::Takes; 2], Some(2));
+    fn racks_on_only_some_brokers_are_rejected() {
+        let mut some = brokers(&[Role::Eligible; 2], Some(2));
         some[1].rack = None;
         let there = [placed("a-0", &[1])];
         assert_eq!(
-            plan(&there, &some, Wishes::default()).unwrap_err(),
-            NoPlan::SomeRacks { without: 2, with: 1 }
+            plan(&there, &some, PlanOptions::default()).unwrap_err(),
+            PlanError::SomeRacks { without: 2, with: 1 }
         );
-        assert!(plan(&there, &some, Wishes { ignores_racks: true, ..Default::default() }).is_ok());
+        assert!(plan(&there, &some, PlanOptions { ignores_racks: true, ..Default::default() }).is_ok());
     }
 
     /// Random clusters: whatever is wished, the plan is one that a controller accepts and that does what was wished.
     #[test]
-    fn every_plan_holds_what_it_promises() {
+    fn random_plans_satisfy_their_invariants() {
         let seed = std::env::var("KLAMM_SEED").ok().and_then(|seed| seed.parse().ok()).unwrap_or(7);
         let rounds = std::env::var("KLAMM_ROUNDS").ok().and_then(|rounds| rounds.parse().ok()).unwrap_or(300);
         for round in 0..rounds {
@@ -361,10 +373,10 @@ mod tests {
         let mut random = Random(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
         let count = 3 + random.below(5);
         let racks = [None, Some(2), Some(3)][random.below(3)];
-        let mut roles = vec![Role::Takes; count];
+        let mut roles = vec![Role::Eligible; count];
         let decommissions = random.below(5) < 2;
         if decommissions {
-            roles[random.below(count)] = Role::Leaves;
+            roles[random.below(count)] = Role::Excluded;
         }
         let brokers = brokers(&roles, racks);
         let factor = 1 + random.below(3.min(count - usize::from(decommissions)));
@@ -380,12 +392,12 @@ mod tests {
             }
         }
         let balances = random.below(2) == 0;
-        let wishes = Wishes { balances, ..Default::default() };
-        let changes = plan(&there, &brokers, wishes).unwrap();
+        let options = PlanOptions { balances, ..Default::default() };
+        let changes = plan(&there, &brokers, options).unwrap();
         let leaving: BTreeSet<i32> =
-            brokers.iter().filter(|broker| broker.role == Role::Leaves).map(|broker| broker.id).collect();
+            brokers.iter().filter(|broker| broker.role == Role::Excluded).map(|broker| broker.id).collect();
         let mut load: BTreeMap<i32, i64> =
-            brokers.iter().filter(|b| b.role == Role::Takes).map(|b| (b.id, 0)).collect();
+            brokers.iter().filter(|b| b.role == Role::Eligible).map(|b| (b.id, 0)).collect();
         for one in &there {
             let change = changes.iter().find(|change| change.partition == one.partition);
             let after = change.map_or(&one.replicas, |change| &change.to);
@@ -410,6 +422,6 @@ mod tests {
             let (least, most) = (load.values().min().unwrap(), load.values().max().unwrap());
             assert!(most - least <= 1, "seed {seed}: {load:?}");
         }
-        assert_eq!(plan(&there, &brokers, wishes).unwrap(), changes, "seed {seed}: the same again");
+        assert_eq!(plan(&there, &brokers, options).unwrap(), changes, "seed {seed}: the same again");
     }
 }

@@ -14,9 +14,9 @@ use klamm_protocol::messages::alter_partition_reassignments_request::{
 };
 use klamm_types::{TopicPartition, parse_duration, plural};
 
-use super::assignment::{Source, Targets, Wanted};
-use super::facts::{Look, TIMEOUT_MS, ongoing};
+use super::assignment::{RequestedAssignments, Source, Targets};
 use super::ids;
+use super::snapshot::{Snapshot, TIMEOUT_MS, ongoing};
 use super::throttle::{self, Cleared, Moving, Rate};
 use super::watch::Watch;
 
@@ -72,13 +72,13 @@ pub(super) struct Args {
 
 /// Carries it out.
 pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
-    let wanted = Wanted::read(&args.sources)?;
-    let has_begun = Cell::new(false);
+    let requested = RequestedAssignments::read(&args.sources)?;
+    let has_started = Cell::new(false);
     let exit = block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
-        carry_out(args, &cluster, wanted, &has_begun, output).await
+        execute(args, &cluster, requested, &has_started, output).await
     })?;
-    if exit == Exit::Interrupted && has_begun.get() {
+    if exit == Exit::Interrupted && has_started.get() {
         output.say(
             "the reassignment continues in the cluster; run the same command again to wait for completion and remove the \
              throttle",
@@ -87,43 +87,43 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     Ok(exit)
 }
 
-async fn carry_out(
+async fn execute(
     args: &Args,
     cluster: &Cluster,
-    wanted: Wanted,
-    has_begun: &Cell<bool>,
+    requested: RequestedAssignments,
+    has_started: &Cell<bool>,
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
-    let topics: BTreeSet<String> = wanted.topics().into_iter().collect();
-    let look = Look::at(cluster, &topics).await?;
-    let (targets, complete) = wanted.resolve(&look.metadata, output)?;
-    let stands = Stand::of(&look, &targets);
-    let is_possible = check(cluster, &look, &targets, &stands, output).await?;
+    let topics: BTreeSet<String> = requested.topics().into_iter().collect();
+    let snapshot = Snapshot::at(cluster, &topics).await?;
+    let (targets, complete) = requested.resolve(&snapshot.metadata, output)?;
+    let states = State::of(&snapshot, &targets);
+    let is_possible = check(cluster, &snapshot, &targets, &states, output).await?;
     if !(complete && is_possible) {
         output.error("nothing was changed");
         return Ok(Exit::Failed);
     }
     if let Some(path) = &args.rollback {
-        write_rollback(path, &look, &targets)?;
+        write_rollback(path, &snapshot, &targets)?;
     }
-    let moving = moving(&look, &targets);
-    has_begun.set(true);
+    let moving = moving(&snapshot, &targets);
+    has_started.set(true);
     if let (Some(rate), false) = (args.throttle, moving.is_empty()) {
         throttle::set(cluster, rate, &moving, output).await?;
     }
     let to_begin: Vec<&TopicPartition> =
-        targets.keys().filter(|partition| stands[*partition] == Stand::Elsewhere).collect();
-    let refused =
+        targets.keys().filter(|partition| states[*partition] == State::NotStarted).collect();
+    let rejected =
         alter(cluster, to_begin.iter().map(|&partition| (partition, targets.get(partition)))).await?;
-    refused.values().for_each(|error| output.error(error));
-    let mut failed = !refused.is_empty();
-    let begun: Targets =
-        targets.iter().filter(|(partition, _)| !refused.contains_key(*partition)).map(owned).collect();
+    rejected.values().for_each(|error| output.error(error));
+    let mut failed = !rejected.is_empty();
+    let started: Targets =
+        targets.iter().filter(|(partition, _)| !rejected.contains_key(*partition)).map(owned).collect();
     if args.no_wait {
-        output.say(format_args!("reassigning {}", plural(begun.len(), "partition")));
+        output.say(format_args!("reassigning {}", plural(started.len(), "partition")));
         return Ok(Exit::failed_if(failed));
     }
-    let mut watch = Watch::new(cluster, begun, args.json, output);
+    let mut watch = Watch::new(cluster, started, args.json, output);
     let exit = watch.wait(args.give_up_after, output).await?;
     if exit == Exit::Condition {
         return Ok(exit);
@@ -141,35 +141,35 @@ fn owned((partition, replicas): (&TopicPartition, &Vec<i32>)) -> (TopicPartition
 
 /// Where a partition is on the way to what is wanted.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Stand {
+pub(super) enum State {
     Done,
     /// On its way there.
-    UnderWay,
+    InProgress,
     /// On its way to other brokers.
-    GoesElsewhere(Vec<i32>),
+    Conflicting(Vec<i32>),
     /// Not on its way.
-    Elsewhere,
+    NotStarted,
 }
 
-impl Stand {
+impl State {
     /// How all of them stand.
-    pub(super) fn of(look: &Look, targets: &Targets) -> BTreeMap<TopicPartition, Self> {
-        let stand = |partition: &TopicPartition, target: &Vec<i32>| match look.ongoing.get(partition) {
-            Some(ongoing) if ongoing.target() == *target => Self::UnderWay,
-            Some(ongoing) => Self::GoesElsewhere(ongoing.target()),
-            None if look.replicas(partition) == *target => Self::Done,
-            None => Self::Elsewhere,
+    pub(super) fn of(snapshot: &Snapshot, targets: &Targets) -> BTreeMap<TopicPartition, Self> {
+        let state = |partition: &TopicPartition, target: &Vec<i32>| match snapshot.ongoing.get(partition) {
+            Some(ongoing) if ongoing.target() == *target => Self::InProgress,
+            Some(ongoing) => Self::Conflicting(ongoing.target()),
+            None if snapshot.replicas(partition) == *target => Self::Done,
+            None => Self::NotStarted,
         };
-        targets.iter().map(|(partition, target)| (partition.clone(), stand(partition, target))).collect()
+        targets.iter().map(|(partition, target)| (partition.clone(), state(partition, target))).collect()
     }
 }
 
 /// Whether all of it can be begun; says what cannot.
 async fn check(
     cluster: &Cluster,
-    look: &Look,
+    snapshot: &Snapshot,
     targets: &Targets,
-    stands: &BTreeMap<TopicPartition, Stand>,
+    states: &BTreeMap<TopicPartition, State>,
     output: &mut Output,
 ) -> Result<bool, ClientError> {
     let (_, registered) = brokers::registered(cluster).await?;
@@ -184,11 +184,11 @@ async fn check(
                     ids(&there)
                 ));
                 is_possible = false;
-            } else if !look.is_alive(*id) && stands[partition] != Stand::Done {
+            } else if !snapshot.is_alive(*id) && states[partition] != State::Done {
                 down.insert(*id);
             }
         }
-        if let Stand::GoesElsewhere(to) = &stands[partition] {
+        if let State::Conflicting(to) = &states[partition] {
             output.error(format_args!(
                 "{partition} is already being reassigned to {}; 'klamm reassign cancel {}:{}' cancels that",
                 ids(to),
@@ -205,11 +205,11 @@ async fn check(
 }
 
 /// What is copied: what is on its way, and what will be.
-fn moving(look: &Look, targets: &Targets) -> Vec<Moving> {
+fn moving(snapshot: &Snapshot, targets: &Targets) -> Vec<Moving> {
     let one = |(partition, target): (&TopicPartition, &Vec<i32>)| {
-        let sources = match look.ongoing.get(partition) {
+        let sources = match snapshot.ongoing.get(partition) {
             Some(ongoing) => ongoing.before(),
-            None => look.replicas(partition),
+            None => snapshot.replicas(partition),
         };
         let adding: Vec<i32> = target.iter().copied().filter(|id| !sources.contains(id)).collect();
         (!adding.is_empty()).then(|| Moving { partition: partition.clone(), sources, adding })
@@ -217,13 +217,13 @@ fn moving(look: &Look, targets: &Targets) -> Vec<Moving> {
     targets.iter().filter_map(one).collect()
 }
 
-fn write_rollback(path: &str, look: &Look, targets: &Targets) -> anyhow::Result<()> {
+fn write_rollback(path: &str, snapshot: &Snapshot, targets: &Targets) -> anyhow::Result<()> {
     use anyhow::Context as _;
     let before: Targets = targets
         .keys()
         .map(|partition| {
-            let before = look.ongoing.get(partition).map(|ongoing| ongoing.before());
-            (partition.clone(), before.unwrap_or_else(|| look.replicas(partition)))
+            let before = snapshot.ongoing.get(partition).map(|ongoing| ongoing.before());
+            (partition.clone(), before.unwrap_or_else(|| snapshot.replicas(partition)))
         })
         .collect();
     let file = std::fs::File::create_new(path).with_context(|| format!("--rollback {path}"))?;
@@ -235,12 +235,12 @@ fn write_rollback(path: &str, look: &Look, targets: &Targets) -> anyhow::Result<
 /// Asks the controller for these replicas (`None`: to give up what is under way); what it refuses comes back.
 pub(super) async fn alter<'a>(
     cluster: &Cluster,
-    wanted: impl Iterator<Item = (&'a TopicPartition, Option<&'a Vec<i32>>)>,
+    requested: impl Iterator<Item = (&'a TopicPartition, Option<&'a Vec<i32>>)>,
 ) -> Result<BTreeMap<TopicPartition, BrokerError>, ClientError> {
     let mut topics: BTreeMap<&str, Vec<ReassignablePartition>> = BTreeMap::new();
-    let mut asked: Vec<&TopicPartition> = Vec::new();
-    for (partition, replicas) in wanted {
-        asked.push(partition);
+    let mut pending: Vec<&TopicPartition> = Vec::new();
+    for (partition, replicas) in requested {
+        pending.push(partition);
         topics.entry(partition.topic.as_str()).or_default().push(ReassignablePartition {
             partition_index: partition.partition,
             replicas: replicas.cloned(),
@@ -262,29 +262,29 @@ pub(super) async fn alter<'a>(
         ..Default::default()
     };
     // To ask for the same again does nothing, so that what was perhaps done may be asked for again.
-    let answer = cluster
+    let response = cluster
         .retrying(|| async {
-            let answer = cluster.controller(&request).await?;
-            let words = answer.error_message.as_deref();
-            BrokerError::check(answer.error_code, || "the reassignment".to_owned(), words)?;
-            Ok(answer)
+            let response = cluster.controller(&request).await?;
+            let words = response.error_message.as_deref();
+            BrokerError::check(response.error_code, || "the reassignment".to_owned(), words)?;
+            Ok(response)
         })
         .await?;
-    let mut refused = BTreeMap::new();
-    for topic in &answer.responses {
+    let mut rejected = BTreeMap::new();
+    for topic in &response.responses {
         for result in &topic.partitions {
             let is_it = |one: &&&TopicPartition| {
                 one.topic.as_str() == &*topic.name && one.partition == result.partition_index
             };
-            let Some(&partition) = asked.iter().find(is_it) else { continue };
+            let Some(&partition) = pending.iter().find(is_it) else { continue };
             let about = || partition.to_string();
             if let Err(error) = BrokerError::check(result.error_code, about, result.error_message.as_deref())
             {
-                refused.insert(partition.clone(), error);
+                rejected.insert(partition.clone(), error);
             }
         }
     }
-    Ok(refused)
+    Ok(rejected)
 }
 
 /// Takes the throttle of these partitions away, and says so.
@@ -299,7 +299,9 @@ pub(super) async fn remove_throttle(
     match throttle::clear(cluster, &partitions, &others).await? {
         Cleared::Nothing => return Ok(()),
         Cleared::Replicas => {
-            output.say("the throttle of these partitions is removed; the throttle rates remain for other reassignments");
+            output.say(
+                "the throttle of these partitions is removed; the throttle rates remain for other reassignments",
+            );
             return Ok(());
         }
         Cleared::All => {}

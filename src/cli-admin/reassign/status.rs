@@ -9,12 +9,12 @@ use klamm_client::Topics;
 use klamm_types::{BrokerId, ByteSize, TopicPartition};
 use serde_json::json;
 
-use super::assignment::{Source, Targets, Wanted};
-use super::facts::{Copied, Look, ongoing};
+use super::assignment::{RequestedAssignments, Source, Targets};
+use super::blockers::{self, Blocker};
 use super::ids;
-use super::run::Stand;
+use super::run::State;
+use super::snapshot::{Copied, Snapshot, ongoing};
 use super::throttle::Throttles;
-use super::why::{self, Wait};
 
 /// Show reassignments in progress, how much is left to copy, and what they are waiting for.
 #[derive(Debug, clap::Args)]
@@ -46,36 +46,36 @@ struct Row {
     adding: Vec<i32>,
     removing: Vec<i32>,
     copied: Copied,
-    waits: Vec<Wait>,
+    blockers: Vec<Blocker>,
 }
 
 /// Prints it.
 pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
-    let wanted = Wanted::read(&args.sources)?;
+    let requested = RequestedAssignments::read(&args.sources)?;
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
-        let is_asked = !args.sources.is_empty();
-        let (topics, targets, complete) = if is_asked {
-            let topics: BTreeSet<String> = wanted.topics().into_iter().collect();
+        let has_plan = !args.sources.is_empty();
+        let (topics, targets, complete) = if has_plan {
+            let topics: BTreeSet<String> = requested.topics().into_iter().collect();
             let names: Vec<&str> = topics.iter().map(String::as_str).collect();
             let metadata = cluster.metadata(Topics::Named { names: &names, create: false }).await?;
-            let (targets, complete) = wanted.resolve(&metadata, output)?;
+            let (targets, complete) = requested.resolve(&metadata, output)?;
             (topics, targets, complete)
         } else {
             let all = ongoing(&cluster).await?;
             let topics = all.keys().map(|partition| partition.topic.to_string()).collect();
             (topics, all.iter().map(|(partition, one)| (partition.clone(), one.target())).collect(), true)
         };
-        let look = Look::at(&cluster, &topics).await?;
-        let alive: Vec<BrokerId> = match look.ongoing.is_empty() {
+        let snapshot = Snapshot::at(&cluster, &topics).await?;
+        let alive: Vec<BrokerId> = match snapshot.ongoing.is_empty() {
             true => Vec::new(),
-            false => look.metadata.brokers.keys().copied().collect(),
+            false => snapshot.metadata.brokers.keys().copied().collect(),
         };
         let throttles = Throttles::read(&cluster, alive, &topics).await?;
-        let rows = rows(&look, &targets, &throttles);
+        let rows = rows(&snapshot, &targets, &throttles);
         print(args, &rows, output)?;
         let is_done = rows.iter().all(|row| row.state == "done");
-        Ok(match (complete, is_asked && !is_done) {
+        Ok(match (complete, has_plan && !is_done) {
             (false, _) => Exit::Failed,
             (true, true) => Exit::Condition,
             (true, false) => Exit::Done,
@@ -83,26 +83,26 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     })
 }
 
-fn rows(look: &Look, targets: &Targets, throttles: &Throttles) -> Vec<Row> {
-    let stands = Stand::of(look, targets);
-    let row = |(partition, stand): (TopicPartition, Stand)| {
-        let ongoing = look.ongoing.get(&partition);
+fn rows(snapshot: &Snapshot, targets: &Targets, throttles: &Throttles) -> Vec<Row> {
+    let states = State::of(snapshot, targets);
+    let row = |(partition, state): (TopicPartition, State)| {
+        let ongoing = snapshot.ongoing.get(&partition);
         Row {
-            state: match stand {
-                Stand::Done => "done",
-                Stand::UnderWay => "moving",
-                Stand::GoesElsewhere(_) => "moving elsewhere",
-                Stand::Elsewhere => "not begun",
+            state: match state {
+                State::Done => "done",
+                State::InProgress => "moving",
+                State::Conflicting(_) => "moving elsewhere",
+                State::NotStarted => "not begun",
             },
-            replicas: ongoing.map_or_else(|| look.replicas(&partition), |one| one.target()),
+            replicas: ongoing.map_or_else(|| snapshot.replicas(&partition), |one| one.target()),
             adding: ongoing.map(|one| one.adding.clone()).unwrap_or_default(),
             removing: ongoing.map(|one| one.removing.clone()).unwrap_or_default(),
-            copied: look.copied(&partition),
-            waits: why::waits(look, &partition, throttles),
+            copied: snapshot.copied(&partition),
+            blockers: blockers::blockers(snapshot, &partition, throttles),
             partition,
         }
     };
-    stands.into_iter().map(row).collect()
+    states.into_iter().map(row).collect()
 }
 
 fn print(args: &Args, rows: &[Row], output: &mut Output) -> anyhow::Result<()> {
@@ -128,8 +128,8 @@ fn print(args: &Args, rows: &[Row], output: &mut Output) -> anyhow::Result<()> {
                 "removing": row.removing,
                 "size_bytes": row.copied.of,
                 "left_bytes": row.copied.left(),
-                "waits_for": row.waits.iter().map(ToString::to_string).collect::<Vec<_>>(),
-                "needs_help": row.waits.iter().any(Wait::is_trouble),
+                "waits_for": row.blockers.iter().map(ToString::to_string).collect::<Vec<_>>(),
+                "needs_help": row.blockers.iter().any(Blocker::needs_intervention),
             }))?;
             continue;
         }
@@ -146,7 +146,7 @@ fn print(args: &Args, rows: &[Row], output: &mut Output) -> anyhow::Result<()> {
             ids(&row.removing),
             size(row.copied.of),
             size(row.copied.left()),
-            why::in_words(&row.waits),
+            blockers::summarize(&row.blockers),
         ]);
     }
     output.table(&table)?;

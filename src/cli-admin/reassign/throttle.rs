@@ -294,16 +294,16 @@ async fn alter(
         return Ok(());
     }
     let request = IncrementalAlterConfigsRequest { resources, ..Default::default() };
-    let answer = match broker {
+    let response = match broker {
         Some(broker) => cluster.send(broker, &request).await?,
         None => cluster.controller(&request).await?,
     };
-    for response in &answer.responses {
-        let about = || match response.resource_type {
-            BROKER_RESOURCE => format!("broker {}", response.resource_name),
-            _ => format!("topic {}", response.resource_name),
+    for result in &response.responses {
+        let about = || match result.resource_type {
+            BROKER_RESOURCE => format!("broker {}", result.resource_name),
+            _ => format!("topic {}", result.resource_name),
         };
-        BrokerError::check(response.error_code, about, response.error_message.as_deref())?;
+        BrokerError::check(result.error_code, about, result.error_message.as_deref())?;
     }
     Ok(())
 }
@@ -325,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn rates_are_sizes_a_second() {
+    fn rates_are_sizes_per_second() {
         assert_eq!("50MiB".parse(), Ok(Rate(50 << 20)));
         assert_eq!("64KiB/s".parse(), Ok(Rate(64 << 10)));
         for wrong in ["", "x", "0", "1000", "99999999999TiB"] {
@@ -334,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn the_slower_side_counts_where_its_replica_is_named() {
+    fn the_lower_rate_applies_if_its_replica_is_throttled() {
         let (zero, one) = (partition("a-0"), partition("a-1"));
         let set = throttles("0:1", "*");
         assert_eq!(set.rate(&zero, Some(1), 2), Some(5000));
@@ -343,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_of_others_stay() {
+    fn throttled_replicas_of_other_partitions_remain() {
         let ours: BTreeSet<TopicPartition> = [partition("a-1"), partition("b-0")].into();
         let set = throttles("1:1,10:1,0:2", "1:1,1:2");
         let leader = without(&set, "a", 0, &ours).unwrap();

@@ -12,18 +12,18 @@ use klamm_types::{BrokerId, ByteSize, Clock, TopicPartition};
 use serde_json::json;
 
 use super::assignment::Targets;
-use super::facts::{Copied, Look};
+use super::blockers;
 use super::ids;
+use super::snapshot::{Copied, Snapshot};
 use super::throttle::Throttles;
-use super::why;
 
 /// Between two looks, at first and at most.
-const LOOK_MIN: Duration = Duration::from_millis(100);
-const LOOK_MAX: Duration = Duration::from_secs(2);
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(100);
+const POLL_INTERVAL_MAX: Duration = Duration::from_secs(2);
 /// After so long without an answer from any broker the cluster is taken to be gone.
-const UNHEARD_MAX: Duration = Duration::from_secs(300);
+const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(300);
 /// After so long without a byte it is said why.
-const STILL: Duration = Duration::from_secs(5);
+const STALL_THRESHOLD: Duration = Duration::from_secs(5);
 /// How often a partition must be found neither on its way nor there, before that is believed: brokers learn late.
 const LOST_MAX: u32 = 10;
 /// So many partitions get a bar of their own.
@@ -39,7 +39,7 @@ struct Waiting {
     moved: Duration,
     lost: u32,
     /// What was said about it last.
-    said: String,
+    last_reason: String,
     bar: Option<ProgressBar>,
 }
 
@@ -68,7 +68,7 @@ impl<'a> Watch<'a> {
             copied: Copied::default(),
             moved,
             lost: 0,
-            said: String::new(),
+            last_reason: String::new(),
             bar: None,
         };
         Self {
@@ -89,7 +89,7 @@ impl<'a> Watch<'a> {
     /// [`Exit::Condition`] where the time is up.
     ///
     /// # Errors
-    /// Where stdout takes no more, no broker has answered for [`UNHEARD_MAX`], or a broker's refusal that another try
+    /// Where stdout takes no more, no broker has answered for [`UNREACHABLE_TIMEOUT`], or a broker's refusal that another try
     /// does not mend.
     pub(super) async fn wait(
         &mut self,
@@ -97,28 +97,28 @@ impl<'a> Watch<'a> {
         output: &mut Output,
     ) -> anyhow::Result<Exit> {
         let deadline = at_most.map(|at_most| self.clock.elapsed() + at_most);
-        let mut pause = LOOK_MIN;
-        let mut unheard_since = None;
+        let mut pause = POLL_INTERVAL_MIN;
+        let mut unreachable_since = None;
         loop {
-            match Look::at(self.cluster, &self.topics).await {
-                Ok(look) => {
-                    unheard_since = None;
-                    self.take(&look, output)?;
-                    self.complain(&look, output).await;
+            match Snapshot::at(self.cluster, &self.topics).await {
+                Ok(snapshot) => {
+                    unreachable_since = None;
+                    self.take(&snapshot, output)?;
+                    self.report_stalls(&snapshot, output).await;
                 }
                 // Brokers come and go while partitions move.
                 Err(error) if error.is_retriable() => {
                     let now = self.clock.elapsed();
-                    match unheard_since {
+                    match unreachable_since {
                         None => self.bars.suspend(|| output.warn(format_args!("{error}; retrying"))),
-                        Some(since) if now - since >= UNHEARD_MAX => {
+                        Some(since) if now - since >= UNREACHABLE_TIMEOUT => {
                             return Err(anyhow::Error::from(error).context(
                                 "the cluster is not responding; run the same command again later to resume waiting",
                             ));
                         }
                         Some(_) => {}
                     }
-                    unheard_since.get_or_insert(now);
+                    unreachable_since.get_or_insert(now);
                 }
                 Err(error) => return Err(error.into()),
             }
@@ -129,26 +129,26 @@ impl<'a> Watch<'a> {
                 return Ok(Exit::failed_if(self.failed));
             }
             if deadline.is_some_and(|deadline| self.clock.elapsed() >= deadline) {
-                self.give_up(output);
+                self.report_timeout(output);
                 return Ok(Exit::Condition);
             }
             self.clock.wait(pause).await;
-            pause = (pause * 3 / 2).min(LOOK_MAX);
+            pause = (pause * 3 / 2).min(POLL_INTERVAL_MAX);
         }
     }
 
     /// Takes note of what has come.
-    fn take(&mut self, look: &Look, output: &mut Output) -> anyhow::Result<()> {
+    fn take(&mut self, snapshot: &Snapshot, output: &mut Output) -> anyhow::Result<()> {
         let now = self.clock.elapsed();
         let partitions: Vec<TopicPartition> = self.waiting.keys().cloned().collect();
         for partition in partitions {
             let Some(waiting) = self.waiting.get_mut(&partition) else { continue };
-            match look.ongoing.get(&partition) {
+            match snapshot.ongoing.get(&partition) {
                 Some(ongoing) if ongoing.target() == waiting.target => {
-                    let copied = look.copied(&partition);
+                    let copied = snapshot.copied(&partition);
                     if copied.bytes != waiting.copied.bytes {
                         waiting.moved = now;
-                        waiting.said.clear();
+                        waiting.last_reason.clear();
                     }
                     (waiting.copied, waiting.lost) = (copied, 0);
                 }
@@ -156,10 +156,10 @@ impl<'a> Watch<'a> {
                     let why = format!("another reassignment, to {}, has replaced it", ids(&ongoing.target()));
                     self.fail(&partition, &why, output)?;
                 }
-                None if look.replicas(&partition) == waiting.target => self.done(&partition, output)?,
+                None if snapshot.replicas(&partition) == waiting.target => self.done(&partition, output)?,
                 None if waiting.lost < LOST_MAX => waiting.lost += 1,
                 None => {
-                    let there = look.replicas(&partition);
+                    let there = snapshot.replicas(&partition);
                     let why = format!(
                         "the reassignment was canceled or replaced: the replicas are on {}",
                         ids(&there)
@@ -183,7 +183,7 @@ impl<'a> Watch<'a> {
     fn done(&mut self, partition: &TopicPartition, output: &mut Output) -> anyhow::Result<()> {
         let Some(waiting) = self.remove(partition) else { return Ok(()) };
         self.done_bytes += waiting.copied.of;
-        self.tell(partition, &waiting.target, true, output)?;
+        self.report(partition, &waiting.target, true, output)?;
         if !self.json {
             let words = format!("{partition} is on {}", ids(&waiting.target));
             self.bars.suspend(|| output.say(words));
@@ -197,10 +197,10 @@ impl<'a> Watch<'a> {
         self.bars.suspend(|| {
             output.error(format_args!("{partition} will not move to {}: {why}", ids(&waiting.target)));
         });
-        self.tell(partition, &waiting.target, false, output)
+        self.report(partition, &waiting.target, false, output)
     }
 
-    fn tell(
+    fn report(
         &self,
         partition: &TopicPartition,
         target: &[i32],
@@ -220,39 +220,40 @@ impl<'a> Watch<'a> {
     }
 
     /// Says why nothing moves, where nothing does.
-    async fn complain(&mut self, look: &Look, output: &mut Output) {
+    async fn report_stalls(&mut self, snapshot: &Snapshot, output: &mut Output) {
         let now = self.clock.elapsed();
-        let is_still =
-            |waiting: &Waiting| now.saturating_sub(waiting.moved) >= STILL && waiting.said.is_empty();
-        let still: Vec<TopicPartition> = self
+        let is_stalled = |waiting: &Waiting| {
+            now.saturating_sub(waiting.moved) >= STALL_THRESHOLD && waiting.last_reason.is_empty()
+        };
+        let stalled: Vec<TopicPartition> = self
             .waiting
             .iter()
-            .filter(|(partition, waiting)| is_still(waiting) && look.ongoing.contains_key(*partition))
+            .filter(|(partition, waiting)| is_stalled(waiting) && snapshot.ongoing.contains_key(*partition))
             .map(|(partition, _)| partition.clone())
             .collect();
-        if still.is_empty() {
+        if stalled.is_empty() {
             return;
         }
-        let alive: Vec<BrokerId> = still
+        let alive: Vec<BrokerId> = stalled
             .iter()
-            .flat_map(|partition| look.ongoing[partition].replicas.iter().map(|&id| BrokerId(id)))
-            .filter(|id| look.is_alive(id.0))
+            .flat_map(|partition| snapshot.ongoing[partition].replicas.iter().map(|&id| BrokerId(id)))
+            .filter(|id| snapshot.is_alive(id.0))
             .collect::<BTreeSet<_>>()
             .into_iter()
             .collect();
-        let topics: BTreeSet<String> = still.iter().map(|partition| partition.topic.to_string()).collect();
+        let topics: BTreeSet<String> = stalled.iter().map(|partition| partition.topic.to_string()).collect();
         let throttles = Throttles::read(self.cluster, alive, &topics).await.unwrap_or_default();
-        for (place, partition) in still.iter().enumerate() {
-            let reason = why::in_words(&why::waits(look, partition, &throttles));
+        for (place, partition) in stalled.iter().enumerate() {
+            let reason = blockers::summarize(&blockers::blockers(snapshot, partition, &throttles));
             let Some(waiting) = self.waiting.get_mut(partition) else { continue };
             if place < REASONS_MAX {
                 self.bars
                     .suspend(|| output.warn(format_args!("{partition} is making no progress: {reason}")));
             }
-            waiting.said = reason;
+            waiting.last_reason = reason;
         }
-        if still.len() > REASONS_MAX {
-            let more = still.len() - REASONS_MAX;
+        if stalled.len() > REASONS_MAX {
+            let more = stalled.len() - REASONS_MAX;
             let words = format!("{more} more are making no progress; 'klamm reassign status' shows them");
             self.bars.suspend(|| output.warn(words));
         }
@@ -283,7 +284,7 @@ impl<'a> Watch<'a> {
         }
     }
 
-    fn give_up(&self, output: &mut Output) {
+    fn report_timeout(&self, output: &mut Output) {
         let _ = self.bars.clear();
         output.error(format_args!(
             "{} of {} partitions are not done yet; the cluster continues to move them",

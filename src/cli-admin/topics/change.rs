@@ -24,7 +24,7 @@ use klamm_protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTo
 use klamm_types::{ByteSize, TopicName, plural};
 use serde_json::json;
 
-use super::{Chosen, Selection, keep};
+use super::{Selected, Selection, keep};
 
 /// How long the controller may take over one request.
 const TIMEOUT_MS: i32 = 30_000;
@@ -162,9 +162,9 @@ fn parse_assignment(text: &str) -> Result<Assignment, String> {
 /// Creates them.
 pub fn create(args: &CreateArgs, output: &mut Output) -> anyhow::Result<Exit> {
     args.connection.for_writing(output, async |cluster, output| {
-        let answer = cluster.change_topics(|_| create_request(args)).await?;
+        let response = cluster.change_topics(|_| create_request(args)).await?;
         let mut failed = false;
-        for topic in &answer.topics {
+        for topic in &response.topics {
             failed |= !report_created(args, &cluster, topic, output)?;
         }
         Ok(Exit::failed_if(failed))
@@ -263,15 +263,15 @@ fn report_created(
 
 /// Adds partitions.
 pub fn alter(args: &AlterArgs, output: &mut Output) -> anyhow::Result<Exit> {
-    require_choice(&args.selection)?;
+    require_selection(&args.selection)?;
     args.connection.for_changing(output, async |cluster, output| {
-        let (topics, missing) = chosen_topics(&cluster, &args.selection, false, output).await?;
+        let (topics, missing) = selected_topics(&cluster, &args.selection, false, output).await?;
         if topics.is_empty() {
             return Ok(missing);
         }
-        let answer = cluster.change_topics(|_| alter_request(args, &topics)).await?;
+        let response = cluster.change_topics(|_| alter_request(args, &topics)).await?;
         let mut failed = missing != Exit::Done;
-        for result in &answer.results {
+        for result in &response.results {
             let before = topics.iter().find(|topic| topic.topic == *result.name);
             failed |= !report_altered(
                 args,
@@ -338,10 +338,11 @@ fn report_altered(
 
 /// Deletes them, or shows what would be deleted.
 pub fn delete(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<Exit> {
-    require_choice(&args.selection)?;
+    require_selection(&args.selection)?;
     if args.execute {
         return args.connection.for_changing(output, async |cluster, output| {
-            let (topics, missing) = chosen_topics(&cluster, &args.selection, args.if_exists, output).await?;
+            let (topics, missing) =
+                selected_topics(&cluster, &args.selection, args.if_exists, output).await?;
             let failed = execute_deletion(args, &cluster, &topics, output).await?;
             Ok(if failed { Exit::Failed } else { missing })
         });
@@ -350,18 +351,19 @@ pub fn delete(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<Exit> {
         // Showing needs no broker, and no lock.
         Target::Dir(dir) => {
             let directory = Directory::open(&dir)?;
-            let (topics, chosen) = keep(&args.selection, directory.topics()?);
-            let (mut topics, missing) = judge(topics, chosen, &args.selection, args.if_exists, output)?;
-            let troubles = directory.complete(&mut topics);
-            show_deletion(args, &topics, &troubles, output)?;
+            let (topics, selected) = keep(&args.selection, directory.topics()?);
+            let (mut topics, missing) =
+                check_selection(topics, selected, &args.selection, args.if_exists, output)?;
+            let errors = directory.complete(&mut topics);
+            show_deletion(args, &topics, &errors, output)?;
             Ok(missing)
         }
         Target::Cluster(_) => block_on(0, async {
             let cluster = args.connection.cluster(output).await?;
             let (mut topics, missing) =
-                chosen_topics(&cluster, &args.selection, args.if_exists, output).await?;
-            let troubles = view::complete(&cluster, &mut topics).await;
-            show_deletion(args, &topics, &troubles, output)?;
+                selected_topics(&cluster, &args.selection, args.if_exists, output).await?;
+            let errors = view::complete(&cluster, &mut topics).await;
+            show_deletion(args, &topics, &errors, output)?;
             Ok(missing)
         }),
     }
@@ -370,11 +372,11 @@ pub fn delete(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<Exit> {
 fn show_deletion<E: std::fmt::Display>(
     args: &DeleteArgs,
     topics: &[TopicView],
-    troubles: &[E],
+    errors: &[E],
     output: &mut Output,
 ) -> anyhow::Result<()> {
-    for trouble in troubles {
-        output.warn(trouble);
+    for error in errors {
+        output.warn(error);
     }
     for topic in topics {
         let sum =
@@ -426,9 +428,9 @@ async fn execute_deletion(
     if topics.is_empty() {
         return Ok(false);
     }
-    let answer = cluster.change_topics(|version| delete_request(topics, version)).await?;
+    let response = cluster.change_topics(|version| delete_request(topics, version)).await?;
     let mut failed = false;
-    for result in &answer.responses {
+    for result in &response.responses {
         let name = result.name.as_deref().unwrap_or_default();
         let gone =
             args.if_exists && ErrorCode::from_wire(result.error_code) == ErrorCode::UnknownTopicOrPartition;
@@ -453,7 +455,7 @@ async fn execute_deletion(
 }
 
 /// What changes something must be told which topics: all of them is never meant by silence.
-fn require_choice(selection: &Selection) -> anyhow::Result<()> {
+fn require_selection(selection: &Selection) -> anyhow::Result<()> {
     if selection.topics.is_empty() && selection.regex.is_none() {
         return Err(usage("specify the topics: 'TOPIC…' or '--regex REGEX'"));
     }
@@ -461,33 +463,33 @@ fn require_choice(selection: &Selection) -> anyhow::Result<()> {
 }
 
 /// The topics that are meant, and whether all that were named are there.
-async fn chosen_topics(
+async fn selected_topics(
     cluster: &Cluster,
     selection: &Selection,
-    may_miss: bool,
+    ignore_missing: bool,
     output: &mut Output,
 ) -> anyhow::Result<(Vec<TopicView>, Exit)> {
     let existing = view::outline(&*cluster.metadata(Topics::All).await?);
-    let (topics, mut chosen) = keep(selection, existing);
-    chosen.tell_hidden(cluster).await?;
-    judge(topics, chosen, selection, may_miss, output)
+    let (topics, mut selected) = keep(selection, existing);
+    selected.find_unauthorized(cluster).await?;
+    check_selection(topics, selected, selection, ignore_missing, output)
 }
 
-/// Complains of what is not there, unless it `may_miss`. What is hidden may be missing, too.
-fn judge(
+/// Complains of what is not there, unless it `ignore_missing`. What is hidden may be missing, too.
+fn check_selection(
     topics: Vec<TopicView>,
-    mut chosen: Chosen,
+    mut selected: Selected,
     selection: &Selection,
-    may_miss: bool,
+    ignore_missing: bool,
     output: &mut Output,
 ) -> anyhow::Result<(Vec<TopicView>, Exit)> {
-    if may_miss {
-        chosen.missing.clear();
-        for denial in chosen.hidden.drain(..) {
+    if ignore_missing {
+        selected.missing.clear();
+        for denial in selected.hidden.drain(..) {
             output.warn(denial);
         }
     }
-    let exit = chosen.complain(output);
+    let exit = selected.report_missing(output);
     if topics.is_empty() && selection.topics.is_empty() {
         bail!("no topic matches the pattern");
     }

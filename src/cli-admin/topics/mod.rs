@@ -64,43 +64,43 @@ pub struct Selection {
 
 impl Selection {
     /// Of the topics there are (name, whether internal) those that are meant, and the names that are not there.
-    fn choose<'a>(&self, existing: impl IntoIterator<Item = (&'a str, bool)>) -> Chosen {
-        let mut chosen = Chosen { names: Vec::new(), missing: self.topics.clone(), hidden: Vec::new() };
+    fn choose<'a>(&self, existing: impl IntoIterator<Item = (&'a str, bool)>) -> Selected {
+        let mut selected = Selected { names: Vec::new(), missing: self.topics.clone(), hidden: Vec::new() };
         for (name, is_internal) in existing {
             let named = self.topics.iter().any(|topic| topic == name);
-            chosen.missing.retain(|topic| topic != name);
+            selected.missing.retain(|topic| topic != name);
             let visible = self.internal || !is_internal;
             let matched = match &self.regex {
                 Some(regex) => visible && regex.is_match(name),
                 None => visible && self.topics.is_empty(),
             };
             if named || matched {
-                chosen.names.push(name.to_owned());
+                selected.names.push(name.to_owned());
             }
         }
-        chosen
+        selected
     }
 }
 
 /// Those of `topics` that are meant.
-fn keep(selection: &Selection, mut topics: Vec<TopicView>) -> (Vec<TopicView>, Chosen) {
-    let chosen = selection.choose(topics.iter().map(|topic| (topic.topic.as_str(), topic.internal)));
-    topics.retain(|topic| chosen.names.contains(&topic.topic));
-    (topics, chosen)
+fn keep(selection: &Selection, mut topics: Vec<TopicView>) -> (Vec<TopicView>, Selected) {
+    let selected = selection.choose(topics.iter().map(|topic| (topic.topic.as_str(), topic.internal)));
+    topics.retain(|topic| selected.names.contains(&topic.topic));
+    (topics, selected)
 }
 
 /// What a [`Selection`] came to.
 #[derive(Debug, PartialEq, Eq)]
-struct Chosen {
+struct Selected {
     names: Vec<String>,
     missing: Vec<String>,
     /// What is said of each topic that is named, and not for the eyes of whoever asks.
     hidden: Vec<String>,
 }
 
-impl Chosen {
+impl Selected {
     /// Tells what is hidden from what is missing. The list of all topics has neither; a question by name has the reason.
-    async fn tell_hidden(&mut self, cluster: &Cluster) -> anyhow::Result<()> {
+    async fn find_unauthorized(&mut self, cluster: &Cluster) -> anyhow::Result<()> {
         if self.missing.is_empty() {
             return Ok(());
         }
@@ -116,7 +116,7 @@ impl Chosen {
     }
 
     /// Names each topic that was asked for and is not there, or not to be seen.
-    fn complain(&self, output: &mut Output) -> Exit {
+    fn report_missing(&self, output: &mut Output) -> Exit {
         for topic in &self.missing {
             output.error(no_such_topic(topic));
         }
@@ -143,8 +143,8 @@ mod tests {
             internal,
         };
         let existing = [("__consumer_offsets", true), ("orders", false), ("orders.eu", false)];
-        let chosen = selection.choose(existing);
-        (chosen.names, chosen.missing)
+        let selected = selection.choose(existing);
+        (selected.names, selected.missing)
     }
 
     #[test]

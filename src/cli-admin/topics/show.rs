@@ -8,7 +8,7 @@ use klamm_cli_base::topics::{self as view, PartitionView, TopicView};
 use klamm_client::Topics;
 use klamm_types::{ByteSize, TopicName, TopicPartition};
 
-use super::{Chosen, Selection, keep};
+use super::{Selected, Selection, keep};
 
 /// List topics, one per line.
 #[derive(Debug, clap::Args)]
@@ -75,15 +75,15 @@ pub struct DescribeArgs {
 pub fn list(args: &ListArgs, output: &mut Output) -> anyhow::Result<Exit> {
     match args.connection.target()? {
         Target::Dir(dir) => {
-            let (topics, chosen) = keep(&args.selection, Directory::open(&dir)?.topics()?);
-            print_list(args, &topics, &chosen, output)
+            let (topics, selected) = keep(&args.selection, Directory::open(&dir)?.topics()?);
+            print_list(args, &topics, &selected, output)
         }
         Target::Cluster(_) => block_on(0, async {
             let cluster = args.connection.cluster(output).await?;
             let topics = view::outline(&*cluster.metadata(Topics::All).await?);
-            let (topics, mut chosen) = keep(&args.selection, topics);
-            chosen.tell_hidden(&cluster).await?;
-            print_list(args, &topics, &chosen, output)
+            let (topics, mut selected) = keep(&args.selection, topics);
+            selected.find_unauthorized(&cluster).await?;
+            print_list(args, &topics, &selected, output)
         }),
     }
 }
@@ -91,7 +91,7 @@ pub fn list(args: &ListArgs, output: &mut Output) -> anyhow::Result<Exit> {
 fn print_list(
     args: &ListArgs,
     topics: &[TopicView],
-    chosen: &Chosen,
+    selected: &Selected,
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
     for topic in topics {
@@ -107,7 +107,7 @@ fn print_list(
             output.line(&topic.topic)?;
         }
     }
-    Ok(chosen.complain(output))
+    Ok(selected.report_missing(output))
 }
 
 /// Prints everything there is to know.
@@ -115,23 +115,23 @@ pub fn describe(args: &DescribeArgs, output: &mut Output) -> anyhow::Result<Exit
     match args.connection.target()? {
         Target::Dir(dir) => {
             let directory = Directory::open(&dir)?;
-            let (mut topics, chosen) = keep(&args.selection, directory.topics()?);
-            let troubles = directory.complete(&mut topics);
+            let (mut topics, selected) = keep(&args.selection, directory.topics()?);
+            let errors = directory.complete(&mut topics);
             let partitions = partitions_of(&topics);
             directory.warn_of_remote(&partitions, output)?;
             directory.report_damage(&partitions);
             for topic in &topics {
                 directory.report_partitions_elsewhere(&topic.topic);
             }
-            print_descriptions(args, topics, &chosen, &troubles, output)
+            print_descriptions(args, topics, &selected, &errors, output)
         }
         Target::Cluster(_) => block_on(0, async {
             let cluster = args.connection.cluster(output).await?;
             let topics = view::outline(&*cluster.metadata(Topics::All).await?);
-            let (mut topics, mut chosen) = keep(&args.selection, topics);
-            chosen.tell_hidden(&cluster).await?;
-            let troubles = view::complete(&cluster, &mut topics).await;
-            print_descriptions(args, topics, &chosen, &troubles, output)
+            let (mut topics, mut selected) = keep(&args.selection, topics);
+            selected.find_unauthorized(&cluster).await?;
+            let errors = view::complete(&cluster, &mut topics).await;
+            print_descriptions(args, topics, &selected, &errors, output)
         }),
     }
 }
@@ -164,8 +164,8 @@ impl DescribeArgs {
 fn print_descriptions<E: std::fmt::Display>(
     args: &DescribeArgs,
     mut topics: Vec<TopicView>,
-    chosen: &Chosen,
-    troubles: &[E],
+    selected: &Selected,
+    errors: &[E],
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
     for topic in &mut topics {
@@ -186,12 +186,12 @@ fn print_descriptions<E: std::fmt::Display>(
             print_description(topic, output)?;
         }
     }
-    for trouble in troubles {
-        output.error(trouble);
+    for error in errors {
+        output.error(error);
     }
-    let exit = chosen.complain(output);
+    let exit = selected.report_missing(output);
     let is_any_shown = topics.iter().any(|topic| !topic.partitions.is_empty());
-    Ok(match (troubles.is_empty(), exit) {
+    Ok(match (errors.is_empty(), exit) {
         // What could not be asked may be anything: that is a failure before it is a condition.
         (false, _) => Exit::Failed,
         (true, Exit::Done) if args.fail_if_any && is_any_shown => Exit::Condition,

@@ -13,7 +13,7 @@ use klamm_cli_base::partitions::{Partitions, expand_in_cluster};
 use klamm_client::{ClientError, Cluster, Topics};
 use klamm_types::{BrokerId, Clock, SystemClock, TopicName, TopicPartition, parse_duration};
 
-use super::ask::{self, Active, Described, Wanted};
+use super::requests::{self, ActiveProducer, TransactionDescription, TransactionFilter};
 use super::show::active_table;
 
 /// Find hanging transactions: open transactions that no coordinator will complete.
@@ -50,25 +50,25 @@ pub(super) struct Args {
 pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
-        let (partitions, complete) = wanted(args, &cluster, output).await?;
-        let (mut open, mut troubles) =
-            ask::producers(&cluster, &partitions, args.broker.map(BrokerId)).await?;
+        let (partitions, complete) = selected_partitions(args, &cluster, output).await?;
+        let (mut open, mut errors) =
+            requests::producers(&cluster, &partitions, args.broker.map(BrokerId)).await?;
         let oldest =
             SystemClock::new().now_ms() - i64::try_from(args.longer_than.as_millis()).unwrap_or(i64::MAX);
         open.retain(|one| one.start_offset.is_some() && one.last_timestamp < oldest);
-        let (known, more_troubles) = known(&cluster, &open).await?;
-        troubles.extend(more_troubles);
-        open.retain(|one| !is_expected(one, known.get(&one.producer_id)));
-        troubles.iter().for_each(|trouble| output.error(trouble));
+        let (known, more_errors) = known(&cluster, &open).await?;
+        errors.extend(more_errors);
+        open.retain(|one| !is_tracked(one, known.get(&one.producer_id)));
+        errors.iter().for_each(|error| output.error(error));
         match args.json {
             true => open.iter().try_for_each(|one| output.json(one))?,
             false => output.table(&active_table(&open))?,
         }
         // Where not everybody could be asked, what looks forgotten may be known.
-        if !troubles.is_empty() || !complete {
+        if !errors.is_empty() || !complete {
             return Ok(Exit::Failed);
         }
-        if let Some(Active { topic, partition, start_offset: Some(offset), .. }) = open.first() {
+        if let Some(ActiveProducer { topic, partition, start_offset: Some(offset), .. }) = open.first() {
             output.say(format_args!(
                 "'klamm transactions abort {topic}:{partition}={offset} --execute' aborts the first of them"
             ));
@@ -78,7 +78,7 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     })
 }
 
-async fn wanted(
+async fn selected_partitions(
     args: &Args,
     cluster: &Cluster,
     output: &mut Output,
@@ -108,25 +108,25 @@ async fn wanted(
 /// The transactions of these producers, as far as coordinators know them; and who could not be asked.
 pub(super) async fn known(
     cluster: &Cluster,
-    open: &[Active],
-) -> Result<(BTreeMap<i64, Described>, Vec<ClientError>), ClientError> {
+    open: &[ActiveProducer],
+) -> Result<(BTreeMap<i64, TransactionDescription>, Vec<ClientError>), ClientError> {
     let producers: BTreeSet<i64> = open.iter().map(|one| one.producer_id).collect();
     let mut known = BTreeMap::new();
     if producers.is_empty() {
         return Ok((known, Vec::new()));
     }
-    let wanted = Wanted { producer_ids: producers.into_iter().collect(), ..Default::default() };
-    let (listed, troubles) = ask::list(cluster, &wanted).await;
+    let filter = TransactionFilter { producer_ids: producers.into_iter().collect(), ..Default::default() };
+    let (listed, errors) = requests::list(cluster, &filter).await;
     for one in listed {
-        if let Some(described) = ask::describe(cluster, &one.id).await? {
+        if let Some(described) = requests::describe(cluster, &one.id).await? {
             known.insert(one.producer_id, described);
         }
     }
-    Ok((known, troubles))
+    Ok((known, errors))
 }
 
 /// Whether the coordinator will still end the transaction in this partition.
-pub(super) fn is_expected(open: &Active, known: Option<&Described>) -> bool {
+pub(super) fn is_tracked(open: &ActiveProducer, known: Option<&TransactionDescription>) -> bool {
     let partitions = known.and_then(|known| known.partitions.get(&open.topic));
     partitions.is_some_and(|partitions| partitions.contains(&open.partition))
 }
@@ -136,8 +136,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_transaction_hangs_where_its_coordinator_does_not_list_the_partition() {
-        let open = Active {
+    fn a_transaction_hangs_if_its_coordinator_does_not_list_the_partition() {
+        let open = ActiveProducer {
             topic: "orders".to_owned(),
             partition: 1,
             producer_id: 7,
@@ -147,7 +147,7 @@ mod tests {
             last_timestamp: 0,
             start_offset: Some(3),
         };
-        let writes_to = |partitions: &[i32]| Described {
+        let writes_to = |partitions: &[i32]| TransactionDescription {
             id: "import".to_owned(),
             state: "Ongoing".to_owned(),
             producer_id: 7,
@@ -157,8 +157,8 @@ mod tests {
             started: Some(0),
             partitions: BTreeMap::from([("orders".to_owned(), partitions.to_vec())]),
         };
-        assert!(!is_expected(&open, None));
-        assert!(!is_expected(&open, Some(&writes_to(&[0, 2]))));
-        assert!(is_expected(&open, Some(&writes_to(&[0, 1]))));
+        assert!(!is_tracked(&open, None));
+        assert!(!is_tracked(&open, Some(&writes_to(&[0, 2]))));
+        assert!(is_tracked(&open, Some(&writes_to(&[0, 1]))));
     }
 }

@@ -1,8 +1,8 @@
 //! `klamm transactions`: who has transactions, which are open and where, and ending those that nobody ends.
 
-pub mod ask;
-mod end;
+mod abort;
 mod hanging;
+pub mod requests;
 mod show;
 
 use clap::Subcommand;
@@ -32,9 +32,9 @@ enum Action {
     List(show::ListArgs),
     Describe(show::DescribeArgs),
     Producers(show::ProducersArgs),
-    Terminate(end::TerminateArgs),
+    Terminate(abort::TerminateArgs),
     FindHanging(hanging::Args),
-    Abort(end::AbortArgs),
+    Abort(abort::AbortArgs),
 }
 
 pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
@@ -42,8 +42,8 @@ pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
         Action::List(args) => show::list(&args, output),
         Action::Describe(args) => show::describe(&args, output),
         Action::Producers(args) => show::producers(&args, output),
-        Action::Terminate(args) => end::terminate(&args, output),
+        Action::Terminate(args) => abort::terminate(&args, output),
         Action::FindHanging(args) => hanging::run(&args, output),
-        Action::Abort(args) => end::abort(&args, output),
+        Action::Abort(args) => abort::abort(&args, output),
     }
 }

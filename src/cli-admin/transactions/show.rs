@@ -5,11 +5,11 @@ use std::time::Duration;
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::{Output, Table};
-use klamm_cli_base::partitions::{Partitions, expand_in_cluster, in_words};
+use klamm_cli_base::partitions::{Partitions, expand_in_cluster, format_partitions};
 use klamm_types::{BrokerId, Clock, SystemClock, duration_of_ms, parse_duration, print_duration};
 use regex::Regex;
 
-use super::ask::{self, Active, Described, Wanted};
+use super::requests::{self, ActiveProducer, TransactionDescription, TransactionFilter};
 
 /// Kafka's states of transactional ids.
 const STATES: [&str; 8] = [
@@ -68,14 +68,14 @@ pub(super) fn list(args: &ListArgs, output: &mut Output) -> anyhow::Result<Exit>
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
         let millis = |time: Duration| i64::try_from(time.as_millis()).unwrap_or(i64::MAX);
-        let wanted = Wanted {
+        let filter = TransactionFilter {
             states: args.state.iter().map(|&state| state.to_owned()).collect(),
             longer_than_ms: args.longer_than.map(millis),
             ..Default::default()
         };
-        let (mut listed, troubles) = ask::list(&cluster, &wanted).await;
+        let (mut listed, errors) = requests::list(&cluster, &filter).await;
         listed.retain(|one| args.pattern.as_ref().is_none_or(|pattern| pattern.is_match(&one.id)));
-        troubles.iter().for_each(|trouble| output.error(trouble));
+        errors.iter().for_each(|error| output.error(error));
         if args.json {
             listed.iter().try_for_each(|one| output.json(one))?;
         } else {
@@ -86,7 +86,7 @@ pub(super) fn list(args: &ListArgs, output: &mut Output) -> anyhow::Result<Exit>
             }
             output.table(&table)?;
         }
-        Ok(Exit::failed_if(!troubles.is_empty()))
+        Ok(Exit::failed_if(!errors.is_empty()))
     })
 }
 
@@ -115,7 +115,7 @@ pub(super) fn describe(args: &DescribeArgs, output: &mut Output) -> anyhow::Resu
         let cluster = args.connection.cluster(output).await?;
         let (mut described, mut failed) = (Vec::new(), false);
         for id in &args.ids {
-            match ask::describe(&cluster, id).await? {
+            match requests::describe(&cluster, id).await? {
                 Some(one) => described.push(one),
                 None => {
                     failed = true;
@@ -137,7 +137,7 @@ pub(super) fn no_such_id(id: &str) -> String {
 }
 
 /// Transactional ids as a table.
-pub(super) fn described_table(described: &[Described]) -> Table {
+pub(super) fn described_table(described: &[TransactionDescription]) -> Table {
     let now_ms = SystemClock::new().now_ms();
     let headings =
         ["ID", "STATE", ">PRODUCER-ID", ">EPOCH", ">COORDINATOR", ">TIMEOUT", ">OPEN-FOR", "PARTITIONS"];
@@ -151,7 +151,7 @@ pub(super) fn described_table(described: &[Described]) -> Table {
             one.coordinator.to_string(),
             print_millis(one.timeout_ms.into()),
             one.started.map(|started| print_millis(now_ms - started)).unwrap_or_default(),
-            in_words(&one.partitions),
+            format_partitions(&one.partitions),
         ]);
     }
     table
@@ -196,19 +196,20 @@ pub(super) fn producers(args: &ProducersArgs, output: &mut Output) -> anyhow::Re
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
         let (partitions, complete) = expand_in_cluster(&cluster, &args.partitions, output).await?;
-        let (mut active, troubles) = ask::producers(&cluster, &partitions, args.broker.map(BrokerId)).await?;
+        let (mut active, errors) =
+            requests::producers(&cluster, &partitions, args.broker.map(BrokerId)).await?;
         active.retain(|one| !args.open || one.start_offset.is_some());
-        troubles.iter().for_each(|trouble| output.error(trouble));
+        errors.iter().for_each(|error| output.error(error));
         match args.json {
             true => active.iter().try_for_each(|one| output.json(one))?,
             false => output.table(&active_table(&active))?,
         }
-        Ok(Exit::failed_if(!complete || !troubles.is_empty()))
+        Ok(Exit::failed_if(!complete || !errors.is_empty()))
     })
 }
 
 /// Producers as a table.
-pub(super) fn active_table(active: &[Active]) -> Table {
+pub(super) fn active_table(active: &[ActiveProducer]) -> Table {
     let now_ms = SystemClock::new().now_ms();
     let mut table = Table::new([
         "TOPIC",

@@ -192,8 +192,8 @@ async fn set(
 }
 
 async fn alter(cluster: &Cluster, request: AlterUserScramCredentialsRequest) -> anyhow::Result<()> {
-    let answer = cluster.controller(&request).await?;
-    for result in &answer.results {
+    let response = cluster.controller(&request).await?;
+    for result in &response.results {
         let about = || format!("user {}", &*result.user);
         BrokerError::check(result.error_code, about, result.error_message.as_deref())?;
     }

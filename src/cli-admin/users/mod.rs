@@ -82,12 +82,12 @@ async fn of_target(connection: &Connection, output: &mut Output) -> anyhow::Resu
 }
 
 async fn of_cluster(cluster: &Cluster) -> anyhow::Result<Users> {
-    let answer = cluster.any(&DescribeUserScramCredentialsRequest::default()).await?;
+    let response = cluster.any(&DescribeUserScramCredentialsRequest::default()).await?;
     // A cluster without any says so by an error.
-    if ErrorCode::from_wire(answer.error_code) != ErrorCode::ResourceNotFound {
-        BrokerError::check(answer.error_code, || "users".to_owned(), answer.error_message.as_deref())?;
+    if ErrorCode::from_wire(response.error_code) != ErrorCode::ResourceNotFound {
+        BrokerError::check(response.error_code, || "users".to_owned(), response.error_message.as_deref())?;
     }
-    let infos = answer.results.iter().flat_map(|user| {
+    let infos = response.results.iter().flat_map(|user| {
         user.credential_infos.iter().map(|info| (user.user.as_str(), info.mechanism, info.iterations))
     });
     Ok(collect(infos))

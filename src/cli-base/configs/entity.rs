@@ -5,9 +5,9 @@ use std::str::FromStr;
 
 use klamm_types::{BrokerId, TopicName};
 
-use crate::quotas::Holder;
+use crate::quotas::QuotaEntity;
 
-/// The kinds, in the order in which a mistake lists them. Those without one have quotas: see [`Holder`].
+/// The kinds, in the order in which a mistake lists them. Those without one have quotas: see [`QuotaEntity`].
 const KINDS: &[(&str, Option<Kind>)] = &[
     ("topic", Some(Kind::Topic)),
     ("broker", Some(Kind::Broker)),
@@ -30,11 +30,11 @@ enum Kind {
 
 /// Which API keeps an entity's configurations.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Home<'a> {
+pub enum ConfigApi<'a> {
     /// The configuration APIs, under this resource type.
     Configs(i8),
     /// The quota APIs.
-    Quotas(&'a Holder),
+    Quotas(&'a QuotaEntity),
 }
 
 /// One entity.
@@ -43,7 +43,7 @@ pub enum Entity {
     /// A resource of the configuration APIs.
     Resource(Resource),
     /// A user, a client or an address.
-    Holder(Holder),
+    Quota(QuotaEntity),
 }
 
 /// See [`Entity::Resource`].
@@ -57,10 +57,10 @@ pub struct Resource {
 impl Entity {
     /// Where its configurations are kept.
     #[must_use]
-    pub fn home(&self) -> Home<'_> {
+    pub fn api(&self) -> ConfigApi<'_> {
         match self {
-            Self::Holder(holder) => Home::Quotas(holder),
-            Self::Resource(resource) => Home::Configs(match resource.kind {
+            Self::Quota(quota_entity) => ConfigApi::Quotas(quota_entity),
+            Self::Resource(resource) => ConfigApi::Configs(match resource.kind {
                 Kind::Topic => 2,
                 Kind::Broker => 4,
                 Kind::BrokerLogger => 8,
@@ -108,7 +108,7 @@ impl FromStr for Entity {
         // A user's client stands behind a slash.
         let known = |wanted: &str| KINDS.iter().find(|(word, _)| *word == wanted).map(|(_, kind)| *kind);
         if word.split('/').next().and_then(known) == Some(None) {
-            return text.parse().map(Self::Holder);
+            return text.parse().map(Self::Quota);
         }
         let Some(Some(kind)) = known(word) else {
             let known: Vec<String> = KINDS.iter().map(|(known, _)| format!("{known}:NAME")).collect();
@@ -132,7 +132,7 @@ impl FromStr for Entity {
 impl fmt::Display for Entity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Resource { kind, name } = match self {
-            Self::Holder(holder) => return holder.fmt(f),
+            Self::Quota(quota_entity) => return quota_entity.fmt(f),
             Self::Resource(resource) => resource,
         };
         let kind = KINDS.iter().find(|(_, known)| known.as_ref() == Some(kind)).map_or("", |(name, _)| name);
@@ -148,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn entities_parse_and_print_alike() {
+    fn entities_round_trip() {
         for text in [
             "topic:a",
             "broker:1",
@@ -179,6 +179,6 @@ mod tests {
             assert!(bad.parse::<Entity>().is_err(), "{bad:?}");
         }
         assert_eq!("broker:7".parse::<Entity>().unwrap().broker(), Some(BrokerId(7)));
-        assert!(matches!("user:u".parse::<Entity>().unwrap().home(), Home::Quotas(_)));
+        assert!(matches!("user:u".parse::<Entity>().unwrap().api(), ConfigApi::Quotas(_)));
     }
 }

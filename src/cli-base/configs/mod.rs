@@ -3,7 +3,7 @@
 mod entity;
 pub mod needed;
 
-pub use entity::{Entity, Home};
+pub use entity::{ConfigApi, Entity};
 use klamm_client::{BrokerError, Cluster};
 use klamm_config::without_unit;
 use klamm_protocol::messages::describe_configs_response::DescribeConfigsResult;
@@ -168,12 +168,12 @@ pub async fn alter(
         ..Default::default()
     };
     // A broker checks its own settings itself: only it knows what stands in its file.
-    let answer = match entity.broker() {
+    let response = match entity.broker() {
         Some(broker) => cluster.send(broker, &request).await?,
         None => cluster.controller(&request).await?,
     };
-    for response in &answer.responses {
-        BrokerError::check(response.error_code, || entity.to_string(), response.error_message.as_deref())
+    for result in &response.responses {
+        BrokerError::check(result.error_code, || entity.to_string(), result.error_message.as_deref())
             .map_err(|error| explain(error, cluster.options(), "alter-configs", &entity.to_string()))?;
     }
     Ok(())

@@ -15,7 +15,7 @@ use super::{Change, ConfigView, Entity, Operation, alter, views_of};
 use crate::queries;
 
 /// Brokers hear of a change within moments; so often they are asked whether they have.
-const SPREAD_PAUSE: Duration = Duration::from_millis(20);
+const PROPAGATION_POLL_INTERVAL: Duration = Duration::from_millis(20);
 const CREATE_TIMEOUT_MS: i32 = 30_000;
 
 /// All settings of a topic, a group or a broker.
@@ -79,7 +79,7 @@ pub async fn set_for_group(cluster: &Cluster, group: &str, pairs: &[(&str, &str)
     };
     let changes: Vec<Change> = pairs.iter().map(change).collect();
     alter(cluster, &entity, ConfigResourceType::Group.id(), &changes, false).await?;
-    spread(cluster, (ConfigResourceType::Group, group), key, value).await;
+    await_propagation(cluster, (ConfigResourceType::Group, group), key, value).await;
     Ok(())
 }
 
@@ -98,12 +98,12 @@ pub async fn create_topic_with(cluster: &Cluster, name: &str, key: &str) -> Resu
     };
     let request =
         CreateTopicsRequest { topics: vec![topic], timeout_ms: CREATE_TIMEOUT_MS, ..Default::default() };
-    let answer = cluster.controller(&request).await?;
+    let response = cluster.controller(&request).await?;
     // Commands that start together all find the topic missing.
-    for topic in answer.topics.iter().filter(|one| one.error_code != ErrorCode::TopicAlreadyExists.code()) {
+    for topic in response.topics.iter().filter(|one| one.error_code != ErrorCode::TopicAlreadyExists.code()) {
         BrokerError::check(topic.error_code, || format!("topic {name}"), topic.error_message.as_deref())?;
     }
-    spread(cluster, (ConfigResourceType::Topic, name), key, "true").await;
+    await_propagation(cluster, (ConfigResourceType::Topic, name), key, "true").await;
     Ok(())
 }
 
@@ -111,8 +111,8 @@ pub async fn create_topic_with(cluster: &Cluster, name: &str, key: &str) -> Resu
 pub async fn is_unknown_key(cluster: &Cluster, topic: &str, key: &str) -> bool {
     let Ok(entity) = format!("topic:{topic}").parse() else { return false };
     let change = Change { key: key.to_owned(), operation: Operation::Set, value: Some("true".to_owned()) };
-    let refusal = alter(cluster, &entity, ConfigResourceType::Topic.id(), &[change], true).await.err();
-    refusal
+    let rejection = alter(cluster, &entity, ConfigResourceType::Topic.id(), &[change], true).await.err();
+    rejection
         .and_then(|error| error.downcast::<ClientError>().ok())
         .is_some_and(|error| error.code() == Some(ErrorCode::InvalidConfig))
 }
@@ -126,14 +126,14 @@ pub async fn has_topic(cluster: &Cluster, name: &str) -> Result<bool, ClientErro
 }
 
 /// Waits until every broker that answers shows a value.
-async fn spread(cluster: &Cluster, resource: (ConfigResourceType, &str), key: &str, value: &str) {
+async fn await_propagation(cluster: &Cluster, resource: (ConfigResourceType, &str), key: &str, value: &str) {
     let deadline = cluster.clock().elapsed() + cluster.options().patience;
     for &broker in cluster.latest().brokers.keys() {
         while cluster.clock().elapsed() < deadline {
             match Settings::of(cluster, resource, Some(broker)).await {
                 Ok(settings) if settings.is(key, value) => break,
                 Err(error) if error.code() != Some(ErrorCode::UnknownTopicOrPartition) => break,
-                _ => cluster.clock().wait(SPREAD_PAUSE).await,
+                _ => cluster.clock().wait(PROPAGATION_POLL_INTERVAL).await,
             }
         }
     }

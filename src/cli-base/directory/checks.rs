@@ -37,7 +37,7 @@ pub fn require_log_directory(dir: &Path) -> anyhow::Result<()> {
 
 /// Why a partition has no folder here.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Whereabouts {
+enum AbsenceReason {
     OtherBrokers,
     OtherDirectory,
     Lost,
@@ -55,7 +55,7 @@ impl Directory {
 
     /// The same for a command that says by itself which partitions are not here.
     pub fn report_damage_in_logs(&self, partitions: &[TopicPartition]) {
-        for partition in partitions.iter().filter(|partition| self.has_folder(partition)) {
+        for partition in partitions.iter().filter(|partition| self.has_partition_dir(partition)) {
             self.report_damage(std::slice::from_ref(partition));
         }
     }
@@ -82,15 +82,15 @@ impl Directory {
                     .chain(self.unknown_high_watermark(partition, &log))
                     .collect())
             }
-            None => Ok(match self.whereabouts(partition) {
-                Whereabouts::Lost | Whereabouts::OtherDirectory => vec![self.absence(partition)],
-                Whereabouts::OtherBrokers | Whereabouts::NotCreated => Vec::new(),
+            None => Ok(match self.absence_reason(partition) {
+                AbsenceReason::Lost | AbsenceReason::OtherDirectory => vec![self.absence(partition)],
+                AbsenceReason::OtherBrokers | AbsenceReason::NotCreated => Vec::new(),
             }),
         });
         match found {
             Ok(found) => found,
             // A writer has just deleted it.
-            Err(_) if !self.has_folder(partition) => Vec::new(),
+            Err(_) if !self.has_partition_dir(partition) => Vec::new(),
             Err(error) => vec![Finding::new(Severity::Failure, format!("{partition}: {error:#}"))],
         }
     }
@@ -124,15 +124,15 @@ impl Directory {
         (start < end).then(|| Finding::new(severity, text))
     }
 
-    /// The partitions of the topics that `is_meant` which are in this directory, or should be.
-    pub fn own_partitions(&self, is_meant: impl Fn(&str) -> bool) -> Vec<TopicPartition> {
+    /// The partitions of the topics that `is_selected` which are in this directory, or should be.
+    pub fn own_partitions(&self, is_selected: impl Fn(&str) -> bool) -> Vec<TopicPartition> {
         let mut own: Vec<TopicPartition> =
-            self.current_folders().map(|folder| folder.partition.clone()).collect();
+            self.current_partition_dirs().map(|folder| folder.partition.clone()).collect();
         for topic in self.image.iter().flat_map(|image| image.topics().iter()) {
             let all = topic.partitions.keys().map(|number| TopicPartition::new(topic.name.clone(), *number));
-            own.extend(all.filter(|partition| self.whereabouts(partition) == Whereabouts::Lost));
+            own.extend(all.filter(|partition| self.absence_reason(partition) == AbsenceReason::Lost));
         }
-        own.retain(|partition| is_meant(partition.topic.as_str()));
+        own.retain(|partition| is_selected(partition.topic.as_str()));
         own.sort();
         own.dedup();
         own
@@ -149,13 +149,16 @@ impl Directory {
         };
         self.report_partitions_elsewhere(topic);
         let all = numbers.into_iter().map(|number| TopicPartition::new(name.clone(), number));
-        let (here, absent): (Vec<_>, Vec<_>) = all.partition(|partition| self.has_folder(partition));
+        let (here, absent): (Vec<_>, Vec<_>) = all.partition(|partition| self.has_partition_dir(partition));
         for partition in &here {
             self.report_damage_at(partition, EARLIEST);
             self.report_damage_at(partition, LATEST);
         }
-        for whereabouts in [Whereabouts::Lost, Whereabouts::OtherDirectory, Whereabouts::OtherBrokers] {
-            let mut those = absent.iter().filter(|partition| self.whereabouts(partition) == whereabouts);
+        for absence_reason in
+            [AbsenceReason::Lost, AbsenceReason::OtherDirectory, AbsenceReason::OtherBrokers]
+        {
+            let mut those =
+                absent.iter().filter(|partition| self.absence_reason(partition) == absence_reason);
             let Some(first) = those.next() else { continue };
             let subject =
                 format!("the groups in {} of {topic} are omitted", plural(1 + those.count(), "partition"));
@@ -167,19 +170,19 @@ impl Directory {
     /// Why a partition has no folder here, and what to do.
     pub fn absence(&self, partition: &TopicPartition) -> Finding {
         let not_here = format!("{partition} is not in {}", self.path().display());
-        match self.whereabouts(partition) {
-            Whereabouts::OtherBrokers => Finding::new(
+        match self.absence_reason(partition) {
+            AbsenceReason::OtherBrokers => Finding::new(
                 Severity::Warning,
                 format!("{not_here}, but on other brokers: connect to the cluster with -b"),
             ),
-            Whereabouts::OtherDirectory => Finding::new(
+            AbsenceReason::OtherDirectory => Finding::new(
                 Severity::Failure,
                 format!(
                     "{not_here}, but in another log directory of this node: specify that one with -d, or connect to the \
                      node with -b"
                 ),
             ),
-            Whereabouts::Lost => {
+            AbsenceReason::Lost => {
                 let lost = Offset::ZERO..self.reader.recovery_point(partition).unwrap_or_default();
                 let folder = self.path().join(partition.to_string());
                 Finding::of(&Damage::new(
@@ -189,34 +192,34 @@ impl Directory {
                     "the partition directory is missing",
                 ))
             }
-            Whereabouts::NotCreated => Finding::new(Severity::Warning, not_here),
+            AbsenceReason::NotCreated => Finding::new(Severity::Warning, not_here),
         }
     }
 
-    fn has_folder(&self, partition: &TopicPartition) -> bool {
+    fn has_partition_dir(&self, partition: &TopicPartition) -> bool {
         self.path().join(partition.to_string()).exists()
     }
 
-    fn whereabouts(&self, partition: &TopicPartition) -> Whereabouts {
+    fn absence_reason(&self, partition: &TopicPartition) -> AbsenceReason {
         let (Some(registered), Some(node)) = (self.registration(partition), self.node()) else {
-            return Whereabouts::NotCreated;
+            return AbsenceReason::NotCreated;
         };
         let assigned = registered.directory_of(node.0);
         let had_records = self.reader.recovery_point(partition).is_some_and(|point| point > Offset::ZERO);
         if !registered.replicas.contains(&node.0) {
-            Whereabouts::OtherBrokers
+            AbsenceReason::OtherBrokers
         } else if !assigned.is_reserved()
             && self.meta.as_ref().and_then(|meta| meta.directory_id) != Some(assigned)
         {
-            Whereabouts::OtherDirectory
+            AbsenceReason::OtherDirectory
         } else if had_records && !self.reader.is_in_use().unwrap_or(true) {
-            Whereabouts::Lost
+            AbsenceReason::Lost
         } else {
-            Whereabouts::NotCreated
+            AbsenceReason::NotCreated
         }
     }
 
-    pub(super) fn lacks_metadata(&self) -> String {
+    pub(super) fn missing_metadata_message(&self) -> String {
         let path = self.path().display();
         if self.is_metadata_damaged {
             return format!("the metadata log in {path} cannot be read");
@@ -237,13 +240,13 @@ impl Directory {
             [] => format!("topic {topic} may be in another log directory"),
             _ => format!("topic {topic} may have partitions in other log directories, which are omitted"),
         };
-        Finding::new(Severity::Warning, self.lacks_metadata()).about(&subject).report();
+        Finding::new(Severity::Warning, self.missing_metadata_message()).about(&subject).report();
     }
 
     /// For a command that is about all of a topic: without the metadata, a number that is left out shows that
     /// a partition is elsewhere.
     pub fn report_partitions_elsewhere(&self, topic: &str) {
-        let here = self.current_folders().filter(|folder| folder.partition.topic.as_str() == topic);
+        let here = self.current_partition_dirs().filter(|folder| folder.partition.topic.as_str() == topic);
         let absent = (0..).zip(here).find(|(number, folder)| folder.partition.partition != *number);
         if let Some((number, _)) = absent.filter(|_| self.image.is_none() && self.meta.is_some()) {
             let text =
@@ -255,17 +258,17 @@ impl Directory {
     /// Says that a list of the topics is incomplete: without a metadata log, or with one that lacks topics which have folders.
     pub(super) fn report_unlisted_topics(&self) -> anyhow::Result<()> {
         let Some(image) = &self.image else {
-            let is_empty = self.current_folders().next().is_none();
+            let is_empty = self.current_partition_dirs().next().is_none();
             let severity = if is_empty && self.has_served()? { Severity::Failure } else { Severity::Warning };
             if self.meta.is_some() {
-                Finding::new(severity, self.lacks_metadata())
+                Finding::new(severity, self.missing_metadata_message())
                     .about("only the partitions in this directory are known")
                     .report();
             }
             return Ok(());
         };
         let mut unlisted =
-            self.current_folders().filter(|it| image.topic(it.partition.topic.as_str()).is_none());
+            self.current_partition_dirs().filter(|it| image.topic(it.partition.topic.as_str()).is_none());
         let Some(first) = unlisted.next() else { return Ok(()) };
         // A deleted topic's folders go a moment after it, or with the next start.
         if self.is_metadata_damaged || (!self.reader.is_in_use()? && first.path.exists()) {

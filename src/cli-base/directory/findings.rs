@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use crate::exit::Exit;
 use crate::output::Output;
 
-static SAID: Mutex<BTreeMap<String, Severity>> = Mutex::new(BTreeMap::new());
+static REPORTED: Mutex<BTreeMap<String, Severity>> = Mutex::new(BTreeMap::new());
 
 /// What a finding makes of the exit code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,15 +50,15 @@ impl Finding {
     }
 
     /// Counts it as said; `false` where it was before.
-    pub(crate) fn is_news(&self) -> bool {
+    pub(crate) fn mark_reported(&self) -> bool {
         // Whoever says it by other means sees to the exit code too.
-        let mut said = SAID.lock();
-        !said.contains_key(&self.text) && said.insert(self.text.clone(), Severity::Warning).is_none()
+        let mut reported = REPORTED.lock();
+        !reported.contains_key(&self.text) && reported.insert(self.text.clone(), Severity::Warning).is_none()
     }
 
     /// Says it on stderr.
     pub fn report(&self) {
-        if SAID.lock().insert(self.text.clone(), self.severity).is_some() {
+        if REPORTED.lock().insert(self.text.clone(), self.severity).is_some() {
             return;
         }
         match self.severity {
@@ -70,7 +70,7 @@ impl Finding {
 
 /// What a command ends with that would have ended with `exit`.
 pub fn with_findings(exit: Exit) -> Exit {
-    match (exit, SAID.lock().values().max()) {
+    match (exit, REPORTED.lock().values().max()) {
         (Exit::Done | Exit::Damage, Some(Severity::Failure)) => Exit::Failed,
         (Exit::Done, Some(Severity::Damage)) => Exit::Damage,
         (exit, _) => exit,

@@ -31,11 +31,11 @@ pub use lag::unread;
 pub use metadata::read_image;
 pub use records::{PartitionReader, added_readers, note_whole_topics};
 
-use crate::configs::{ConfigView, Entity, Home, SynonymView, views_of_quotas};
+use crate::configs::{ConfigApi, ConfigView, Entity, SynonymView, views_of_quotas};
 use crate::output::Output;
 use crate::partitions::no_such_topic;
 use crate::queries::{EARLIEST, FoundOffset, LATEST, LogDir, MAX_TIMESTAMP, ReplicaSize};
-use crate::quotas::{Holder, Quotas};
+use crate::quotas::{QuotaEntity, Quotas};
 use crate::topics::{PartitionView, TopicView};
 
 /// An opened log directory.
@@ -78,7 +78,10 @@ impl Directory {
                 let is_blank = image.topics().iter().next().is_none();
                 directory.image = Some(image);
                 // A partition's folder is created only after its topic's record is on the disk.
-                if is_blank && directory.current_folders().next().is_some() && log.segments()?.is_empty() {
+                if is_blank
+                    && directory.current_partition_dirs().next().is_some()
+                    && log.segments()?.is_empty()
+                {
                     let nothing = Offset::ZERO..Offset::ZERO;
                     Some(Damage::new(DamageKind::Missing, log.folder(), nothing, "no segment files"))
                 } else {
@@ -120,11 +123,12 @@ impl Directory {
     pub fn log(&self, partition: &TopicPartition) -> anyhow::Result<Option<LogReader>> {
         let topic = partition.topic.as_str();
         let is_tiered = self.image.as_ref().is_some_and(|image| image.is_tiered(topic));
-        let is_alone = self.meta.is_some()
+        let is_single_node = self.meta.is_some()
             && self.image.as_ref().is_some_and(|image| image.brokers().iter().count() == 1);
         let log = self.reader.log(partition)?;
-        Ok(log
-            .map(|log| log.of_topic(self.cleanup_policy(&partition.topic), is_tiered).on_lone_node(is_alone)))
+        Ok(log.map(|log| {
+            log.of_topic(self.cleanup_policy(&partition.topic), is_tiered).on_lone_node(is_single_node)
+        }))
     }
 
     fn cleanup_policy(&self, topic: &TopicName) -> CleanupPolicy {
@@ -202,12 +206,12 @@ impl Directory {
     pub fn topics(&self) -> anyhow::Result<Vec<TopicView>> {
         self.report_unlisted_topics()?;
         match &self.image {
-            Some(image) => Ok(self.topics_of_image(image)),
-            None => self.topics_of_folders(),
+            Some(image) => Ok(self.topics_from_image(image)),
+            None => self.topics_from_partition_dirs(),
         }
     }
 
-    fn topics_of_image(&self, image: &Image) -> Vec<TopicView> {
+    fn topics_from_image(&self, image: &Image) -> Vec<TopicView> {
         let topics = image.topics().iter().map(|topic| TopicView {
             topic: topic.name.to_string(),
             id: Some(topic.id.to_string()),
@@ -233,10 +237,10 @@ impl Directory {
     }
 
     /// Without a metadata log, this node is all that is known of who has the partitions.
-    fn topics_of_folders(&self) -> anyhow::Result<Vec<TopicView>> {
+    fn topics_from_partition_dirs(&self) -> anyhow::Result<Vec<TopicView>> {
         let mut topics: Vec<TopicView> = Vec::new();
         let node: Vec<i32> = self.node().map(|node| node.0).into_iter().collect();
-        for folder in self.current_folders() {
+        for folder in self.current_partition_dirs() {
             let name = &folder.partition.topic;
             if topics.last().is_none_or(|last| last.topic != name.as_str()) {
                 let id = self.log(&folder.partition)?.map(|log| log.topic_id()).transpose()?.flatten();
@@ -258,7 +262,7 @@ impl Directory {
         Ok(topics)
     }
 
-    fn current_folders(&self) -> impl Iterator<Item = &PartitionFolder> {
+    fn current_partition_dirs(&self) -> impl Iterator<Item = &PartitionFolder> {
         let current = self.folders.iter().filter(|folder| folder.kind == FolderKind::Current);
         current.filter(|folder| folder.partition.topic.as_str() != METADATA_TOPIC)
     }
@@ -266,7 +270,7 @@ impl Directory {
     /// Adds offsets and sizes of the partitions that are here, and configurations; returns what could not be
     /// read.
     pub fn complete(&self, topics: &mut [TopicView]) -> Vec<anyhow::Error> {
-        let mut troubles = Vec::new();
+        let mut errors = Vec::new();
         for topic in topics {
             let Ok(name) = TopicName::new(&topic.topic) else { continue };
             if let Some(image) = &self.image {
@@ -278,11 +282,11 @@ impl Directory {
             for view in &mut topic.partitions {
                 let partition = TopicPartition::new(name.clone(), view.partition);
                 if let Err(error) = self.complete_partition(&partition, view) {
-                    troubles.push(error.context(partition.to_string()));
+                    errors.push(error.context(partition.to_string()));
                 }
             }
         }
-        troubles
+        errors
     }
 
     fn complete_partition(&self, partition: &TopicPartition, view: &mut PartitionView) -> anyhow::Result<()> {
@@ -299,7 +303,7 @@ impl Directory {
         if let Some(known) = self.image.as_ref().and_then(|image| image.topic(topic)) {
             return Some(known.partitions.keys().copied().collect::<Vec<_>>()).filter(|all| !all.is_empty());
         }
-        let folders = self.current_folders().filter(|folder| folder.partition.topic.as_str() == topic);
+        let folders = self.current_partition_dirs().filter(|folder| folder.partition.topic.as_str() == topic);
         let here: Vec<i32> = folders.map(|folder| folder.partition.partition).collect();
         if self.image.is_none() {
             self.report_partitions_unknown(topic, &here);
@@ -340,8 +344,8 @@ impl Directory {
         };
         let found = found.filter(|found| found.offset < end);
         // What is missing just before the record may have been the answer.
-        let answer = found.map_or(end, |found| found.offset);
-        let is_before = |damage: &&Damage| (damage.offsets.start..=damage.offsets.end).contains(&answer);
+        let result = found.map_or(end, |found| found.offset);
+        let is_before = |damage: &&Damage| (damage.offsets.start..=damage.offsets.end).contains(&result);
         log.damage_from(Offset::ZERO)?
             .iter()
             .filter(is_before)
@@ -393,14 +397,14 @@ impl Directory {
     }
 
     /// Who has quotas, and which.
-    pub fn quotas(&self) -> anyhow::Result<Vec<(Holder, Quotas)>> {
+    pub fn quotas(&self) -> anyhow::Result<Vec<(QuotaEntity, Quotas)>> {
         let set = self.metadata()?.client_quotas().iter();
-        Ok(set.map(|(entity, quotas)| (Holder::new(entity.clone()), quotas.clone())).collect())
+        Ok(set.map(|(entity, quotas)| (QuotaEntity::new(entity.clone()), quotas.clone())).collect())
     }
 
     /// What the cluster agreed on.
     pub fn metadata(&self) -> anyhow::Result<&Image> {
-        self.image.as_ref().with_context(|| self.lacks_metadata())
+        self.image.as_ref().with_context(|| self.missing_metadata_message())
     }
 
     /// The configurations of an entity. What a broker's own file says is not in its directory.
@@ -410,12 +414,12 @@ impl Directory {
     pub fn configs(&self, entity: &Entity) -> anyhow::Result<Vec<ConfigView>> {
         let image = self.metadata()?;
         let name = entity.name().unwrap_or_default();
-        let kind = match entity.home() {
-            Home::Quotas(holder) => {
-                let set = image.client_quotas().get(holder.parts()).cloned();
+        let kind = match entity.api() {
+            ConfigApi::Quotas(quota_entity) => {
+                let set = image.client_quotas().get(quota_entity.parts()).cloned();
                 return Ok(views_of_quotas(set.unwrap_or_default()));
             }
-            Home::Configs(type_id) => ConfigResourceType::from_id(type_id),
+            ConfigApi::Configs(type_id) => ConfigResourceType::from_id(type_id),
         };
         let own = kind.map(|kind| image.configs(&ConfigResource::new(kind, name))).unwrap_or_default();
         let described = match kind {

@@ -11,7 +11,7 @@ use klamm_storage::reader::{LogCursor, LogReader};
 use klamm_storage::{Damage, DamageKind, RealDisk, StorageError};
 use klamm_types::{Offset, TopicName, TopicPartition, Uuid};
 
-use super::transactions::{Fate, Fates};
+use super::transactions::{TxnOutcome, TxnOutcomes};
 use super::{Directory, Finding, Severity};
 
 /// One partition being read.
@@ -25,7 +25,7 @@ pub struct PartitionReader {
     cursor: LogCursor,
     position: i64,
     read_bytes: usize,
-    fates: Fates,
+    outcomes: TxnOutcomes,
     stage: Stage,
     /// To be said before anything more is read.
     notices: VecDeque<Finding>,
@@ -65,7 +65,7 @@ impl PartitionReader {
             position: assignment.start,
             read_bytes,
             assignment,
-            fates: Fates::default(),
+            outcomes: TxnOutcomes::default(),
             stage: Stage::Opened,
             notices: VecDeque::new(),
             is_of_whole_topic: false,
@@ -111,7 +111,7 @@ impl PartitionReader {
     fn take_notice(&mut self) -> Option<Pulled> {
         // `--tail` reads the same records more than once.
         let Finding { severity, text } =
-            std::iter::from_fn(|| self.notices.pop_front()).find(Finding::is_news)?;
+            std::iter::from_fn(|| self.notices.pop_front()).find(Finding::mark_reported)?;
         Some(match severity {
             Severity::Warning => Pulled::Warning(self.partition(), text),
             Severity::Damage => Pulled::Damage(self.partition(), text),
@@ -169,7 +169,7 @@ impl PartitionReader {
                 self.cursor.seek(Offset(self.position));
                 return self.follow_retention(end);
             }
-            Err(StorageError::Damaged(damage)) => return self.pass(&damage).map(|()| None),
+            Err(StorageError::Damaged(damage)) => return self.skip_damage(&damage).map(|()| None),
             Err(error) => return Err(unreadable(error)),
         };
         let offset = self.position;
@@ -182,7 +182,7 @@ impl PartitionReader {
     }
 
     /// Goes on behind missing records. Behind a corrupt batch that is for the user to decide.
-    fn pass(&mut self, damage: &Damage) -> Result<(), ConsumeError> {
+    fn skip_damage(&mut self, damage: &Damage) -> Result<(), ConsumeError> {
         self.position = self.cursor.next_offset().0;
         if damage.kind == DamageKind::Corrupt {
             let (partition, offset) = (self.assignment.partition.partition, self.position);
@@ -211,7 +211,7 @@ impl PartitionReader {
 
     fn jump(&mut self, to: i64) -> Pulled {
         self.cursor.seek(Offset(to));
-        self.fates = Fates::default();
+        self.outcomes = TxnOutcomes::default();
         Pulled::Jumped { partition: self.partition(), from: std::mem::replace(&mut self.position, to), to }
     }
 
@@ -227,10 +227,10 @@ impl PartitionReader {
             let header =
                 batch.map_err(|source| ConsumeError::Damaged { offset: self.position, source })?.header;
             if is_committed_only && header.is_transactional() && !header.is_control() {
-                match self.fate(&header, Offset(end))? {
-                    Fate::Open => break,
-                    Fate::Aborted => aborted.push((header.producer_id.0, header.base_offset.0)),
-                    Fate::Committed => {}
+                match self.outcome(&header, Offset(end))? {
+                    TxnOutcome::Open => break,
+                    TxnOutcome::Aborted => aborted.push((header.producer_id.0, header.base_offset.0)),
+                    TxnOutcome::Committed => {}
                 }
             }
             whole += header.size();
@@ -253,14 +253,14 @@ impl PartitionReader {
         }))
     }
 
-    fn fate(&mut self, header: &BatchHeader, end: Offset) -> Result<Fate, ConsumeError> {
-        let fate = self.fates.of(header, &self.log, end, &mut self.notices).map_err(unreadable)?;
-        if fate != Fate::Open || self.assignment.end.is_none() {
-            return Ok(fate);
+    fn outcome(&mut self, header: &BatchHeader, end: Offset) -> Result<TxnOutcome, ConsumeError> {
+        let outcome = self.outcomes.of(header, &self.log, end, &mut self.notices).map_err(unreadable)?;
+        if outcome != TxnOutcome::Open || self.assignment.end.is_none() {
+            return Ok(outcome);
         }
         // The marker may lie behind the range that is read.
         let end = self.directory.end_offset(&self.assignment.partition, &self.log).map_err(unreadable)?;
-        self.fates.of(header, &self.log, end, &mut self.notices).map_err(unreadable)
+        self.outcomes.of(header, &self.log, end, &mut self.notices).map_err(unreadable)
     }
 
     /// Whether the folder is gone, or is another topic's.

@@ -15,7 +15,7 @@ const READ_BYTES: usize = 1 << 20;
 
 /// What became of a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Fate {
+pub(super) enum TxnOutcome {
     Open,
     Committed,
     /// Or its marker may be among missing records: what is not known to be committed is not shown.
@@ -24,9 +24,9 @@ pub(super) enum Fate {
 
 /// For each producer, what became of its batches below an offset.
 #[derive(Debug, Default)]
-pub(super) struct Fates(HashMap<ProducerId, (Offset, Fate)>);
+pub(super) struct TxnOutcomes(HashMap<ProducerId, (Offset, TxnOutcome)>);
 
-impl Fates {
+impl TxnOutcomes {
     /// What became of the transaction of a batch, as far as the log before `end` tells.
     pub(super) fn of(
         &mut self,
@@ -34,13 +34,13 @@ impl Fates {
         log: &LogReader,
         end: Offset,
         notices: &mut VecDeque<Finding>,
-    ) -> Result<Fate, StorageError> {
+    ) -> Result<TxnOutcome, StorageError> {
         let (producer, offset) = (header.producer_id, header.base_offset);
-        if let Some((_, fate)) = self.0.get(&producer).filter(|(until, _)| offset < *until) {
-            return Ok(*fate);
+        if let Some((_, outcome)) = self.0.get(&producer).filter(|(until, _)| offset < *until) {
+            return Ok(*outcome);
         }
-        let (until, fate) = match marker_behind(header, log, end) {
-            Ok(None) => return Ok(Fate::Open),
+        let (until, outcome) = match next_marker(header, log, end) {
+            Ok(None) => return Ok(TxnOutcome::Open),
             Ok(Some(marker)) => marker,
             Err(StorageError::Damaged(damage)) => {
                 let text = format!(
@@ -50,21 +50,21 @@ impl Fates {
                     damage.offsets.end + -1
                 );
                 notices.push_back(Finding::new(Severity::Damage, text));
-                (damage.offsets.end, Fate::Aborted)
+                (damage.offsets.end, TxnOutcome::Aborted)
             }
             Err(error) => return Err(error),
         };
-        self.0.insert(producer, (until, fate));
-        Ok(fate)
+        self.0.insert(producer, (until, outcome));
+        Ok(outcome)
     }
 }
 
 /// The offset of the next marker of a batch's producer, and what it says.
-fn marker_behind(
+fn next_marker(
     header: &BatchHeader,
     log: &LogReader,
     end: Offset,
-) -> Result<Option<(Offset, Fate)>, StorageError> {
+) -> Result<Option<(Offset, TxnOutcome)>, StorageError> {
     let mut ahead = log.cursor(header.base_offset);
     loop {
         let bytes = match ahead.read(READ_BYTES, end) {
@@ -76,8 +76,8 @@ fn marker_behind(
         let mut own =
             batches(&bytes).map_while(Result::ok).filter(|it| it.header.producer_id == header.producer_id);
         if let Some(marker) = own.find(|batch| batch.header.is_control()) {
-            let fate = if marker.is_abort_marker() { Fate::Aborted } else { Fate::Committed };
-            return Ok(Some((marker.header.base_offset, fate)));
+            let outcome = if marker.is_abort_marker() { TxnOutcome::Aborted } else { TxnOutcome::Committed };
+            return Ok(Some((marker.header.base_offset, outcome)));
         }
     }
 }

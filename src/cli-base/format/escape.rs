@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_escape_is_an_error() {
+    fn invalid_escapes_are_errors() {
         for bad in ["\\", "\\q", "\\x", "\\x1", "\\xg0", "a\\"] {
             assert!(unescape(bad).is_err(), "{bad}");
         }

@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_printed_is_read_back() {
+    fn printed_records_round_trip() {
         let samples: [Option<&[u8]>; 6] = [
             None,
             Some(b""),
@@ -358,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_named() {
+    fn errors_name_the_invalid_field() {
         for (line, named) in [
             ("", "not JSON"),
             ("[1]", "object"),

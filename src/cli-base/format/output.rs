@@ -437,7 +437,7 @@ mod tests {
     }
 
     #[test]
-    fn every_verb_prints_what_it_says() {
+    fn every_verb_prints_its_field() {
         let cases = [
             ("%t-%p@%o", "orders-3@42"),
             ("%s|%v|%S|%V", "hello|hello|5|5"),
@@ -488,7 +488,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_its_encoding_is_an_error() {
+    fn a_value_that_does_not_fit_its_encoding_is_an_error() {
         let format = OutputFormat::compile("%k{json}", false).unwrap();
         assert!(format.write(&record(), 0, &mut Vec::new()).is_err());
     }

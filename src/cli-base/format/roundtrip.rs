@@ -87,7 +87,7 @@ proptest! {
     }
 
     #[test]
-    fn no_input_makes_a_splitter_panic_or_stand_still(bytes in proptest::collection::vec(any::<u8>(), 1..200)) {
+    fn no_input_makes_a_splitter_panic_or_stall(bytes in proptest::collection::vec(any::<u8>(), 1..200)) {
         let splitters = [
             Splitter::Json,
             Splitter::Format(InputFormat::compile("%K{big16}%k%V{big16}%v%H{byte}%h{%K{byte}%k%V{byte}%v}", true).unwrap()),

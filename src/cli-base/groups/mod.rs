@@ -1,16 +1,16 @@
 //! Groups as a cluster reports them and as a log directory stores them.
 
-pub mod ask;
+pub mod requests;
 pub mod stored;
 pub mod stored_shares;
 pub mod view;
 
 use anyhow::bail;
-pub use ask::describe;
 use klamm_client::{BrokerError, Cluster, Group};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::delete_groups_request::DeleteGroupsRequest;
 use klamm_protocol::messages::delete_groups_response::DeleteGroupsResponse;
+pub use requests::describe;
 pub use stored::{report_unread_damage, report_unread_damage_of};
 pub use view::MemberView;
 

@@ -16,7 +16,7 @@ use klamm_protocol::messages::group_metadata_value::{GroupMetadataValue, MemberM
 use klamm_record::{ControlKey, ControlType, InflateLimits, Scratch, batches};
 use klamm_types::{Offset, TopicName, TopicPartition, Uuid};
 
-use super::view::{GroupView, Listed, MemberView};
+use super::view::{GroupListing, GroupView, MemberView};
 use crate::directory::{Directory, Finding};
 
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
@@ -43,7 +43,7 @@ pub struct StoredGroup {
 
 /// All groups of a directory.
 #[derive(Debug)]
-pub struct Stored {
+pub struct StoredGroups {
     pub directory: Arc<Directory>,
     pub groups: BTreeMap<String, StoredGroup>,
 }
@@ -70,7 +70,7 @@ fn report_unread(dir: &Path, group: &str, is_read: impl Fn(&str) -> bool) -> any
     if damaged.is_empty() {
         return Ok(());
     }
-    let Stored { directory, mut groups } = Stored::read(directory)?;
+    let StoredGroups { directory, mut groups } = StoredGroups::read(directory)?;
     let group = groups.remove(group).unwrap_or_default();
     for partition in &damaged {
         let shared = group.share_offsets.get(partition).and_then(|it| it.as_ref().ok()?.start);
@@ -83,14 +83,14 @@ fn report_unread(dir: &Path, group: &str, is_read: impl Fn(&str) -> bool) -> any
     Ok(())
 }
 
-impl Stored {
+impl StoredGroups {
     /// Reads every partition of the topic that is here.
     pub fn read(directory: Directory) -> anyhow::Result<Self> {
         let mut stored = Self { directory: Arc::new(directory), groups: BTreeMap::new() };
         for partition in stored.directory.coordinator_partitions(OFFSETS_TOPIC)? {
             stored.read_partition(&partition).with_context(|| partition.to_string())?;
         }
-        stored.groups.retain(|_, group| !group.is_nothing());
+        stored.groups.retain(|_, group| !group.is_empty());
         super::stored_shares::add(&mut stored)?;
         Ok(stored)
     }
@@ -111,10 +111,10 @@ impl Stored {
                 while let Some(record) = records.next() {
                     let record = record.with_context(|| format!("offset {at}"))?;
                     if batch.header.is_control() {
-                        let held = pending.remove(&producer).unwrap_or_default();
+                        let buffered = pending.remove(&producer).unwrap_or_default();
                         let key = record.key.and_then(ControlKey::parse);
                         if key.is_some_and(|key| key.kind == ControlType::Commit) {
-                            held.into_iter().for_each(|record| self.apply(record));
+                            buffered.into_iter().for_each(|record| self.apply(record));
                         }
                         continue;
                     }
@@ -245,8 +245,8 @@ impl Stored {
         topics.iter().find(|topic| topic.id == id).map(|topic| topic.name.to_string())
     }
 
-    pub fn list(&self) -> Vec<Listed> {
-        let listed = self.groups.iter().map(|(name, group)| Listed {
+    pub fn list(&self) -> Vec<GroupListing> {
+        let listed = self.groups.iter().map(|(name, group)| GroupListing {
             group: name.clone(),
             kind: group.kind().to_owned(),
             state: group.state().to_owned(),
@@ -284,7 +284,7 @@ impl Stored {
 
 impl StoredGroup {
     /// Whether everything about it has been forgotten.
-    fn is_nothing(&self) -> bool {
+    fn is_empty(&self) -> bool {
         !self.is_share
             && self.offsets.is_empty()
             && self.classic.is_none()

@@ -7,15 +7,15 @@ use klamm_coordinator::share::{Progress, ShareKey};
 use klamm_protocol::in_flight::{InFlight, Unfinished};
 use klamm_types::TopicPartition;
 
-use super::stored::{READ_BYTES, Stored};
+use super::stored::{READ_BYTES, StoredGroups};
 use crate::directory::{Directory, Finding};
 use crate::queries::LATEST;
 
 const STATE_TOPIC: &str = "__share_group_state";
 
 /// Adds to the share groups what the partitions of the topic have that are here.
-pub fn add(stored: &mut Stored) -> anyhow::Result<()> {
-    let Stored { directory, groups } = stored;
+pub fn add(stored: &mut StoredGroups) -> anyhow::Result<()> {
+    let StoredGroups { directory, groups } = stored;
     let mut shard = Shard::default();
     let has_state = groups.values().any(|group| !group.shared.is_empty());
     for partition in if has_state { directory.coordinator_partitions(STATE_TOPIC)? } else { Vec::new() } {

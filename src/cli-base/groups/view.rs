@@ -8,7 +8,7 @@ use serde::{Serialize, Serializer};
 
 /// One group in a list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Listed {
+pub struct GroupListing {
     pub group: String,
     /// `classic`, `consumer`, `share`, `streams`.
     #[serde(rename = "type")]
@@ -76,7 +76,7 @@ pub struct Progress {
     pub lag: Option<i64>,
     /// Something failed, and the log's bounds may be unknown for that reason alone.
     #[serde(skip)]
-    pub is_unanswered: bool,
+    pub lookup_failed: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub metadata: Option<String>,
     /// The open transaction that a group waits for that has read all that is committed.
@@ -115,7 +115,7 @@ impl GroupView {
     }
 
     /// Members in a few words, for a refusal.
-    pub fn members_in_words(&self) -> String {
+    pub fn member_summary(&self) -> String {
         let name =
             |member: &MemberView| format!("{} at {}", member.client, member.host.trim_start_matches('/'));
         let mut names: Vec<String> = self.members.iter().map(name).collect();
@@ -135,7 +135,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn many_members_are_a_few_words() {
+    fn a_long_member_list_is_abbreviated() {
         let member = |client: &str| MemberView {
             client: client.to_owned(),
             host: "/10.0.0.1".to_owned(),
@@ -152,6 +152,6 @@ mod tests {
             members: ["e", "a", "b", "b", "c", "d"].map(member).to_vec(),
         };
         assert!(group.is_active());
-        assert_eq!(group.members_in_words(), "a at 10.0.0.1, b at 10.0.0.1, c at 10.0.0.1, 2 more");
+        assert_eq!(group.member_summary(), "a at 10.0.0.1, b at 10.0.0.1, c at 10.0.0.1, 2 more");
     }
 }

@@ -1,10 +1,10 @@
 //! Reading and changing quotas: DescribeClientQuotas and AlterClientQuotas.
 
-mod holder;
+mod entity;
 
 use std::collections::BTreeMap;
 
-pub use holder::Holder;
+pub use entity::QuotaEntity;
 use klamm_client::{BrokerError, Cluster};
 use klamm_protocol::messages::alter_client_quotas_request as alter;
 use klamm_protocol::messages::describe_client_quotas_request::{ComponentData, DescribeClientQuotasRequest};
@@ -18,8 +18,11 @@ const MATCH_DEFAULT: i8 = 1;
 pub type Quotas = BTreeMap<String, f64>;
 
 /// Who has quotas, and which. Only those that have all parts of `holder`, where one is given.
-pub async fn list(cluster: &Cluster, holder: Option<&Holder>) -> anyhow::Result<Vec<(Holder, Quotas)>> {
-    let parts = holder.into_iter().flat_map(Holder::parts);
+pub async fn list(
+    cluster: &Cluster,
+    quota_entity: Option<&QuotaEntity>,
+) -> anyhow::Result<Vec<(QuotaEntity, Quotas)>> {
+    let parts = quota_entity.into_iter().flat_map(QuotaEntity::parts);
     let components = parts.map(|(kind, name)| ComponentData {
         entity_type: kind.as_str().into(),
         match_type: if name.is_some() { MATCH_EXACT } else { MATCH_DEFAULT },
@@ -27,30 +30,34 @@ pub async fn list(cluster: &Cluster, holder: Option<&Holder>) -> anyhow::Result<
         ..Default::default()
     });
     let request = DescribeClientQuotasRequest { components: components.collect(), ..Default::default() };
-    let answer = cluster.any(&request).await?;
-    BrokerError::check(answer.error_code, || "quotas".to_owned(), answer.error_message.as_deref())?;
-    let mut found: Vec<(Holder, Quotas)> = Vec::new();
-    for entry in answer.entries.into_iter().flatten() {
+    let response = cluster.any(&request).await?;
+    BrokerError::check(response.error_code, || "quotas".to_owned(), response.error_message.as_deref())?;
+    let mut found: Vec<(QuotaEntity, Quotas)> = Vec::new();
+    for entry in response.entries.into_iter().flatten() {
         let part = |part: &EntityData| {
             (part.entity_type.to_string(), part.entity_name.as_ref().map(ToString::to_string))
         };
         let quotas = entry.values.iter().map(|quota| (quota.key.to_string(), quota.value));
-        found.push((Holder::new(entry.entity.iter().map(part)), quotas.collect()));
+        found.push((QuotaEntity::new(entry.entity.iter().map(part)), quotas.collect()));
     }
     found.sort_by(|(one, _), (other, _)| one.cmp(other));
     Ok(found)
 }
 
 /// The quotas that are set for exactly this holder.
-pub async fn of(cluster: &Cluster, holder: &Holder) -> anyhow::Result<Quotas> {
-    let found = list(cluster, Some(holder)).await?;
-    Ok(found.into_iter().find(|(found, _)| found == holder).map(|(_, quotas)| quotas).unwrap_or_default())
+pub async fn of(cluster: &Cluster, quota_entity: &QuotaEntity) -> anyhow::Result<Quotas> {
+    let found = list(cluster, Some(quota_entity)).await?;
+    Ok(found
+        .into_iter()
+        .find(|(found, _)| found == quota_entity)
+        .map(|(_, quotas)| quotas)
+        .unwrap_or_default())
 }
 
 /// Sets quotas, and removes those without a value.
 pub async fn change<'a>(
     cluster: &Cluster,
-    holder: &Holder,
+    quota_entity: &QuotaEntity,
     changes: impl IntoIterator<Item = (&'a str, Option<f64>)>,
     validate_only: bool,
 ) -> anyhow::Result<()> {
@@ -60,7 +67,7 @@ pub async fn change<'a>(
         remove: value.is_none(),
         ..Default::default()
     });
-    let entity = holder.parts().iter().map(|(kind, name)| alter::EntityData {
+    let entity = quota_entity.parts().iter().map(|(kind, name)| alter::EntityData {
         entity_type: kind.as_str().into(),
         entity_name: name.as_deref().map(Into::into),
         ..Default::default()
@@ -68,9 +75,9 @@ pub async fn change<'a>(
     let entry = alter::EntryData { entity: entity.collect(), ops: ops.collect(), ..Default::default() };
     let request =
         alter::AlterClientQuotasRequest { entries: vec![entry], validate_only, ..Default::default() };
-    let answer = cluster.controller(&request).await?;
-    for entry in &answer.entries {
-        BrokerError::check(entry.error_code, || holder.to_string(), entry.error_message.as_deref())?;
+    let response = cluster.controller(&request).await?;
+    for entry in &response.entries {
+        BrokerError::check(entry.error_code, || quota_entity.to_string(), entry.error_message.as_deref())?;
     }
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! The schema registry's client, and records that are encoded and decoded by their schemas.
 
-mod ask;
+mod client;
 mod records;
 
-pub use ask::{Refused, Registry, RegistryArgs, coded};
+pub use client::{Registry, RegistryArgs, RegistryError, percent_encode};
 pub use records::{Decoded, Decoder, Encoder};

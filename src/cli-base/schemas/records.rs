@@ -11,7 +11,7 @@ use klamm_schemas::{Kind, Parsed, REFERENCES_MAX, Referenced, STACK_BYTES, avro,
 use serde_json::Value;
 use tokio::runtime::Handle;
 
-use super::ask::{Refused, Registry, coded};
+use super::client::{Registry, RegistryError, percent_encode};
 
 /// The registry's code for an id that it does not have.
 const NO_SCHEMA: u64 = 40403;
@@ -80,7 +80,7 @@ impl Decoder {
             return Ok(None);
         }
         match self.part(bytes, None) {
-            Err(error) if error.downcast_ref::<Refused>().is_some_and(|it| it.code == NO_SCHEMA) => {
+            Err(error) if error.downcast_ref::<RegistryError>().is_some_and(|it| it.code == NO_SCHEMA) => {
                 self.unknown.insert(id);
                 Ok(None)
             }
@@ -142,14 +142,14 @@ impl Decoder {
 impl Registry {
     /// The answer at `path`, and the schema in it, with all that it refers to.
     async fn parsed(&self, path: &str) -> anyhow::Result<(Value, Parsed)> {
-        let answer = self.ask("GET", path, None).await?;
+        let response = self.request("GET", path, None).await?;
         let text = |value: &Value| value.get("schema").and_then(Value::as_str).unwrap_or_default().to_owned();
-        let kind = answer.get("schemaType").and_then(Value::as_str).map_or(Some(Kind::Avro), Kind::of_name);
+        let kind = response.get("schemaType").and_then(Value::as_str).map_or(Some(Kind::Avro), Kind::of_name);
         let kind = kind.context("unknown schema type")?;
         // Each reference after those that it needs: a schema stays open until all of its own are found.
         let mut found: Vec<(String, String)> = Vec::new();
         let mut seen = HashSet::new();
-        let mut open = vec![(None, references(&answer), answer.clone())];
+        let mut open = vec![(None, references(&response), response.clone())];
         while let Some((_, needed, schema)) = open.last_mut() {
             match needed.pop() {
                 Some((name, subject, version)) if seen.insert(name.clone()) => {
@@ -164,22 +164,23 @@ impl Registry {
                 None => found.extend(open.pop().and_then(|(name, _, schema)| Some((name?, text(&schema))))),
             }
         }
-        let own = text(&answer);
+        let own = text(&response);
         let references: Vec<_> = found.iter().map(|(name, text)| Referenced { name, text }).collect();
         let parsed = on_deep_stack(|| Parsed::read(kind, &own, &references, false))??;
-        Ok((answer, parsed))
+        Ok((response, parsed))
     }
 
     /// The version that `schema` refers to: in its own context, where that has it.
     async fn referred(&self, schema: &Value, subject: &str, version: i64) -> anyhow::Result<Value> {
-        let path = |subject: &str| format!("/subjects/{}/versions/{version}?deleted=true", coded(subject));
+        let path =
+            |subject: &str| format!("/subjects/{}/versions/{version}?deleted=true", percent_encode(subject));
         let near = Subject::seen_from(
             Subject::new(schema["subject"].as_str().unwrap_or_default()).context(),
             subject,
         );
-        match self.ask("GET", &path(near.full()), None).await {
-            Err(_) if near.full() != subject => self.ask("GET", &path(subject), None).await,
-            answer => answer,
+        match self.request("GET", &path(near.full()), None).await {
+            Err(_) if near.full() != subject => self.request("GET", &path(subject), None).await,
+            response => response,
         }
     }
 }
@@ -218,9 +219,9 @@ impl Encoder {
             Some((subject, version)) if is_version(version) => (subject, version),
             _ => (subject, "latest"),
         };
-        let (answer, schema) =
-            registry.parsed(&format!("/subjects/{}/versions/{version}", coded(subject))).await?;
-        let id = answer.get("id").and_then(Value::as_i64).and_then(|id| i32::try_from(id).ok());
+        let (response, schema) =
+            registry.parsed(&format!("/subjects/{}/versions/{version}", percent_encode(subject))).await?;
+        let id = response.get("id").and_then(Value::as_i64).and_then(|id| i32::try_from(id).ok());
         let mut prefix = prefix::of_id(id.context("the registry's response has no schema id")?);
         let mut indexes = Vec::new();
         if let Parsed::Protobuf(document) = &schema {

@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 
 use klamm_cli_base::output::Output;
 
-use super::Shared;
+use super::CommonArgs;
 use super::report::{Report, histogram};
-use super::run::{Lane, Meter, Plan, Taken, drive};
-use super::setup::{Place, places};
+use super::run::{Measurements, Meter, Plan, Worker, drive};
+use super::setup::{PartitionLeader, targets};
 
 /// Measure connection setup: each thread opens and closes connections in a loop.
 #[derive(Debug, clap::Args)]
@@ -18,34 +18,35 @@ Examples:
   klamm bench connect events -c 8 -F client.properties --pid \"$(pgrep -n klamm)\"")]
 pub struct Args {
     #[command(flatten)]
-    pub(super) shared: Shared,
+    pub(super) shared: CommonArgs,
 }
 
 /// Prepares the lanes and drives them.
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Report> {
-    let places = places(&args.shared.connection(), &args.shared.topics, output)?;
+    let targets = targets(&args.shared.connection(), &args.shared.topics, output)?;
     let timeout = args.shared.timeout;
-    let visitor = |index: usize| Visitor { place: places[index % places.len()].clone(), timeout };
-    let lanes = (0..args.shared.connections).map(|index| Box::new(visitor(index)) as Box<dyn Lane>).collect();
+    let connector = |index: usize| Connector { target: targets[index % targets.len()].clone(), timeout };
+    let workers =
+        (0..args.shared.connections).map(|index| Box::new(connector(index)) as Box<dyn Worker>).collect();
     let duration = args.shared.duration.or(Some(super::DURATION_DEFAULT));
-    drive("connect", &args.shared, duration, lanes, output)
+    drive("connect", &args.shared, duration, workers, output)
 }
 
 /// Comes and goes.
-struct Visitor {
-    place: Place,
+struct Connector {
+    target: PartitionLeader,
     timeout: Duration,
 }
 
-impl Lane for Visitor {
-    fn run(&mut self, plan: &Plan, meter: &Meter) -> anyhow::Result<Taken> {
+impl Worker for Connector {
+    fn run(&mut self, plan: &Plan, meter: &Meter) -> anyhow::Result<Measurements> {
         let mut latency = histogram()?;
         loop {
             let begun = Instant::now();
             if plan.is_over(begun) {
-                return Ok(Taken { latency, end_to_end: None });
+                return Ok(Measurements { latency, end_to_end: None });
             }
-            drop(self.place.connect(self.timeout)?);
+            drop(self.target.connect(self.timeout)?);
             if meter.count(0, 0) {
                 latency.saturating_record(begun.elapsed().as_nanos() as u64);
             }

@@ -12,10 +12,10 @@ use klamm_protocol::{Records, frame};
 use klamm_record::{BATCH_HEADER_SIZE, BatchHeader, BatchRef};
 use klamm_types::{ByteSize, parse_duration};
 
-use super::Shared;
+use super::CommonArgs;
 use super::report::{Report, histogram};
-use super::run::{Lane, Meter, Plan, Taken, drive};
-use super::setup::{COMMITTED, EARLIEST, LATEST, Place, UNCOMMITTED, offset_at, places};
+use super::run::{Measurements, Meter, Plan, Worker, drive};
+use super::setup::{COMMITTED, EARLIEST, LATEST, PartitionLeader, UNCOMMITTED, offset_at, targets};
 use super::template::set_correlation_id;
 use super::wire::{Wire, decode, encode};
 
@@ -34,7 +34,7 @@ Examples:
   klamm bench consume events --committed --repeat")]
 pub struct Args {
     #[command(flatten)]
-    pub(super) shared: Shared,
+    pub(super) shared: CommonArgs,
 
     /// Stop after at least this many records over all connections; whole responses are counted
     #[arg(short = 'n', long, value_name = "N", conflicts_with_all = ["duration", "warm_up"])]
@@ -68,7 +68,7 @@ pub struct Args {
 
 /// Prepares the lanes and drives them.
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Report> {
-    let places = places(&args.shared.connection(), &args.shared.topics, output)?;
+    let targets = targets(&args.shared.connection(), &args.shared.topics, output)?;
     let connections = args.shared.connections;
     let limits = Limits {
         max_bytes: i32::try_from(args.max_bytes.0).context("--max-bytes is at most 2147483647")?,
@@ -76,12 +76,12 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Report> {
         max_wait_ms: i32::try_from(args.max_wait.as_millis()).unwrap_or(i32::MAX),
         isolation_level: if args.committed { COMMITTED } else { UNCOMMITTED },
     };
-    let mut lanes: Vec<Box<dyn Lane>> = Vec::new();
+    let mut workers: Vec<Box<dyn Worker>> = Vec::new();
     for index in 0..connections {
         // With more connections than partitions, several read the same one.
-        let own: Vec<&Place> = match places.len() > connections {
-            true => places.iter().skip(index).step_by(connections).collect(),
-            false => vec![&places[index % places.len()]],
+        let own: Vec<&PartitionLeader> = match targets.len() > connections {
+            true => targets.iter().skip(index).step_by(connections).collect(),
+            false => vec![&targets[index % targets.len()]],
         };
         let mut reader = Reader {
             wires: Vec::new(),
@@ -90,16 +90,16 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Report> {
             repeat: args.repeat,
             records_max: args.records.unwrap_or(u64::MAX),
         };
-        for place in own {
-            reader.add(place, &limits, args.shared.timeout)?;
+        for target in own {
+            reader.add(target, &limits, args.shared.timeout)?;
         }
-        lanes.push(Box::new(reader));
+        workers.push(Box::new(reader));
     }
     let duration = match (args.shared.duration, args.repeat) {
         (None, true) if args.records.is_none() => Some(super::DURATION_DEFAULT),
         (duration, _) => duration,
     };
-    drive("consume", &args.shared, duration, lanes, output)
+    drive("consume", &args.shared, duration, workers, output)
 }
 
 /// What a fetch asks for.
@@ -129,7 +129,7 @@ pub struct FetchTemplate {
 
 impl FetchTemplate {
     /// Encodes it in the highest version that both sides know.
-    pub fn new(wire: &Wire, place: &Place, limits: &Limits) -> anyhow::Result<Self> {
+    pub fn new(wire: &Wire, target: &PartitionLeader, limits: &Limits) -> anyhow::Result<Self> {
         let version = wire.version::<FetchRequest>(FETCH_VERSION_MAX)?;
         let request = FetchRequest {
             max_wait_ms: limits.max_wait_ms,
@@ -137,9 +137,9 @@ impl FetchTemplate {
             max_bytes: limits.max_bytes,
             isolation_level: limits.isolation_level,
             topics: vec![FetchTopic {
-                topic: place.topic.as_str().into(),
+                topic: target.topic.as_str().into(),
                 partitions: vec![FetchPartition {
-                    partition: place.partition,
+                    partition: target.partition,
                     fetch_offset: OFFSET_MARK,
                     partition_max_bytes: limits.max_bytes,
                     ..Default::default()
@@ -154,7 +154,7 @@ impl FetchTemplate {
         let mark = OFFSET_MARK.to_be_bytes();
         let offset_at =
             frame.windows(8).position(|window| window == mark).context("no offset in the request")?;
-        let about = format!("{}-{}", place.topic, place.partition);
+        let about = format!("{}-{}", target.topic, target.partition);
         Ok(Self { frame, offset_at, version, about, next_correlation_id: 0, buffer: BytesMut::new() })
     }
 
@@ -166,7 +166,7 @@ impl FetchTemplate {
         &mut self,
         wire: &mut Wire,
         offset: i64,
-        look: impl FnOnce(&[u8]) -> anyhow::Result<T>,
+        inspect: impl FnOnce(&[u8]) -> anyhow::Result<T>,
     ) -> anyhow::Result<T> {
         let id = self.next_correlation_id;
         self.next_correlation_id = id.wrapping_add(1);
@@ -175,26 +175,26 @@ impl FetchTemplate {
         wire.send(&self.frame)?;
         let size = wire.read_frame(&mut self.buffer)?;
         let whole = std::mem::take(&mut self.buffer).freeze();
-        let found = self.read_answer(whole.slice(..size), id, look);
+        let found = self.read_response(whole.slice(..size), id, inspect);
         // Nothing else holds the memory any more.
         self.buffer = whole.try_into_mut().unwrap_or_default();
         found
     }
 
-    fn read_answer<T>(
+    fn read_response<T>(
         &self,
-        answer: Bytes,
+        response: Bytes,
         id: i32,
-        look: impl FnOnce(&[u8]) -> anyhow::Result<T>,
+        inspect: impl FnOnce(&[u8]) -> anyhow::Result<T>,
     ) -> anyhow::Result<T> {
-        let answer = decode::<FetchRequest>(answer, self.version, id)?;
-        BrokerError::check(answer.error_code, || self.about.clone(), None)?;
-        let partition = answer.responses.first().and_then(|topic| topic.partitions.first());
+        let response = decode::<FetchRequest>(response, self.version, id)?;
+        BrokerError::check(response.error_code, || self.about.clone(), None)?;
+        let partition = response.responses.first().and_then(|topic| topic.partitions.first());
         let partition = partition.context("empty Fetch response")?;
         BrokerError::check(partition.error_code, || self.about.clone(), None)?;
         match &partition.records {
-            Some(Records::Inline(records)) => look(records),
-            _ => look(&[]),
+            Some(Records::Inline(records)) => inspect(records),
+            _ => inspect(&[]),
         }
     }
 }
@@ -219,18 +219,18 @@ struct Reader {
 }
 
 impl Reader {
-    fn add(&mut self, place: &Place, limits: &Limits, timeout: Duration) -> anyhow::Result<()> {
-        let index = match self.wires.iter().position(|(address, _)| *address == place.address) {
+    fn add(&mut self, target: &PartitionLeader, limits: &Limits, timeout: Duration) -> anyhow::Result<()> {
+        let index = match self.wires.iter().position(|(address, _)| *address == target.address) {
             Some(index) => index,
             None => {
-                self.wires.push((place.address.clone(), place.connect(timeout)?));
+                self.wires.push((target.address.clone(), target.connect(timeout)?));
                 self.wires.len() - 1
             }
         };
         let wire = &mut self.wires[index].1;
-        let begin = offset_at(wire, place, EARLIEST, limits.isolation_level)?;
-        let end = offset_at(wire, place, LATEST, limits.isolation_level)?;
-        let fetch = FetchTemplate::new(wire, place, limits)?;
+        let begin = offset_at(wire, target, EARLIEST, limits.isolation_level)?;
+        let end = offset_at(wire, target, LATEST, limits.isolation_level)?;
+        let fetch = FetchTemplate::new(wire, target, limits)?;
         if begin < end {
             self.sources.push(Source { wire: index, fetch, begin, end, next: begin });
         }
@@ -238,8 +238,8 @@ impl Reader {
     }
 }
 
-impl Lane for Reader {
-    fn run(&mut self, plan: &Plan, meter: &Meter) -> anyhow::Result<Taken> {
+impl Worker for Reader {
+    fn run(&mut self, plan: &Plan, meter: &Meter) -> anyhow::Result<Measurements> {
         let mut latency = histogram()?;
         let mut turn = 0;
         while !self.sources.is_empty() {
@@ -251,11 +251,11 @@ impl Lane for Reader {
             let source = &mut self.sources[turn];
             let wire = &mut self.wires[source.wire].1;
             let verify = self.verify;
-            let passed = source.fetch.fetch(wire, source.next, |records| pass(records, verify))?;
-            if meter.count(passed.records, passed.bytes) {
+            let totals = source.fetch.fetch(wire, source.next, |records| scan_batches(records, verify))?;
+            if meter.count(totals.records, totals.bytes) {
                 latency.saturating_record(sent_at.elapsed().as_nanos() as u64);
             }
-            source.next = passed.next_offset.unwrap_or(source.next);
+            source.next = totals.next_offset.unwrap_or(source.next);
             if source.next >= source.end {
                 if self.repeat {
                     source.next = source.begin;
@@ -264,31 +264,31 @@ impl Lane for Reader {
                 }
             }
         }
-        Ok(Taken { latency, end_to_end: None })
+        Ok(Measurements { latency, end_to_end: None })
     }
 }
 
 /// What a fetch brought.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Passed {
+struct FetchTotals {
     records: u64,
     bytes: u64,
     next_offset: Option<i64>,
 }
 
 /// Steps over the whole batches of a fetch; a broker may cut the last one off.
-fn pass(mut records: &[u8], verify: bool) -> anyhow::Result<Passed> {
-    let mut passed = Passed::default();
+fn scan_batches(mut records: &[u8], verify: bool) -> anyhow::Result<FetchTotals> {
+    let mut totals = FetchTotals::default();
     while records.len() >= BATCH_HEADER_SIZE {
         let header = BatchHeader::parse(records)?;
         let Some((batch, rest)) = records.split_at_checked(header.size()) else { break };
         if verify {
             BatchRef { header, bytes: batch }.check_crc()?;
         }
-        passed.records += u64::try_from(header.record_count).unwrap_or(0);
-        passed.bytes += batch.len() as u64;
-        passed.next_offset = Some(header.next_offset().0);
+        totals.records += u64::try_from(header.record_count).unwrap_or(0);
+        totals.bytes += batch.len() as u64;
+        totals.next_offset = Some(header.next_offset().0);
         records = rest;
     }
-    Ok(passed)
+    Ok(totals)
 }

@@ -13,13 +13,13 @@ use klamm_record::{BATCH_HEADER_SIZE, BatchHeader, Codec};
 use klamm_types::ByteSize;
 
 use super::consume::{FetchTemplate, Limits};
-use super::produce::{Prepared, Shape, parse_acks};
+use super::produce::{BatchSpec, Prepared, parse_acks};
 use super::report::{Report, histogram};
-use super::run::{Lane, Meter, Plan, Taken, drive};
-use super::setup::{LATEST, Place, UNCOMMITTED, offset_at, places};
+use super::run::{Measurements, Meter, Plan, Worker, drive};
+use super::setup::{LATEST, PartitionLeader, UNCOMMITTED, offset_at, targets};
 use super::template::{next_sequence, seal, set_correlation_id};
 use super::wire::Wire;
-use super::{Shared, at_least_one};
+use super::{CommonArgs, at_least_one};
 
 /// Stamps are looked for in the encoded batch, so that they can be patched there.
 const STAMP_BYTES: usize = 8;
@@ -37,7 +37,7 @@ Examples:
   klamm bench latency events --rate 200 -c 4 --end-to-end --json")]
 pub struct Args {
     #[command(flatten)]
-    pub(super) shared: Shared,
+    pub(super) shared: CommonArgs,
 
     /// Requests per second over all connections, sent on schedule; without this, each request waits for the previous
     /// response
@@ -57,7 +57,7 @@ pub struct Args {
     record_size: ByteSize,
 
     /// Acknowledgments: 1 (the leader) or all (all in-sync replicas)
-    #[arg(short, long, value_name = "1|all", default_value = "all", value_parser = parse_answering_acks)]
+    #[arg(short, long, value_name = "1|all", default_value = "all", value_parser = parse_nonzero_acks)]
     acks: i16,
 
     /// Send as an idempotent producer
@@ -65,7 +65,7 @@ pub struct Args {
     idempotent: bool,
 }
 
-fn parse_answering_acks(text: &str) -> Result<i16, String> {
+fn parse_nonzero_acks(text: &str) -> Result<i16, String> {
     match parse_acks(text) {
         Ok(0) | Err(_) => Err("1 or all is expected: with 0 there is no response to wait for".to_owned()),
         acks => acks,
@@ -79,48 +79,48 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Report> {
             "--end-to-end writes the time into each record: '--record-size' must be at least {STAMPED_VALUE_BYTES_MIN}"
         )));
     }
-    let places = places(&args.shared.connection(), &args.shared.topics, output)?;
+    let targets = targets(&args.shared.connection(), &args.shared.topics, output)?;
     let connections = args.shared.connections;
     let origin = Instant::now();
-    let mut lanes: Vec<Box<dyn Lane>> = Vec::new();
+    let mut workers: Vec<Box<dyn Worker>> = Vec::new();
     let mut acknowledged = Vec::new();
-    for place in &places {
+    for target in &targets {
         // Readers begin at the end, so before the first batch is sent.
         let count = Arc::new(Arrivals::default());
         if args.end_to_end && acknowledged.len() < connections {
             let timeout = args.shared.timeout;
-            lanes.push(Box::new(Tail::prepare(place, Arc::clone(&count), origin, timeout)?));
+            workers.push(Box::new(Tail::prepare(target, Arc::clone(&count), origin, timeout)?));
         }
         acknowledged.push(count);
     }
     for index in 0..connections {
-        let at = index % places.len();
+        let at = index % targets.len();
         let pace = args.rate.map(|rate| Pace::of(index, connections, rate));
-        lanes.push(Box::new(Sender::prepare(
+        workers.push(Box::new(Sender::prepare(
             args,
-            &places[at],
+            &targets[at],
             pace,
             Arc::clone(&acknowledged[at]),
             origin,
         )?));
     }
     for (index, count) in acknowledged.iter().enumerate() {
-        let writers = (0..connections).filter(|lane| lane % places.len() == index).count();
+        let writers = (0..connections).filter(|worker| worker % targets.len() == index).count();
         count.writers.store(writers as u64, Ordering::SeqCst);
     }
     let duration = args.shared.duration.or(Some(super::DURATION_DEFAULT));
-    let mut report = drive("latency", &args.shared, duration, lanes, output)?;
+    let mut report = drive("latency", &args.shared, duration, workers, output)?;
     report.connections = connections;
     Ok(report)
 }
 
 /// A sender for each partition: together `rate` single records a second, each with its time since `origin` in front.
 pub(super) fn stamping_senders(
-    shared: &Shared,
-    places: &[Place],
+    shared: &CommonArgs,
+    targets: &[PartitionLeader],
     (rate, record_size): (usize, ByteSize),
     origin: Instant,
-) -> anyhow::Result<Vec<Box<dyn Lane>>> {
+) -> anyhow::Result<Vec<Box<dyn Worker>>> {
     let record_size = ByteSize(record_size.0.max(STAMPED_VALUE_BYTES_MIN));
     let args = Args {
         shared: shared.clone(),
@@ -131,11 +131,11 @@ pub(super) fn stamping_senders(
         acks: -1,
         idempotent: false,
     };
-    let sender = |(index, place)| {
-        let pace = Pace::of(index, places.len(), rate);
-        Ok(Box::new(Sender::prepare(&args, place, Some(pace), Arc::default(), origin)?) as Box<dyn Lane>)
+    let sender = |(index, target)| {
+        let pace = Pace::of(index, targets.len(), rate);
+        Ok(Box::new(Sender::prepare(&args, target, Some(pace), Arc::default(), origin)?) as Box<dyn Worker>)
     };
-    places.iter().enumerate().map(sender).collect()
+    targets.iter().enumerate().map(sender).collect()
 }
 
 /// What writers tell the reader of their partition.
@@ -159,9 +159,9 @@ struct Pace {
 
 impl Pace {
     /// Of one of so many lanes that send at `rate` together.
-    fn of(index: usize, lanes: usize, rate: usize) -> Self {
-        let interval = Duration::from_secs_f64(lanes as f64 / rate as f64);
-        Self { interval, phase: interval.mul_f64(index as f64 / lanes as f64) }
+    fn of(index: usize, workers: usize, rate: usize) -> Self {
+        let interval = Duration::from_secs_f64(workers as f64 / rate as f64);
+        Self { interval, phase: interval.mul_f64(index as f64 / workers as f64) }
     }
 }
 
@@ -178,12 +178,12 @@ struct Sender {
 impl Sender {
     fn prepare(
         args: &Args,
-        place: &Place,
+        target: &PartitionLeader,
         pace: Option<Pace>,
         arrivals: Arc<Arrivals>,
         origin: Instant,
     ) -> anyhow::Result<Self> {
-        let shape = Shape {
+        let spec = BatchSpec {
             records: args.batch,
             key_bytes: 0,
             value_bytes: usize::try_from(args.record_size.0)?,
@@ -191,10 +191,10 @@ impl Sender {
             acks: args.acks,
             idempotent: args.idempotent,
         };
-        let prepared = Prepared::new(&shape, place, args.shared.timeout)?;
+        let prepared = Prepared::new(&spec, target, args.shared.timeout)?;
         let template = &prepared.template;
         // The last value ends one byte before the batch does: no headers follow it but their count.
-        let stamp_at = template.batch_bytes - 1 - shape.value_bytes;
+        let stamp_at = template.batch_bytes - 1 - spec.value_bytes;
         if args.end_to_end {
             arrivals.batch_bytes.store(template.batch_bytes as u64, Ordering::SeqCst);
             arrivals.stamp_at.store(stamp_at as u64, Ordering::SeqCst);
@@ -221,15 +221,15 @@ impl Sender {
         self.prepared.wire.send(&template.frame)
     }
 
-    fn work(&mut self, plan: &Plan, meter: &Meter) -> anyhow::Result<Taken> {
+    fn work(&mut self, plan: &Plan, meter: &Meter) -> anyhow::Result<Measurements> {
         let mut latency = histogram()?;
-        let mut unanswered: VecDeque<Instant> = VecDeque::new();
+        let mut in_flight: VecDeque<Instant> = VecDeque::new();
         let mut answered = 0u64;
         let mut due = plan.start + self.pace.map_or(Duration::ZERO, |pace| pace.phase);
         loop {
-            self.send_what_is_due(plan, &mut due, &mut unanswered)?;
-            if unanswered.is_empty() && plan.is_over(due.max(Instant::now())) {
-                return Ok(Taken { latency, end_to_end: None });
+            self.send_what_is_due(plan, &mut due, &mut in_flight)?;
+            if in_flight.is_empty() && plan.is_over(due.max(Instant::now())) {
+                return Ok(Measurements { latency, end_to_end: None });
             }
             // Where nothing more will be due, reading itself waits, up to the socket's timeout.
             let more_is_due = self.pace.is_some() && !plan.is_over(due);
@@ -237,12 +237,12 @@ impl Sender {
             if more_is_due && !self.prepared.wire.wait_readable(wait)? {
                 continue;
             }
-            self.prepared.answers.fill(&mut self.prepared.wire)?;
+            self.prepared.responses.fill(&mut self.prepared.wire)?;
             let now = Instant::now();
-            while !unanswered.is_empty() && self.prepared.answers.next(answered as i32)?.is_some() {
+            while !in_flight.is_empty() && self.prepared.responses.next(answered as i32)?.is_some() {
                 answered += 1;
                 self.arrivals.acknowledged.fetch_add(1, Ordering::SeqCst);
-                let Some(was_due) = unanswered.pop_front() else { break };
+                let Some(was_due) = in_flight.pop_front() else { break };
                 let template = &self.prepared.template;
                 if meter.count(u64::from(template.records), template.batch_bytes as u64) {
                     latency.saturating_record((now - was_due).as_nanos() as u64);
@@ -256,27 +256,27 @@ impl Sender {
         &mut self,
         plan: &Plan,
         due: &mut Instant,
-        unanswered: &mut VecDeque<Instant>,
+        in_flight: &mut VecDeque<Instant>,
     ) -> anyhow::Result<()> {
         let now = Instant::now();
         let Some(pace) = self.pace else {
-            if unanswered.is_empty() && !plan.is_over(now) {
+            if in_flight.is_empty() && !plan.is_over(now) {
                 self.send(now)?;
-                unanswered.push_back(now);
+                in_flight.push_back(now);
             }
             return Ok(());
         };
         while *due <= now && !plan.is_over(*due) {
             self.send(*due)?;
-            unanswered.push_back(*due);
+            in_flight.push_back(*due);
             *due += pace.interval;
         }
         Ok(())
     }
 }
 
-impl Lane for Sender {
-    fn run(&mut self, plan: &Plan, meter: &Meter) -> anyhow::Result<Taken> {
+impl Worker for Sender {
+    fn run(&mut self, plan: &Plan, meter: &Meter) -> anyhow::Result<Measurements> {
         // Without this the kernel may wake a schedule 50 µs late.
         let _ = nix::sys::prctl::set_timerslack(1);
         let taken = self.work(plan, meter);
@@ -296,22 +296,22 @@ struct Tail {
 
 impl Tail {
     fn prepare(
-        place: &Place,
+        target: &PartitionLeader,
         arrivals: Arc<Arrivals>,
         origin: Instant,
         timeout: Duration,
     ) -> anyhow::Result<Self> {
-        let mut wire = place.connect(timeout)?;
-        let next = offset_at(&mut wire, place, LATEST, UNCOMMITTED)?;
+        let mut wire = target.connect(timeout)?;
+        let next = offset_at(&mut wire, target, LATEST, UNCOMMITTED)?;
         let limits =
             Limits { max_bytes: 1 << 20, min_bytes: 1, max_wait_ms: 100, isolation_level: UNCOMMITTED };
-        let fetch = FetchTemplate::new(&wire, place, &limits)?;
+        let fetch = FetchTemplate::new(&wire, target, &limits)?;
         Ok(Self { wire, fetch, next, arrivals, origin })
     }
 }
 
-impl Lane for Tail {
-    fn run(&mut self, plan: &Plan, meter: &Meter) -> anyhow::Result<Taken> {
+impl Worker for Tail {
+    fn run(&mut self, plan: &Plan, meter: &Meter) -> anyhow::Result<Measurements> {
         let mut end_to_end = histogram()?;
         let batch_bytes = self.arrivals.batch_bytes.load(Ordering::SeqCst) as usize;
         let stamp_at = self.arrivals.stamp_at.load(Ordering::SeqCst) as usize;
@@ -319,7 +319,7 @@ impl Lane for Tail {
         loop {
             let all_sent = self.arrivals.writers.load(Ordering::SeqCst) == 0;
             if all_sent && arrived >= self.arrivals.acknowledged.load(Ordering::SeqCst) {
-                return Ok(Taken { latency: histogram()?, end_to_end: Some(end_to_end) });
+                return Ok(Measurements { latency: histogram()?, end_to_end: Some(end_to_end) });
             }
             let stamps = self.fetch.fetch(&mut self.wire, self.next, |records| {
                 stamps(records, batch_bytes, stamp_at, &mut self.next)

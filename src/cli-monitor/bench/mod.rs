@@ -60,7 +60,7 @@ enum Bench {
 
 /// What they share.
 #[derive(Debug, Clone, clap::Args)]
-struct Shared {
+struct CommonArgs {
     /// Existing topics; connections are distributed over all their partitions
     #[arg(required = true, value_name = "TOPIC")]
     topics: Vec<String>,
@@ -107,7 +107,7 @@ struct Shared {
     properties: ClientProperties,
 }
 
-impl Shared {
+impl CommonArgs {
     fn connection(&self) -> Connection {
         Connection {
             bootstrap: self.bootstrap.clone(),
@@ -138,7 +138,7 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
 }
 
 impl Bench {
-    fn shared(&mut self) -> &mut Shared {
+    fn shared(&mut self) -> &mut CommonArgs {
         match self {
             Self::Produce(args) => &mut args.shared,
             Self::Consume(args) => &mut args.shared,

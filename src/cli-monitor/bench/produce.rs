@@ -13,11 +13,11 @@ use klamm_record::{BatchBuilder, Codec, Compression, ProducerState};
 use klamm_types::{ByteSize, Clock, ProducerEpoch, ProducerId, SystemClock};
 
 use super::report::{Report, histogram};
-use super::run::{Lane, Meter, Plan, Taken, drive};
-use super::setup::{Place, RETRY_PAUSE, pause, places};
+use super::run::{Measurements, Meter, Plan, Worker, drive};
+use super::setup::{PartitionLeader, RETRY_PAUSE, pause, targets};
 use super::template::{ProducerPatch, Template, next_sequence, set_correlation_id};
 use super::wire::{Wire, decode, encode, frame_size};
-use super::{Shared, at_least_one};
+use super::{CommonArgs, at_least_one};
 
 /// The highest version of Produce that names topics instead of counting on their ids.
 const PRODUCE_VERSION_MAX: i16 = 12;
@@ -35,7 +35,7 @@ Examples:
   klamm bench produce events --batch 1 --depth 8 --idempotent -n 1000000 --json")]
 pub struct Args {
     #[command(flatten)]
-    pub(super) shared: Shared,
+    pub(super) shared: CommonArgs,
 
     /// Stop after this many records over all connections, rounded up to whole batches
     #[arg(short = 'n', long, value_name = "N", conflicts_with_all = ["duration", "warm_up"])]
@@ -85,28 +85,28 @@ fn parse_codec(text: &str) -> Result<Codec, String> {
 
 /// Prepares the lanes and drives them.
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Report> {
-    let places = places(&args.shared.connection(), &args.shared.topics, output)?;
+    let targets = targets(&args.shared.connection(), &args.shared.topics, output)?;
     let connections = args.shared.connections;
-    let mut lanes: Vec<Box<dyn Lane>> = Vec::new();
+    let mut workers: Vec<Box<dyn Worker>> = Vec::new();
     for index in 0..connections {
-        let place = &places[index % places.len()];
+        let target = &targets[index % targets.len()];
         let quota = args.records.map(|records| {
             // The first lanes take what does not divide evenly.
             let requests = records.div_ceil(args.batch as u64);
             requests / connections as u64 + u64::from((index as u64) < requests % connections as u64)
         });
-        lanes.push(Box::new(Writer::prepare(args, place, quota)?));
+        workers.push(Box::new(Writer::prepare(args, target, quota)?));
     }
     let duration = match (args.shared.duration, args.records) {
         (None, None) => Some(super::DURATION_DEFAULT),
         (duration, _) => duration,
     };
-    drive("produce", &args.shared, duration, lanes, output)
+    drive("produce", &args.shared, duration, workers, output)
 }
 
 /// What every writer of batches is made from.
 #[derive(Debug, Clone, Copy)]
-pub struct Shape {
+pub struct BatchSpec {
     /// Records in a batch.
     pub records: usize,
     /// Bytes in a key; 0 is no key.
@@ -129,7 +129,7 @@ pub struct Prepared {
     /// Present for an idempotent producer.
     pub patch: Option<ProducerPatch>,
     /// How to read the answers.
-    pub answers: Answers,
+    pub responses: ResponseReader,
 }
 
 impl Prepared {
@@ -137,28 +137,28 @@ impl Prepared {
     ///
     /// # Errors
     /// Where the broker cannot be reached, or is too old.
-    pub fn new(shape: &Shape, place: &Place, timeout: Duration) -> anyhow::Result<Self> {
-        let mut wire = place.connect(timeout)?;
+    pub fn new(spec: &BatchSpec, target: &PartitionLeader, timeout: Duration) -> anyhow::Result<Self> {
+        let mut wire = target.connect(timeout)?;
         let producer =
-            if shape.idempotent { producer_state(&mut wire, None, timeout)? } else { ProducerState::NONE };
-        Self::by(producer, None, shape, place, wire)
+            if spec.idempotent { producer_state(&mut wire, None, timeout)? } else { ProducerState::NONE };
+        Self::by(producer, None, spec, target, wire)
     }
 
     /// Encodes the batch of a producer that is known already, in a transaction or not.
     pub fn by(
         producer: ProducerState,
         transactional_id: Option<&str>,
-        shape: &Shape,
-        place: &Place,
+        spec: &BatchSpec,
+        target: &PartitionLeader,
         wire: Wire,
     ) -> anyhow::Result<Self> {
         let version = wire.version::<ProduceRequest>(PRODUCE_VERSION_MAX)?;
-        let batch = batch(shape, producer)?;
-        let mut request = request(shape, place, batch.len());
+        let batch = batch(spec, producer)?;
+        let mut request = request(spec, target, batch.len());
         request.transactional_id = transactional_id.map(Into::into);
-        let template = around(&encode(&request, version, 0)?, &batch, shape.records)?;
-        let patch = shape.idempotent.then(|| template.producer_patch());
-        Ok(Self { wire, template, producer, patch, answers: Answers::new(version, place) })
+        let template = around(&encode(&request, version, 0)?, &batch, spec.records)?;
+        let patch = spec.idempotent.then(|| template.producer_patch());
+        Ok(Self { wire, template, producer, patch, responses: ResponseReader::new(version, target) })
     }
 }
 
@@ -171,19 +171,19 @@ pub fn producer_state(
     let begun = Instant::now();
     let transaction_timeout_ms = transactional_id.map_or(i32::MAX, |_| TRANSACTION_TIMEOUT_MS);
     loop {
-        let answer = wire.call(&InitProducerIdRequest {
+        let response = wire.call(&InitProducerIdRequest {
             transactional_id: transactional_id.map(Into::into),
             transaction_timeout_ms,
             ..Default::default()
         })?;
-        if ErrorCode::from_wire(answer.error_code).is_retriable() && begun.elapsed() < timeout {
+        if ErrorCode::from_wire(response.error_code).is_retriable() && begun.elapsed() < timeout {
             pause(RETRY_PAUSE);
             continue;
         }
-        BrokerError::check(answer.error_code, || "InitProducerId".to_owned(), None)?;
+        BrokerError::check(response.error_code, || "InitProducerId".to_owned(), None)?;
         return Ok(ProducerState {
-            id: ProducerId(answer.producer_id),
-            epoch: ProducerEpoch(answer.producer_epoch),
+            id: ProducerId(response.producer_id),
+            epoch: ProducerEpoch(response.producer_epoch),
             base_sequence: 0,
             is_transactional: transactional_id.is_some(),
         });
@@ -191,7 +191,7 @@ pub fn producer_state(
 }
 
 /// A batch of random text: what compresses like text compresses.
-fn batch(shape: &Shape, producer: ProducerState) -> anyhow::Result<Bytes> {
+fn batch(spec: &BatchSpec, producer: ProducerState) -> anyhow::Result<Bytes> {
     let mut random = 0x9e37_79b9_7f4a_7c15u64;
     let mut text = |length: usize| -> Vec<u8> {
         (0..length)
@@ -204,23 +204,23 @@ fn batch(shape: &Shape, producer: ProducerState) -> anyhow::Result<Bytes> {
             .collect()
     };
     let now_ms = SystemClock::new().now_ms();
-    let mut builder = BatchBuilder::new(Compression::new(shape.codec)).by(producer);
-    for _ in 0..shape.records {
-        let key = (shape.key_bytes > 0).then(|| text(shape.key_bytes));
-        let value = text(shape.value_bytes);
+    let mut builder = BatchBuilder::new(Compression::new(spec.codec)).by(producer);
+    for _ in 0..spec.records {
+        let key = (spec.key_bytes > 0).then(|| text(spec.key_bytes));
+        let value = text(spec.value_bytes);
         builder.append(now_ms, key.as_deref(), Some(&value), []);
     }
     Ok(builder.build()?)
 }
 
-fn request(shape: &Shape, place: &Place, batch_bytes: usize) -> ProduceRequest {
+fn request(spec: &BatchSpec, target: &PartitionLeader, batch_bytes: usize) -> ProduceRequest {
     ProduceRequest {
-        acks: shape.acks,
+        acks: spec.acks,
         timeout_ms: 30_000,
         topic_data: vec![TopicProduceData {
-            name: place.topic.as_str().into(),
+            name: target.topic.as_str().into(),
             partition_data: vec![PartitionProduceData {
-                index: place.partition,
+                index: target.partition,
                 records: Some(Records::Outside { len: batch_bytes }),
                 ..Default::default()
             }],
@@ -249,7 +249,7 @@ fn around(pieces: &[EncodedPiece], batch: &[u8], records: usize) -> anyhow::Resu
 /// Reads the answers to requests that hold one partition: all that differs between good ones stands at
 /// known places.
 #[derive(Debug)]
-pub struct Answers {
+pub struct ResponseReader {
     version: i16,
     about: String,
     error_at: usize,
@@ -258,16 +258,16 @@ pub struct Answers {
     taken: usize,
 }
 
-impl Answers {
-    fn new(version: i16, place: &Place) -> Self {
-        let name = place.topic.len();
+impl ResponseReader {
+    fn new(version: i16, target: &PartitionLeader) -> Self {
+        let name = target.topic.len();
         // correlation id, [tags], topics, name, partitions, index, error code
         let error_at = if version >= PRODUCE_FLEXIBLE_FROM {
             4 + 1 + 1 + (if name + 1 < 128 { 1 } else { 2 }) + name + 1 + 4
         } else {
             4 + 4 + 2 + name + 4 + 4
         };
-        let about = format!("{}-{}", place.topic, place.partition);
+        let about = format!("{}-{}", target.topic, target.partition);
         Self { version, about, error_at, buffer: vec![0; 64 << 10], filled: 0, taken: 0 }
     }
 
@@ -287,14 +287,14 @@ impl Answers {
     pub fn next(&mut self, correlation_id: i32) -> anyhow::Result<Option<()>> {
         let rest = &self.buffer[self.taken..self.filled];
         let Some((size, rest)) = rest.split_first_chunk::<4>() else { return Ok(None) };
-        let Some(answer) = rest.get(..frame_size(*size)?) else { return Ok(None) };
-        self.taken += 4 + answer.len();
-        let id = answer.first_chunk::<4>();
-        let error = answer.get(self.error_at..self.error_at + 2);
+        let Some(response) = rest.get(..frame_size(*size)?) else { return Ok(None) };
+        self.taken += 4 + response.len();
+        let id = response.first_chunk::<4>();
+        let error = response.get(self.error_at..self.error_at + 2);
         if id == Some(&correlation_id.to_be_bytes()) && error == Some(&[0, 0]) {
             return Ok(Some(()));
         }
-        self.refusal(Bytes::copy_from_slice(answer), correlation_id).map(|()| None)
+        self.decode_error(Bytes::copy_from_slice(response), correlation_id).map(|()| None)
     }
 
     /// Waits for the answer to request `correlation_id`, the only one under way.
@@ -309,9 +309,9 @@ impl Answers {
     }
 
     /// Says in words what an answer refuses.
-    fn refusal(&self, answer: Bytes, correlation_id: i32) -> anyhow::Result<()> {
-        let answer = decode::<ProduceRequest>(answer, self.version, correlation_id)?;
-        let partition = answer.responses.first().and_then(|topic| topic.partition_responses.first());
+    fn decode_error(&self, response: Bytes, correlation_id: i32) -> anyhow::Result<()> {
+        let response = decode::<ProduceRequest>(response, self.version, correlation_id)?;
+        let partition = response.responses.first().and_then(|topic| topic.partition_responses.first());
         let partition = partition.context("empty Produce response")?;
         let message = partition.error_message.as_deref();
         BrokerError::check(partition.error_code, || self.about.clone(), message)?;
@@ -328,8 +328,8 @@ struct Writer {
 }
 
 impl Writer {
-    fn prepare(args: &Args, place: &Place, quota: Option<u64>) -> anyhow::Result<Self> {
-        let shape = Shape {
+    fn prepare(args: &Args, target: &PartitionLeader, quota: Option<u64>) -> anyhow::Result<Self> {
+        let spec = BatchSpec {
             records: args.batch,
             key_bytes: usize::try_from(args.key_size.0)?,
             value_bytes: usize::try_from(args.record_size.0)?,
@@ -337,7 +337,7 @@ impl Writer {
             acks: args.acks,
             idempotent: args.idempotent,
         };
-        let prepared = Prepared::new(&shape, place, args.shared.timeout)?;
+        let prepared = Prepared::new(&spec, target, args.shared.timeout)?;
         Ok(Self { prepared, acks: args.acks, depth: args.depth, quota })
     }
 }
@@ -348,11 +348,11 @@ struct Ring {
     sent_at: Vec<Instant>,
     /// Requests ever sent and ever answered: their difference is under way.
     sent: u64,
-    answered: u64,
+    acknowledged: u64,
 }
 
-impl Lane for Writer {
-    fn run(&mut self, plan: &Plan, meter: &Meter) -> anyhow::Result<Taken> {
+impl Worker for Writer {
+    fn run(&mut self, plan: &Plan, meter: &Meter) -> anyhow::Result<Measurements> {
         let mut latency = histogram()?;
         let template = &self.prepared.template;
         let (records, bytes) = (u64::from(template.records), template.batch_bytes as u64);
@@ -360,28 +360,30 @@ impl Lane for Writer {
             frames: template.frame.repeat(self.depth),
             sent_at: vec![plan.start; self.depth],
             sent: 0,
-            answered: 0,
+            acknowledged: 0,
         };
         loop {
             let now = Instant::now();
             if !plan.is_over(now) {
                 self.fill(&mut ring, now)?;
             }
-            if ring.sent == ring.answered {
-                return Ok(Taken { latency, end_to_end: None });
+            if ring.sent == ring.acknowledged {
+                return Ok(Measurements { latency, end_to_end: None });
             }
             if self.acks == 0 {
-                while ring.answered < ring.sent {
+                while ring.acknowledged < ring.sent {
                     meter.count(records, bytes);
-                    ring.answered += 1;
+                    ring.acknowledged += 1;
                 }
                 continue;
             }
-            self.prepared.answers.fill(&mut self.prepared.wire)?;
+            self.prepared.responses.fill(&mut self.prepared.wire)?;
             let now = Instant::now();
-            while ring.answered < ring.sent && self.prepared.answers.next(ring.answered as i32)?.is_some() {
-                let slot = (ring.answered % self.depth as u64) as usize;
-                ring.answered += 1;
+            while ring.acknowledged < ring.sent
+                && self.prepared.responses.next(ring.acknowledged as i32)?.is_some()
+            {
+                let slot = (ring.acknowledged % self.depth as u64) as usize;
+                ring.acknowledged += 1;
                 if meter.count(records, bytes) {
                     latency.saturating_record((now - ring.sent_at[slot]).as_nanos() as u64);
                 }
@@ -396,10 +398,10 @@ impl Writer {
         let depth = self.depth as u64;
         let size = self.prepared.template.frame.len();
         loop {
-            let under_way = ring.sent - ring.answered;
+            let in_flight = ring.sent - ring.acknowledged;
             let slot = ring.sent % depth;
             let left = self.quota.map_or(u64::MAX, |quota| quota - ring.sent);
-            let run = (depth - under_way).min(depth - slot).min(left);
+            let run = (depth - in_flight).min(depth - slot).min(left);
             if run == 0 {
                 return Ok(());
             }

@@ -9,7 +9,7 @@ use indicatif::ProgressBar;
 use klamm_cli_base::output::Output;
 use klamm_types::ByteSize;
 
-use super::Shared;
+use super::CommonArgs;
 use super::report::{Latencies, Report, Watch, histogram};
 
 /// How often the progress bar is looked after.
@@ -66,7 +66,7 @@ impl Plan {
 
 /// What one lane brings home.
 #[derive(Debug)]
-pub struct Taken {
+pub struct Measurements {
     /// From request to answer.
     pub latency: Histogram<u64>,
     /// From writer to reader.
@@ -74,37 +74,37 @@ pub struct Taken {
 }
 
 /// A connection that is ready to go.
-pub trait Lane: Send {
+pub trait Worker: Send {
     /// Works until the plan or its own quota ends.
-    fn run(&mut self, plan: &Plan, meter: &Meter) -> anyhow::Result<Taken>;
+    fn run(&mut self, plan: &Plan, meter: &Meter) -> anyhow::Result<Measurements>;
 }
 
 /// Runs all lanes to their end.
 pub fn drive(
     bench: &'static str,
-    shared: &Shared,
+    shared: &CommonArgs,
     duration: Option<Duration>,
-    mut lanes: Vec<Box<dyn Lane + '_>>,
+    mut workers: Vec<Box<dyn Worker + '_>>,
     output: &mut Output,
 ) -> anyhow::Result<Report> {
     if let Some(size) = shared.warm_memory {
         touch(size);
     }
-    let connections = lanes.len();
+    let connections = workers.len();
     let meter = Meter::default();
     // Without a warm-up the first answer counts, so that counting begins before the first request.
     let begun = match shared.warm_up.is_zero() {
-        true => Some(Begun::now(shared, &meter)?),
+        true => Some(MeasurementStart::now(shared, &meter)?),
         false => None,
     };
     let start = Instant::now();
     let plan = Plan { start, deadline: duration.map(|duration| start + shared.warm_up + duration) };
     let (ended, endings) = mpsc::channel();
     let measured = std::thread::scope(|scope| {
-        for lane in &mut lanes {
+        for worker in &mut workers {
             let (ended, plan, meter) = (ended.clone(), &plan, &meter);
             scope.spawn(move || {
-                let taken = lane.run(plan, meter);
+                let taken = worker.run(plan, meter);
                 // The receiver lives until every lane has ended.
                 let _ = ended.send(taken);
             });
@@ -129,13 +129,13 @@ pub fn drive(
 }
 
 /// The moment from which everything counts.
-struct Begun {
+struct MeasurementStart {
     at: Instant,
     watch: Watch,
 }
 
-impl Begun {
-    fn now(shared: &Shared, meter: &Meter) -> anyhow::Result<Self> {
+impl MeasurementStart {
+    fn now(shared: &CommonArgs, meter: &Meter) -> anyhow::Result<Self> {
         let watch = Watch::start(&shared.pid)?;
         meter.counting.store(true, Ordering::Relaxed);
         Ok(Self { at: Instant::now(), watch })
@@ -145,27 +145,27 @@ impl Begun {
 struct Measured {
     watch: Watch,
     elapsed: Duration,
-    taken: Taken,
+    taken: Measurements,
 }
 
 /// Waits out the warm-up, opens the meter, and collects what the lanes bring.
 fn measure(
-    shared: &Shared,
+    shared: &CommonArgs,
     plan: &Plan,
     meter: &Meter,
-    begun: Option<Begun>,
-    (endings, lanes): (&mpsc::Receiver<anyhow::Result<Taken>>, usize),
+    begun: Option<MeasurementStart>,
+    (endings, workers): (&mpsc::Receiver<anyhow::Result<Measurements>>, usize),
     output: &mut Output,
 ) -> anyhow::Result<Measured> {
-    let mut taken = Taken { latency: histogram()?, end_to_end: None };
-    let mut running = lanes;
+    let mut taken = Measurements { latency: histogram()?, end_to_end: None };
+    let mut running = workers;
     let warm_at = plan.start + shared.warm_up;
     while running > 0 && Instant::now() < warm_at {
         running -= collect(endings, warm_at.saturating_duration_since(Instant::now()), &mut taken)?;
     }
     let begun = match begun {
         Some(begun) => begun,
-        None => Begun::now(shared, meter)?,
+        None => MeasurementStart::now(shared, meter)?,
     };
     let whole = plan.deadline.map(|deadline| deadline.saturating_duration_since(begun.at));
     let bar = match whole {
@@ -183,9 +183,9 @@ fn measure(
 
 /// Waits for one lane to end, for at most `wait`; returns how many did.
 fn collect(
-    endings: &mpsc::Receiver<anyhow::Result<Taken>>,
+    endings: &mpsc::Receiver<anyhow::Result<Measurements>>,
     wait: Duration,
-    into: &mut Taken,
+    into: &mut Measurements,
 ) -> anyhow::Result<usize> {
     let Ok(ending) = endings.recv_timeout(wait) else { return Ok(0) };
     let taken = ending?;

@@ -32,7 +32,7 @@ pub const COMMITTED: i8 = 1;
 
 /// One partition, and the broker that leads it.
 #[derive(Debug, Clone)]
-pub struct Place {
+pub struct PartitionLeader {
     /// The topic's name.
     pub topic: String,
     /// The partition's number.
@@ -41,7 +41,7 @@ pub struct Place {
     pub security: Security,
 }
 
-impl Place {
+impl PartitionLeader {
     /// A connection to the leader.
     pub fn connect(&self, timeout: Duration) -> anyhow::Result<Wire> {
         Wire::connect(&self.address, &self.security, timeout)
@@ -52,7 +52,11 @@ impl Place {
 ///
 /// # Errors
 /// Where no broker answers, a topic does not exist, or a partition has no leader.
-pub fn places(connection: &Connection, topics: &[String], output: &mut Output) -> anyhow::Result<Vec<Place>> {
+pub fn targets(
+    connection: &Connection,
+    topics: &[String],
+    output: &mut Output,
+) -> anyhow::Result<Vec<PartitionLeader>> {
     let bootstrap = match connection.target()? {
         Target::Cluster(bootstrap) => bootstrap,
         Target::Dir(_) => {
@@ -65,8 +69,8 @@ pub fn places(connection: &Connection, topics: &[String], output: &mut Output) -
     };
     let client = connection.client_config(output)?.client;
     let security = Security { tls: client.tls, login: client.login };
-    let mut wire = first_that_answers(&addresses, &security, connection.timeout.time)?;
-    let answer = wire.call(&MetadataRequest {
+    let mut wire = connect_to_any(&addresses, &security, connection.timeout.time)?;
+    let response = wire.call(&MetadataRequest {
         topics: Some(
             topics
                 .iter()
@@ -76,41 +80,41 @@ pub fn places(connection: &Connection, topics: &[String], output: &mut Output) -
         allow_auto_topic_creation: false,
         ..Default::default()
     })?;
-    let brokers: BTreeMap<i32, Address> = answer
+    let brokers: BTreeMap<i32, Address> = response
         .brokers
         .iter()
         .filter_map(|broker| Some((broker.node_id, Address::from_metadata(&broker.host, broker.port)?)))
         .collect();
-    let mut places = Vec::new();
-    for topic in &answer.topics {
-        places.extend(places_of(topic, &brokers, &security)?);
+    let mut targets = Vec::new();
+    for topic in &response.topics {
+        targets.extend(leaders_of(topic, &brokers, &security)?);
     }
-    places.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
-    if places.is_empty() { bail!("the topics have no partitions") } else { Ok(places) }
+    targets.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
+    if targets.is_empty() { bail!("the topics have no partitions") } else { Ok(targets) }
 }
 
-fn places_of(
+fn leaders_of(
     topic: &MetadataResponseTopic,
     brokers: &BTreeMap<i32, Address>,
     security: &Security,
-) -> anyhow::Result<Vec<Place>> {
+) -> anyhow::Result<Vec<PartitionLeader>> {
     let name = topic.name.as_deref().unwrap_or_default();
     if ErrorCode::from_wire(topic.error_code) == ErrorCode::UnknownTopicOrPartition {
         bail!("topic {name} does not exist: `klamm topics create {name} -p 1` creates it");
     }
     BrokerError::check(topic.error_code, || format!("topic {name}"), None)?;
-    let place = |partition: &MetadataResponsePartition| {
+    let target = |partition: &MetadataResponsePartition| {
         let partition_index = partition.partition_index;
         let address = brokers.get(&partition.leader_id);
         let address = address.with_context(|| format!("{name}-{partition_index} has no leader"))?;
         let (topic, address) = (name.to_owned(), address.clone());
-        Ok(Place { topic, partition: partition_index, address, security: security.clone() })
+        Ok(PartitionLeader { topic, partition: partition_index, address, security: security.clone() })
     };
-    topic.partitions.iter().map(place).collect()
+    topic.partitions.iter().map(target).collect()
 }
 
 /// Tries them in turn until `timeout` is over: the broker may just be starting.
-fn first_that_answers(addresses: &[Address], security: &Security, timeout: Duration) -> anyhow::Result<Wire> {
+fn connect_to_any(addresses: &[Address], security: &Security, timeout: Duration) -> anyhow::Result<Wire> {
     let begun = Instant::now();
     loop {
         let mut last = None;
@@ -135,14 +139,19 @@ pub fn pause(time: Duration) {
 }
 
 /// The offset at `timestamp` ([`EARLIEST`], [`LATEST`]) of a partition.
-pub fn offset_at(wire: &mut Wire, place: &Place, timestamp: i64, isolation_level: i8) -> anyhow::Result<i64> {
-    let answer = wire.call(&ListOffsetsRequest {
+pub fn offset_at(
+    wire: &mut Wire,
+    target: &PartitionLeader,
+    timestamp: i64,
+    isolation_level: i8,
+) -> anyhow::Result<i64> {
+    let response = wire.call(&ListOffsetsRequest {
         replica_id: -1,
         isolation_level,
         topics: vec![ListOffsetsTopic {
-            name: place.topic.as_str().into(),
+            name: target.topic.as_str().into(),
             partitions: vec![ListOffsetsPartition {
-                partition_index: place.partition,
+                partition_index: target.partition,
                 timestamp,
                 ..Default::default()
             }],
@@ -150,8 +159,8 @@ pub fn offset_at(wire: &mut Wire, place: &Place, timestamp: i64, isolation_level
         }],
         ..Default::default()
     })?;
-    let partition = answer.topics.first().and_then(|topic| topic.partitions.first());
+    let partition = response.topics.first().and_then(|topic| topic.partitions.first());
     let partition = partition.context("empty ListOffsets response")?;
-    BrokerError::check(partition.error_code, || format!("{}-{}", place.topic, place.partition), None)?;
+    BrokerError::check(partition.error_code, || format!("{}-{}", target.topic, target.partition), None)?;
     Ok(partition.offset)
 }

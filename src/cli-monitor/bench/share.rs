@@ -16,9 +16,9 @@ use tokio::sync::watch;
 
 use super::latency::stamping_senders;
 use super::report::{Report, histogram};
-use super::run::{Lane, Meter, Plan, Taken, drive};
-use super::setup::{EARLIEST, LATEST, Place, RETRY_PAUSE, UNCOMMITTED, offset_at, pause, places};
-use super::{DURATION_DEFAULT, Shared, at_least_one};
+use super::run::{Measurements, Meter, Plan, Worker, drive};
+use super::setup::{EARLIEST, LATEST, PartitionLeader, RETRY_PAUSE, UNCOMMITTED, offset_at, pause, targets};
+use super::{CommonArgs, DURATION_DEFAULT, at_least_one};
 
 /// How long the members may take to get their partitions.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
@@ -40,7 +40,7 @@ Examples:
   klamm bench share jobs -c 4 --rate 1000 --warm-up 2s --json")]
 pub struct Args {
     #[command(flatten)]
-    pub(super) shared: Shared,
+    pub(super) shared: CommonArgs,
 
     /// Maximum records per fetch
     #[arg(long, value_name = "N", default_value_t = 500, value_parser = at_least_one)]
@@ -61,24 +61,24 @@ pub struct Args {
 
 /// Prepares the group and its members, drives them, and deletes the group.
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Report> {
-    let places = places(&args.shared.connection(), &args.shared.topics, output)?;
-    let (starts, backlog) = starts(args, &places)?;
+    let targets = targets(&args.shared.connection(), &args.shared.topics, output)?;
+    let (starts, backlog) = starts(args, &targets)?;
     let (name, origin) = (format!("klamm-bench-{}", random::id()), Instant::now());
     let senders = match args.rate {
-        Some(rate) => stamping_senders(&args.shared, &places, (rate, args.record_size), origin)?,
+        Some(rate) => stamping_senders(&args.shared, &targets, (rate, args.record_size), origin)?,
         None => Vec::new(),
     };
     let left = Arc::new(watch::Sender::new(if args.rate.is_some() { u64::MAX } else { backlog }));
     let members = (0..args.shared.connections).map(|_| Member::new(args, &name, &left, origin));
     let mut members = members.collect::<anyhow::Result<Vec<_>>>()?;
     let report = join(&mut members, &starts).and_then(|()| {
-        let mut lanes: Vec<Box<dyn Lane + '_>> = senders;
-        lanes.extend(members.iter_mut().map(|member| Box::new(member) as Box<dyn Lane + '_>));
+        let mut workers: Vec<Box<dyn Worker + '_>> = senders;
+        workers.extend(members.iter_mut().map(|member| Box::new(member) as Box<dyn Worker + '_>));
         drive(
             "share",
             &args.shared,
             args.shared.duration.or(args.rate.map(|_| DURATION_DEFAULT)),
-            lanes,
+            workers,
             output,
         )
     });
@@ -96,14 +96,14 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Report> {
 }
 
 /// Where the group begins, and how many offsets follow.
-fn starts(args: &Args, places: &[Place]) -> anyhow::Result<(Vec<(TopicPartition, i64)>, u64)> {
+fn starts(args: &Args, targets: &[PartitionLeader]) -> anyhow::Result<(Vec<(TopicPartition, i64)>, u64)> {
     let (mut starts, mut backlog) = (Vec::new(), 0);
-    for place in places {
-        let mut wire = place.connect(args.shared.timeout)?;
-        let end = offset_at(&mut wire, place, LATEST, UNCOMMITTED)?;
+    for target in targets {
+        let mut wire = target.connect(args.shared.timeout)?;
+        let end = offset_at(&mut wire, target, LATEST, UNCOMMITTED)?;
         let start =
-            if args.rate.is_some() { end } else { offset_at(&mut wire, place, EARLIEST, UNCOMMITTED)? };
-        starts.push((TopicPartition::new(TopicName::new(&place.topic)?, place.partition), start));
+            if args.rate.is_some() { end } else { offset_at(&mut wire, target, EARLIEST, UNCOMMITTED)? };
+        starts.push((TopicPartition::new(TopicName::new(&target.topic)?, target.partition), start));
         backlog += end.abs_diff(start);
     }
     ensure!(
@@ -167,16 +167,15 @@ impl<'a> Member<'a> {
         loop {
             let mut left = self.left.subscribe();
             let before = *left.borrow();
-            let patience =
-                deadline.map_or(ARRIVAL_TIMEOUT, |at| at.saturating_duration_since(Instant::now()));
-            if before == 0 || patience.is_zero() {
+            let timeout = deadline.map_or(ARRIVAL_TIMEOUT, |at| at.saturating_duration_since(Instant::now()));
+            if before == 0 || timeout.is_zero() {
                 return Ok(None);
             }
             let event = self.runtime.block_on(async {
                 tokio::select! {
                     event = self.consumer.next(self.args.max_records) => Some(event),
                     _ = left.changed() => None,
-                    () = self.group.cluster().clock().wait(patience) => None,
+                    () = self.group.cluster().clock().wait(timeout) => None,
                 }
             });
             match event.transpose()? {
@@ -191,12 +190,12 @@ impl<'a> Member<'a> {
     }
 }
 
-impl Lane for &mut Member<'_> {
-    fn run(&mut self, plan: &Plan, meter: &Meter) -> anyhow::Result<Taken> {
+impl Worker for &mut Member<'_> {
+    fn run(&mut self, plan: &Plan, meter: &Meter) -> anyhow::Result<Measurements> {
         let (mut latency, mut end_to_end) = (histogram()?, histogram()?);
         let is_stamped = self.args.rate.is_some();
         let deadline = plan.deadline.map(|at| if is_stamped { at + LAST_ARRIVAL } else { at });
-        let mut asked = Instant::now();
+        let mut requested_at = Instant::now();
         while let Some(all) = self.fetch(deadline)? {
             let (now, mut records) = (Instant::now(), 0);
             for acquired in all.iter().filter(|_| is_stamped && meter.is_counting()) {
@@ -217,14 +216,14 @@ impl Lane for &mut Member<'_> {
             if !is_stamped
                 && meter.count(records, all.iter().map(|one| one.fetched.batches.len() as u64).sum())
             {
-                latency.saturating_record((now - asked).as_nanos() as u64);
+                latency.saturating_record((now - requested_at).as_nanos() as u64);
             }
             self.left.send_if_modified(|left| {
                 *left = left.saturating_sub(records);
                 *left == 0
             });
-            asked = now;
+            requested_at = now;
         }
-        Ok(Taken { latency, end_to_end: Some(end_to_end) })
+        Ok(Measurements { latency, end_to_end: Some(end_to_end) })
     }
 }

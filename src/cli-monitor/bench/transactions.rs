@@ -21,20 +21,20 @@ use klamm_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
 use klamm_record::Codec;
 use klamm_types::{ByteSize, ProducerEpoch, ProducerId};
 
-use super::produce::{Prepared, Shape, producer_state};
+use super::produce::{BatchSpec, Prepared, producer_state};
 use super::report::{Report, histogram};
-use super::run::{Lane, Meter, Plan, Taken, drive};
-use super::setup::{Place, RETRY_PAUSE, pause, places};
+use super::run::{Measurements, Meter, Plan, Worker, drive};
+use super::setup::{PartitionLeader, RETRY_PAUSE, pause, targets};
 use super::template::{next_sequence, set_correlation_id};
 use super::wire::Wire;
-use super::{Shared, at_least_one};
+use super::{CommonArgs, at_least_one};
 
 /// The last FindCoordinator for one key.
 const FIND_ONE_MAX: i16 = 3;
 /// What it calls transactional ids.
-const OF_TRANSACTIONS: i8 = 1;
+const TRANSACTION_KEY_TYPE: i8 = 1;
 /// How long a client waits before it asks again whether its last transaction is over.
-const ASK_AGAIN: Duration = Duration::from_millis(1);
+const RETRY_BACKOFF: Duration = Duration::from_millis(1);
 
 /// Measure transactions: each connection runs them one after another.
 #[derive(Debug, clap::Args)]
@@ -49,7 +49,7 @@ Examples:
   klamm bench transactions events --batch 1000 --abort-every 3 -n 3000")]
 pub struct Args {
     #[command(flatten)]
-    pub(super) shared: Shared,
+    pub(super) shared: CommonArgs,
 
     /// Stop after this many transactions on each connection
     #[arg(short = 'n', long, value_name = "N", conflicts_with_all = ["duration", "warm_up"])]
@@ -70,25 +70,25 @@ pub struct Args {
 
 /// Prepares the lanes and drives them.
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Report> {
-    let places = places(&args.shared.connection(), &args.shared.topics, output)?;
-    let lanes = (0..args.shared.connections)
+    let targets = targets(&args.shared.connection(), &args.shared.topics, output)?;
+    let workers = (0..args.shared.connections)
         .map(|index| {
-            let place = &places[index % places.len()];
-            let id = format!("klamm-bench-{}-{index}", place.topic);
-            Ok(Box::new(Transactor::prepare(args, place, id)?) as Box<dyn Lane>)
+            let target = &targets[index % targets.len()];
+            let id = format!("klamm-bench-{}-{index}", target.topic);
+            Ok(Box::new(Transactor::prepare(args, target, id)?) as Box<dyn Worker>)
         })
         .collect::<anyhow::Result<Vec<_>>>()?;
     let duration = match (args.shared.duration, args.transactions) {
         (None, None) => Some(super::DURATION_DEFAULT),
         (duration, _) => duration,
     };
-    drive("transactions", &args.shared, duration, lanes, output)
+    drive("transactions", &args.shared, duration, workers, output)
 }
 
 /// One connection with a transactional id.
 struct Transactor {
     id: String,
-    place: Place,
+    target: PartitionLeader,
     prepared: Prepared,
     /// The connection to the id's coordinator, where that is another broker than the partition's leader.
     coordinator: Option<Wire>,
@@ -99,16 +99,16 @@ struct Transactor {
 }
 
 impl Transactor {
-    fn prepare(args: &Args, place: &Place, id: String) -> anyhow::Result<Self> {
+    fn prepare(args: &Args, target: &PartitionLeader, id: String) -> anyhow::Result<Self> {
         let timeout = args.shared.timeout;
-        let mut leader = place.connect(timeout)?;
+        let mut leader = target.connect(timeout)?;
         let address = coordinator_of(&id, &mut leader, timeout)?;
-        let mut coordinator = match address == place.address {
+        let mut coordinator = match address == target.address {
             true => None,
-            false => Some(Wire::connect(&address, &place.security, timeout)?),
+            false => Some(Wire::connect(&address, &target.security, timeout)?),
         };
         let producer = producer_state(coordinator.as_mut().unwrap_or(&mut leader), Some(&id), timeout)?;
-        let shape = Shape {
+        let spec = BatchSpec {
             records: args.batch,
             key_bytes: 0,
             value_bytes: usize::try_from(args.record_size.0)?,
@@ -117,10 +117,10 @@ impl Transactor {
             idempotent: true,
         };
         let is_implicit = adds_implicitly(&mut leader)?;
-        let prepared = Prepared::by(producer, Some(&id), &shape, place, leader)?;
+        let prepared = Prepared::by(producer, Some(&id), &spec, target, leader)?;
         let abort_every = args.abort_every.map(|every| every as u64);
-        let place = place.clone();
-        Ok(Self { id, place, prepared, coordinator, is_implicit, quota: args.transactions, abort_every })
+        let target = target.clone();
+        Ok(Self { id, target, prepared, coordinator, is_implicit, quota: args.transactions, abort_every })
     }
 
     /// Tells the coordinator which partition comes.
@@ -131,17 +131,17 @@ impl Transactor {
             v3_and_below_producer_id: producer.id.0,
             v3_and_below_producer_epoch: producer.epoch.0,
             v3_and_below_topics: vec![AddPartitionsToTxnTopic {
-                name: self.place.topic.as_str().into(),
-                partitions: vec![self.place.partition],
+                name: self.target.topic.as_str().into(),
+                partitions: vec![self.target.partition],
                 ..Default::default()
             }],
             ..Default::default()
         };
         let wire = self.coordinator.as_mut().unwrap_or(&mut self.prepared.wire);
         let version = wire.version::<AddPartitionsToTxnRequest>(ADD_PARTITIONS_MAX)?;
-        when_the_last_is_over(|| {
-            let answer = wire.call_version(&request, version)?;
-            let topic = answer.results_by_topic_v3_and_below.first();
+        retry_concurrent_transactions(|| {
+            let response = wire.call_version(&request, version)?;
+            let topic = response.results_by_topic_v3_and_below.first();
             let partition = topic.and_then(|topic| topic.results_by_partition.first());
             let partition = partition.context("empty AddPartitionsToTxn response")?;
             Ok(BrokerError::check(partition.partition_error_code, || self.id.clone(), None)?)
@@ -150,16 +150,16 @@ impl Transactor {
 
     /// Writes the batch.
     fn produce(&mut self, correlation_id: &mut i32) -> anyhow::Result<()> {
-        let Prepared { wire, template, producer, patch, answers } = &mut self.prepared;
+        let Prepared { wire, template, producer, patch, responses } = &mut self.prepared;
         if let Some(patch) = patch {
             patch.set(&mut template.frame[template.batch_at..][..template.batch_bytes], *producer);
         }
         producer.base_sequence = next_sequence(producer.base_sequence, template.records);
-        when_the_last_is_over(|| {
+        retry_concurrent_transactions(|| {
             *correlation_id = correlation_id.wrapping_add(1);
             set_correlation_id(&mut template.frame, *correlation_id);
             wire.send(&template.frame)?;
-            answers.wait(wire, *correlation_id)
+            responses.wait(wire, *correlation_id)
         })
     }
 
@@ -176,26 +176,26 @@ impl Transactor {
         let wire = self.coordinator.as_mut().unwrap_or(&mut self.prepared.wire);
         let version =
             wire.version::<EndTxnRequest>(if self.is_implicit { i16::MAX } else { END_EXPLICIT_MAX })?;
-        let answer = wire.call_version(&request, version)?;
-        BrokerError::check(answer.error_code, || self.id.clone(), None)?;
-        if answer.producer_id >= 0 {
+        let response = wire.call_version(&request, version)?;
+        BrokerError::check(response.error_code, || self.id.clone(), None)?;
+        if response.producer_id >= 0 {
             (producer.id, producer.epoch) =
-                (ProducerId(answer.producer_id), ProducerEpoch(answer.producer_epoch));
+                (ProducerId(response.producer_id), ProducerEpoch(response.producer_epoch));
             producer.base_sequence = 0;
         }
         Ok(())
     }
 }
 
-impl Lane for Transactor {
-    fn run(&mut self, plan: &Plan, meter: &Meter) -> anyhow::Result<Taken> {
+impl Worker for Transactor {
+    fn run(&mut self, plan: &Plan, meter: &Meter) -> anyhow::Result<Measurements> {
         let mut latency = histogram()?;
         let mut correlation_id = 0;
         let mut ended = 0;
         loop {
             let begun_at = Instant::now();
             if plan.is_over(begun_at) || self.quota.is_some_and(|quota| ended >= quota) {
-                return Ok(Taken { latency, end_to_end: None });
+                return Ok(Measurements { latency, end_to_end: None });
             }
             if !self.is_implicit {
                 self.add_partition()?;
@@ -212,39 +212,41 @@ impl Lane for Transactor {
 }
 
 /// Asks again while the coordinator is busy with the end of the transaction before.
-fn when_the_last_is_over(mut ask: impl FnMut() -> anyhow::Result<()>) -> anyhow::Result<()> {
+fn retry_concurrent_transactions(mut send: impl FnMut() -> anyhow::Result<()>) -> anyhow::Result<()> {
     loop {
-        let answered = ask();
-        let refusal = answered.as_ref().err().and_then(|error| error.downcast_ref::<BrokerError>());
-        if refusal.is_none_or(|refusal| refusal.code != ErrorCode::ConcurrentTransactions) {
-            return answered;
+        let result = send();
+        let rejection = result.as_ref().err().and_then(|error| error.downcast_ref::<BrokerError>());
+        if rejection.is_none_or(|rejection| rejection.code != ErrorCode::ConcurrentTransactions) {
+            return result;
         }
-        pause(ASK_AGAIN);
+        pause(RETRY_BACKOFF);
     }
 }
 
 /// The broker that coordinates the transactional id; the first one asked for waits until its topic is there.
 fn coordinator_of(id: &str, wire: &mut Wire, timeout: Duration) -> anyhow::Result<Address> {
     let begun = Instant::now();
-    let request = FindCoordinatorRequest { key: id.into(), key_type: OF_TRANSACTIONS, ..Default::default() };
+    let request =
+        FindCoordinatorRequest { key: id.into(), key_type: TRANSACTION_KEY_TYPE, ..Default::default() };
     let version = wire.version::<FindCoordinatorRequest>(FIND_ONE_MAX)?;
     loop {
-        let answer = wire.call_version(&request, version)?;
-        if ErrorCode::from_wire(answer.error_code).is_retriable() && begun.elapsed() < timeout {
+        let response = wire.call_version(&request, version)?;
+        if ErrorCode::from_wire(response.error_code).is_retriable() && begun.elapsed() < timeout {
             pause(RETRY_PAUSE);
             continue;
         }
-        BrokerError::check(answer.error_code, || id.to_owned(), answer.error_message.as_deref())?;
-        return Address::from_metadata(&answer.host, answer.port).context("the coordinator has no address");
+        BrokerError::check(response.error_code, || id.to_owned(), response.error_message.as_deref())?;
+        return Address::from_metadata(&response.host, response.port)
+            .context("the coordinator has no address");
     }
 }
 
 fn adds_implicitly(wire: &mut Wire) -> anyhow::Result<bool> {
-    let answer = wire.call(&ApiVersionsRequest {
+    let response = wire.call(&ApiVersionsRequest {
         client_software_name: "klamm".into(),
         client_software_version: env!("CARGO_PKG_VERSION").into(),
         ..Default::default()
     })?;
-    let mut features = answer.finalized_features.iter();
+    let mut features = response.finalized_features.iter();
     Ok(features.any(|feature| &*feature.name == FEATURE && feature.max_version_level >= IMPLICIT_FROM))
 }

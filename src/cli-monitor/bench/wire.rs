@@ -18,22 +18,22 @@ use nix::poll::{PollFd, PollFlags};
 use socket2::{Domain, SockAddr, Socket, Type};
 
 /// The largest answer taken: one fetch may be as large as the user asked for.
-const ANSWER_BYTES_MAX: usize = 1 << 30;
+const RESPONSE_BYTES_MAX: usize = 1 << 30;
 
 /// What brokers see in their logs and meters.
 const CLIENT_ID: Str = Str::from_static("klamm-bench");
 
 /// How long a broker may leave a request unanswered before a run is given up.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The socket, encrypted or not.
 #[derive(Debug)]
-enum Line {
+enum Transport {
     Plain(Socket),
     Tls(Box<BlockingTlsStream<Socket>>),
 }
 
-impl Line {
+impl Transport {
     fn socket(&self) -> &Socket {
         match self {
             Self::Plain(socket) => socket,
@@ -42,7 +42,7 @@ impl Line {
     }
 }
 
-impl Read for Line {
+impl Read for Transport {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         match self {
             Self::Plain(socket) => socket.read(into),
@@ -51,7 +51,7 @@ impl Read for Line {
     }
 }
 
-impl Write for Line {
+impl Write for Transport {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         match self {
             Self::Plain(socket) => socket.write(bytes),
@@ -77,7 +77,7 @@ pub struct Security {
 /// A connected socket, and the versions its broker knows.
 #[derive(Debug)]
 pub struct Wire {
-    line: Line,
+    transport: Transport,
     peer: String,
     versions: BTreeMap<i16, (i16, i16)>,
     next_correlation_id: i32,
@@ -91,31 +91,31 @@ impl Wire {
     pub fn connect(address: &Address, security: &Security, timeout: Duration) -> anyhow::Result<Self> {
         let socket = connect_any(address, timeout)
             .with_context(|| format!("cannot connect to a broker at {address}"))?;
-        socket.set_read_timeout(Some(ANSWER_TIMEOUT.max(timeout)))?;
-        socket.set_write_timeout(Some(ANSWER_TIMEOUT.max(timeout)))?;
-        let line = match (&security.tls, address) {
+        socket.set_read_timeout(Some(RESPONSE_TIMEOUT.max(timeout)))?;
+        socket.set_write_timeout(Some(RESPONSE_TIMEOUT.max(timeout)))?;
+        let transport = match (&security.tls, address) {
             (Some(tls), Address::Tcp { host, .. }) => {
-                Line::Tls(Box::new(tls.connect_blocking(host, socket)?))
+                Transport::Tls(Box::new(tls.connect_blocking(host, socket)?))
             }
-            _ => Line::Plain(socket),
+            _ => Transport::Plain(socket),
         };
         let mut wire =
-            Self { line, peer: address.to_string(), versions: BTreeMap::new(), next_correlation_id: 0 };
+            Self { transport, peer: address.to_string(), versions: BTreeMap::new(), next_correlation_id: 0 };
         // Version 0 is answered by every broker since 0.10.
-        let answer = wire.call_version(&ApiVersionsRequest::default(), 0)?;
-        BrokerError::check(answer.error_code, || wire.peer.clone(), None)?;
+        let response = wire.call_version(&ApiVersionsRequest::default(), 0)?;
+        BrokerError::check(response.error_code, || wire.peer.clone(), None)?;
         wire.versions =
-            answer.api_keys.iter().map(|api| (api.api_key, (api.min_version, api.max_version))).collect();
+            response.api_keys.iter().map(|api| (api.api_key, (api.min_version, api.max_version))).collect();
         if let Some(login) = &security.login {
-            wire.log_in(login).with_context(|| format!("authentication with {} failed", wire.peer))?;
+            wire.authenticate(login).with_context(|| format!("authentication with {} failed", wire.peer))?;
         }
         Ok(wire)
     }
 
-    fn log_in(&mut self, login: &Login) -> anyhow::Result<()> {
+    fn authenticate(&mut self, login: &Login) -> anyhow::Result<()> {
         let (mut entry, handshake) = Entry::begin(login, SystemClock::new().now_ms()).map_err(Error::msg)?;
-        let asked = self.call_version(&handshake, Entry::HANDSHAKE_VERSION)?;
-        let mut request = entry.first(&asked).map_err(Error::msg)?;
+        let handshake_response = self.call_version(&handshake, Entry::HANDSHAKE_VERSION)?;
+        let mut request = entry.first(&handshake_response).map_err(Error::msg)?;
         while let Entered::Not(next) = entry.next(self.call(&request)?).map_err(Error::msg)? {
             request = next;
         }
@@ -159,14 +159,14 @@ impl Wire {
         let bytes = frame::join(&pieces)
             .with_context(|| format!("{} cannot be encoded as one buffer", R::KEY.name()))?;
         self.send(&bytes)?;
-        let mut answer = Vec::new();
-        self.read_frame(&mut answer)?;
-        decode::<R>(Bytes::from(answer), version, id)
+        let mut response = Vec::new();
+        self.read_frame(&mut response)?;
+        decode::<R>(Bytes::from(response), version, id)
     }
 
     /// Writes everything.
     pub fn send(&mut self, bytes: &[u8]) -> anyhow::Result<()> {
-        self.line.write_all(bytes).with_context(|| format!("sending to {}", self.peer))
+        self.transport.write_all(bytes).with_context(|| format!("sending to {}", self.peer))
     }
 
     /// Reads what is there, at least one byte.
@@ -174,7 +174,7 @@ impl Wire {
     /// # Errors
     /// Where the socket breaks or the broker closed it.
     pub fn read_some(&mut self, into: &mut [u8]) -> anyhow::Result<usize> {
-        match self.line.read(into).with_context(|| format!("reading from {}", self.peer))? {
+        match self.transport.read(into).with_context(|| format!("reading from {}", self.peer))? {
             0 => bail!("{} closed the connection", self.peer),
             count => Ok(count),
         }
@@ -195,12 +195,12 @@ impl Wire {
     }
 
     fn read_exact(&mut self, into: &mut [u8]) -> anyhow::Result<()> {
-        self.line.read_exact(into).with_context(|| format!("reading from {}", self.peer))
+        self.transport.read_exact(into).with_context(|| format!("reading from {}", self.peer))
     }
 
     /// Waits until there is something to read, at most for `wait`; says whether there is.
     pub fn wait_readable(&mut self, wait: Duration) -> anyhow::Result<bool> {
-        if let Line::Tls(stream) = &mut self.line
+        if let Transport::Tls(stream) = &mut self.transport
             && stream.has_read_ahead()
         {
             return Ok(true);
@@ -216,7 +216,7 @@ impl Wire {
     }
 
     fn descriptor(&self) -> BorrowedFd<'_> {
-        self.line.socket().as_fd()
+        self.transport.socket().as_fd()
     }
 }
 
@@ -250,7 +250,7 @@ impl Buffer for bytes::BytesMut {
 /// Where it is negative, or more than any answer we ask for.
 pub fn frame_size(bytes: [u8; 4]) -> anyhow::Result<usize> {
     match usize::try_from(i32::from_be_bytes(bytes)) {
-        Ok(size) if size <= ANSWER_BYTES_MAX => Ok(size),
+        Ok(size) if size <= RESPONSE_BYTES_MAX => Ok(size),
         _ => bail!("invalid response size from the broker: {} bytes", i32::from_be_bytes(bytes)),
     }
 }
@@ -268,8 +268,8 @@ pub fn encode<R: Request>(
 ///
 /// # Errors
 /// Where it is another request's, or not what the protocol says.
-pub fn decode<R: Request>(answer: Bytes, version: i16, correlation_id: i32) -> anyhow::Result<R::Response> {
-    let mut decoder = Decoder::new(answer);
+pub fn decode<R: Request>(response: Bytes, version: i16, correlation_id: i32) -> anyhow::Result<R::Response> {
+    let mut decoder = Decoder::new(response);
     let header = frame::ResponseHeader::decode(&mut decoder, R::KEY, version)?;
     if header.correlation_id != correlation_id {
         bail!("unexpected correlation id {} in a response, expected {correlation_id}", header.correlation_id);

@@ -90,7 +90,7 @@ fn passes(name: &str, only: Option<&Regex>, without: Option<&Regex>) -> bool {
 /// # Errors
 /// Where no broker answers, or the address cannot be listened at.
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
-    let (bootstrap, options) = where_to(&args.connection, output)?;
+    let (bootstrap, options) = client_settings(&args.connection, output)?;
     match &args.listen {
         Some(address) => {
             scrapes::serve(address, Scrapes::new(bootstrap, options, args.chosen.clone()), output)
@@ -109,15 +109,18 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
 }
 
 /// The cluster that is meant, and a client whose patience with each broker is `--timeout`: Prometheus waits for seconds.
-fn where_to(connection: &Connection, output: &mut Output) -> anyhow::Result<(Bootstrap, ClientOptions)> {
+fn client_settings(
+    connection: &Connection,
+    output: &mut Output,
+) -> anyhow::Result<(Bootstrap, ClientOptions)> {
     let Target::Cluster(bootstrap) = connection.target()? else {
         return Err(usage("this command requires a running broker: specify one with '-b HOST:PORT'"));
     };
     let bootstrap = Bootstrap::parse(&bootstrap).map_err(|error| usage(format!("'--bootstrap': {error}")))?;
     let mut options = connection.client_config(output)?.client;
-    let patience = connection.timeout.time.max(Duration::from_millis(1));
+    let limit = connection.timeout.time.max(Duration::from_millis(1));
     for timeout in [&mut options.connect_timeout, &mut options.request_timeout, &mut options.api_timeout] {
-        *timeout = patience.min(*timeout);
+        *timeout = limit.min(*timeout);
     }
     Ok((bootstrap, options))
 }
@@ -127,7 +130,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_passes_that_is_wanted_and_not_excluded() {
+    fn a_name_passes_if_it_is_included_and_not_excluded() {
         let pattern = |text| Regex::new(text).ok();
         let chosen = Chosen { topics: pattern("^or"), exclude_topics: pattern("s$"), ..Default::default() };
         let names = ["order", "orders", "for", "x"];

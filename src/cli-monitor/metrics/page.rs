@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_unknown_is_left_out_and_what_was_never_committed_is_below_zero() {
+    fn unknown_values_are_omitted_and_missing_commits_are_minus_one() {
         let place = |number| TopicPartition::new(TopicName::new("t").unwrap(), number);
         let topic = TopicMetadata {
             name: "t".to_owned(),

@@ -47,18 +47,18 @@ impl Survey {
         let topics = metadata.topics.values().filter(|topic| chosen.has_topic(&topic.name));
         let topics = topics.filter(|topic| topic.error == ErrorCode::None).cloned().collect();
         let mut survey = Self { cluster: Arc::clone(&metadata), topics, ..Default::default() };
-        let silent = survey.ask_coordinators(cluster, chosen).await;
-        survey.ask_leaders(cluster, &silent).await;
+        let unresponsive = survey.query_coordinators(cluster, chosen).await;
+        survey.query_leaders(cluster, &unresponsive).await;
         if !chosen.topic_config.is_empty() {
-            survey.ask_for_configs(cluster, &chosen.topic_config).await;
+            survey.query_configs(cluster, &chosen.topic_config).await;
         }
-        survey.look_at_ages(cluster).await;
+        survey.query_ages(cluster).await;
         Ok(survey)
     }
 
     /// Asks all brokers for their groups; returns those that did not answer.
-    async fn ask_coordinators(&mut self, cluster: &Cluster, chosen: &Chosen) -> BTreeSet<BrokerId> {
-        let (mut running, mut silent) = (JoinSet::new(), BTreeSet::new());
+    async fn query_coordinators(&mut self, cluster: &Cluster, chosen: &Chosen) -> BTreeSet<BrokerId> {
+        let (mut running, mut unresponsive) = (JoinSet::new(), BTreeSet::new());
         for &broker in self.cluster.brokers.keys() {
             let (cluster, chosen) = (cluster.clone(), chosen.clone());
             running.spawn(
@@ -73,25 +73,25 @@ impl Survey {
                 }
                 Err(error) => {
                     if matches!(error, ClientError::Connection(_)) {
-                        silent.insert(broker);
+                        unresponsive.insert(broker);
                     }
                     self.troubles.insert(error.to_string());
                 }
             }
         }
         self.groups.sort_by(|a, b| a.name.cmp(&b.name));
-        silent
+        unresponsive
     }
 
     /// Asks all leaders but the silent ones where their partitions begin and end.
-    async fn ask_leaders(&mut self, cluster: &Cluster, silent: &BTreeSet<BrokerId>) {
+    async fn query_leaders(&mut self, cluster: &Cluster, unresponsive: &BTreeSet<BrokerId>) {
         let mut by_leader: BTreeMap<BrokerId, Vec<TopicPartition>> = BTreeMap::new();
         for topic in &self.topics {
             let Ok(name) = TopicName::new(&topic.name) else { continue };
             for partition in &topic.partitions {
                 // One without a leader has nobody to ask.
                 let leader = partition.leader.filter(|leader| self.cluster.brokers.contains_key(leader));
-                if let Some(leader) = leader.filter(|leader| !silent.contains(leader)) {
+                if let Some(leader) = leader.filter(|leader| !unresponsive.contains(leader)) {
                     let partition = TopicPartition::new(name.clone(), partition.partition);
                     by_leader.entry(leader).or_default().push(partition);
                 }
@@ -128,7 +128,7 @@ impl Survey {
         }
     }
 
-    async fn ask_for_configs(&mut self, cluster: &Cluster, keys: &[String]) {
+    async fn query_configs(&mut self, cluster: &Cluster, keys: &[String]) {
         for topics in self.topics.chunks(TOPICS_MAX) {
             let resources = topics.iter().map(|topic| DescribeConfigsResource {
                 resource_type: ConfigResourceType::Topic.id(),
@@ -162,7 +162,7 @@ impl Survey {
     }
 
     /// Looks up the first unread records. Who may not read a topic has no ages of it, which is no trouble: all else is there.
-    async fn look_at_ages(&mut self, cluster: &Cluster) {
+    async fn query_ages(&mut self, cluster: &Cluster) {
         let committed = self.groups.iter().flat_map(|group| &group.committed);
         let positions = committed.filter_map(|(partition, &offset)| {
             let &(start, end) = self.bounds.get(partition)?;

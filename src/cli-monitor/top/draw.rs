@@ -13,10 +13,10 @@ use ratatui_core::text::{Line, Span};
 use ratatui_core::widgets::Widget as _;
 use unicode_width::{UnicodeWidthChar as _, UnicodeWidthStr as _};
 
-use super::figures::{Cell, bytes, rate};
+use super::cells::{Cell, bytes, rate};
 use super::frame::Frame;
 use super::lists::{Column, List, Page};
-use super::model::{Model, Silence, Sums};
+use super::model::{Model, Outage, Sums};
 use super::view::View;
 
 /// From here on two lists stand beside each other, or more below each other.
@@ -35,7 +35,7 @@ const STRONG: Style = PLAIN.add_modifier(Modifier::BOLD);
 const QUIET: Style = PLAIN.add_modifier(Modifier::DIM);
 const CURSOR: Style = PLAIN.add_modifier(Modifier::REVERSED);
 /// What is wrong is red, and bold as well.
-pub const TROUBLE: Style = STRONG.fg(Color::Red);
+pub const ALERT: Style = STRONG.fg(Color::Red);
 
 /// The keys that the last line names.
 const KEYS: &[(&str, &str)] = &[
@@ -63,7 +63,7 @@ const HELP: &[(&str, &str)] = &[
 
 /// Whether an overview on such a screen has more than the most important lists.
 #[must_use]
-pub fn is_roomy(screen: Rect) -> bool {
+pub fn is_large(screen: Rect) -> bool {
     screen.width >= WIDE || screen.height >= HIGH
 }
 
@@ -83,7 +83,7 @@ pub fn draw(model: &Model, view: &View, lists: &[List<'_>], buffer: &mut Buffer)
     let frame = Frame::around(&[left, right], screen.height, view.has_filter());
     let line = |y| Rect { y, height: 1, ..inner };
     match &model.silence {
-        Some(silence) if frame.head < 2 => draw_silence(silence, line(0), buffer),
+        Some(silence) if frame.head < 2 => draw_outage(silence, line(0), buffer),
         _ => draw_title(model, view, line(0), buffer),
     }
     if frame.head > 1 {
@@ -129,7 +129,7 @@ fn write_right(buffer: &mut Buffer, area: Rect, text: &str, style: Style) {
 
 /// What is looked at.
 fn draw_title(model: &Model, view: &View, line: Rect, buffer: &mut Buffer) {
-    let way = match view.page() {
+    let title = match view.page() {
         Page::Overview => model.cluster_id.as_ref().map(|id| format!("cluster {id}")).unwrap_or_default(),
         Page::Topic(name) => format!("topic {name}"),
         Page::Group(name) => format!("group {name}"),
@@ -137,7 +137,7 @@ fn draw_title(model: &Model, view: &View, line: Rect, buffer: &mut Buffer) {
             Some(broker) => format!("broker {id} at {}", broker.address),
             None => format!("broker {id}"),
         },
-        Page::Unsynced => "replicas that are not in sync".to_owned(),
+        Page::UnderReplicated => "replicas that are not in sync".to_owned(),
     };
     let is_overview = *view.page() == Page::Overview;
     let note = match model.controller.filter(|_| is_overview) {
@@ -149,18 +149,18 @@ fn draw_title(model: &Model, view: &View, line: Rect, buffer: &mut Buffer) {
     if let Some((note, style)) = note {
         // The name of a cluster may go, the one of a topic may not.
         let taken = width(&note) + GAP;
-        if width(&way).min(if is_overview { NAME_MIN } else { u16::MAX }) + taken <= rest.width {
+        if width(&title).min(if is_overview { NAME_MIN } else { u16::MAX }) + taken <= rest.width {
             write_right(buffer, rest, &note, style);
             rest.width = rest.width.saturating_sub(taken);
         }
     }
-    write(buffer, rest, &fit(&printable(&way), rest.width), if is_overview { PLAIN } else { STRONG });
+    write(buffer, rest, &fit(&printable(&title), rest.width), if is_overview { PLAIN } else { STRONG });
 }
 
 /// How that is.
 fn draw_state(model: &Model, view: &View, line: Rect, buffer: &mut Buffer) {
     if let Some(silence) = &model.silence {
-        draw_silence(silence, line, buffer);
+        draw_outage(silence, line, buffer);
         return;
     }
     let sums = match view.page() {
@@ -175,27 +175,29 @@ fn draw_state(model: &Model, view: &View, line: Rect, buffer: &mut Buffer) {
 }
 
 /// Since when nobody answers; the time alone today, the day as well before.
-fn draw_silence(silence: &Silence, line: Rect, buffer: &mut Buffer) {
+fn draw_outage(silence: &Outage, line: Rect, buffer: &mut Buffer) {
     let zone = TimeZone::system();
     let local = |ms| Timestamp::from_millisecond(ms).unwrap_or_default().to_zoned(zone.clone());
     let since = local(silence.since_ms);
     let is_today = since.date() == local(silence.until_ms).date();
     let since = since.strftime(if is_today { "%H:%M:%S" } else { "%b %-d, %H:%M" });
-    let said = format!("no broker has responded since {since}: {}", printable(&silence.why));
-    write(buffer, line, &fit(&said, line.width), TROUBLE);
+    let message = format!("no broker has responded since {since}: {}", printable(&silence.why));
+    write(buffer, line, &fit(&message, line.width), ALERT);
 }
 
 /// Each figure in a width of its own, so that none moves another. Returns what is left of the line.
 fn draw_sums(sums: &Sums, line: Rect, buffer: &mut Buffer) -> Rect {
     let known = |figure: Option<f64>, print: fn(f64) -> String| figure.map_or_else(|| "-".to_owned(), print);
     let of = |count: usize| format!("{count} of {} partitions", sums.partitions);
-    let (state, short, style) = match (sums.leaderless, sums.unsynced) {
+    let (state, short, style) = match (sums.leaderless, sums.under_replicated) {
         (0, 0) => (format!("{} partitions, all in sync", sums.partitions), "in sync".to_owned(), PLAIN),
-        (0, unsynced) => {
-            (format!("{} not in sync", of(unsynced)), format!("{unsynced} not in sync"), TROUBLE)
-        }
+        (0, under_replicated) => (
+            format!("{} not in sync", of(under_replicated)),
+            format!("{under_replicated} not in sync"),
+            ALERT,
+        ),
         (leaderless, _) => {
-            (format!("{} without a leader", of(leaderless)), format!("{leaderless} without leader"), TROUBLE)
+            (format!("{} without a leader", of(leaderless)), format!("{leaderless} without leader"), ALERT)
         }
     };
     let records = [Span::styled(format!("{:>5}", known(sums.records, rate)), STRONG), " records/s  ".into()];
@@ -282,7 +284,7 @@ fn draw_list(view: &View, list: &List<'_>, is_focused: bool, area: Rect, buffer:
             let text = printable(&text);
             let text = fit(&text, place.width);
             let style = match cell {
-                _ if row.is_trouble || cell.is_trouble() => TROUBLE,
+                _ if row.is_problem || cell.is_problem() => ALERT,
                 Cell::Text(_) | Cell::Id(_) => PLAIN,
                 _ if is_nothing(&text) => QUIET,
                 _ => PLAIN,

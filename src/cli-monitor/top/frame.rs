@@ -71,7 +71,7 @@ impl Frame {
             lists = lists.into_iter().skip(at).take(1).collect();
         }
         let wanted: Vec<usize> = lists.iter().map(|list| list.rows.len().max(1)).collect();
-        let rows = share_out(&wanted, self.rows(lists.len(), area.height));
+        let rows = allocate_rows(&wanted, self.rows(lists.len(), area.height));
         let mut y = area.y;
         let place = |(list, rows): (&'l List<'a>, usize)| {
             let place = Rect { y, height: rows as u16 + 1, ..area };
@@ -83,11 +83,11 @@ impl Frame {
 }
 
 /// Gives everybody what they want, or where that is too much, all who want more the same.
-fn share_out(wanted: &[usize], room: usize) -> Vec<usize> {
+fn allocate_rows(wanted: &[usize], room: usize) -> Vec<usize> {
     let mut given = vec![0; wanted.len()];
     for _ in 0..room {
-        let hungry = (0..wanted.len()).filter(|&at| given[at] < wanted[at]).min_by_key(|&at| given[at]);
-        match hungry {
+        let neediest = (0..wanted.len()).filter(|&at| given[at] < wanted[at]).min_by_key(|&at| given[at]);
+        match neediest {
             Some(at) => given[at] += 1,
             None => break,
         }

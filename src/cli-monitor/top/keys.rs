@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_are_known_however_many_come_at_once() {
+    fn several_keys_in_one_read_are_decoded() {
         let typed = "j\x1b[A\x1bOB\x1b[6~\x1b[1;5C\x1b[15~ä\x03\r\x1b";
         let keys = [
             Key::Character('j'),

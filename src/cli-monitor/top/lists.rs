@@ -6,8 +6,8 @@ use std::borrow::Cow;
 use klamm_client::PartitionMetadata;
 use klamm_types::BrokerId;
 
-use super::figures::Cell;
-use super::model::{Broker, Model, is_unsynced, lag_in, missing};
+use super::cells::Cell;
+use super::model::{Broker, Model, is_under_replicated, lag_in, missing};
 
 /// What the screen shows.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -17,7 +17,7 @@ pub enum Page {
     Group(String),
     Broker(BrokerId),
     /// All partitions with replicas that are not in sync.
-    Unsynced,
+    UnderReplicated,
 }
 
 /// What a list is about.
@@ -26,11 +26,11 @@ pub enum Kind {
     Brokers,
     Topics,
     Groups,
-    Unsynced,
+    UnderReplicated,
     Disks,
     Partitions,
     Members,
-    Places,
+    GroupPartitions,
     /// On brokers that say so.
     Requests,
     Clients,
@@ -61,7 +61,7 @@ pub struct Row<'a> {
     /// What it opens.
     pub opens: Option<Page>,
     /// Whether it is about something that does not work.
-    pub is_trouble: bool,
+    pub is_problem: bool,
 }
 
 const fn name(heading: &'static str) -> Column {
@@ -98,7 +98,7 @@ const GROUPS: &[Column] = &[
     figure("LAG", 7, 0),
     figure("BEHIND", 6, 2),
 ];
-const UNSYNCED: &[Column] = &[
+const UNDER_REPLICATED: &[Column] = &[
     name("NOT IN SYNC"),
     figure("PARTITION", 9, 0),
     figure("LEADER", 6, 1),
@@ -126,7 +126,7 @@ const PARTITIONS: &[Column] = &[
 ];
 const MEMBERS: &[Column] =
     &[name("CLIENT"), name("HOST"), figure("PARTITIONS", 10, 0), figure("LAG", 7, 0), name("MEMBER")];
-const PLACES: &[Column] = &[
+const GROUP_PARTITIONS: &[Column] = &[
     name("TOPIC"),
     figure("PARTITION", 9, 0),
     figure("COMMITTED", 11, 2),
@@ -157,11 +157,11 @@ impl Kind {
             Self::Brokers => BROKERS,
             Self::Topics => TOPICS,
             Self::Groups => GROUPS,
-            Self::Unsynced => UNSYNCED,
+            Self::UnderReplicated => UNDER_REPLICATED,
             Self::Disks => DISKS,
             Self::Partitions => PARTITIONS,
             Self::Members => MEMBERS,
-            Self::Places => PLACES,
+            Self::GroupPartitions => GROUP_PARTITIONS,
             Self::Requests => REQUESTS,
             Self::Clients => CLIENTS,
         }
@@ -174,7 +174,7 @@ impl Kind {
 
 impl<'a> Row<'a> {
     fn new(cells: impl IntoIterator<Item = Cell<'a>>) -> Self {
-        Self { cells: cells.into_iter().collect(), opens: None, is_trouble: false }
+        Self { cells: cells.into_iter().collect(), opens: None, is_problem: false }
     }
 
     fn opens(self, page: Page) -> Self {
@@ -187,7 +187,7 @@ impl List<'_> {
     #[must_use]
     pub fn key(&self, row: &Row<'_>) -> String {
         let cells = match self.kind {
-            Kind::Unsynced | Kind::Places | Kind::Disks | Kind::Clients => 0..2,
+            Kind::UnderReplicated | Kind::GroupPartitions | Kind::Disks | Kind::Clients => 0..2,
             Kind::Members => row.cells.len().saturating_sub(1)..row.cells.len(),
             _ => 0..1,
         };
@@ -197,26 +197,26 @@ impl List<'_> {
 }
 
 impl Model {
-    /// The lists of a page, the most important one first; an overview has more where there `is_room`.
+    /// The lists of a page, the most important one first; an overview has more where there `is_large_screen`.
     #[must_use]
-    pub fn lists(&self, page: &Page, is_room: bool) -> Vec<List<'_>> {
+    pub fn lists(&self, page: &Page, is_large_screen: bool) -> Vec<List<'_>> {
         match page {
             Page::Overview => {
                 let mut lists = vec![self.broker_list(), self.topic_list(), self.group_list()];
-                if is_room {
-                    lists.extend([self.unsynced_list(), self.disk_list(None)]);
+                if is_large_screen {
+                    lists.extend([self.under_replicated_list(), self.disk_list(None)]);
                     lists.extend(self.recent_lists(None));
                 }
                 lists
             }
             Page::Topic(name) => vec![self.partition_list(name)],
-            Page::Group(name) => vec![self.member_list(name), self.place_list(name)],
+            Page::Group(name) => vec![self.member_list(name), self.group_partition_list(name)],
             Page::Broker(id) => {
                 let mut lists = vec![self.disk_list(Some(*id))];
                 lists.extend(self.recent_lists(Some(*id)));
                 lists
             }
-            Page::Unsynced => vec![self.unsynced_list()],
+            Page::UnderReplicated => vec![self.under_replicated_list()],
         }
     }
 
@@ -224,15 +224,15 @@ impl Model {
         Kind::Brokers.list(self.brokers.iter().map(|(&id, broker)| {
             let row = Row::new([
                 Cell::Id(id.0),
-                whereabouts(broker).into(),
+                address_or_state(broker).into(),
                 Cell::Count(Some(broker.leads.partitions as f64)),
-                Cell::Troubles(broker.unsynced),
+                Cell::Problems(broker.under_replicated),
                 Cell::Rate(broker.leads.records),
                 Cell::Bytes(broker.leads.bytes),
                 Cell::Bytes(broker.size()),
                 Cell::Share(broker.free()),
             ]);
-            Row { is_trouble: broker.state() != "up", ..row }.opens(Page::Broker(id))
+            Row { is_problem: broker.state() != "up", ..row }.opens(Page::Broker(id))
         }))
     }
 
@@ -242,12 +242,12 @@ impl Model {
             let row = Row::new([
                 name.as_str().into(),
                 Cell::Count(Some(sums.partitions as f64)),
-                Cell::Troubles(sums.unsynced),
+                Cell::Problems(sums.under_replicated),
                 Cell::Rate(sums.records),
                 Cell::Bytes(sums.bytes),
                 Cell::Bytes(sums.size),
             ]);
-            Row { is_trouble: sums.leaderless > 0, ..row }.opens(Page::Topic(name.clone()))
+            Row { is_problem: sums.leaderless > 0, ..row }.opens(Page::Topic(name.clone()))
         }))
     }
 
@@ -256,7 +256,7 @@ impl Model {
             let row = Row::new([
                 name.as_str().into(),
                 state(&group.state).into(),
-                Cell::Count(group.heard.map(|_| group.partitions.len() as f64)),
+                Cell::Count(group.updated_at.map(|_| group.partitions.len() as f64)),
                 Cell::Rate(group.reads()),
                 Cell::Count(group.lag()),
                 Cell::Seconds(group.behind()),
@@ -265,11 +265,11 @@ impl Model {
         }))
     }
 
-    fn unsynced_list(&self) -> List<'_> {
+    fn under_replicated_list(&self) -> List<'_> {
         let partitions = self.topics.iter().flat_map(|(name, topic)| {
-            topic.known.partitions.iter().filter(|one| is_unsynced(one)).map(move |one| (name, one))
+            topic.known.partitions.iter().filter(|one| is_under_replicated(one)).map(move |one| (name, one))
         });
-        Kind::Unsynced.list(partitions.map(|(name, partition)| {
+        Kind::UnderReplicated.list(partitions.map(|(name, partition)| {
             let row = Row::new([
                 name.as_str().into(),
                 Cell::Id(partition.partition),
@@ -277,7 +277,7 @@ impl Model {
                 ids(partition.replicas.iter().copied()),
                 ids(missing(partition)),
             ]);
-            Row { is_trouble: partition.leader.is_none(), ..row }.opens(Page::Topic(name.clone()))
+            Row { is_problem: partition.leader.is_none(), ..row }.opens(Page::Topic(name.clone()))
         }))
     }
 
@@ -296,7 +296,7 @@ impl Model {
                 Cell::Bytes(dir.free.map(|free| free as f64)),
                 Cell::Bytes(dir.total.map(|total| total as f64)),
             ]);
-            Row { is_trouble: dir.error.is_some(), ..row }
+            Row { is_problem: dir.error.is_some(), ..row }
         }))
     }
 
@@ -335,7 +335,7 @@ impl Model {
                 Cell::Bytes(figures.size.rate()),
                 Cell::Bytes(figures.size.value().map(|size| size as f64)),
             ]);
-            Row { is_trouble: partition.leader.is_none(), ..row }
+            Row { is_problem: partition.leader.is_none(), ..row }
         }))
     }
 
@@ -359,9 +359,9 @@ impl Model {
         }))
     }
 
-    fn place_list(&self, group: &str) -> List<'_> {
+    fn group_partition_list(&self, group: &str) -> List<'_> {
         let places = self.groups.get(group).into_iter().flat_map(|group| &group.partitions);
-        Kind::Places.list(places.map(|(partition, place)| {
+        Kind::GroupPartitions.list(places.map(|(partition, place)| {
             let topic = self.topics.get(partition.topic.as_str());
             let figures =
                 topic.and_then(|topic| topic.figures.get(usize::try_from(partition.partition).ok()?));
@@ -380,7 +380,7 @@ impl Model {
 }
 
 /// Where a broker is, or what is wrong with it: said in words.
-fn whereabouts(broker: &Broker) -> Cow<'_, str> {
+fn address_or_state(broker: &Broker) -> Cow<'_, str> {
     match broker.state() {
         "up" => broker.address.as_str().into(),
         state => format!("{state} {}", broker.address).into(),

@@ -3,19 +3,19 @@
 //! `watch.rs` asks the cluster and keeps `model.rs`, what is known. `lists.rs` makes of it what there is to see, `view.rs`
 //! takes the keys, `draw.rs` draws in a `frame.rs`, and `screen.rs` has the terminal. `report.rs` prints the same for programs.
 
+mod broker_metrics;
+mod cells;
 mod draw;
-mod figures;
 mod frame;
 mod keys;
 mod lists;
 mod model;
-mod page;
+mod poller;
 mod report;
 mod screen;
 #[cfg(test)]
 mod tests;
 mod view;
-mod watch;
 
 use std::time::Duration;
 
@@ -23,10 +23,10 @@ use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::Output;
 use klamm_types::parse_duration;
-use watch::Watch;
+use poller::Poller;
 
 /// How long a broker may be silent before another one is asked.
-const PATIENCE: Duration = Duration::from_secs(2);
+const BROKER_TIMEOUT: Duration = Duration::from_secs(2);
 /// So many rounds are left out at most before the first one that is printed.
 const UNMEASURED_MAX: u64 = 5;
 
@@ -77,26 +77,27 @@ fn parse_interval(text: &str) -> Result<Duration, String> {
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let cluster = args.connection.cluster_with(output, |options| {
-            options.patience = PATIENCE;
+            options.patience = BROKER_TIMEOUT;
             options.limit(args.connection.timeout.time);
         });
-        let watch = Watch::new(cluster.await?, args.interval);
+        let poller = Poller::new(cluster.await?, args.interval);
         let is_printed = args.json || args.count.is_some() || !output.is_terminal();
-        let shown =
-            async { if is_printed { print(args, &watch, output).await } else { screen::show(&watch).await } };
+        let shown = async {
+            if is_printed { print(args, &poller, output).await } else { screen::show(&poller).await }
+        };
         tokio::select! {
             exit = shown => exit,
-            never = watch.clone().run() => match never {},
+            never = poller.clone().run() => match never {},
         }
     })
 }
 
 /// Prints rounds. The first one is left out, and those after it in which nobody knows yet how fast everything is.
-async fn print(args: &Args, watch: &Watch, output: &mut Output) -> anyhow::Result<Exit> {
-    let mut rounds = watch.rounds();
+async fn print(args: &Args, poller: &Poller, output: &mut Output) -> anyhow::Result<Exit> {
+    let mut rounds = poller.rounds();
     let count = args.count.unwrap_or(if args.json { u64::MAX } else { 1 });
     rounds
-        .wait_for(|&round| (round > 1 && watch.model().lock().is_measured()) || round > UNMEASURED_MAX)
+        .wait_for(|&round| (round > 1 && poller.model().lock().is_measured()) || round > UNMEASURED_MAX)
         .await?;
     for printed in 0..count {
         if printed > 0 {
@@ -105,9 +106,9 @@ async fn print(args: &Args, watch: &Watch, output: &mut Output) -> anyhow::Resul
                 closed = output.closed() => return Err(closed.into()),
             }
         }
-        let model = watch.model().lock();
+        let model = poller.model().lock();
         if args.json {
-            output.json(&report::as_json(&model, watch.now_ms()))?;
+            output.json(&report::as_json(&model, poller.now_ms()))?;
         } else {
             if printed > 0 {
                 output.line("")?;

@@ -13,7 +13,7 @@ use klamm_protocol::messages::list_groups_response::ListedGroup;
 use klamm_protocol::messages::list_offsets_response::ListOffsetsResponse;
 use klamm_types::{BrokerId, TopicPartition};
 
-use super::page::Page;
+use super::broker_metrics::BrokerMetrics;
 
 /// So many sums are remembered, the last one behind the others.
 const HISTORY: usize = 120;
@@ -27,7 +27,7 @@ pub struct Model {
     /// The active controller, where brokers tell.
     pub controller: Option<BrokerId>,
     /// Where no broker answers: what is known is from before.
-    pub silence: Option<Silence>,
+    pub silence: Option<Outage>,
     pub brokers: BTreeMap<BrokerId, Broker>,
     pub topics: BTreeMap<String, Topic>,
     pub groups: BTreeMap<String, Group>,
@@ -38,7 +38,7 @@ pub struct Model {
 
 /// A cluster of which nobody answers.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Silence {
+pub struct Outage {
     /// When somebody did for the last time, in milliseconds since the Unix epoch.
     pub since_ms: i64,
     /// When nobody did, as far as is known.
@@ -49,7 +49,7 @@ pub struct Silence {
 
 /// A figure that grows, and how fast.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
-pub struct Growing {
+pub struct Counter {
     last: Option<(Duration, i64)>,
     rate: Option<f64>,
 }
@@ -59,7 +59,7 @@ pub struct Growing {
 pub struct Sums {
     pub partitions: usize,
     /// Partitions with replicas that are not in sync.
-    pub unsynced: usize,
+    pub under_replicated: usize,
     /// Partitions without a leader.
     pub leaderless: usize,
     /// Records a second.
@@ -83,9 +83,9 @@ pub struct Broker {
     /// What it leads.
     pub leads: Sums,
     /// Its own replicas that are not in sync.
-    pub unsynced: usize,
+    pub under_replicated: usize,
     /// Its page of metrics, where it has one: the last one, and what came between the last two.
-    pub page: Option<(Duration, Page)>,
+    pub page: Option<(Duration, BrokerMetrics)>,
     pub recent: Option<Recent>,
 }
 
@@ -93,7 +93,7 @@ pub struct Broker {
 #[derive(Debug, Clone, Default)]
 pub struct Recent {
     pub seconds: f64,
-    pub page: Page,
+    pub page: BrokerMetrics,
 }
 
 /// One log directory of a broker.
@@ -115,18 +115,18 @@ pub struct Dir {
 pub struct Topic {
     pub known: Arc<TopicMetadata>,
     /// By partition number.
-    pub figures: Vec<Figures>,
+    pub figures: Vec<PartitionStats>,
     pub sums: Sums,
 }
 
 /// What is measured of a partition.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Figures {
+pub struct PartitionStats {
     pub start: Option<i64>,
     /// The high watermark.
-    pub end: Growing,
+    pub end: Counter,
     /// Bytes of the leader's copy.
-    pub size: Growing,
+    pub size: Counter,
 }
 
 /// One consumer group.
@@ -140,25 +140,25 @@ pub struct Group {
     /// A share group has start offsets instead.
     pub is_share: bool,
     /// When its offsets were heard last.
-    pub heard: Option<Duration>,
-    pub partitions: BTreeMap<TopicPartition, Place>,
+    pub updated_at: Option<Duration>,
+    pub partitions: BTreeMap<TopicPartition, GroupPartition>,
     /// Who is in it, where somebody has looked.
     pub members: Vec<MemberView>,
 }
 
 /// How far a group is in a partition.
 #[derive(Debug, Clone, Default)]
-pub struct Place {
-    pub committed: Growing,
+pub struct GroupPartition {
+    pub committed: Counter,
     /// How many offsets it has still to read; unknown where the log does not go that far.
     pub lag: Option<i64>,
     /// How long the first of them has been waiting, in seconds.
     pub behind: Option<f64>,
 }
 
-impl Growing {
+impl Counter {
     /// Takes the next value. What has shrunk was cut: its growth is what it was before.
-    pub fn hear(&mut self, at: Duration, value: i64) {
+    pub fn observe(&mut self, at: Duration, value: i64) {
         if let Some((then, before)) = self.last {
             let seconds = at.saturating_sub(then).as_secs_f64();
             if seconds <= 0.0 {
@@ -172,10 +172,10 @@ impl Growing {
     }
 
     /// Takes the next value of something that grows in steps: between two of them it does not stand still.
-    fn hear_step(&mut self, at: Duration, value: i64) {
+    fn observe_step(&mut self, at: Duration, value: i64) {
         let is_between = |(then, before)| value == before && at.saturating_sub(then) < STEP_MAX;
         if !self.last.is_some_and(is_between) {
-            self.hear(at, value);
+            self.observe(at, value);
         }
     }
 
@@ -199,9 +199,9 @@ fn add(sum: &mut Option<f64>, more: Option<f64>) {
 }
 
 impl Sums {
-    fn take(&mut self, partition: &PartitionMetadata, figures: &Figures) {
+    fn take(&mut self, partition: &PartitionMetadata, figures: &PartitionStats) {
         self.partitions += 1;
-        self.unsynced += usize::from(is_unsynced(partition));
+        self.under_replicated += usize::from(is_under_replicated(partition));
         self.leaderless += usize::from(partition.leader.is_none());
         // Without a leader nothing grows, whatever it did before.
         if partition.leader.is_some() {
@@ -213,7 +213,7 @@ impl Sums {
 
     fn add(&mut self, more: &Self) {
         self.partitions += more.partitions;
-        self.unsynced += more.unsynced;
+        self.under_replicated += more.under_replicated;
         self.leaderless += more.leaderless;
         add(&mut self.records, more.records);
         add(&mut self.bytes, more.bytes);
@@ -223,7 +223,7 @@ impl Sums {
 
 /// Whether a replica is missing among those in sync.
 #[must_use]
-pub fn is_unsynced(partition: &PartitionMetadata) -> bool {
+pub fn is_under_replicated(partition: &PartitionMetadata) -> bool {
     missing(partition).next().is_some()
 }
 
@@ -261,7 +261,7 @@ impl Broker {
 
 impl Topic {
     /// Its partitions with what was measured of them.
-    pub fn partitions(&self) -> impl Iterator<Item = (&PartitionMetadata, Figures)> {
+    pub fn partitions(&self) -> impl Iterator<Item = (&PartitionMetadata, PartitionStats)> {
         self.known.partitions.iter().map(|partition| {
             let at = usize::try_from(partition.partition).unwrap_or(usize::MAX);
             (partition, self.figures.get(at).copied().unwrap_or_default())
@@ -272,7 +272,7 @@ impl Topic {
 /// How many records are still to be read in these partitions; unknown where there is none, or something of it is unknown: a
 /// smaller sum would be taken for good news.
 #[must_use]
-pub fn lag_in<'p>(places: impl Iterator<Item = &'p Place>) -> Option<f64> {
+pub fn lag_in<'p>(places: impl Iterator<Item = &'p GroupPartition>) -> Option<f64> {
     let mut lags = places.map(|place| place.lag).peekable();
     lags.peek()?;
     lags.sum::<Option<i64>>().map(|lag| lag as f64)
@@ -302,7 +302,7 @@ impl Group {
 
 impl Model {
     /// Takes brokers, topics and leaders. Who is gone but has replicas is down.
-    pub fn hear_metadata(&mut self, metadata: &ClusterMetadata) {
+    pub fn update_metadata(&mut self, metadata: &ClusterMetadata) {
         self.silence = None;
         self.cluster_id.clone_from(&metadata.cluster_id);
         let mut topics = std::mem::take(&mut self.topics);
@@ -319,7 +319,7 @@ impl Model {
                 });
             topic.known = Arc::clone(known);
             let last = known.partitions.last().map_or(0, |last| last.partition + 1);
-            topic.figures.resize_with(usize::try_from(last).unwrap_or(0), Figures::default);
+            topic.figures.resize_with(usize::try_from(last).unwrap_or(0), PartitionStats::default);
             self.topics.insert(name.clone(), topic);
         }
         for broker in self.brokers.values_mut() {
@@ -351,17 +351,17 @@ impl Model {
     }
 
     /// Takes the ends of logs, as their leader says them.
-    pub fn hear_ends(&mut self, at: Duration, answer: &ListOffsetsResponse) {
-        self.hear_offsets(answer, |figures, offset| figures.end.hear(at, offset));
+    pub fn update_end_offsets(&mut self, at: Duration, response: &ListOffsetsResponse) {
+        self.update_offsets(response, |figures, offset| figures.end.observe(at, offset));
     }
 
     /// Takes the first offsets of logs.
-    pub fn hear_starts(&mut self, answer: &ListOffsetsResponse) {
-        self.hear_offsets(answer, |figures, offset| figures.start = Some(offset));
+    pub fn update_start_offsets(&mut self, response: &ListOffsetsResponse) {
+        self.update_offsets(response, |figures, offset| figures.start = Some(offset));
     }
 
-    fn hear_offsets(&mut self, answer: &ListOffsetsResponse, take: impl Fn(&mut Figures, i64)) {
-        for of_topic in &answer.topics {
+    fn update_offsets(&mut self, response: &ListOffsetsResponse, take: impl Fn(&mut PartitionStats, i64)) {
+        for of_topic in &response.topics {
             let Some(topic) = self.topics.get_mut(&*of_topic.name) else { continue };
             for found in of_topic.partitions.iter().filter(|found| found.error_code == 0 && found.offset >= 0)
             {
@@ -374,13 +374,13 @@ impl Model {
     }
 
     /// Takes the log directories of a broker.
-    pub fn hear_dirs(&mut self, at: Duration, id: BrokerId, dirs: &[LogDir]) {
+    pub fn update_log_dirs(&mut self, at: Duration, id: BrokerId, dirs: &[LogDir]) {
         for replica in dirs.iter().flat_map(|dir| &dir.replicas).filter(|replica| !replica.is_future) {
             let Some(topic) = self.topics.get_mut(replica.partition.topic.as_str()) else { continue };
             let leader = topic.known.partition(replica.partition.partition).and_then(|known| known.leader);
             let at_index = usize::try_from(replica.partition.partition).unwrap_or(usize::MAX);
             if let Some(figures) = topic.figures.get_mut(at_index).filter(|_| leader == Some(id)) {
-                figures.size.hear(at, replica.size_bytes);
+                figures.size.observe(at, replica.size_bytes);
             }
         }
         let dirs = dirs.iter().map(|dir| Dir {
@@ -397,17 +397,17 @@ impl Model {
     }
 
     /// Takes that no broker answers.
-    pub fn hear_nothing(&mut self, silence: Silence) {
+    pub fn record_outage(&mut self, silence: Outage) {
         let brokers: Vec<BrokerId> = self.brokers.keys().copied().collect();
         for id in brokers {
-            self.hear_broker(id, Some(silence.why.clone()));
+            self.update_broker_error(id, Some(silence.why.clone()));
         }
         self.silence = Some(silence);
         self.sum_up();
     }
 
     /// Takes whether a broker answers. How fast anything is that only a silent one would know, nobody knows.
-    pub fn hear_broker(&mut self, id: BrokerId, silence: Option<String>) {
+    pub fn update_broker_error(&mut self, id: BrokerId, silence: Option<String>) {
         if silence.is_some() {
             for topic in self.topics.values_mut() {
                 for (partition, figures) in topic.known.partitions.iter().zip(&mut topic.figures) {
@@ -427,7 +427,7 @@ impl Model {
     }
 
     /// Takes a broker's page of metrics.
-    pub fn hear_page(&mut self, at: Duration, id: BrokerId, page: Page) {
+    pub fn update_metrics(&mut self, at: Duration, id: BrokerId, page: BrokerMetrics) {
         let Some(broker) = self.brokers.get_mut(&id) else { return };
         if let Some((then, before)) = &broker.page {
             let seconds = at.saturating_sub(*then).as_secs_f64();
@@ -450,7 +450,7 @@ impl Model {
     }
 
     /// Takes the groups that a broker coordinates.
-    pub fn hear_groups(&mut self, coordinator: BrokerId, listed: &[ListedGroup]) {
+    pub fn update_groups(&mut self, coordinator: BrokerId, listed: &[ListedGroup]) {
         let known = std::mem::take(&mut self.groups).into_iter();
         let (mut before, mut groups): (BTreeMap<String, Group>, BTreeMap<String, Group>) =
             known.partition(|(_, group)| group.coordinator == Some(coordinator));
@@ -471,7 +471,7 @@ impl Model {
     }
 
     /// Takes what a group has committed: all of it.
-    pub fn hear_committed(&mut self, at: Duration, name: &str, committed: &[(TopicPartition, i64)]) {
+    pub fn update_committed(&mut self, at: Duration, name: &str, committed: &[(TopicPartition, i64)]) {
         let Some(group) = self.groups.get_mut(name) else { return };
         let mut before = std::mem::take(&mut group.partitions);
         for (partition, offset) in committed {
@@ -480,7 +480,7 @@ impl Model {
             let at_index = usize::try_from(partition.partition).unwrap_or(usize::MAX);
             let Some(figures) = topic.figures.get(at_index) else { continue };
             let mut place = before.remove(partition).unwrap_or_default();
-            place.committed.hear_step(at, *offset);
+            place.committed.observe_step(at, *offset);
             place.lag = figures.end.value().map(|end| {
                 let from = (*offset).max(figures.start.unwrap_or(0));
                 (end - from).max(0)
@@ -490,14 +490,14 @@ impl Model {
             }
             group.partitions.insert(partition.clone(), place);
         }
-        group.heard = Some(at);
+        group.updated_at = Some(at);
     }
 
     /// Takes where a share group starts, and how much behind that it has not finished.
-    pub fn hear_share_offsets(&mut self, at: Duration, name: &str, offsets: &ShareOffsets) {
+    pub fn update_share_offsets(&mut self, at: Duration, name: &str, offsets: &ShareOffsets) {
         let starts =
             offsets.iter().filter_map(|(partition, found)| Some((partition.clone(), found.ok()?.start?)));
-        self.hear_committed(at, name, &starts.collect::<Vec<_>>());
+        self.update_committed(at, name, &starts.collect::<Vec<_>>());
         for (partition, place) in
             self.groups.get_mut(name).into_iter().flat_map(|group| &mut group.partitions)
         {
@@ -514,7 +514,7 @@ impl Model {
         let wanted = self.groups.iter().filter(|(name, _)| groups.is_empty() || groups.contains(name));
         let places = wanted.flat_map(|(name, group)| group.partitions.iter().map(move |place| (name, place)));
         let behind = places.filter(|(_, (_, place))| place.lag.is_some_and(|lag| lag > 0));
-        let position = |(name, (partition, place)): (&String, (&TopicPartition, &Place))| {
+        let position = |(name, (partition, place)): (&String, (&TopicPartition, &GroupPartition))| {
             let topic = self.topics.get(partition.topic.as_str())?;
             let figures = topic.figures.get(usize::try_from(partition.partition).ok()?)?;
             let position = Position {
@@ -529,7 +529,7 @@ impl Model {
     }
 
     /// Takes how long the first record behind a group's position has been waiting.
-    pub fn hear_behind(&mut self, name: &str, position: &Position, seconds: Option<f64>) {
+    pub fn update_time_lag(&mut self, name: &str, position: &Position, seconds: Option<f64>) {
         let place = self.groups.get_mut(name).and_then(|group| group.partitions.get_mut(&position.partition));
         if let Some(place) = place.filter(|place| place.committed.value() == position.committed) {
             place.behind = seconds;
@@ -537,7 +537,7 @@ impl Model {
     }
 
     /// Takes who is in a group.
-    pub fn hear_members(&mut self, name: &str, members: Vec<MemberView>) {
+    pub fn update_members(&mut self, name: &str, members: Vec<MemberView>) {
         if let Some(group) = self.groups.get_mut(name) {
             group.members = members;
         }
@@ -546,7 +546,7 @@ impl Model {
     /// Adds up what was heard since the last time.
     pub fn sum_up(&mut self) {
         for broker in self.brokers.values_mut() {
-            (broker.leads, broker.unsynced) = (Sums::default(), 0);
+            (broker.leads, broker.under_replicated) = (Sums::default(), 0);
         }
         self.sums = Sums::default();
         for topic in self.topics.values_mut() {
@@ -558,7 +558,7 @@ impl Model {
                 }
                 for replica in missing(partition) {
                     if let Some(broker) = self.brokers.get_mut(&replica) {
-                        broker.unsynced += 1;
+                        broker.under_replicated += 1;
                     }
                 }
             }

@@ -4,9 +4,9 @@ use klamm_cli_base::output::{Output, Table};
 use klamm_types::BrokerId;
 use serde_json::{Value, json};
 
-use super::figures::Cell;
+use super::cells::Cell;
 use super::lists::{Column, List, Page};
-use super::model::{Broker, Group, Model, Sums, is_unsynced, missing};
+use super::model::{Broker, Group, Model, Sums, is_under_replicated, missing};
 use super::view::View;
 
 /// The whole cluster as one object.
@@ -20,7 +20,7 @@ pub fn as_json(model: &Model, now_ms: i64) -> Value {
     });
     let groups = model.groups.iter().map(|(name, group)| group_json(name, group));
     let partitions = model.topics.iter().flat_map(|(name, topic)| {
-        topic.known.partitions.iter().filter(|one| is_unsynced(one)).map(move |one| (name, one))
+        topic.known.partitions.iter().filter(|one| is_under_replicated(one)).map(move |one| (name, one))
     });
     let not_in_sync = partitions.map(|(name, partition)| {
         json!({
@@ -82,7 +82,7 @@ fn broker_json(id: BrokerId, broker: &Broker) -> Value {
         "state": broker.state(),
         "error": broker.silence,
         "leads": of_sums(&broker.leads),
-        "replicas_not_in_sync": broker.unsynced,
+        "replicas_not_in_sync": broker.under_replicated,
         "directories": disks.collect::<Vec<_>>(),
     })
 }
@@ -92,7 +92,7 @@ fn group_json(name: &str, group: &Group) -> Value {
         "group": name,
         "state": group.state,
         "coordinator": group.coordinator.map(|id| id.0),
-        "partitions": group.heard.map(|_| group.partitions.len()),
+        "partitions": group.updated_at.map(|_| group.partitions.len()),
         "records_per_second": rounded(group.reads()),
         "lag": group.lag(),
         "lag_seconds": rounded(group.behind()),
@@ -102,7 +102,7 @@ fn group_json(name: &str, group: &Group) -> Value {
 fn of_sums(sums: &Sums) -> Value {
     json!({
         "partitions": sums.partitions,
-        "partitions_not_in_sync": sums.unsynced,
+        "partitions_not_in_sync": sums.under_replicated,
         "partitions_without_leader": sums.leaderless,
         "records_per_second": rounded(sums.records),
         "bytes_per_second": rounded(sums.bytes),

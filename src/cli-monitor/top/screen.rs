@@ -20,44 +20,44 @@ use ratatui_core::style::{Modifier, Style};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc;
 
-use super::draw::{TROUBLE, draw, is_roomy};
+use super::draw::{ALERT, draw, is_large};
 use super::keys::{self, Key};
 use super::lists::List;
 use super::model::Model;
-use super::view::{Asked, View};
-use super::watch::Watch;
+use super::poller::Poller;
+use super::view::{Action, View};
 
 /// Shows the cluster until somebody quits.
-pub async fn show(watch: &Watch) -> anyhow::Result<Exit> {
+pub async fn show(poller: &Poller) -> anyhow::Result<Exit> {
     let mut signals = Signals::all()?;
     let (mut resized, mut stopped) = (listen(Number::SIGWINCH)?, listen(Number::SIGTSTP)?);
     let mut continued = listen(Number::SIGCONT)?;
-    let mut rounds = watch.rounds();
+    let mut rounds = poller.rounds();
     let mut typed = read_keys()?;
     let mut screen = Screen::take()?;
     let mut view = View::default();
     loop {
-        screen.show(watch, &view)?;
-        let asked = tokio::select! {
+        screen.show(poller, &view)?;
+        let action = tokio::select! {
             exit = signals.next() => return Ok(exit),
             keys = typed.recv() => match keys {
-                Some(keys) => press(watch, &mut view, &keys, &screen),
+                Some(keys) => press(poller, &mut view, &keys, &screen),
                 // The terminal is gone.
                 None => return Ok(Exit::Done),
             },
-            _ = rounds.changed() => Asked::Draw,
-            _ = resized.recv() => Asked::Draw,
-            _ = stopped.recv() => Asked::Suspend,
+            _ = rounds.changed() => Action::Draw,
+            _ = resized.recv() => Action::Draw,
+            _ = stopped.recv() => Action::Suspend,
             // It was stopped without being asked, and others have used the terminal since.
             _ = continued.recv() => {
                 screen.enter()?;
-                Asked::Draw
+                Action::Draw
             }
         };
-        match asked {
-            Asked::Draw => {}
-            Asked::Quit => return Ok(Exit::Done),
-            Asked::Suspend => screen.stand_aside(&mut continued).await?,
+        match action {
+            Action::Draw => {}
+            Action::Quit => return Ok(Exit::Done),
+            Action::Suspend => screen.suspend(&mut continued).await?,
         }
     }
 }
@@ -88,20 +88,20 @@ fn read_keys() -> io::Result<mpsc::UnboundedReceiver<Vec<Key>>> {
 }
 
 /// Takes keys, each on what the ones before it have made of the screen.
-fn press(watch: &Watch, view: &mut View, keys: &[Key], screen: &Screen) -> Asked {
-    let model = watch.model().lock();
+fn press(poller: &Poller, view: &mut View, keys: &[Key], screen: &Screen) -> Action {
+    let model = poller.model().lock();
     for &key in keys {
-        let asked = view.press(key, &arranged(&model, view, screen.shown.area));
-        if asked != Asked::Draw {
-            return asked;
+        let action = view.press(key, &arranged(&model, view, screen.shown.area));
+        if action != Action::Draw {
+            return action;
         }
     }
-    Asked::Draw
+    Action::Draw
 }
 
 /// The lists of the page, as they are shown on such a screen.
 fn arranged<'a>(model: &'a Model, view: &View, screen: Rect) -> Vec<List<'a>> {
-    let mut lists = model.lists(view.page(), is_roomy(screen));
+    let mut lists = model.lists(view.page(), is_large(screen));
     view.arrange(&mut lists);
     lists
 }
@@ -113,10 +113,10 @@ struct Screen {
 
 impl Screen {
     fn take() -> io::Result<Self> {
-        let say = panic::take_hook();
+        let previous_hook = panic::take_hook();
         panic::set_hook(Box::new(move |panic| {
             leave();
-            say(panic);
+            previous_hook(panic);
         }));
         let mut screen = Self { shown: Buffer::default() };
         screen.enter()?;
@@ -130,13 +130,13 @@ impl Screen {
         execute!(io::stdout(), EnterAlternateScreen, Hide)
     }
 
-    fn show(&mut self, watch: &Watch, view: &View) -> anyhow::Result<()> {
+    fn show(&mut self, poller: &Poller, view: &View) -> anyhow::Result<()> {
         let (width, height) = terminal::size()?;
         let mut buffer = Buffer::empty(Rect::new(0, 0, width, height));
         {
-            let model = watch.model().lock();
+            let model = poller.model().lock();
             let lists = arranged(&model, view, buffer.area);
-            watch.wish(view.wish(&lists));
+            poller.set_focus(view.poll_focus(&lists));
             draw(&model, view, &lists, &mut buffer);
         }
         let changes = changes(&self.shown, &buffer)?;
@@ -150,7 +150,7 @@ impl Screen {
     }
 
     /// Stops until the shell continues us. Where no shell could, nothing happens.
-    async fn stand_aside(&mut self, continued: &mut Signal) -> io::Result<()> {
+    async fn suspend(&mut self, continued: &mut Signal) -> io::Result<()> {
         if getsid(None).is_ok_and(|session| session == getpgrp()) {
             return Ok(());
         }
@@ -190,7 +190,7 @@ fn changes(before: &Buffer, now: &Buffer) -> Result<String, fmt::Error> {
         }
         if cell.style() != style {
             style = cell.style();
-            dress(style, &mut out)?;
+            write_style(style, &mut out)?;
         }
         out.push_str(cell.symbol());
         next = Some((x + 1, y));
@@ -202,7 +202,7 @@ fn changes(before: &Buffer, now: &Buffer) -> Result<String, fmt::Error> {
 }
 
 /// Lets what follows stand out. Colours are the terminal's own, but for what is wrong: that is red.
-fn dress(style: Style, out: &mut String) -> fmt::Result {
+fn write_style(style: Style, out: &mut String) -> fmt::Result {
     let attributes = [
         (Modifier::BOLD, Attribute::Bold),
         (Modifier::DIM, Attribute::Dim),
@@ -214,7 +214,7 @@ fn dress(style: Style, out: &mut String) -> fmt::Result {
         SetAttribute(attribute).write_ansi(out)?;
     }
     // Where NO_COLOR is set this says nothing.
-    if style.fg == TROUBLE.fg { SetForegroundColor(Color::DarkRed).write_ansi(out) } else { Ok(()) }
+    if style.fg == ALERT.fg { SetForegroundColor(Color::DarkRed).write_ansi(out) } else { Ok(()) }
 }
 
 #[cfg(test)]
@@ -222,7 +222,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_has_changed_is_sent() {
+    fn only_changed_cells_are_sent() {
         let mut before = Buffer::empty(Rect::new(0, 0, 6, 3));
         before.set_string(0, 0, "same", Style::new());
         let mut now = before.clone();

@@ -17,12 +17,12 @@ use ratatui_core::layout::Rect;
 use ratatui_core::style::{Color, Modifier};
 use unicode_width::UnicodeWidthStr as _;
 
-use super::draw::{draw, is_roomy};
+use super::draw::{draw, is_large};
 use super::keys::Key;
 use super::lists::{Kind, Page};
-use super::model::{Growing, Model, Silence};
+use super::model::{Counter, Model, Outage};
 use super::report::as_json;
-use super::view::{Asked, View};
+use super::view::{Action, View};
 
 const TOPICS: [(&str, i32); 3] = [("clicks", 6), ("orders", 3), ("payments.retries", 1)];
 
@@ -102,24 +102,24 @@ fn seconds(seconds: u64) -> Duration {
 fn cluster() -> Model {
     let mut model = Model::default();
     for (at, end) in [(1, 10_000), (3, 12_000)] {
-        model.hear_metadata(&metadata(&[1, 2, 3], &[1, 2, 3]));
+        model.update_metadata(&metadata(&[1, 2, 3], &[1, 2, 3]));
         model.controller = Some(BrokerId(2));
-        model.hear_ends(seconds(at), &ends(end));
+        model.update_end_offsets(seconds(at), &ends(end));
         for id in [1, 2, 3] {
-            model.hear_dirs(seconds(at), BrokerId(id), &[dir(id, end * 1_000)]);
-            model.hear_broker(BrokerId(id), None);
+            model.update_log_dirs(seconds(at), BrokerId(id), &[dir(id, end * 1_000)]);
+            model.update_broker_error(BrokerId(id), None);
         }
         let group = |name: &str, state: &str| ListedGroup {
             group_id: name.into(),
             group_state: state.into(),
             ..Default::default()
         };
-        model.hear_groups(BrokerId(1), &[group("billing", "Stable"), group("web\x1b[2J漢字", "Empty")]);
-        model.hear_starts(&ends(0));
-        model.hear_committed(seconds(at), "billing", &[(partition("orders", 0), end - 300)]);
+        model.update_groups(BrokerId(1), &[group("billing", "Stable"), group("web\x1b[2J漢字", "Empty")]);
+        model.update_start_offsets(&ends(0));
+        model.update_committed(seconds(at), "billing", &[(partition("orders", 0), end - 300)]);
         for (name, position) in model.positions(&[], 10) {
             assert_eq!(position.lag(), Some(300));
-            model.hear_behind(&name, &position, Some(2.5));
+            model.update_time_lag(&name, &position, Some(2.5));
         }
         model.sum_up();
     }
@@ -128,7 +128,7 @@ fn cluster() -> Model {
 
 fn screen(model: &Model, view: &View, width: u16, height: u16) -> Buffer {
     let mut buffer = Buffer::empty(Rect::new(0, 0, width, height));
-    let mut lists = model.lists(view.page(), is_roomy(buffer.area));
+    let mut lists = model.lists(view.page(), is_large(buffer.area));
     view.arrange(&mut lists);
     draw(model, view, &lists, &mut buffer);
     buffer
@@ -157,29 +157,29 @@ fn press(model: &Model, view: &mut View, keys: &[Key]) {
     for &key in keys {
         let mut lists = model.lists(view.page(), false);
         view.arrange(&mut lists);
-        assert_eq!(view.press(key, &lists), Asked::Draw);
+        assert_eq!(view.press(key, &lists), Action::Draw);
     }
 }
 
 #[test]
-fn a_rate_is_the_growth_between_two_answers() {
-    let mut growing = Growing::default();
-    growing.hear(seconds(1), 100);
+fn a_rate_is_the_growth_between_two_polls() {
+    let mut growing = Counter::default();
+    growing.observe(seconds(1), 100);
     assert_eq!(growing.rate(), None);
-    growing.hear(seconds(3), 150);
+    growing.observe(seconds(3), 150);
     assert_eq!(growing.rate(), Some(25.0));
     // Retention has cut the log: what comes in is not less for it.
-    growing.hear(seconds(5), 10);
+    growing.observe(seconds(5), 10);
     assert_eq!((growing.value(), growing.rate()), (Some(10), Some(25.0)));
-    growing.hear(seconds(7), 10);
+    growing.observe(seconds(7), 10);
     assert_eq!(growing.rate(), Some(0.0));
 }
 
 #[test]
-fn a_group_that_commits_now_and_then_reads_all_the_time() {
+fn a_group_keeps_its_rate_between_commits() {
     let mut model = cluster();
     let reads = |model: &mut Model, at, offset| {
-        model.hear_committed(seconds(at), "billing", &[(partition("orders", 0), offset)]);
+        model.update_committed(seconds(at), "billing", &[(partition("orders", 0), offset)]);
         model.groups["billing"].reads()
     };
     assert_eq!(reads(&mut model, 5, 11_700), Some(1_000.0));
@@ -253,9 +253,9 @@ fn a_screen_of_any_size_is_drawn() {
 #[test]
 fn a_broker_that_is_gone_is_down_and_its_replicas_are_missing() {
     let mut model = cluster();
-    model.hear_metadata(&metadata(&[1, 2], &[1, 2]));
+    model.update_metadata(&metadata(&[1, 2], &[1, 2]));
     model.sum_up();
-    assert_eq!((model.sums.unsynced, model.brokers[&BrokerId(3)].unsynced), (10, 10));
+    assert_eq!((model.sums.under_replicated, model.brokers[&BrokerId(3)].under_replicated), (10, 10));
     let screen = screen(&model, &View::default(), 80, 24);
     let shown = text(&screen);
     assert!(
@@ -268,7 +268,7 @@ fn a_broker_that_is_gone_is_down_and_its_replicas_are_missing() {
 }
 
 #[test]
-fn the_chosen_row_stays_chosen_when_others_overtake_it() {
+fn the_selection_follows_its_row_when_the_order_changes() {
     let (mut model, mut view) = (cluster(), View::default());
     press(&model, &mut view, &[Key::Character('j')]);
     let chosen = |model: &Model, view: &View| {
@@ -297,7 +297,7 @@ fn members_are_shown_with_the_lag_of_their_partitions() {
         assignment: [("orders".to_owned(), vec![0, 1])].into(),
         ..Default::default()
     };
-    model.hear_members("billing", vec![member]);
+    model.update_members("billing", vec![member]);
     press(&model, &mut view, &[Key::Tab, Key::Enter]);
     let shown = text(&screen(&model, &view, 100, 24));
     let line = shown.lines().find(|line| line.contains("10.0.0.7")).unwrap();
@@ -340,9 +340,9 @@ fn a_small_screen_has_rows_before_anything_else() {
 }
 
 #[test]
-fn old_figures_are_not_shown_as_new_ones() {
+fn stale_values_are_not_shown_as_current() {
     let mut model = cluster();
-    model.hear_nothing(Silence { since_ms: 0, until_ms: 9, why: "connection refused".to_owned() });
+    model.record_outage(Outage { since_ms: 0, until_ms: 9, why: "connection refused".to_owned() });
     let screen = screen(&model, &View::default(), 80, 24);
     let shown = text(&screen);
     assert!(
@@ -353,6 +353,6 @@ fn old_figures_are_not_shown_as_new_ones() {
     let mut below = screen.content().iter().skip(3 * 80).take(18 * 80).filter(|cell| cell.symbol() != " ");
     assert!(below.all(|cell| cell.modifier.contains(Modifier::DIM)));
     assert_eq!(as_json(&model, 7)["records_per_second"], serde_json::Value::Null);
-    model.hear_metadata(&metadata(&[1, 2, 3], &[1, 2, 3]));
+    model.update_metadata(&metadata(&[1, 2, 3], &[1, 2, 3]));
     assert_eq!(model.silence, None);
 }

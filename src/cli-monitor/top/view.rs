@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use super::figures::Cell;
+use super::cells::Cell;
 use super::keys::Key;
 use super::lists::{Kind, List, Page, Row};
-use super::watch::Wish;
+use super::poller::Focus;
 
 /// So many rows a list moves by PageUp and PageDown.
 const PAGE_ROWS: isize = 10;
@@ -18,7 +18,7 @@ const GROUPS_SHOWN: usize = 50;
 pub struct View {
     /// The way to the page that is shown, which is the last one; with the list of each that the keys move in, where
     /// somebody has chosen one.
-    way: Vec<(Page, Option<Kind>)>,
+    page_stack: Vec<(Page, Option<Kind>)>,
     choices: BTreeMap<Kind, Choice>,
     /// Only names that contain this are listed.
     pub filter: String,
@@ -38,7 +38,7 @@ struct Choice {
 
 /// What a key asks the program for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Asked {
+pub enum Action {
     Draw,
     Quit,
     /// To go into the background, as Ctrl-Z asks.
@@ -48,7 +48,7 @@ pub enum Asked {
 impl Default for View {
     fn default() -> Self {
         Self {
-            way: vec![(Page::Overview, None)],
+            page_stack: vec![(Page::Overview, None)],
             choices: BTreeMap::new(),
             filter: String::new(),
             is_typing: false,
@@ -62,7 +62,7 @@ impl View {
     /// The page that is shown.
     #[must_use]
     pub fn page(&self) -> &Page {
-        self.way.last().map_or(&Page::Overview, |(page, _)| page)
+        self.page_stack.last().map_or(&Page::Overview, |(page, _)| page)
     }
 
     /// Whether a filter is to be seen.
@@ -97,8 +97,8 @@ impl View {
     #[must_use]
     pub fn focus(&self, lists: &[List<'_>]) -> Option<Kind> {
         let has = |kind: &Kind| lists.iter().any(|list| list.kind == *kind);
-        let preferred = [Kind::Topics, Kind::Partitions, Kind::Places].into_iter().find(has);
-        self.way
+        let preferred = [Kind::Topics, Kind::Partitions, Kind::GroupPartitions].into_iter().find(has);
+        self.page_stack
             .last()
             .and_then(|(_, focus)| *focus)
             .filter(has)
@@ -115,7 +115,7 @@ impl View {
 
     /// What is to be asked about for it.
     #[must_use]
-    pub fn wish(&self, lists: &[List<'_>]) -> Wish {
+    pub fn poll_focus(&self, lists: &[List<'_>]) -> Focus {
         let groups = lists.iter().filter(|list| list.kind == Kind::Groups).flat_map(|list| &list.rows);
         let name = |row: &Row<'_>| row.cells.first().map(ToString::to_string);
         let mut groups: Vec<String> = groups.take(GROUPS_SHOWN).filter_map(name).collect();
@@ -124,37 +124,37 @@ impl View {
             _ => None,
         };
         groups.extend(members_of.clone());
-        Wish { groups, members_of, is_paused: self.is_paused }
+        Focus { groups, members_of, is_paused: self.is_paused }
     }
 
     /// Takes a key; `lists` are what is on the screen.
-    pub fn press(&mut self, key: Key, lists: &[List<'_>]) -> Asked {
+    pub fn press(&mut self, key: Key, lists: &[List<'_>]) -> Action {
         match key {
-            Key::Control('c') => return Asked::Quit,
-            Key::Control('z') => return Asked::Suspend,
+            Key::Control('c') => return Action::Quit,
+            Key::Control('z') => return Action::Suspend,
             _ if self.is_typing => self.type_in(key),
             _ if std::mem::take(&mut self.has_help) => {}
-            Key::Character('q') => return Asked::Quit,
+            Key::Character('q') => return Action::Quit,
             Key::Character('?' | 'h') => self.has_help = true,
             Key::Character('p' | ' ') => self.is_paused = !self.is_paused,
             Key::Character('/') => self.is_typing = true,
-            Key::Character('u') => self.open(Page::Unsynced),
+            Key::Character('u') => self.open(Page::UnderReplicated),
             Key::Character('s' | '>') => self.sort(lists, 1),
             Key::Character('S' | '<') => self.sort(lists, -1),
-            Key::Character('r') => self.turn_around(lists),
-            Key::Down | Key::Character('j') => self.walk(lists, 1),
-            Key::Up | Key::Character('k') => self.walk(lists, -1),
-            Key::PageDown | Key::Control('f') => self.walk(lists, PAGE_ROWS),
-            Key::PageUp | Key::Control('b') => self.walk(lists, -PAGE_ROWS),
-            Key::Home | Key::Character('g') => self.walk(lists, isize::MIN),
-            Key::End | Key::Character('G') => self.walk(lists, isize::MAX),
-            Key::Tab => self.turn_to(lists, 1),
-            Key::BackTab => self.turn_to(lists, lists.len().saturating_sub(1)),
+            Key::Character('r') => self.reverse_order(lists),
+            Key::Down | Key::Character('j') => self.move_selection(lists, 1),
+            Key::Up | Key::Character('k') => self.move_selection(lists, -1),
+            Key::PageDown | Key::Control('f') => self.move_selection(lists, PAGE_ROWS),
+            Key::PageUp | Key::Control('b') => self.move_selection(lists, -PAGE_ROWS),
+            Key::Home | Key::Character('g') => self.move_selection(lists, isize::MIN),
+            Key::End | Key::Character('G') => self.move_selection(lists, isize::MAX),
+            Key::Tab => self.cycle_focus(lists, 1),
+            Key::BackTab => self.cycle_focus(lists, lists.len().saturating_sub(1)),
             Key::Enter | Key::Right | Key::Character('l') => self.enter(lists),
             Key::Escape | Key::Left | Key::Backspace => self.leave(),
             _ => {}
         }
-        Asked::Draw
+        Action::Draw
     }
 
     fn type_in(&mut self, key: Key) {
@@ -174,7 +174,7 @@ impl View {
 
     fn open(&mut self, page: Page) {
         if *self.page() != page {
-            self.way.push((page, None));
+            self.page_stack.push((page, None));
             // What was looked for is found.
             self.filter.clear();
         }
@@ -184,8 +184,8 @@ impl View {
     fn leave(&mut self) {
         if !self.filter.is_empty() {
             self.filter.clear();
-        } else if self.way.len() > 1 {
-            self.way.pop();
+        } else if self.page_stack.len() > 1 {
+            self.page_stack.pop();
         }
     }
 
@@ -206,7 +206,7 @@ impl View {
     }
 
     /// Chooses the row that is so much further down.
-    fn walk(&mut self, lists: &[List<'_>], by: isize) {
+    fn move_selection(&mut self, lists: &[List<'_>], by: isize) {
         let Some(list) = self.focused(lists) else { return };
         let to = self.chosen(list).saturating_add_signed(by).min(list.rows.len().saturating_sub(1));
         let key = list.rows.get(to).map(|row| list.key(row));
@@ -223,7 +223,7 @@ impl View {
         choice.is_reversed = false;
     }
 
-    fn turn_around(&mut self, lists: &[List<'_>]) {
+    fn reverse_order(&mut self, lists: &[List<'_>]) {
         if let Some(list) = self.focused(lists) {
             let choice = self.choice(list.kind);
             choice.is_reversed = !choice.is_reversed;
@@ -231,10 +231,10 @@ impl View {
     }
 
     /// Moves on to the list that stands so many places further.
-    fn turn_to(&mut self, lists: &[List<'_>], by: usize) {
+    fn cycle_focus(&mut self, lists: &[List<'_>], by: usize) {
         let focus = self.focus(lists);
         let at = lists.iter().position(|list| Some(list.kind) == focus);
-        if let (Some(at), Some((_, focus))) = (at, self.way.last_mut()) {
+        if let (Some(at), Some((_, focus))) = (at, self.page_stack.last_mut()) {
             *focus = lists.get((at + by) % lists.len()).map(|list| list.kind);
         }
     }

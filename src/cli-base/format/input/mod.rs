@@ -78,7 +78,7 @@ impl Splitter {
     /// Whether a byte-order mark of UTF-8 at the front of the input is none of its data.
     #[must_use]
     pub fn skips_mark(&self) -> bool {
-        self.reads_text() || matches!(self, Self::Format(format) if format.cannot_begin_with_mark())
+        self.reads_text() || matches!(self, Self::Format(format) if format.cannot_begin_with_bom())
     }
 
     /// What ends every record but the last.
@@ -305,8 +305,8 @@ enum Until {
 
 /// Why a format does not match here.
 enum Mismatch {
-    More,
-    Wrong(String),
+    Incomplete,
+    Invalid(String),
 }
 
 /// What is known while a record is being read.
@@ -330,7 +330,7 @@ impl InputFormat {
         Ok(Self { steps, empty_is_null })
     }
 
-    fn cannot_begin_with_mark(&self) -> bool {
+    fn cannot_begin_with_bom(&self) -> bool {
         match self.steps.first() {
             Some(Step::Literal(literal)) => !literal.starts_with(&Mark::Utf8.bytes()[..1]),
             Some(Step::Text { form, .. }) => !matches!(form, Form::Matching(_) | Form::Text(TextForm::Raw)),
@@ -352,9 +352,9 @@ impl InputFormat {
                 Take::Wrong(0, "the format matches without consuming any input".to_owned())
             }
             Ok(()) => Take::Record(input.at, record),
-            Err(Mismatch::More) if is_last => Take::Wrong(0, "unexpected end of input".to_owned()),
-            Err(Mismatch::More) => Take::More,
-            Err(Mismatch::Wrong(why)) => Take::Wrong(0, why),
+            Err(Mismatch::Incomplete) if is_last => Take::Wrong(0, "unexpected end of input".to_owned()),
+            Err(Mismatch::Incomplete) => Take::More,
+            Err(Mismatch::Invalid(why)) => Take::Wrong(0, why),
         }
     }
 }
@@ -500,7 +500,7 @@ impl<'a> Input<'a> {
     }
 
     fn take(&mut self, count: usize) -> Result<&'a [u8], Mismatch> {
-        let taken = self.rest().get(..count).ok_or(Mismatch::More)?;
+        let taken = self.rest().get(..count).ok_or(Mismatch::Incomplete)?;
         self.at += count;
         Ok(taken)
     }
@@ -513,11 +513,15 @@ impl<'a> Input<'a> {
             return Ok(());
         }
         if literal.starts_with(rest) {
-            return if is_final && self.is_last && rest.is_empty() { Ok(()) } else { Err(Mismatch::More) };
+            return if is_final && self.is_last && rest.is_empty() {
+                Ok(())
+            } else {
+                Err(Mismatch::Incomplete)
+            };
         }
         let found = &rest[..rest.len().min(16)];
-        let (wanted, found) = (literal.escape_ascii(), found.escape_ascii());
-        Err(Mismatch::Wrong(format!("expected \"{wanted}\", found \"{found}\"")))
+        let (expected, found) = (literal.escape_ascii(), found.escape_ascii());
+        Err(Mismatch::Invalid(format!("expected \"{expected}\", found \"{found}\"")))
     }
 
     fn number(&mut self, form: NumberForm) -> Result<i64, Mismatch> {
@@ -530,12 +534,12 @@ impl<'a> Input<'a> {
                 let sign = usize::from(rest.first() == Some(&b'-'));
                 let count = sign + rest.iter().skip(sign).take_while(|byte| is_digit(byte)).count();
                 if count == rest.len() && !self.is_last {
-                    return Err(Mismatch::More);
+                    return Err(Mismatch::Incomplete);
                 }
                 self.take(count)?
             }
         };
-        form.read(digits).map_err(Mismatch::Wrong)
+        form.read(digits).map_err(Mismatch::Invalid)
     }
 
     fn until(&mut self, until: &Until) -> Result<&'a [u8], Mismatch> {
@@ -544,10 +548,10 @@ impl<'a> Input<'a> {
             Until::Literal(literal) => match memchr::memmem::find(rest, literal) {
                 Some(at) => at,
                 None if self.is_last => rest.len(),
-                None => return Err(Mismatch::More),
+                None => return Err(Mismatch::Incomplete),
             },
             Until::End if self.is_last => rest.len(),
-            Until::End | Until::Length => return Err(Mismatch::More),
+            Until::End | Until::Length => return Err(Mismatch::Incomplete),
         };
         self.take(count)
     }
@@ -563,7 +567,7 @@ impl<'a> Input<'a> {
             (_, Until::Length, Some(-1)) => return Ok(None),
             (Form::Text(form), Until::Length, Some(length)) => {
                 let count = usize::try_from(length).ok().and_then(|length| form.encoded_length(length));
-                let count = count.ok_or_else(|| Mismatch::Wrong(format!("invalid length {length}")))?;
+                let count = count.ok_or_else(|| Mismatch::Invalid(format!("invalid length {length}")))?;
                 (self.take(count)?, true)
             }
             (Form::Text(_), until, _) => (self.until(until)?, false),
@@ -573,7 +577,9 @@ impl<'a> Input<'a> {
         }
         match form {
             Form::Matching(_) | Form::Text(TextForm::Raw) => Ok(Some(Cow::Borrowed(raw))),
-            Form::Text(form) => form.read(raw).map(|bytes| Some(Cow::Owned(bytes))).map_err(Mismatch::Wrong),
+            Form::Text(form) => {
+                form.read(raw).map(|bytes| Some(Cow::Owned(bytes))).map_err(Mismatch::Invalid)
+            }
         }
     }
 
@@ -581,12 +587,12 @@ impl<'a> Input<'a> {
         let rest = self.rest();
         match pattern.find(rest) {
             // More input might make the match longer.
-            Some(found) if found.end() == rest.len() && !self.is_last => Err(Mismatch::More),
+            Some(found) if found.end() == rest.len() && !self.is_last => Err(Mismatch::Incomplete),
             Some(found) => self.take(found.end()),
             None if self.is_last => {
-                Err(Mismatch::Wrong(format!("{} does not match", &pattern.as_str()[1..])))
+                Err(Mismatch::Invalid(format!("{} does not match", &pattern.as_str()[1..])))
             }
-            None => Err(Mismatch::More),
+            None => Err(Mismatch::Incomplete),
         }
     }
 }
@@ -604,7 +610,7 @@ fn store_number(
         Number::Timestamp => record.timestamp_ms = Some(value),
         Number::Partition => {
             let partition =
-                i32::try_from(value).map_err(|_| Mismatch::Wrong(format!("invalid partition {value}")))?;
+                i32::try_from(value).map_err(|_| Mismatch::Invalid(format!("invalid partition {value}")))?;
             record.partition = Some(partition);
         }
         Number::Ignored => {}
@@ -622,7 +628,7 @@ fn store_text<'a>(
         Field::Value => record.value = text,
         Field::Topic => {
             let name = String::from_utf8(text.unwrap_or_default().into_owned())
-                .map_err(|_| Mismatch::Wrong("the topic name is not UTF-8".to_owned()))?;
+                .map_err(|_| Mismatch::Invalid("the topic name is not UTF-8".to_owned()))?;
             record.topic = Some(Cow::Owned(name));
         }
     }
@@ -631,8 +637,8 @@ fn store_text<'a>(
 
 fn time(text: &[u8]) -> Result<i64, Mismatch> {
     let parsed = std::str::from_utf8(text).ok().and_then(|text| text.parse::<jiff::Timestamp>().ok());
-    let wrong = || Mismatch::Wrong(format!("\"{}\" is not an RFC 3339 time", text.escape_ascii()));
-    parsed.map(jiff::Timestamp::as_millisecond).ok_or_else(wrong)
+    let invalid = || Mismatch::Invalid(format!("\"{}\" is not an RFC 3339 time", text.escape_ascii()));
+    parsed.map(jiff::Timestamp::as_millisecond).ok_or_else(invalid)
 }
 
 #[cfg(test)]

@@ -105,7 +105,7 @@ fn format_strings_read_everything_else_of_a_record() {
 }
 
 #[test]
-fn every_cut_of_a_record_asks_for_more() {
+fn every_prefix_of_a_record_is_incomplete() {
     let format = InputFormat::compile("%K{big16}%k%H %h{%K{big8}%k%V{big8}%v}%v\n", false).unwrap();
     let splitter = Splitter::Format(format);
     let bytes = b"\0\x01k2 \x01a\x01x\x01b\xffvalue\n";
@@ -116,7 +116,7 @@ fn every_cut_of_a_record_asks_for_more() {
 }
 
 #[test]
-fn formats_that_cannot_be_read_are_refused() {
+fn invalid_input_formats_are_rejected() {
     for (format, named) in [
         ("", "empty"),
         ("%k%v\n", "%k"),
@@ -133,7 +133,7 @@ fn formats_that_cannot_be_read_are_refused() {
 }
 
 #[test]
-fn input_that_does_not_fit_is_named() {
+fn mismatched_input_is_reported() {
     for (format, bytes, named) in [
         ("a%v\n", &b"b\n"[..], "expected \"a\""),
         ("%V{big32}%v", b"\0\0\0\x05ab", "unexpected end of input"),
@@ -148,7 +148,7 @@ fn input_that_does_not_fit_is_named() {
 }
 
 #[test]
-fn json_lines_skip_blanks_and_name_what_is_wrong() {
+fn json_lines_skip_blanks_and_report_errors() {
     let found = all(&Splitter::Json, b"{\"value\":\"a\"}\n\n  \n{]\n{\"value\":null}");
     assert_eq!(found.len(), 3);
     assert_eq!(found[0], value("a"));

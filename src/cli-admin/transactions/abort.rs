@@ -15,8 +15,8 @@ use klamm_protocol::messages::write_txn_markers_request::{
 };
 use klamm_types::{TopicName, TopicPartition};
 
-use super::ask::{self, Active};
-use super::hanging::{is_expected, known};
+use super::hanging::{is_tracked, known};
+use super::requests::{self, ActiveProducer};
 use super::show::{active_table, described_table, no_such_id};
 
 /// Abort the open transactions of transactional ids, and fence their producers.
@@ -49,10 +49,10 @@ pub(super) struct TerminateArgs {
 pub(super) fn terminate(args: &TerminateArgs, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
-        let (mut meant, mut failed) = (Vec::new(), false);
+        let (mut selected, mut failed) = (Vec::new(), false);
         for id in &args.ids {
-            match ask::describe(&cluster, id).await? {
-                Some(one) => meant.push(one),
+            match requests::describe(&cluster, id).await? {
+                Some(one) => selected.push(one),
                 None => {
                     failed = true;
                     output.error(no_such_id(id));
@@ -60,18 +60,18 @@ pub(super) fn terminate(args: &TerminateArgs, output: &mut Output) -> anyhow::Re
             }
         }
         if args.execute {
-            for one in &mut meant {
-                shut_out(&cluster, &one.id, one.timeout_ms).await?;
-                if let Some(now) = ask::describe(&cluster, &one.id).await? {
+            for one in &mut selected {
+                fence(&cluster, &one.id, one.timeout_ms).await?;
+                if let Some(now) = requests::describe(&cluster, &one.id).await? {
                     *one = now;
                 }
             }
         }
         match args.json {
-            true => meant.iter().try_for_each(|one| output.json(one))?,
-            false => output.table(&described_table(&meant))?,
+            true => selected.iter().try_for_each(|one| output.json(one))?,
+            false => output.table(&described_table(&selected))?,
         }
-        if !args.execute && !meant.is_empty() {
+        if !args.execute && !selected.is_empty() {
             output.say("nothing was aborted: add --execute to abort");
         }
         Ok(Exit::failed_if(failed))
@@ -79,7 +79,7 @@ pub(super) fn terminate(args: &TerminateArgs, output: &mut Output) -> anyhow::Re
 }
 
 /// Takes the id as a new producer would; that is answered when its last transaction has come to its end.
-async fn shut_out(cluster: &Cluster, id: &str, transaction_timeout_ms: i32) -> anyhow::Result<()> {
+async fn fence(cluster: &Cluster, id: &str, transaction_timeout_ms: i32) -> anyhow::Result<()> {
     let request = |_| InitProducerIdRequest {
         transactional_id: Some(id.into()),
         transaction_timeout_ms,
@@ -105,7 +105,7 @@ Examples:
 pub(super) struct AbortArgs {
     /// Partition and start offset of each transaction
     #[arg(required = true, value_name = "TOPIC:PARTITION=OFFSET")]
-    places: Vec<Place>,
+    transactions: Vec<TransactionStart>,
 
     /// Abort the transactions; without this, only show what would be aborted
     #[arg(long)]
@@ -125,12 +125,12 @@ pub(super) struct AbortArgs {
 
 /// Where a transaction begins.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Place {
+struct TransactionStart {
     partition: TopicPartition,
     start_offset: i64,
 }
 
-impl FromStr for Place {
+impl FromStr for TransactionStart {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -150,10 +150,10 @@ impl FromStr for Place {
 pub(super) fn abort(args: &AbortArgs, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
-        let (mut meant, mut failed) = (Vec::new(), false);
-        for place in &args.places {
-            match find(args, &cluster, place).await {
-                Ok(active) => meant.push((place, active)),
+        let (mut selected, mut failed) = (Vec::new(), false);
+        for start in &args.transactions {
+            match find(args, &cluster, start).await {
+                Ok(active) => selected.push((start, active)),
                 Err(error) => {
                     failed = true;
                     output.error(format_args!("{error:#}"));
@@ -161,11 +161,11 @@ pub(super) fn abort(args: &AbortArgs, output: &mut Output) -> anyhow::Result<Exi
             }
         }
         if args.execute {
-            for (place, active) in &meant {
-                write_marker(&cluster, &place.partition, active).await?;
+            for (start, active) in &selected {
+                write_marker(&cluster, &start.partition, active).await?;
             }
         }
-        let active: Vec<Active> = meant.into_iter().map(|(_, active)| active).collect();
+        let active: Vec<ActiveProducer> = selected.into_iter().map(|(_, active)| active).collect();
         match args.json {
             true => active.iter().try_for_each(|one| output.json(one))?,
             false => output.table(&active_table(&active))?,
@@ -178,13 +178,17 @@ pub(super) fn abort(args: &AbortArgs, output: &mut Output) -> anyhow::Result<Exi
 }
 
 /// The producer whose transaction begins there.
-async fn find(args: &AbortArgs, cluster: &Cluster, place: &Place) -> anyhow::Result<Active> {
-    let Place { partition, start_offset } = place;
-    let (active, troubles) = ask::producers(cluster, std::slice::from_ref(partition), None).await?;
-    if let Some(trouble) = troubles.into_iter().next() {
-        return Err(trouble.into());
+async fn find(
+    args: &AbortArgs,
+    cluster: &Cluster,
+    start: &TransactionStart,
+) -> anyhow::Result<ActiveProducer> {
+    let TransactionStart { partition, start_offset } = start;
+    let (active, errors) = requests::producers(cluster, std::slice::from_ref(partition), None).await?;
+    if let Some(error) = errors.into_iter().next() {
+        return Err(error.into());
     }
-    let open: Vec<Active> = active.into_iter().filter(|one| one.start_offset.is_some()).collect();
+    let open: Vec<ActiveProducer> = active.into_iter().filter(|one| one.start_offset.is_some()).collect();
     let Some(found) = open.iter().find(|one| one.start_offset == Some(*start_offset)) else {
         let starts: Vec<String> =
             open.iter().filter_map(|one| one.start_offset).map(|start| start.to_string()).collect();
@@ -195,7 +199,7 @@ async fn find(args: &AbortArgs, cluster: &Cluster, place: &Place) -> anyhow::Res
         bail!("{partition}: no open transaction starts at offset {start_offset}; {others}");
     };
     let (known, _) = known(cluster, std::slice::from_ref(found)).await?;
-    if let Some(known) = known.get(&found.producer_id).filter(|known| is_expected(found, Some(known)))
+    if let Some(known) = known.get(&found.producer_id).filter(|known| is_tracked(found, Some(known)))
         && !args.force
     {
         bail!(
@@ -208,7 +212,11 @@ async fn find(args: &AbortArgs, cluster: &Cluster, place: &Place) -> anyhow::Res
     Ok(found.clone())
 }
 
-async fn write_marker(cluster: &Cluster, partition: &TopicPartition, active: &Active) -> anyhow::Result<()> {
+async fn write_marker(
+    cluster: &Cluster,
+    partition: &TopicPartition,
+    active: &ActiveProducer,
+) -> anyhow::Result<()> {
     let topic = WritableTxnMarkerTopic {
         name: partition.topic.as_str().into(),
         partition_indexes: vec![partition.partition],
@@ -224,9 +232,9 @@ async fn write_marker(cluster: &Cluster, partition: &TopicPartition, active: &Ac
         ..Default::default()
     };
     let request = WriteTxnMarkersRequest { markers: vec![marker], ..Default::default() };
-    let answer = cluster.retrying(|| cluster.to_leader(partition, &request)).await?;
+    let response = cluster.retrying(|| cluster.to_leader(partition, &request)).await?;
     let partitions =
-        answer.markers.iter().flat_map(|marker| &marker.topics).flat_map(|topic| &topic.partitions);
+        response.markers.iter().flat_map(|marker| &marker.topics).flat_map(|topic| &topic.partitions);
     let code = partitions.map(|one| one.error_code).next().unwrap_or(ErrorCode::UnknownServerError.code());
     Ok(BrokerError::check(code, || partition.to_string(), None)?)
 }
@@ -236,11 +244,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_is_a_partition_and_an_offset() {
-        let place: Place = "orders:3=1200".parse().unwrap();
-        assert_eq!((place.partition.to_string().as_str(), place.start_offset), ("orders-3", 1200));
+    fn a_transaction_start_is_a_partition_and_an_offset() {
+        let start: TransactionStart = "orders:3=1200".parse().unwrap();
+        assert_eq!((start.partition.to_string().as_str(), start.start_offset), ("orders-3", 1200));
         for wrong in ["orders", "orders:3", "orders=5", "orders:x=5", "orders:3=-1", "a/b:3=5"] {
-            assert!(wrong.parse::<Place>().is_err(), "{wrong}");
+            assert!(wrong.parse::<TransactionStart>().is_err(), "{wrong}");
         }
     }
 }

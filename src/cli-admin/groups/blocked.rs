@@ -7,10 +7,12 @@ use klamm_cli_base::queries::{LATEST, offsets_at};
 use klamm_client::Cluster;
 use klamm_types::{TopicName, TopicPartition, print_duration};
 
-use crate::transactions::ask::{Active, Described, Wanted, describe, list, producers};
+use crate::transactions::requests::{
+    ActiveProducer, TransactionDescription, TransactionFilter, describe, list, producers,
+};
 
 /// What has been open for less time is no trouble: transactions of applications come and go.
-const YOUNG_MS: i64 = 1_000;
+const MIN_OPEN_MS: i64 = 1_000;
 
 /// Names in `progress` the transactions that groups wait for, and says so in a sentence each. Clusters that cannot say
 /// (before Kafka 3.0), or do not answer now, leave it out.
@@ -19,17 +21,17 @@ pub(super) async fn name_transactions(
     progress: &mut [Progress],
     now_ms: i64,
 ) -> Vec<String> {
-    let behind = progress.iter().filter(|one| one.lag.is_some_and(|lag| lag > 0));
-    let mut behind: Vec<TopicPartition> = behind.filter_map(partition_of).collect();
-    behind.sort();
-    behind.dedup();
+    let lagging = progress.iter().filter(|one| one.lag.is_some_and(|lag| lag > 0));
+    let mut lagging: Vec<TopicPartition> = lagging.filter_map(partition_of).collect();
+    lagging.sort();
+    lagging.dedup();
     let mut stable = BTreeMap::new();
-    for (partition, found) in offsets_at(cluster, &behind, LATEST, 1).await {
+    for (partition, found) in offsets_at(cluster, &lagging, LATEST, 1).await {
         if let Some(offset) = found.ok().and_then(|found| found.offset) {
             stable.insert(partition, offset.0);
         }
     }
-    let mut said = Vec::new();
+    let mut messages = Vec::new();
     for one in progress.iter_mut().filter(|one| one.lag.is_some_and(|lag| lag > 0)) {
         let Some(partition) = partition_of(one) else { continue };
         let Some(&stable) = stable.get(&partition) else { continue };
@@ -39,7 +41,7 @@ pub(super) async fn name_transactions(
         }
         let Some((first, known)) = first_open(cluster, &partition).await else { continue };
         let open_ms = now_ms - known.as_ref().and_then(|known| known.started).unwrap_or(first.last_timestamp);
-        if open_ms < YOUNG_MS {
+        if open_ms < MIN_OPEN_MS {
             continue;
         }
         let open_for = print_duration(std::time::Duration::from_millis(open_ms.unsigned_abs()));
@@ -47,7 +49,7 @@ pub(super) async fn name_transactions(
             "group {} is blocked at offset {stable} of {partition} by an open transaction",
             one.group
         );
-        said.push(match &known {
+        messages.push(match &known {
             Some(known) => format!(
                 "{at} of {}, open for {open_for}; 'klamm transactions terminate {} --execute' aborts it",
                 known.id, known.id
@@ -60,7 +62,7 @@ pub(super) async fn name_transactions(
         });
         one.transaction = Some(known.map_or_else(|| first.producer_id.to_string(), |known| known.id));
     }
-    said
+    messages
 }
 
 fn partition_of(one: &Progress) -> Option<TopicPartition> {
@@ -68,12 +70,15 @@ fn partition_of(one: &Progress) -> Option<TopicPartition> {
 }
 
 /// The transaction that began first of those that are open in a partition, and what its coordinator knows of it.
-async fn first_open(cluster: &Cluster, partition: &TopicPartition) -> Option<(Active, Option<Described>)> {
+async fn first_open(
+    cluster: &Cluster,
+    partition: &TopicPartition,
+) -> Option<(ActiveProducer, Option<TransactionDescription>)> {
     let (active, _) = producers(cluster, std::slice::from_ref(partition), None).await.ok()?;
     let open = active.into_iter().filter(|one| one.start_offset.is_some());
     let first = open.min_by_key(|one| one.start_offset)?;
-    let wanted = Wanted { producer_ids: vec![first.producer_id], ..Default::default() };
-    let (listed, _) = list(cluster, &wanted).await;
+    let filter = TransactionFilter { producer_ids: vec![first.producer_id], ..Default::default() };
+    let (listed, _) = list(cluster, &filter).await;
     let known = match listed.first() {
         Some(listed) => describe(cluster, &listed.id).await.ok()?,
         None => None,

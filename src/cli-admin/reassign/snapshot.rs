@@ -12,7 +12,7 @@ use klamm_types::{BrokerId, TopicName, TopicPartition};
 /// How long the controller may take over one request.
 pub(super) const TIMEOUT_MS: i32 = 30_000;
 /// How long a broker may take to say what it has, while the others wait.
-const ANSWER_MAX: Duration = Duration::from_secs(5);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A reassignment that is under way.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,15 +41,15 @@ impl Ongoing {
 pub(super) async fn ongoing(cluster: &Cluster) -> Result<BTreeMap<TopicPartition, Ongoing>, ClientError> {
     let request =
         ListPartitionReassignmentsRequest { timeout_ms: TIMEOUT_MS, topics: None, ..Default::default() };
-    let ask = || async {
-        let answer = cluster.controller(&request).await?;
-        let words = answer.error_message.as_deref();
-        BrokerError::check(answer.error_code, || "reassignments".to_owned(), words)?;
-        Ok(answer)
+    let send = || async {
+        let response = cluster.controller(&request).await?;
+        let words = response.error_message.as_deref();
+        BrokerError::check(response.error_code, || "reassignments".to_owned(), words)?;
+        Ok(response)
     };
-    let answer = cluster.retrying(ask).await?;
+    let response = cluster.retrying(send).await?;
     let mut found = BTreeMap::new();
-    for topic in answer.topics {
+    for topic in response.topics {
         let Ok(name) = TopicName::new(&topic.name) else { continue };
         for partition in topic.partitions {
             let one = Ongoing {
@@ -68,12 +68,12 @@ pub(super) async fn ongoing(cluster: &Cluster) -> Result<BTreeMap<TopicPartition
 pub(super) struct Sizes {
     by_replica: BTreeMap<(TopicPartition, i32), u64>,
     /// Log directories that are offline, and brokers that do not answer.
-    pub(super) troubles: BTreeMap<i32, String>,
+    pub(super) errors: BTreeMap<i32, String>,
 }
 
 impl Sizes {
-    /// Asks brokers side by side; one that does not answer costs [`ANSWER_MAX`].
-    pub(super) async fn ask<'a>(
+    /// Asks brokers side by side; one that does not answer costs [`RESPONSE_TIMEOUT`].
+    pub(super) async fn query<'a>(
         cluster: &Cluster,
         brokers: impl IntoIterator<Item = BrokerId>,
         partitions: impl IntoIterator<Item = &'a TopicPartition>,
@@ -83,25 +83,25 @@ impl Sizes {
             topics.entry(partition.topic.to_string()).or_default().push(partition.partition);
         }
         let topics = Arc::new(topics);
-        let mut asked = tokio::task::JoinSet::new();
+        let mut pending = tokio::task::JoinSet::new();
         for broker in brokers {
             let (cluster, topics) = (cluster.clone(), Arc::clone(&topics));
-            asked.spawn(async move {
+            pending.spawn(async move {
                 let clock = Arc::clone(&cluster.options().clock);
-                let answer = tokio::select! {
-                    answer = queries::log_dirs(&cluster, broker, Some(&topics)) => {
-                        answer.map_err(|error| error.to_string())
+                let response = tokio::select! {
+                    response = queries::log_dirs(&cluster, broker, Some(&topics)) => {
+                        response.map_err(|error| error.to_string())
                     }
-                    () = clock.wait(ANSWER_MAX) => Err("it does not answer".to_owned()),
+                    () = clock.wait(RESPONSE_TIMEOUT) => Err("it does not answer".to_owned()),
                 };
-                (broker.0, answer)
+                (broker.0, response)
             });
         }
         let mut sizes = Self::default();
-        while let Some(answered) = asked.join_next().await {
+        while let Some(answered) = pending.join_next().await {
             match answered {
                 Ok((broker, Ok(dirs))) => sizes.add(broker, dirs),
-                Ok((broker, Err(why))) => drop(sizes.troubles.insert(broker, why)),
+                Ok((broker, Err(why))) => drop(sizes.errors.insert(broker, why)),
                 Err(_) => {}
             }
         }
@@ -111,7 +111,7 @@ impl Sizes {
     fn add(&mut self, broker: i32, dirs: Vec<queries::LogDir>) {
         for dir in dirs {
             if let Some(error) = dir.error {
-                self.troubles.insert(broker, format!("log directory {}: {error}", dir.path));
+                self.errors.insert(broker, format!("log directory {}: {error}", dir.path));
             }
             for replica in dir.replicas.into_iter().filter(|replica| !replica.is_future) {
                 let bytes = u64::try_from(replica.size_bytes).unwrap_or(0);
@@ -135,7 +135,7 @@ impl Sizes {
 
 /// One look at a cluster.
 #[derive(Debug, Clone)]
-pub(super) struct Look {
+pub(super) struct Snapshot {
     pub(super) ongoing: BTreeMap<TopicPartition, Ongoing>,
     pub(super) metadata: Arc<ClusterMetadata>,
     pub(super) sizes: Sizes,
@@ -154,7 +154,7 @@ impl Copied {
     }
 }
 
-impl Look {
+impl Snapshot {
     /// Looks at the partitions of `topics`.
     pub(super) async fn at(cluster: &Cluster, topics: &BTreeSet<String>) -> Result<Self, ClientError> {
         // In this order: what is no longer under way has its replicas in the metadata by then, but for brokers that
@@ -168,7 +168,7 @@ impl Look {
         let alive = metadata.brokers.keys().copied().filter(|broker| concerned.contains(&broker.0));
         let sizes = match ongoing.is_empty() {
             true => Sizes::default(),
-            false => Sizes::ask(cluster, alive.collect::<Vec<_>>(), ongoing.keys()).await,
+            false => Sizes::query(cluster, alive.collect::<Vec<_>>(), ongoing.keys()).await,
         };
         Ok(Self { ongoing, metadata, sizes })
     }

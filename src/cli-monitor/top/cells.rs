@@ -15,7 +15,7 @@ pub enum Cell<'a> {
     /// The number of a broker or a partition.
     Id(i32),
     /// How many there are of something that is a trouble: 0 prints as nothing to see.
-    Troubles(usize),
+    Problems(usize),
     Count(Option<f64>),
     /// To the last digit.
     Offset(Option<i64>),
@@ -41,7 +41,7 @@ impl Cell<'_> {
     fn size(&self) -> f64 {
         let size = match self {
             Self::Text(_) | Self::Id(_) => None,
-            Self::Troubles(count) => Some(*count as f64),
+            Self::Problems(count) => Some(*count as f64),
             Self::Offset(offset) => offset.map(|offset| offset as f64),
             Self::Count(size)
             | Self::Rate(size)
@@ -54,8 +54,8 @@ impl Cell<'_> {
 
     /// Whether it says that something is wrong.
     #[must_use]
-    pub fn is_trouble(&self) -> bool {
-        matches!(self, Self::Troubles(1..))
+    pub fn is_problem(&self) -> bool {
+        matches!(self, Self::Problems(1..))
     }
 }
 
@@ -70,8 +70,8 @@ impl fmt::Display for Cell<'_> {
         let text = match self {
             Self::Text(text) => return f.write_str(text),
             Self::Id(id) => return write!(f, "{id}"),
-            Self::Troubles(0) => None,
-            Self::Troubles(count) => return write!(f, "{count}"),
+            Self::Problems(0) => None,
+            Self::Problems(count) => return write!(f, "{count}"),
             Self::Offset(offset) => offset.map(|offset| offset.to_string()),
             Self::Count(count) => count.map(self::count),
             Self::Rate(rate) => rate.map(self::rate),

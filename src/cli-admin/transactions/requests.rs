@@ -13,11 +13,11 @@ use klamm_types::{BrokerId, TopicName, TopicPartition};
 use serde::Serialize;
 
 /// So many partitions are asked about in one request.
-const AT_ONCE: usize = 500;
+const PARTITIONS_PER_REQUEST: usize = 500;
 
 /// A transactional id in a list.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-pub struct Listed {
+pub struct TransactionListing {
     pub id: String,
     /// Kafka's word: `Ongoing`, `CompleteCommit`, …
     pub state: String,
@@ -27,7 +27,7 @@ pub struct Listed {
 
 /// Which ids are listed.
 #[derive(Debug, Clone, Default)]
-pub struct Wanted {
+pub struct TransactionFilter {
     /// In these states; all where there is none.
     pub states: Vec<String>,
     /// Of these producers; all where there is none.
@@ -38,7 +38,7 @@ pub struct Wanted {
 
 /// A transactional id and its transaction.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Described {
+pub struct TransactionDescription {
     pub id: String,
     /// Kafka's word for its state.
     pub state: String,
@@ -55,7 +55,7 @@ pub struct Described {
 
 /// A producer that a partition remembers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Active {
+pub struct ActiveProducer {
     pub topic: String,
     pub partition: i32,
     pub producer_id: i64,
@@ -71,23 +71,26 @@ pub struct Active {
 }
 
 /// Every transactional id that is wanted, from every broker; and the brokers that could not be asked.
-pub async fn list(cluster: &Cluster, wanted: &Wanted) -> (Vec<Listed>, Vec<ClientError>) {
-    let (mut listed, mut troubles) = (Vec::new(), Vec::new());
+pub async fn list(
+    cluster: &Cluster,
+    filter: &TransactionFilter,
+) -> (Vec<TransactionListing>, Vec<ClientError>) {
+    let (mut listed, mut errors) = (Vec::new(), Vec::new());
     let request = ListTransactionsRequest {
-        state_filters: wanted.states.iter().map(|state| state.as_str().into()).collect(),
-        producer_id_filters: wanted.producer_ids.clone(),
-        duration_filter: wanted.longer_than_ms.unwrap_or(-1),
+        state_filters: filter.states.iter().map(|state| state.as_str().into()).collect(),
+        producer_id_filters: filter.producer_ids.clone(),
+        duration_filter: filter.longer_than_ms.unwrap_or(-1),
         ..Default::default()
     };
     for &broker in cluster.latest().brokers.keys() {
-        let ask = async || {
-            let answer = cluster.send(broker, &request).await?;
-            BrokerError::check(answer.error_code, || format!("the transactions of broker {broker}"), None)?;
-            Ok(answer.transaction_states)
+        let send = async || {
+            let response = cluster.send(broker, &request).await?;
+            BrokerError::check(response.error_code, || format!("the transactions of broker {broker}"), None)?;
+            Ok(response.transaction_states)
         };
-        match cluster.retrying(ask).await {
-            Err(error) => troubles.push(error),
-            Ok(states) => listed.extend(states.iter().map(|state| Listed {
+        match cluster.retrying(send).await {
+            Err(error) => errors.push(error),
+            Ok(states) => listed.extend(states.iter().map(|state| TransactionListing {
                 id: state.transactional_id.to_string(),
                 state: state.transaction_state.to_string(),
                 producer_id: state.producer_id,
@@ -96,14 +99,14 @@ pub async fn list(cluster: &Cluster, wanted: &Wanted) -> (Vec<Listed>, Vec<Clien
         }
     }
     listed.sort();
-    (listed, troubles)
+    (listed, errors)
 }
 
 /// One transactional id; `None` where its coordinator does not know it.
 ///
 /// # Errors
 /// Where the coordinator does not answer, or refuses.
-pub async fn describe(cluster: &Cluster, id: &str) -> Result<Option<Described>, ClientError> {
+pub async fn describe(cluster: &Cluster, id: &str) -> Result<Option<TransactionDescription>, ClientError> {
     let coordinator = Coordinator::of_transactions(cluster, id);
     let request =
         |_| DescribeTransactionsRequest { transactional_ids: vec![id.into()], ..Default::default() };
@@ -116,7 +119,7 @@ pub async fn describe(cluster: &Cluster, id: &str) -> Result<Option<Described>, 
     }
     BrokerError::check(code(&response), || format!("transactional id {id}"), None)?;
     let broker = coordinator.broker().await?;
-    Ok(response.transaction_states.first().map(|state| Described {
+    Ok(response.transaction_states.first().map(|state| TransactionDescription {
         id: id.to_owned(),
         state: state.transaction_state.to_string(),
         producer_id: state.producer_id,
@@ -134,35 +137,35 @@ pub async fn producers(
     cluster: &Cluster,
     partitions: &[TopicPartition],
     broker: Option<BrokerId>,
-) -> Result<(Vec<Active>, Vec<ClientError>), ClientError> {
+) -> Result<(Vec<ActiveProducer>, Vec<ClientError>), ClientError> {
     let mut by_broker: BTreeMap<BrokerId, Vec<&TopicPartition>> = BTreeMap::new();
-    let (mut found, mut troubles) = (Vec::new(), Vec::new());
+    let (mut found, mut errors) = (Vec::new(), Vec::new());
     for partition in partitions {
         match broker {
             Some(broker) => by_broker.entry(broker).or_default().push(partition),
             None => match cluster.leader(partition).await {
                 Ok((leader, _)) => by_broker.entry(leader).or_default().push(partition),
-                Err(error) => troubles.push(error),
+                Err(error) => errors.push(error),
             },
         }
     }
     for (broker, partitions) in by_broker {
-        for some in partitions.chunks(AT_ONCE) {
-            let answer = cluster.send(broker, &request_for(some)).await?;
-            for topic in &answer.topics {
+        for some in partitions.chunks(PARTITIONS_PER_REQUEST) {
+            let response = cluster.send(broker, &request_for(some)).await?;
+            for topic in &response.topics {
                 for partition in &topic.partitions {
                     match of_partition(&topic.name, partition) {
                         Ok(active) => found.extend(active),
-                        Err(error) => troubles.push(error),
+                        Err(error) => errors.push(error),
                     }
                 }
             }
         }
     }
-    found.sort_by(|a: &Active, b: &Active| {
+    found.sort_by(|a: &ActiveProducer, b: &ActiveProducer| {
         (&a.topic, a.partition, a.producer_id).cmp(&(&b.topic, b.partition, b.producer_id))
     });
-    Ok((found, troubles))
+    Ok((found, errors))
 }
 
 fn request_for(partitions: &[&TopicPartition]) -> DescribeProducersRequest {
@@ -178,10 +181,10 @@ fn request_for(partitions: &[&TopicPartition]) -> DescribeProducersRequest {
     DescribeProducersRequest { topics: topics.into_iter().map(topic).collect(), ..Default::default() }
 }
 
-fn of_partition(topic: &str, partition: &PartitionResponse) -> Result<Vec<Active>, ClientError> {
+fn of_partition(topic: &str, partition: &PartitionResponse) -> Result<Vec<ActiveProducer>, ClientError> {
     let about = || format!("{topic}-{}", partition.partition_index);
     BrokerError::check(partition.error_code, about, partition.error_message.as_deref())?;
-    let active = |state: &ProducerState| Active {
+    let active = |state: &ProducerState| ActiveProducer {
         topic: topic.to_owned(),
         partition: partition.partition_index,
         producer_id: state.producer_id,

@@ -7,22 +7,22 @@ type Clients = BTreeMap<(String, String), f64>;
 
 /// What stood on a page.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Page {
+pub struct BrokerMetrics {
     pub clients: Clients,
     /// By API.
-    pub requests: BTreeMap<String, Times>,
+    pub requests: BTreeMap<String, RequestLatencies>,
 }
 
 /// How many requests took how long.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Times {
+pub struct RequestLatencies {
     /// So many took at most so many seconds; the last bound is infinite.
     buckets: Vec<(f64, f64)>,
     /// All of them, in seconds.
     sum: f64,
 }
 
-impl Page {
+impl BrokerMetrics {
     /// Reads what is known here of a page in Prometheus' text format, and passes over all else.
     #[must_use]
     pub fn read(text: &str) -> Self {
@@ -89,7 +89,7 @@ impl Page {
     }
 }
 
-impl Times {
+impl RequestLatencies {
     /// How many requests there were.
     #[must_use]
     pub fn count(&self) -> f64 {
@@ -160,15 +160,15 @@ klamm_connections{broken=\"
 
     #[test]
     fn a_page_is_read_with_its_quotes() {
-        let page = Page::read(PAGE);
+        let page = BrokerMetrics::read(PAGE);
         assert_eq!(page.clients[&("librd\"kafka\n".to_owned(), "2.3".to_owned())], 5.0);
         let times = &page.requests["Produce"];
         assert_eq!((times.count(), times.mean(), times.quantile(0.99)), (100.0, Some(0.005), Some(0.01)));
     }
 
     #[test]
-    fn only_what_came_since_counts() {
-        let (before, mut now) = (Page::read(PAGE), Page::read(PAGE));
+    fn latencies_are_the_difference_between_two_scrapes() {
+        let (before, mut now) = (BrokerMetrics::read(PAGE), BrokerMetrics::read(PAGE));
         assert!(now.since(&before).requests.is_empty());
         now.add(&before);
         let since = now.since(&before);

@@ -16,27 +16,27 @@ use klamm_protocol::messages::share_group_describe_response as share;
 use klamm_types::BrokerId;
 use tokio::task::JoinSet;
 
-use super::view::{GroupView, Listed, MemberView};
+use super::view::{GroupListing, GroupView, MemberView};
 
 /// Every group, from every broker; and the brokers that could not be asked.
-pub async fn list(cluster: &Cluster) -> (Vec<Listed>, Vec<ClientError>) {
-    let (mut listed, mut troubles) = (Vec::new(), Vec::new());
+pub async fn list(cluster: &Cluster) -> (Vec<GroupListing>, Vec<ClientError>) {
+    let (mut listed, mut errors) = (Vec::new(), Vec::new());
     let brokers: Vec<BrokerId> = cluster.latest().brokers.keys().copied().collect();
-    let asked = each(brokers.clone(), |broker| {
+    let pending = concurrently(brokers.clone(), |broker| {
         let cluster = cluster.clone();
         async move {
-            let ask = || async {
-                let answer = cluster.send(broker, &ListGroupsRequest::default()).await?;
-                BrokerError::check(answer.error_code, || format!("the groups of broker {broker}"), None)?;
-                Ok(answer.groups)
+            let send = || async {
+                let response = cluster.send(broker, &ListGroupsRequest::default()).await?;
+                BrokerError::check(response.error_code, || format!("the groups of broker {broker}"), None)?;
+                Ok(response.groups)
             };
-            cluster.retrying(ask).await
+            cluster.retrying(send).await
         }
     });
-    for (broker, answer) in brokers.into_iter().zip(asked.await) {
-        match answer {
-            Err(error) => troubles.push(error),
-            Ok(groups) => listed.extend(groups.iter().map(|group| Listed {
+    for (broker, response) in brokers.into_iter().zip(pending.await) {
+        match response {
+            Err(error) => errors.push(error),
+            Ok(groups) => listed.extend(groups.iter().map(|group| GroupListing {
                 group: group.group_id.to_string(),
                 // Brokers before 3.8 have no other type.
                 kind: if group.group_type.is_empty() {
@@ -53,45 +53,45 @@ pub async fn list(cluster: &Cluster) -> (Vec<Listed>, Vec<ClientError>) {
     listed.sort_by(|a, b| a.group.cmp(&b.group));
     // Brokers before 2.6 list no states.
     let stateless = listed.iter_mut().filter(|group| group.state.is_empty());
-    let stateless: Vec<&mut Listed> = stateless.collect();
+    let stateless: Vec<&mut GroupListing> = stateless.collect();
     let names: Vec<String> = stateless.iter().map(|group| group.group.clone()).collect();
-    let described = each(names, |name| {
+    let described = concurrently(names, |name| {
         let cluster = cluster.clone();
         async move { describe(&cluster, &name).await }
     });
     for (group, described) in stateless.into_iter().zip(described.await) {
         match described {
             Ok(described) => group.state = described.map_or_else(|| "Dead".to_owned(), |view| view.state),
-            Err(error) => troubles.push(error),
+            Err(error) => errors.push(error),
         }
     }
-    (listed, troubles)
+    (listed, errors)
 }
 
 /// So many groups are asked about at once: a coordinator answers in turn, but nobody waits for each way there and back.
-const AT_ONCE: usize = 64;
+const MAX_IN_FLIGHT: usize = 64;
 
 /// Asks about each of these; the answers stand in their order.
-pub async fn each<T, A, F>(items: impl IntoIterator<Item = T>, ask: impl Fn(T) -> F) -> Vec<A>
+pub async fn concurrently<T, A, F>(items: impl IntoIterator<Item = T>, send: impl Fn(T) -> F) -> Vec<A>
 where
     A: Send + 'static,
     F: Future<Output = A> + Send + 'static,
 {
-    let (mut running, mut answers) = (JoinSet::new(), Vec::new());
+    let (mut running, mut responses) = (JoinSet::new(), Vec::new());
     for (at, item) in items.into_iter().enumerate() {
-        if running.len() >= AT_ONCE {
-            answers.extend(running.join_next().await);
+        if running.len() >= MAX_IN_FLIGHT {
+            responses.extend(running.join_next().await);
         }
-        let asked = ask(item);
-        running.spawn(async move { (at, asked.await) });
+        let pending = send(item);
+        running.spawn(async move { (at, pending.await) });
     }
-    while let Some(answer) = running.join_next().await {
-        answers.push(answer);
+    while let Some(response) = running.join_next().await {
+        responses.push(response);
     }
     // A question is never called off.
-    let mut answers: Vec<(usize, A)> = answers.into_iter().flatten().collect();
-    answers.sort_by_key(|(at, _)| *at);
-    answers.into_iter().map(|(_, answer)| answer).collect()
+    let mut responses: Vec<(usize, A)> = responses.into_iter().flatten().collect();
+    responses.sort_by_key(|(at, _)| *at);
+    responses.into_iter().map(|(_, response)| response).collect()
 }
 
 /// One group; `None` where there is none of this name.
@@ -126,7 +126,7 @@ async fn describe_consumer(group: &Group) -> Result<GroupView, ClientError> {
         response.groups.first().map_or(0, |group| group.error_code)
     };
     let response = group.ask(request, i16::MAX, first_code).await?;
-    let found = response.groups.first().ok_or_else(|| unanswered(group))?;
+    let found = response.groups.first().ok_or_else(|| missing_from_response(group))?;
     BrokerError::check(found.error_code, || about(group), found.error_message.as_deref())?;
     Ok(GroupView {
         group: group.id().to_owned(),
@@ -166,7 +166,7 @@ async fn describe_share(group: &Group) -> Result<GroupView, ClientError> {
     let request = |_| ShareGroupDescribeRequest { group_ids: vec![group.id().into()], ..Default::default() };
     let response =
         group.ask(request, i16::MAX, |all| all.groups.first().map_or(0, |one| one.error_code)).await?;
-    let found = response.groups.first().ok_or_else(|| unanswered(group))?;
+    let found = response.groups.first().ok_or_else(|| missing_from_response(group))?;
     BrokerError::check(found.error_code, || about(group), found.error_message.as_deref())?;
     Ok(GroupView {
         group: group.id().to_owned(),
@@ -200,7 +200,7 @@ async fn describe_classic(group: &Group) -> Result<Option<GroupView>, ClientErro
         response.groups.first().map_or(0, |group| group.error_code)
     };
     let response = group.ask(request, i16::MAX, first_code).await?;
-    let found = response.groups.first().ok_or_else(|| unanswered(group))?;
+    let found = response.groups.first().ok_or_else(|| missing_from_response(group))?;
     let message = found.error_message.as_deref();
     match BrokerError::check(found.error_code, || about(group), message) {
         Err(error) if error.code == ErrorCode::GroupIdNotFound && !is_of_foreign_type(message) => {
@@ -251,7 +251,7 @@ fn about(group: &Group) -> String {
     format!("group {}", group.id())
 }
 
-fn unanswered(group: &Group) -> ClientError {
+fn missing_from_response(group: &Group) -> ClientError {
     let message = Some("missing from the coordinator's response".to_owned());
     BrokerError { code: ErrorCode::UnknownServerError, about: about(group), message }.into()
 }
@@ -267,18 +267,18 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn groups_of_a_cluster_that_lists_no_states_have_theirs() {
-        let bootstrap = Bootstrap::Dial(kafka_2_4(|asked: Asked| match asked.key() {
+    async fn groups_listed_without_a_state_are_described() {
+        let bootstrap = Bootstrap::Dial(kafka_2_4(|pending: Asked| match pending.key() {
             ApiKey::ListGroups => {
                 let group = ListedGroup {
                     group_id: "g".into(),
                     protocol_type: "consumer".into(),
                     ..Default::default()
                 };
-                asked.answer(&ListGroupsResponse { groups: vec![group], ..Default::default() })
+                pending.answer(&ListGroupsResponse { groups: vec![group], ..Default::default() })
             }
             ApiKey::FindCoordinator => {
-                asked.answer(&FindCoordinatorResponse { node_id: 1, ..Default::default() })
+                pending.answer(&FindCoordinatorResponse { node_id: 1, ..Default::default() })
             }
             _ => {
                 let group = classic::DescribedGroup {
@@ -286,12 +286,12 @@ mod tests {
                     group_state: "Stable".into(),
                     ..Default::default()
                 };
-                asked.answer(&classic::DescribeGroupsResponse { groups: vec![group], ..Default::default() })
+                pending.answer(&classic::DescribeGroupsResponse { groups: vec![group], ..Default::default() })
             }
         }));
         let cluster = Cluster::connect(bootstrap, ClientOptions::default()).await.unwrap();
-        let (listed, troubles) = list(&cluster).await;
-        assert!(troubles.is_empty(), "{troubles:?}");
+        let (listed, errors) = list(&cluster).await;
+        assert!(errors.is_empty(), "{errors:?}");
         assert_eq!((listed[0].group.as_str(), listed[0].state.as_str()), ("g", "Stable"));
     }
 }

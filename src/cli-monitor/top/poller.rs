@@ -26,8 +26,8 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 
-use super::model::{Model, Silence};
-use super::page::Page;
+use super::broker_metrics::BrokerMetrics;
+use super::model::{Model, Outage};
 
 const METADATA_LOG: &str = "__cluster_metadata";
 /// The first answer of a round is late after this, or so many times what the one before it took: the others are asked
@@ -42,7 +42,7 @@ const STARTS_EVERY: Duration = Duration::from_secs(10);
 const FIRST_ROUND: Duration = Duration::from_secs(1);
 /// Where a broker serves its metrics changes with a restart alone, and a page that does not come soon is left out.
 const CONFIG_EVERY: Duration = Duration::from_secs(60);
-const PAGE_PATIENCE: Duration = Duration::from_secs(1);
+const METRICS_TIMEOUT: Duration = Duration::from_secs(1);
 /// The page of a broker with some ten thousand partitions.
 const PAGE_BYTES_MAX: usize = 64 << 20;
 /// So many partitions are looked into for the age of what groups have not read.
@@ -53,7 +53,7 @@ const GROUPS_AT_FIRST: usize = 200;
 
 /// What somebody looks at: that is asked about in every round.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Wish {
+pub struct Focus {
     /// The groups on the screen.
     pub groups: Vec<String>,
     /// The group whose members are shown.
@@ -63,23 +63,31 @@ pub struct Wish {
 
 /// A cluster under observation. The clones share what is known.
 #[derive(Clone)]
-pub struct Watch {
+pub struct Poller {
     cluster: Cluster,
     clock: Arc<dyn Clock>,
     interval: Duration,
     model: Arc<Mutex<Model>>,
-    wish: Arc<Mutex<Wish>>,
-    wished: Arc<Notify>,
+    focus: Arc<Mutex<Focus>>,
+    focus_changed: Arc<Notify>,
     rounds: Arc<watch::Sender<u64>>,
 }
 
-impl Watch {
-    /// Begins when [`Watch::run`] is polled.
+impl Poller {
+    /// Begins when [`Poller::run`] is polled.
     #[must_use]
     pub fn new(cluster: Cluster, interval: Duration) -> Self {
         let clock = Arc::clone(&cluster.options().clock);
-        let (model, wish, wished) = Default::default();
-        Self { cluster, clock, interval, model, wish, wished, rounds: Arc::new(watch::Sender::new(0)) }
+        let (model, focus, focus_changed) = Default::default();
+        Self {
+            cluster,
+            clock,
+            interval,
+            model,
+            focus,
+            focus_changed,
+            rounds: Arc::new(watch::Sender::new(0)),
+        }
     }
 
     /// What is known by now.
@@ -101,29 +109,29 @@ impl Watch {
     }
 
     /// Says what is looked at.
-    pub fn wish(&self, wish: Wish) {
-        let mut known = self.wish.lock();
-        if *known != wish {
-            let is_urgent = known.members_of != wish.members_of || known.is_paused != wish.is_paused;
-            *known = wish;
+    pub fn set_focus(&self, focus: Focus) {
+        let mut known = self.focus.lock();
+        if *known != focus {
+            let is_urgent = known.members_of != focus.members_of || known.is_paused != focus.is_paused;
+            *known = focus;
             if is_urgent {
-                self.wished.notify_one();
+                self.focus_changed.notify_one();
             }
         }
     }
 
     /// Asks, round after round, for as long as it is polled.
     pub async fn run(self) -> Infallible {
-        let (mut idle, mut busy): (BTreeMap<BrokerId, Questions>, BTreeSet<BrokerId>) = Default::default();
-        let (mut running, mut first) = (JoinSet::new(), First::new(self.now_ms()));
-        let (mut every, mut ages) = (self.interval.min(FIRST_ROUND), Turn::default());
+        let (mut idle, mut busy): (BTreeMap<BrokerId, BrokerPoll>, BTreeSet<BrokerId>) = Default::default();
+        let (mut running, mut first) = (JoinSet::new(), MetadataPoll::new(self.now_ms()));
+        let (mut every, mut ages) = (self.interval.min(FIRST_ROUND), Schedule::default());
         loop {
             let begun = self.clock.elapsed();
-            let is_answered = first.ask(&self).await;
+            let has_response = first.poll(&self).await;
             let deadline = self.clock.elapsed() + every.max(FIRST_ROUND);
             for &id in self.cluster.latest().brokers.keys() {
                 if busy.insert(id) {
-                    running.spawn(idle.remove(&id).unwrap_or_default().put(self.clone(), id, every));
+                    running.spawn(idle.remove(&id).unwrap_or_default().poll(self.clone(), id, every));
                 }
             }
             while !running.is_empty() {
@@ -138,24 +146,24 @@ impl Watch {
             {
                 let mut model = self.model.lock();
                 for &id in &busy {
-                    model.hear_broker(id, Some("no response".to_owned()));
+                    model.update_broker_error(id, Some("no response".to_owned()));
                 }
-                if is_answered || model.brokers.values().any(|broker| broker.state() == "up") {
-                    first.answered_ms = self.now_ms();
+                if has_response || model.brokers.values().any(|broker| broker.state() == "up") {
+                    first.last_response_ms = self.now_ms();
                     model.silence = None;
                     model.sum_up();
                 } else {
-                    let (since_ms, until_ms) = (first.answered_ms, self.now_ms());
-                    model.hear_nothing(Silence { since_ms, until_ms, why: first.why.clone() });
+                    let (since_ms, until_ms) = (first.last_response_ms, self.now_ms());
+                    model.record_outage(Outage { since_ms, until_ms, why: first.why.clone() });
                 }
             }
             if self.model.lock().silence.is_none() {
-                let asked = self.clock.elapsed();
-                if ages.is_due(asked) {
-                    self.ask_for_ages().await;
-                    ages.took(asked, self.clock.elapsed(), self.interval);
+                let pending = self.clock.elapsed();
+                if ages.is_due(pending) {
+                    self.poll_ages().await;
+                    ages.took(pending, self.clock.elapsed(), self.interval);
                 }
-                self.ask_members().await;
+                self.poll_members().await;
             }
             self.rounds.send_modify(|round| *round += 1);
             self.rest(begun + every).await;
@@ -166,11 +174,11 @@ impl Watch {
     /// Waits for the next round; what is newly wished for is not left to that.
     async fn rest(&self, until: Duration) {
         loop {
-            let is_paused = self.wish.lock().is_paused;
+            let is_paused = self.focus.lock().is_paused;
             tokio::select! {
                 () = self.clock.wait_until(until), if !is_paused => return,
-                () = self.wished.notified() => {
-                    self.ask_members().await;
+                () = self.focus_changed.notified() => {
+                    self.poll_members().await;
                     self.rounds.send_modify(|_| ());
                 }
             }
@@ -178,25 +186,25 @@ impl Watch {
     }
 
     /// Who leads the metadata log. Metadata names any broker there, which would hand on what only the controller decides.
-    async fn ask_for_controller(&self) {
+    async fn poll_controller(&self) {
         let log = PartitionData::default();
         let topic =
             TopicData { topic_name: METADATA_LOG.into(), partitions: vec![log], ..Default::default() };
         let request = DescribeQuorumRequest { topics: vec![topic], ..Default::default() };
-        let answer = tokio::select! {
-            answer = self.cluster.any(&request) => answer,
+        let response = tokio::select! {
+            response = self.cluster.any(&request) => response,
             () = self.clock.wait(FIRST_ROUND) => return,
         };
-        if let Ok(answer) = answer {
-            let log = answer.topics.first().and_then(|topic| topic.partitions.first());
+        if let Ok(response) = response {
+            let log = response.topics.first().and_then(|topic| topic.partitions.first());
             let leader = log.filter(|log| log.error_code == 0 && log.leader_id >= 0);
             self.model.lock().controller = leader.map(|log| BrokerId(log.leader_id));
         }
     }
 
     /// How long the records have been waiting that groups have not read yet.
-    async fn ask_for_ages(&self) {
-        let shown = self.wish.lock().groups.clone();
+    async fn poll_ages(&self) {
+        let shown = self.focus.lock().groups.clone();
         let (names, positions): (Vec<String>, Vec<Position>) =
             self.model.lock().positions(&shown, POSITIONS_MAX).into_iter().unzip();
         let unread = tokio::select! {
@@ -206,15 +214,15 @@ impl Watch {
         let (now_ms, mut model) = (self.clock.now_ms(), self.model.lock());
         for ((name, position), unread) in names.iter().zip(&positions).zip(unread) {
             let age = unread.age(now_ms).ok();
-            model.hear_behind(name, position, age.map(|age| age.as_secs_f64()));
+            model.update_time_lag(name, position, age.map(|age| age.as_secs_f64()));
         }
     }
 
-    async fn ask_members(&self) {
-        let Some(name) = self.wish.lock().members_of.clone() else { return };
+    async fn poll_members(&self) {
+        let Some(name) = self.focus.lock().members_of.clone() else { return };
         tokio::select! {
             found = groups::describe(&self.cluster, &name) => if let Ok(Some(view)) = found {
-                self.model.lock().hear_members(&name, view.members);
+                self.model.lock().update_members(&name, view.members);
             },
             // A coordinator that is silent holds up no round.
             () = self.clock.wait(FIRST_ROUND) => {}
@@ -223,46 +231,46 @@ impl Watch {
 }
 
 /// The first question of a round, which any broker can answer.
-struct First {
+struct MetadataPoll {
     /// It may be under way for several rounds.
-    asked: JoinSet<Result<(), ClientError>>,
+    pending: JoinSet<Result<(), ClientError>>,
     /// When it was put, and how long the last answer took.
     begun: Duration,
-    usual: Duration,
+    last_latency: Duration,
     /// When any question was answered for the last time, in milliseconds since the Unix epoch.
-    answered_ms: i64,
+    last_response_ms: i64,
     /// Why this one was not.
     why: String,
 }
 
-impl First {
+impl MetadataPoll {
     /// For a cluster that has answered just now.
-    fn new(answered_ms: i64) -> Self {
-        let (begun, usual, why) = (Duration::ZERO, Duration::ZERO, "connection lost".to_owned());
-        Self { asked: JoinSet::new(), begun, usual, answered_ms, why }
+    fn new(last_response_ms: i64) -> Self {
+        let (begun, last_latency, why) = (Duration::ZERO, Duration::ZERO, "connection lost".to_owned());
+        Self { pending: JoinSet::new(), begun, last_latency, last_response_ms, why }
     }
 
     /// Puts it, or waits on for its answer; whether that is there before it is late.
-    async fn ask(&mut self, watch: &Watch) -> bool {
-        let clock = &watch.clock;
+    async fn poll(&mut self, poller: &Poller) -> bool {
+        let clock = &poller.clock;
         let now = clock.elapsed();
-        if self.asked.is_empty() {
+        if self.pending.is_empty() {
             self.begun = now;
-            let (cluster, model) = (watch.cluster.clone(), Arc::clone(&watch.model));
-            self.asked.spawn(async move {
+            let (cluster, model) = (poller.cluster.clone(), Arc::clone(&poller.model));
+            self.pending.spawn(async move {
                 let metadata = cluster.metadata(Topics::All).await?;
-                model.lock().hear_metadata(&metadata);
+                model.lock().update_metadata(&metadata);
                 Ok(())
             });
         }
-        let answer = tokio::select! {
-            answer = self.asked.join_next() => answer,
-            () = clock.wait_until(now + LATE.max(self.usual * LATE_TIMES)) => return false,
+        let response = tokio::select! {
+            response = self.pending.join_next() => response,
+            () = clock.wait_until(now + LATE.max(self.last_latency * LATE_TIMES)) => return false,
         };
-        match answer {
+        match response {
             Some(Ok(Ok(()))) => {
-                self.usual = clock.elapsed().saturating_sub(self.begun);
-                watch.ask_for_controller().await;
+                self.last_latency = clock.elapsed().saturating_sub(self.begun);
+                poller.poll_controller().await;
                 return true;
             }
             Some(Ok(Err(ClientError::NoBroker { why, .. }))) => self.why = why,
@@ -275,13 +283,13 @@ impl First {
 
 /// When something is to be asked again.
 #[derive(Debug, Clone, Copy, Default)]
-struct Turn {
+struct Schedule {
     next: Duration,
     /// Whether it was asked more than once: before that nobody knows how fast anything is.
     is_known: bool,
 }
 
-impl Turn {
+impl Schedule {
     /// Whether it is time. A round may begin a little early.
     fn is_due(self, now: Duration) -> bool {
         now + Duration::from_millis(100) >= self.next
@@ -296,53 +304,53 @@ impl Turn {
 
 /// What one broker is asked for, and when.
 #[derive(Debug, Clone, Default)]
-struct Questions {
-    ends: Turn,
-    starts: Turn,
-    dirs: Turn,
-    groups: Turn,
-    config: Turn,
-    page: Turn,
+struct BrokerPoll {
+    ends: Schedule,
+    starts: Schedule,
+    dirs: Schedule,
+    groups: Schedule,
+    config: Schedule,
+    page: Schedule,
     /// Where its page of metrics is.
     metrics: Option<Url>,
 }
 
-impl Questions {
+impl BrokerPoll {
     /// Puts those that are due.
-    async fn put(mut self, watch: Watch, id: BrokerId, every: Duration) -> (BrokerId, Self) {
-        let outcome = self.put_to(&watch, id, every).await;
+    async fn poll(mut self, poller: Poller, id: BrokerId, every: Duration) -> (BrokerId, Self) {
+        let outcome = self.send_due(&poller, id, every).await;
         let silence = outcome.err().map(|error| error.to_string());
-        watch.model.lock().hear_broker(id, silence);
+        poller.model.lock().update_broker_error(id, silence);
         (id, self)
     }
 
-    async fn put_to(&mut self, watch: &Watch, id: BrokerId, every: Duration) -> Result<(), ClientError> {
-        let Watch { cluster, clock, model, .. } = watch;
+    async fn send_due(&mut self, poller: &Poller, id: BrokerId, every: Duration) -> Result<(), ClientError> {
+        let Poller { cluster, clock, model, .. } = poller;
         let begun = clock.elapsed();
         if self.starts.is_due(begun) {
             let request = led_by(&model.lock(), id, EARLIEST);
-            let answer = cluster.send(id, &request).await?;
-            model.lock().hear_starts(&answer);
+            let response = cluster.send(id, &request).await?;
+            model.lock().update_start_offsets(&response);
             self.starts.took(begun, clock.elapsed(), STARTS_EVERY);
         }
         let begun = clock.elapsed();
         if self.dirs.is_due(begun) {
             let dirs = allowed(queries::log_dirs(cluster, id, None).await)?;
             let now = clock.elapsed();
-            model.lock().hear_dirs(now, id, &dirs.unwrap_or_default());
+            model.lock().update_log_dirs(now, id, &dirs.unwrap_or_default());
             self.dirs.took(begun, now, every);
         }
         let begun = clock.elapsed();
         if self.ends.is_due(begun) {
             let request = led_by(&model.lock(), id, LATEST);
-            let answer = cluster.send(id, &request).await?;
+            let response = cluster.send(id, &request).await?;
             let now = clock.elapsed();
-            model.lock().hear_ends(now, &answer);
+            model.lock().update_end_offsets(now, &response);
             self.ends.took(begun, now, every);
         }
         let begun = clock.elapsed();
         if self.groups.is_due(begun) {
-            watch.ask_for_groups(id).await?;
+            poller.poll_groups(id).await?;
             self.groups.took(begun, clock.elapsed(), every);
         }
         let begun = clock.elapsed();
@@ -354,10 +362,10 @@ impl Questions {
         if let Some(url) = self.metrics.as_ref().filter(|_| self.page.is_due(begun)) {
             tokio::select! {
                 page = url.get(None, PAGE_BYTES_MAX, &**clock) => if let Ok(page) = page {
-                    let page = Page::read(&String::from_utf8_lossy(&page));
-                    model.lock().hear_page(clock.elapsed(), id, page);
+                    let page = BrokerMetrics::read(&String::from_utf8_lossy(&page));
+                    model.lock().update_metrics(clock.elapsed(), id, page);
                 },
-                () = clock.wait(PAGE_PATIENCE) => {}
+                () = clock.wait(METRICS_TIMEOUT) => {}
             }
             self.page.took(begun, clock.elapsed(), every);
         }
@@ -388,10 +396,10 @@ async fn metrics_of(cluster: &Cluster, id: BrokerId) -> Result<Option<Url>, Clie
 }
 
 /// An answer; `None` where the broker answers that we may not know, or that it does not.
-fn allowed<T>(answer: Result<T, ClientError>) -> Result<Option<T>, ClientError> {
-    match answer {
+fn allowed<T>(response: Result<T, ClientError>) -> Result<Option<T>, ClientError> {
+    match response {
         Err(ClientError::Broker(_)) => Ok(None),
-        answer => answer.map(Some),
+        response => response.map(Some),
     }
 }
 
@@ -414,22 +422,22 @@ fn led_by(model: &Model, leader: BrokerId, timestamp: i64) -> ListOffsetsRequest
     ListOffsetsRequest { replica_id: -1, topics: topics.collect(), timeout_ms: 5_000, ..Default::default() }
 }
 
-impl Watch {
+impl Poller {
     /// The groups that a broker coordinates, and what some of them have committed.
-    async fn ask_for_groups(&self, id: BrokerId) -> Result<(), ClientError> {
-        let answer = self.cluster.send(id, &ListGroupsRequest::default()).await?;
-        if answer.error_code != 0 {
+    async fn poll_groups(&self, id: BrokerId) -> Result<(), ClientError> {
+        let response = self.cluster.send(id, &ListGroupsRequest::default()).await?;
+        if response.error_code != 0 {
             return Ok(());
         }
         let (shares, chosen): (Vec<Str>, Vec<Str>) = {
             let mut model = self.model.lock();
-            model.hear_groups(id, &answer.groups);
+            model.update_groups(id, &response.groups);
             let is_share = |name: &Str| model.groups.get(&**name).is_some_and(|group| group.is_share);
-            choose(&model, id, &self.wish.lock().groups).into_iter().partition(is_share)
+            choose(&model, id, &self.focus.lock().groups).into_iter().partition(is_share)
         };
         for (name, found) in self.cluster.share_offsets_in(id, &shares).await? {
             if let Ok(found) = found {
-                self.model.lock().hear_share_offsets(self.clock.elapsed(), &name, &found);
+                self.model.lock().update_share_offsets(self.clock.elapsed(), &name, &found);
             }
         }
         let committed = self.cluster.committed_in(id, &chosen).await?;
@@ -439,7 +447,7 @@ impl Watch {
             let Ok(found) = found else { continue };
             let offsets =
                 found.into_iter().filter_map(|(one, committed)| Some((one, committed.ok()?.offset)));
-            model.hear_committed(now, &name, &offsets.collect::<Vec<_>>());
+            model.update_committed(now, &name, &offsets.collect::<Vec<_>>());
         }
         Ok(())
     }
@@ -452,9 +460,10 @@ fn choose(model: &Model, coordinator: BrokerId, shown: &[String]) -> Vec<Str> {
         .iter()
         .filter(|(_, group)| group.coordinator == Some(coordinator) && (group.has_offsets || group.is_share));
     let (mut chosen, mut others): (Vec<_>, Vec<_>) = ours.partition(|(name, _)| shown.contains(name));
-    let unheard = others.iter().filter(|(_, group)| group.heard.is_none()).count().min(GROUPS_AT_FIRST);
-    others.sort_by_key(|(_, group)| group.heard);
-    others.truncate(unheard.max(others.len() / 10).max(GROUPS_AT_LEAST));
+    let never_updated =
+        others.iter().filter(|(_, group)| group.updated_at.is_none()).count().min(GROUPS_AT_FIRST);
+    others.sort_by_key(|(_, group)| group.updated_at);
+    others.truncate(never_updated.max(others.len() / 10).max(GROUPS_AT_LEAST));
     chosen.append(&mut others);
     chosen.into_iter().map(|(name, _)| name.as_str().into()).collect()
 }

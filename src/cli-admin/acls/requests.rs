@@ -19,7 +19,7 @@ use klamm_security::rights::acl::{PatternType, Permission};
 use klamm_security::rights::{AclFilter, Authorizer, Operation, ResourceType};
 
 use super::entry::Entry;
-use super::words::Resource;
+use super::syntax::Resource;
 
 /// As many entries as one request removes: brokers do it in one batch.
 const ENTRIES_PER_REQUEST: usize = 1_000;
@@ -98,9 +98,9 @@ pub(super) async fn of_cluster(
     let mut found = Entries::new();
     let mut unknown = 0;
     for filter in filters {
-        let answer = cluster.any(&description(filter)).await?;
-        check(answer.error_code, answer.error_message.as_deref())?;
-        for resource in &answer.resources {
+        let response = cluster.any(&description(filter)).await?;
+        check(response.error_code, response.error_message.as_deref())?;
+        for resource in &response.resources {
             for acl in &resource.acls {
                 match read(resource, acl) {
                     Some(entry) => drop(found.insert(entry)),
@@ -156,8 +156,8 @@ pub(super) async fn create(cluster: &Cluster, entries: &[&Entry]) -> anyhow::Res
         ..Default::default()
     };
     let creations = entries.iter().map(creation).collect();
-    let answer = cluster.controller(&CreateAclsRequest { creations, ..Default::default() }).await?;
-    for (entry, result) in entries.iter().zip(&answer.results) {
+    let response = cluster.controller(&CreateAclsRequest { creations, ..Default::default() }).await?;
+    for (entry, result) in entries.iter().zip(&response.results) {
         check(result.error_code, result.error_message.as_deref()).with_context(|| entry.to_string())?;
     }
     Ok(())
@@ -181,8 +181,8 @@ pub(super) async fn delete(cluster: &Cluster, entries: &[&Entry]) -> anyhow::Res
     };
     for entries in entries.chunks(ENTRIES_PER_REQUEST) {
         let filters = entries.iter().map(filter).collect();
-        let answer = cluster.controller(&DeleteAclsRequest { filters, ..Default::default() }).await?;
-        for (entry, result) in entries.iter().zip(&answer.filter_results) {
+        let response = cluster.controller(&DeleteAclsRequest { filters, ..Default::default() }).await?;
+        for (entry, result) in entries.iter().zip(&response.filter_results) {
             check(result.error_code, result.error_message.as_deref()).with_context(|| entry.to_string())?;
             for removed in &result.matching_acls {
                 check(removed.error_code, removed.error_message.as_deref())

@@ -21,7 +21,7 @@ pub(crate) const DEFAULT_REGISTRY: &str = "http://localhost:8081";
 /// DescribeConfigs' number of a broker.
 const BROKER: i8 = 4;
 /// What an answer may have.
-const ANSWER_BYTES_MAX: usize = 256 << 20;
+const RESPONSE_BYTES_MAX: usize = 256 << 20;
 
 /// Where the registry is, and as whom it is asked.
 #[derive(Debug, Clone, Default, clap::Args)]
@@ -38,7 +38,7 @@ pub struct RegistryArgs {
 /// What a registry says no with.
 #[derive(Debug, thiserror::Error)]
 #[error("{message} ({code})")]
-pub struct Refused {
+pub struct RegistryError {
     pub code: u64,
     message: String,
 }
@@ -62,7 +62,7 @@ impl RegistryArgs {
         if self.named().as_deref() != Some("auto") {
             return Ok(self.clone());
         }
-        let url = told(&connection.cluster(output).await?).await?.ok_or_else(|| {
+        let url = advertised_url(&connection.cluster(output).await?).await?.ok_or_else(|| {
             usage(format!("'--schemas auto': no broker advertises a schema registry ({REGISTRY_URL}); specify one with '--schemas \
                  URL'"))
         })?;
@@ -75,7 +75,7 @@ impl RegistryArgs {
             return self.resolved(connection, output).await;
         }
         // Who may not read the brokers' configuration gets the default.
-        let url = told(&connection.cluster(output).await?).await.unwrap_or_default();
+        let url = advertised_url(&connection.cluster(output).await?).await.unwrap_or_default();
         Ok(Self { url, ..self.clone() })
     }
 
@@ -88,13 +88,13 @@ impl RegistryArgs {
         } else {
             None
         };
-        let authorization = self.user.as_deref().map(login).transpose()?;
+        let authorization = self.user.as_deref().map(basic_authorization).transpose()?;
         Ok(Registry { url, tls, authorization, clock: Arc::clone(&config.client.clock) })
     }
 }
 
 /// Where the brokers say that their registry is.
-async fn told(cluster: &Cluster) -> anyhow::Result<Option<String>> {
+async fn advertised_url(cluster: &Cluster) -> anyhow::Result<Option<String>> {
     for (broker, about) in &cluster.latest().brokers {
         let resource = DescribeConfigsResource {
             resource_type: BROKER,
@@ -103,8 +103,9 @@ async fn told(cluster: &Cluster) -> anyhow::Result<Option<String>> {
             ..Default::default()
         };
         let results = configs(cluster, Some(*broker), vec![resource], false).await?;
-        let said = results.into_iter().flat_map(|result| result.configs).find(|it| &*it.name == REGISTRY_URL);
-        if let Some(url) = said.and_then(|config| config.value).filter(|url| !url.is_empty()) {
+        let config_entry =
+            results.into_iter().flat_map(|result| result.configs).find(|it| &*it.name == REGISTRY_URL);
+        if let Some(url) = config_entry.and_then(|config| config.value).filter(|url| !url.is_empty()) {
             return Ok(Some(at_host(&url, &about.host)));
         }
     }
@@ -117,7 +118,7 @@ fn at_host(url: &str, host: &str) -> String {
     url.replacen("://0.0.0.0:", &host, 1).replacen("://[::]:", &host, 1)
 }
 
-fn login(text: &str) -> anyhow::Result<String> {
+fn basic_authorization(text: &str) -> anyhow::Result<String> {
     let wrong = || usage("'--schemas-user': NAME=file:PATH or NAME=env:VARIABLE is expected");
     let (name, source) = text.split_once('=').ok_or_else(wrong)?;
     let password = if let Some(path) = source.strip_prefix("file:") {
@@ -130,21 +131,21 @@ fn login(text: &str) -> anyhow::Result<String> {
 }
 
 /// A name as a step of a path.
-pub fn coded(name: &str) -> String {
-    let mut coded = String::with_capacity(name.len());
+pub fn percent_encode(name: &str) -> String {
+    let mut percent_encode = String::with_capacity(name.len());
     for byte in name.bytes() {
         if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            coded.push(char::from(byte));
+            percent_encode.push(char::from(byte));
         } else {
-            coded += &format!("%{byte:02X}");
+            percent_encode += &format!("%{byte:02X}");
         }
     }
-    coded
+    percent_encode
 }
 
 impl Registry {
     /// What the registry answers; its refusals are errors in its words.
-    pub async fn ask(&self, method: &str, path: &str, body: Option<&Value>) -> anyhow::Result<Value> {
+    pub async fn request(&self, method: &str, path: &str, body: Option<&Value>) -> anyhow::Result<Value> {
         let mut fields = vec![("Accept", "application/vnd.schemaregistry.v1+json, application/json")];
         if let Some(authorization) = &self.authorization {
             fields.push(("Authorization", authorization));
@@ -154,18 +155,18 @@ impl Registry {
             fields.push(("Content-Type", "application/vnd.schemaregistry.v1+json"));
         }
         let question = Question { method, path, fields: &fields, body: body.as_bytes() };
-        let answered = self.url.ask(&question, self.tls.as_ref(), ANSWER_BYTES_MAX, &*self.clock).await;
+        let answered = self.url.ask(&question, self.tls.as_ref(), RESPONSE_BYTES_MAX, &*self.clock).await;
         let Answered { status, body, .. } = answered.with_context(|| {
             format!("request to schema registry {} failed; '--schemas URL' selects another registry, 'klamm registry' starts \
                  one", self.url)
         })?;
-        let answer: Value = serde_json::from_slice(&body).unwrap_or(Value::Null);
+        let response: Value = serde_json::from_slice(&body).unwrap_or(Value::Null);
         if (200..300).contains(&status) {
-            return Ok(answer);
+            return Ok(response);
         }
-        let code = answer.get("error_code").and_then(Value::as_u64).unwrap_or(u64::from(status));
-        match answer.get("message").and_then(Value::as_str) {
-            Some(message) => Err(Refused { code, message: message.to_owned() }.into()),
+        let code = response.get("error_code").and_then(Value::as_u64).unwrap_or(u64::from(status));
+        match response.get("message").and_then(Value::as_str) {
+            Some(message) => Err(RegistryError { code, message: message.to_owned() }.into()),
             None => anyhow::bail!("schema registry {} responded with error {code}", self.url),
         }
     }

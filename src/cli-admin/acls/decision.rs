@@ -6,12 +6,12 @@ use std::net::{IpAddr, Ipv4Addr};
 use klamm_security::rights::acl::{ANY, ANYBODY, PatternFilter, Permission};
 use klamm_security::rights::{AclFilter, AclIndex, Asker, Authorizer, Operation, Rule};
 
-use super::ask::Entries;
 use super::entry::Entry;
-use super::words::{Resource, word};
+use super::requests::Entries;
+use super::syntax::{Resource, word};
 
 /// Decides by entries, which must have all that could matter.
-pub(super) struct Judge<'e> {
+pub(super) struct Evaluator<'e> {
     entries: &'e Entries,
     index: AclIndex,
     /// What the brokers are configured with, as far as it is known.
@@ -22,19 +22,19 @@ pub(super) struct Judge<'e> {
 
 /// What was decided.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(super) enum Decision {
     /// `super.users` has them.
     SuperUser,
     By(Entry),
     /// The resource has no entries, and `allow.everyone.if.no.acl.found` leaves it open.
     Open,
     /// No entry says anything: it is denied, unless the resource has no entries and the brokers leave such ones open.
-    Unsaid {
+    NoMatch {
         has_entries: bool,
     },
 }
 
-impl<'e> Judge<'e> {
+impl<'e> Evaluator<'e> {
     pub(super) fn new(entries: &'e Entries, host: Option<IpAddr>) -> Self {
         let counts = |entry: &&Entry| host.is_some() || entry.host == ANY;
         let index = AclIndex::new(entries.iter().filter(counts).map(Entry::acl));
@@ -46,23 +46,23 @@ impl<'e> Judge<'e> {
         Self { authorizer, ..self }
     }
 
-    pub(super) fn decide(&self, who: &str, operation: Operation, resource: &Resource) -> Verdict {
+    pub(super) fn decide(&self, who: &str, operation: Operation, resource: &Resource) -> Decision {
         let host = self.host.unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
         let asker = Asker { principal: who.to_owned(), host };
         let name = resource.example();
         match self.authorizer.decide(&self.index, &asker, operation, (resource.kind, &name)) {
-            Rule::Entry(acl) => Verdict::By(Entry::from(&acl)),
-            Rule::SuperUser => Verdict::SuperUser,
+            Rule::Entry(acl) => Decision::By(Entry::from(&acl)),
+            Rule::SuperUser => Decision::SuperUser,
             // Without the asker's address some entries are not in the index, and the resource has them all the same.
             Rule::Default { allows } => match self.about(resource).next().is_some() {
-                false if allows => Verdict::Open,
-                has_entries => Verdict::Unsaid { has_entries },
+                false if allows => Decision::Open,
+                has_entries => Decision::NoMatch { has_entries },
             },
         }
     }
 
     /// Entries that would have a say if the asker came from the right address.
-    pub(super) fn elsewhere(
+    pub(super) fn host_specific(
         &self,
         who: &str,
         operation: Operation,
@@ -89,12 +89,12 @@ impl<'e> Judge<'e> {
     }
 }
 
-impl Verdict {
+impl Decision {
     pub(super) fn allows(&self) -> bool {
         match self {
             Self::SuperUser | Self::Open => true,
             Self::By(entry) => entry.permission == Permission::Allow,
-            Self::Unsaid { .. } => false,
+            Self::NoMatch { .. } => false,
         }
     }
 
@@ -109,11 +109,12 @@ impl Verdict {
                 entry.to_string()
             }
             Self::By(entry) => {
-                let [said, asked] = [entry.operation, operation].map(|operation| word(operation.name()));
-                format!("{entry}; {said} implies {asked}")
+                let [granted, requested] =
+                    [entry.operation, operation].map(|operation| word(operation.name()));
+                format!("{entry}; {granted} implies {requested}")
             }
-            Self::Unsaid { has_entries: true } => "no ACL allows it".to_owned(),
-            Self::Unsaid { has_entries: false } => {
+            Self::NoMatch { has_entries: true } => "no ACL allows it".to_owned(),
+            Self::NoMatch { has_entries: false } => {
                 "the resource has no ACL; allow.everyone.if.no.acl.found=true would allow it".to_owned()
             }
         }
@@ -122,26 +123,26 @@ impl Verdict {
 
 #[cfg(test)]
 mod tests {
-    use super::super::words::{Word, combine};
+    use super::super::syntax::{Term, combine};
     use super::*;
 
     /// Reads `allow User:anna read topic:orders`, with a host where there is a fifth word.
     fn entry(line: &str) -> Entry {
-        let words: Vec<&str> = line.split(' ').collect();
-        let about: Vec<Word> = words[2..4].iter().map(|word| Word::definite(word).unwrap()).collect();
+        let terms: Vec<&str> = line.split(' ').collect();
+        let about: Vec<Term> = terms[2..4].iter().map(|word| Term::parse_concrete(word).unwrap()).collect();
         let (resource, operation) = combine(&about).unwrap().remove(0);
-        let permission = if words[0] == "deny" { Permission::Deny } else { Permission::Allow };
-        let host = words.get(4).unwrap_or(&ANY).to_string();
-        Entry { resource, principal: words[1].to_owned(), permission, operation, host }
+        let permission = if terms[0] == "deny" { Permission::Deny } else { Permission::Allow };
+        let host = terms.get(4).unwrap_or(&ANY).to_string();
+        Entry { resource, principal: terms[1].to_owned(), permission, operation, host }
     }
 
     /// What is decided for anna, and why.
     fn decide(entries: &[&str], host: Option<&str>, question: &str) -> (bool, String) {
         let entries: Entries = entries.iter().map(|line| entry(line)).collect();
-        let judge = Judge::new(&entries, host.map(|host| host.parse().unwrap()));
-        let asked = entry(&format!("allow User:anna {question}"));
-        let verdict = judge.decide(&asked.principal, asked.operation, &asked.resource);
-        (verdict.allows(), verdict.reason(asked.operation))
+        let evaluator = Evaluator::new(&entries, host.map(|host| host.parse().unwrap()));
+        let requested = entry(&format!("allow User:anna {question}"));
+        let decision = evaluator.decide(&requested.principal, requested.operation, &requested.resource);
+        (decision.allows(), decision.reason(requested.operation))
     }
 
     #[test]
@@ -168,39 +169,39 @@ mod tests {
     }
 
     #[test]
-    fn the_configuration_of_brokers_decides_where_it_is_known() {
+    fn the_authorizer_configuration_applies_if_known() {
         let entries: Entries =
             ["deny User:anna read topic:t", "allow User:bert read topic:u 10.0.0.1"].map(entry).into();
         let authorizer =
             Authorizer { super_users: ["User:anna".to_owned()].into(), allows_without_acl: true };
-        let judge = Judge::new(&entries, None).with(authorizer);
-        for (question, verdict) in [
-            ("allow User:anna read topic:t", Verdict::SuperUser),
-            ("allow User:bert read topic:new", Verdict::Open),
-            ("allow User:bert read topic:t", Verdict::Unsaid { has_entries: true }),
-            ("allow User:carl read topic:u", Verdict::Unsaid { has_entries: true }),
+        let evaluator = Evaluator::new(&entries, None).with(authorizer);
+        for (question, decision) in [
+            ("allow User:anna read topic:t", Decision::SuperUser),
+            ("allow User:bert read topic:new", Decision::Open),
+            ("allow User:bert read topic:t", Decision::NoMatch { has_entries: true }),
+            ("allow User:carl read topic:u", Decision::NoMatch { has_entries: true }),
         ] {
-            let asked = entry(question);
+            let requested = entry(question);
             assert_eq!(
-                judge.decide(&asked.principal, asked.operation, &asked.resource),
-                verdict,
+                evaluator.decide(&requested.principal, requested.operation, &requested.resource),
+                decision,
                 "{question}"
             );
         }
     }
 
     #[test]
-    fn entries_for_some_addresses_count_for_whoever_comes_from_there() {
+    fn host_specific_entries_apply_only_to_that_host() {
         let entries = ["allow User:anna read topic:t", "deny User:anna read topic:t 10.0.0.0/8"];
         assert!(decide(&entries, None, "read topic:t").0);
         assert!(decide(&entries, Some("11.0.0.1"), "read topic:t").0);
         assert!(!decide(&entries, Some("10.0.0.1"), "read topic:t").0);
         let entries: Entries = entries.map(entry).into();
-        let asked = entry("allow User:anna read topic:t");
-        let elsewhere = |host| {
-            let judge = Judge::new(&entries, host);
-            judge.elsewhere("User:anna", Operation::Read, &asked.resource).count()
+        let requested = entry("allow User:anna read topic:t");
+        let host_specific = |host| {
+            let evaluator = Evaluator::new(&entries, host);
+            evaluator.host_specific("User:anna", Operation::Read, &requested.resource).count()
         };
-        assert_eq!((elsewhere(None), elsewhere(Some(IpAddr::V4(Ipv4Addr::LOCALHOST)))), (1, 0));
+        assert_eq!((host_specific(None), host_specific(Some(IpAddr::V4(Ipv4Addr::LOCALHOST)))), (1, 0));
     }
 }

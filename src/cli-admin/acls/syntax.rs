@@ -12,11 +12,11 @@ use klamm_security::rights::{Operation, ResourceType};
 
 /// A principal, `User:anna`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Who(pub String);
+pub(super) struct Principal(pub String);
 
 /// What somebody does: one of Kafka's operations, or all that clients need who write or read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Right {
+pub(super) enum Access {
     Operation(Operation),
     Produce,
     Consume,
@@ -32,8 +32,8 @@ pub(super) struct Resource {
 
 /// A word that says what, or to what.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Word {
-    Rights(Vec<Right>),
+pub(super) enum Term {
+    Access(Vec<Access>),
     Resource(Resource),
     /// All resources of a type, `topic`.
     Kind(ResourceType),
@@ -41,7 +41,7 @@ pub(super) enum Word {
     Other,
 }
 
-impl FromStr for Who {
+impl FromStr for Principal {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -71,7 +71,7 @@ fn is_name(text: &str, name: &str) -> bool {
     letters(text) == letters(name)
 }
 
-impl Right {
+impl Access {
     fn read(text: &str) -> Option<Self> {
         match text {
             "produce" => Some(Self::Produce),
@@ -99,7 +99,7 @@ impl Right {
     }
 }
 
-impl fmt::Display for Right {
+impl fmt::Display for Access {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Operation(operation) => f.write_str(&word(operation.name())),
@@ -109,7 +109,7 @@ impl fmt::Display for Right {
     }
 }
 
-impl Word {
+impl Term {
     /// Reads a word.
     ///
     /// # Errors
@@ -127,14 +127,14 @@ impl Word {
             (Some(kind), Some(name)) => Resource::new(kind, name).map(Self::Resource),
             (Some(kind), None) => Ok(Self::Kind(kind)),
             (None, _) => {
-                let rights: Option<Vec<Right>> = text.split(',').map(Right::read).collect();
-                Ok(rights.map_or(Self::Other, Self::Rights))
+                let accesses: Option<Vec<Access>> = text.split(',').map(Access::read).collect();
+                Ok(accesses.map_or(Self::Other, Self::Access))
             }
         }
     }
 
     /// Reads a word that must be a right or the name of a resource.
-    pub(super) fn definite(text: &str) -> Result<Self, String> {
+    pub(super) fn parse_concrete(text: &str) -> Result<Self, String> {
         match Self::read(text)? {
             Self::Kind(kind) => {
                 let kind = word(kind.name());
@@ -150,41 +150,41 @@ impl Word {
 ///
 /// # Errors
 /// A usage mistake where no right or no resource is named, or one of them has nothing to do with the others.
-pub(super) fn combine(words: &[Word]) -> anyhow::Result<Vec<(Resource, Operation)>> {
-    let rights: Vec<Right> = words
+pub(super) fn combine(terms: &[Term]) -> anyhow::Result<Vec<(Resource, Operation)>> {
+    let accesses: Vec<Access> = terms
         .iter()
-        .flat_map(|word| if let Word::Rights(rights) = word { rights.as_slice() } else { &[] })
+        .flat_map(|word| if let Term::Access(accesses) = word { accesses.as_slice() } else { &[] })
         .copied()
         .collect();
-    let resources: Vec<&Resource> = words
+    let resources: Vec<&Resource> = terms
         .iter()
-        .filter_map(|word| if let Word::Resource(resource) = word { Some(resource) } else { None })
+        .filter_map(|word| if let Term::Resource(resource) = word { Some(resource) } else { None })
         .collect();
-    if rights.is_empty() {
+    if accesses.is_empty() {
         return Err(usage("specify an operation: 'read', 'write', 'describe' …"));
     }
     if resources.is_empty() {
         return Err(usage("specify a resource: 'topic:NAME', 'group:NAME', 'cluster' …"));
     }
-    let means_nothing = |right: &Right, resource: &Resource| {
+    let not_applicable = |access: &Access, resource: &Resource| {
         let all: Vec<String> = resource.kind.operations().iter().map(|known| word(known.name())).collect();
-        usage(format!("'{right}' does not apply to {resource}: its operations are {}", all.join(", ")))
+        usage(format!("'{access}' does not apply to {resource}: its operations are {}", all.join(", ")))
     };
-    for right in &rights {
-        if resources.iter().all(|resource| right.operations(resource.kind).is_empty()) {
-            return Err(means_nothing(right, resources[0]));
+    for access in &accesses {
+        if resources.iter().all(|resource| access.operations(resource.kind).is_empty()) {
+            return Err(not_applicable(access, resources[0]));
         }
     }
     let mut found = Vec::new();
     for resource in resources {
         let operations: Vec<Operation> =
-            rights.iter().flat_map(|right| right.operations(resource.kind)).collect();
+            accesses.iter().flat_map(|access| access.operations(resource.kind)).collect();
         if operations.is_empty() {
-            return Err(means_nothing(&rights[0], resource));
+            return Err(not_applicable(&accesses[0], resource));
         }
-        for wish in operations.into_iter().map(|operation| (resource.clone(), operation)) {
-            if !found.contains(&wish) {
-                found.push(wish);
+        for pair in operations.into_iter().map(|operation| (resource.clone(), operation)) {
+            if !found.contains(&pair) {
+                found.push(pair);
             }
         }
     }
@@ -194,17 +194,17 @@ pub(super) fn combine(words: &[Word]) -> anyhow::Result<Vec<(Resource, Operation
 /// Says what there is instead of `text`.
 pub(super) fn unknown(text: &str) -> String {
     let operations = Operation::EACH.iter().map(|known| word(known.name()));
-    let rights: Vec<String> = operations.chain(["produce", "consume"].map(str::to_owned)).collect();
+    let accesses: Vec<String> = operations.chain(["produce", "consume"].map(str::to_owned)).collect();
     let kinds: Vec<String> = ResourceType::EACH.iter().map(|known| word(known.name())).collect();
     let (typed, known) = match text.split_once(':') {
         Some((kind, _)) => (kind, &kinds),
-        None => (text, &rights),
+        None => (text, &accesses),
     };
     let near = suggest(typed, known.iter().map(String::as_str));
     let near = near.map(|near| format!("did you mean {near}? ")).unwrap_or_default();
     format!(
         "{near}An operation is one of {}; a resource is TYPE:NAME, where TYPE is one of {}",
-        rights.join(", "),
+        accesses.join(", "),
         kinds.join(", ")
     )
 }
@@ -278,44 +278,44 @@ mod tests {
             ("*", "User:*"),
             ("Role:ops", "Role:ops"),
         ] {
-            assert_eq!(typed.parse(), Ok(Who(principal.to_owned())), "{typed}");
+            assert_eq!(typed.parse(), Ok(Principal(principal.to_owned())), "{typed}");
         }
         for bad in ["", "User:", ":anna", "topic:orders"] {
-            assert!(bad.parse::<Who>().is_err(), "{bad:?}");
+            assert!(bad.parse::<Principal>().is_err(), "{bad:?}");
         }
     }
 
     #[test]
-    fn rights_are_typed_as_kafka_writes_them_or_in_words() {
+    fn operations_accept_kafkas_spelling_and_ours() {
         for text in ["describe-configs", "DescribeConfigs", "DESCRIBE_CONFIGS"] {
-            let expected = vec![Right::Operation(Operation::DescribeConfigs)];
-            assert_eq!(Word::read(text), Ok(Word::Rights(expected)), "{text}");
+            let expected = vec![Access::Operation(Operation::DescribeConfigs)];
+            assert_eq!(Term::read(text), Ok(Term::Access(expected)), "{text}");
         }
-        let both = Word::read("read,produce").unwrap();
-        assert_eq!(both, Word::Rights(vec![Right::Operation(Read), Right::Produce]));
-        assert_eq!(Word::read("anna"), Ok(Word::Other));
-        assert!(Word::definite("raed").unwrap_err().contains("did you mean read?"));
-        assert!(Word::definite("topics:x").unwrap_err().contains("did you mean topic?"));
-        assert!(Word::definite("topic").unwrap_err().contains("topic:NAME"));
+        let both = Term::read("read,produce").unwrap();
+        assert_eq!(both, Term::Access(vec![Access::Operation(Read), Access::Produce]));
+        assert_eq!(Term::read("anna"), Ok(Term::Other));
+        assert!(Term::parse_concrete("raed").unwrap_err().contains("did you mean read?"));
+        assert!(Term::parse_concrete("topics:x").unwrap_err().contains("did you mean topic?"));
+        assert!(Term::parse_concrete("topic").unwrap_err().contains("topic:NAME"));
     }
 
     #[test]
-    fn a_right_means_something_for_some_resources_alone() {
+    fn an_operation_applies_only_to_some_resource_types() {
         use ResourceType::{Cluster, Group, Topic, TransactionalId};
-        let operations = |right: Right, kind| right.operations(kind);
-        assert_eq!(operations(Right::Consume, Topic), [Read, Describe]);
-        assert_eq!(operations(Right::Consume, Group), [Read]);
-        assert_eq!(operations(Right::Produce, TransactionalId), [Write, Describe]);
-        assert_eq!(operations(Right::Produce, Group), []);
-        assert_eq!(operations(Right::Operation(Write), Group), []);
-        assert_eq!(operations(Right::Operation(Operation::All), Cluster), [Operation::All]);
+        let operations = |access: Access, kind| access.operations(kind);
+        assert_eq!(operations(Access::Consume, Topic), [Read, Describe]);
+        assert_eq!(operations(Access::Consume, Group), [Read]);
+        assert_eq!(operations(Access::Produce, TransactionalId), [Write, Describe]);
+        assert_eq!(operations(Access::Produce, Group), []);
+        assert_eq!(operations(Access::Operation(Write), Group), []);
+        assert_eq!(operations(Access::Operation(Operation::All), Cluster), [Operation::All]);
     }
 
     #[test]
-    fn each_right_counts_where_it_means_something() {
+    fn each_operation_is_paired_with_the_resources_it_applies_to() {
         let all = |line: &str| {
-            let words: Vec<Word> = line.split(' ').map(|word| Word::definite(word).unwrap()).collect();
-            let found = combine(&words).map_err(|error| error.to_string())?;
+            let terms: Vec<Term> = line.split(' ').map(|word| Term::parse_concrete(word).unwrap()).collect();
+            let found = combine(&terms).map_err(|error| error.to_string())?;
             Ok::<_, String>(
                 found.iter().map(|(to, what)| format!("{what} {to}")).collect::<Vec<_>>().join(", "),
             )
@@ -344,14 +344,14 @@ mod tests {
             (r"group:a\", r"a\", Literal),
             ("user:User:anna", "User:anna", Literal),
         ] {
-            let Ok(Word::Resource(resource)) = Word::read(typed) else { panic!("{typed}") };
+            let Ok(Term::Resource(resource)) = Term::read(typed) else { panic!("{typed}") };
             assert_eq!((&*resource.name, resource.pattern), (name, pattern), "{typed}");
             assert_eq!(resource.to_string(), typed);
         }
-        assert_eq!(Word::read("user:an*"), Word::read("user:User:an*"));
-        assert_eq!(Word::read("Transactional_Id:x"), Word::read("transactional-id:x"));
+        assert_eq!(Term::read("user:an*"), Term::read("user:User:an*"));
+        assert_eq!(Term::read("Transactional_Id:x"), Term::read("transactional-id:x"));
         for bad in ["topic:", "cluster:x"] {
-            assert!(Word::read(bad).is_err(), "{bad}");
+            assert!(Term::read(bad).is_err(), "{bad}");
         }
     }
 }

@@ -9,12 +9,12 @@ const WORDS: &[(&str, &str)] = &[("user", "user"), ("client-id", "client"), ("ip
 
 /// A user, a client, both together, or an address.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Holder {
+pub struct QuotaEntity {
     /// Kafka's type and the name, `None` for the default; sorted.
     parts: Vec<(String, Option<String>)>,
 }
 
-impl Holder {
+impl QuotaEntity {
     /// The holder that a cluster names.
     pub fn new(parts: impl IntoIterator<Item = (String, Option<String>)>) -> Self {
         let mut parts: Vec<_> = parts.into_iter().collect();
@@ -35,7 +35,7 @@ impl Holder {
     }
 }
 
-impl FromStr for Holder {
+impl FromStr for QuotaEntity {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -69,7 +69,7 @@ fn part(text: &str) -> Result<(String, Option<String>), String> {
     Ok(((*kind).to_owned(), name.map(ToOwned::to_owned)))
 }
 
-impl fmt::Display for Holder {
+impl fmt::Display for QuotaEntity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // "client-id" is sorted before "user", whose client it is.
         for (index, (kind, name)) in self.parts.iter().rev().enumerate() {
@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn holders_parse_and_print_alike() {
+    fn quota_entities_round_trip() {
         let both = [
             "user",
             "user:anna",
@@ -104,16 +104,16 @@ mod tests {
             "ip:::1",
         ];
         for text in both {
-            assert_eq!(text.parse::<Holder>().unwrap().to_string(), text);
+            assert_eq!(text.parse::<QuotaEntity>().unwrap().to_string(), text);
         }
         for bad in ["", "user:", "user:anna/client:", "users", "group:g", "ip/client:a"] {
-            assert!(bad.parse::<Holder>().is_err(), "{bad:?}");
+            assert!(bad.parse::<QuotaEntity>().is_err(), "{bad:?}");
         }
     }
 
     #[test]
     fn a_users_client_belongs_to_the_user_and_the_client() {
-        let pair: Holder = "user:anna/client:app".parse().unwrap();
+        let pair: QuotaEntity = "user:anna/client:app".parse().unwrap();
         for (part, expected) in
             [("user:anna", true), ("client:app", true), ("user", false), ("client:a", false)]
         {

@@ -5,51 +5,51 @@ use klamm_security::rights::acl::ANYBODY;
 use klamm_security::rights::{AclFilter, ResourceType};
 
 use super::entry::Entry;
-use super::words::{Resource, Right, Who, Word, unknown};
+use super::syntax::{Access, Principal, Resource, Term, unknown};
 
 /// What is left out is open.
 #[derive(Debug, Default)]
-pub(super) struct Wanted {
-    pub who: Option<Who>,
-    pub rights: Vec<Right>,
+pub(super) struct EntryFilter {
+    pub who: Option<Principal>,
+    pub accesses: Vec<Access>,
     pub resources: Vec<Resource>,
     pub kinds: Vec<ResourceType>,
 }
 
-impl Wanted {
+impl EntryFilter {
     /// Reads words: who comes first, if at all.
     ///
     /// # Errors
     /// A usage mistake: a word that means nothing in its place.
-    pub(super) fn read(words: &[String]) -> anyhow::Result<Self> {
-        let mut wanted = Self::default();
-        for (place, text) in words.iter().enumerate() {
+    pub(super) fn read(terms: &[String]) -> anyhow::Result<Self> {
+        let mut selection = Self::default();
+        for (place, text) in terms.iter().enumerate() {
             let wrong = |why: String| usage(format!("{text:?}: {why}"));
-            match Word::read(text).map_err(wrong)? {
+            match Term::read(text).map_err(wrong)? {
                 // `user:anna` is somebody here, and a resource behind somebody.
-                Word::Resource(Resource { kind: ResourceType::User, .. }) | Word::Other if place == 0 => {
-                    wanted.who = Some(text.parse().map_err(wrong)?);
+                Term::Resource(Resource { kind: ResourceType::User, .. }) | Term::Other if place == 0 => {
+                    selection.who = Some(text.parse().map_err(wrong)?);
                 }
-                Word::Rights(rights) => wanted.rights.extend(rights),
-                Word::Resource(resource) => wanted.resources.push(resource),
-                Word::Kind(kind) => wanted.kinds.push(kind),
-                Word::Other => return Err(wrong(unknown(text))),
+                Term::Access(accesses) => selection.accesses.extend(accesses),
+                Term::Resource(resource) => selection.resources.push(resource),
+                Term::Kind(kind) => selection.kinds.push(kind),
+                Term::Other => return Err(wrong(unknown(text))),
             }
         }
-        Ok(wanted)
+        Ok(selection)
     }
 
     /// Whether it says who, what and to which resource.
-    pub(super) fn is_definite(&self) -> bool {
-        self.who.is_some() && !self.rights.is_empty() && !self.resources.is_empty() && self.kinds.is_empty()
+    pub(super) fn is_fully_specified(&self) -> bool {
+        self.who.is_some() && !self.accesses.is_empty() && !self.resources.is_empty() && self.kinds.is_empty()
     }
 
     /// Finds all that is wanted, and what else has a say there.
-    pub(super) fn surroundings(&self) -> Vec<AclFilter<'_>> {
+    pub(super) fn describe_filters(&self) -> Vec<AclFilter<'_>> {
         let kinds =
             self.kinds.iter().map(|kind| AclFilter { resource_type: Some(*kind), ..AclFilter::EVERY });
         let mut filters: Vec<AclFilter<'_>> =
-            self.resources.iter().map(Resource::whatever_holds).chain(kinds).collect();
+            self.resources.iter().map(Resource::matching_filter).chain(kinds).collect();
         if filters.is_empty() {
             let people = self.who.iter().flat_map(|who| [&*who.0, ANYBODY]);
             filters.extend(people.map(|who| AclFilter { principal: Some(who), ..AclFilter::EVERY }));
@@ -62,9 +62,9 @@ impl Wanted {
 
     /// Whether an entry is about somebody and something of it.
     fn has(&self, entry: &Entry) -> bool {
-        let is_meant = |right: &Right| right.operations(entry.resource.kind).contains(&entry.operation);
+        let is_selected = |access: &Access| access.operations(entry.resource.kind).contains(&entry.operation);
         self.who.as_ref().is_none_or(|who| who.0 == entry.principal)
-            && (self.rights.is_empty() || self.rights.iter().any(is_meant))
+            && (self.accesses.is_empty() || self.accesses.iter().any(is_selected))
     }
 
     /// Whether an entry says just what is wanted.
@@ -76,7 +76,7 @@ impl Wanted {
 
     /// Whether an entry holds for what is wanted: for a topic that of its prefix does too.
     pub(super) fn concerns(&self, entry: &Entry) -> bool {
-        let holds = |resource: &Resource| resource.whatever_holds().matches(&entry.acl());
+        let holds = |resource: &Resource| resource.matching_filter().matches(&entry.acl());
         self.has(entry) && (self.names(entry) || self.resources.iter().any(holds))
     }
 }
@@ -88,13 +88,13 @@ mod tests {
 
     use super::*;
 
-    fn wanted(line: &str) -> anyhow::Result<Wanted> {
-        Wanted::read(&line.split_terminator(' ').map(str::to_owned).collect::<Vec<_>>())
+    fn selection(line: &str) -> anyhow::Result<EntryFilter> {
+        EntryFilter::read(&line.split_terminator(' ').map(str::to_owned).collect::<Vec<_>>())
     }
 
     #[test]
-    fn who_comes_first_or_is_left_out() {
-        for (line, who, is_definite) in [
+    fn the_principal_comes_first_or_is_omitted() {
+        for (line, who, is_fully_specified) in [
             ("", None, false),
             ("anna", Some("User:anna"), false),
             ("user:anna", Some("User:anna"), false),
@@ -103,16 +103,16 @@ mod tests {
             ("topic:t", None, false),
             ("create-tokens user:anna", None, false),
         ] {
-            let wanted = wanted(line).unwrap();
-            let found = wanted.who.as_ref().map(|who| &*who.0);
-            assert_eq!((found, wanted.is_definite()), (who, is_definite), "{line}");
+            let selection = selection(line).unwrap();
+            let found = selection.who.as_ref().map(|who| &*who.0);
+            assert_eq!((found, selection.is_fully_specified()), (who, is_fully_specified), "{line}");
         }
-        assert!(wanted("anna bert").unwrap_err().to_string().contains("An operation is one of"));
-        assert!(wanted("topic:").unwrap_err().to_string().contains("missing name"));
+        assert!(selection("anna bert").unwrap_err().to_string().contains("An operation is one of"));
+        assert!(selection("topic:").unwrap_err().to_string().contains("missing name"));
     }
 
     #[test]
-    fn an_entry_is_named_or_holds_as_well() {
+    fn an_entry_matches_exactly_or_by_pattern() {
         let acl = Acl {
             resource_type: ResourceType::Topic,
             resource_name: "orders-",
@@ -133,9 +133,9 @@ mod tests {
             ("anna write topic:orders-*", false, false),
             ("bert", false, false),
         ] {
-            let wanted = wanted(line).unwrap();
-            assert_eq!((wanted.names(&entry), wanted.concerns(&entry)), (is_named, concerns), "{line}");
-            let is_found = wanted.surroundings().iter().any(|filter| filter.matches(&acl));
+            let selection = selection(line).unwrap();
+            assert_eq!((selection.names(&entry), selection.concerns(&entry)), (is_named, concerns), "{line}");
+            let is_found = selection.describe_filters().iter().any(|filter| filter.matches(&acl));
             assert!(is_found || !concerns, "{line}");
         }
     }

@@ -12,22 +12,22 @@ use klamm_protocol::messages::metadata_response::MetadataResponseTopic;
 use klamm_security::rights::Operation;
 use klamm_types::BrokerId;
 
+use super::connect::ReachableBrokers;
 use super::report::{Finding, Report};
-use super::way::Reached;
 
 /// The last DescribeGroups that tells the rights to a group that is not there yet.
-const DESCRIBES_ABSENT: i16 = 5;
+const DESCRIBE_MISSING_GROUP_MAX: i16 = 5;
 /// The first FindCoordinator that asks for several at once.
-const FIND_SEVERAL_FROM: i16 = 4;
+const BATCHED_FIND_COORDINATOR_FROM: i16 = 4;
 /// What brokers say that tell no rights.
-const UNTOLD: i32 = i32::MIN;
+const OPERATIONS_OMITTED: i32 = i32::MIN;
 
 /// Looks at a topic, as `who` has logged in. Somebody who `consumes` has to read it; anybody else may only write.
 pub(super) async fn topic(
     home: &Connection,
     name: &str,
     consumes: bool,
-    (who, reached): (Option<&str>, &Reached),
+    (who, reached): (Option<&str>, &ReachableBrokers),
     report: &mut Report<'_>,
 ) -> anyhow::Result<()> {
     let topics = vec![MetadataRequestTopic { name: Some(name.into()), ..Default::default() }];
@@ -38,24 +38,24 @@ pub(super) async fn topic(
         ..Default::default()
     };
     let step = format!("topic {name}");
-    let answer = match home.call(&request).await {
-        Ok(answer) => answer,
+    let response = match home.call(&request).await {
+        Ok(response) => response,
         Err(error) => return report.add(&Finding::failed(step, error.to_string(), None)),
     };
-    let Some(topic) = answer.topics.first() else {
+    let Some(topic) = response.topics.first() else {
         return report.add(&Finding::failed(step, "missing from the broker's response", None));
     };
     let ids = reached.keys().copied().collect();
-    let leaders = judge_leaders(name, who, topic, &ids);
-    let is_there = topic.error_code == 0;
+    let leaders = evaluate_leaders(name, who, topic, &ids);
+    let exists = topic.error_code == 0;
     report.add(&leaders)?;
-    if is_there && topic.topic_authorized_operations != UNTOLD {
-        report.add(&judge_rights(name, who, topic.topic_authorized_operations, consumes))?;
+    if exists && topic.topic_authorized_operations != OPERATIONS_OMITTED {
+        report.add(&evaluate_permissions(name, who, topic.topic_authorized_operations, consumes))?;
     }
     Ok(())
 }
 
-fn judge_leaders(
+fn evaluate_leaders(
     name: &str,
     who: Option<&str>,
     topic: &MetadataResponseTopic,
@@ -84,15 +84,19 @@ fn judge_leaders(
             format!("start the brokers that host their replicas: 'klamm topics describe {name}' lists them");
         return Finding::failed(step, format!("partition(s) without a leader: {leaderless}"), Some(remedy));
     }
-    let far = partitions(&|leader| !reached.contains(&leader));
-    if !far.is_empty() {
-        return Finding::failed(step, format!("partition(s) whose leader cannot be reached: {far}"), None);
+    let unreachable = partitions(&|leader| !reached.contains(&leader));
+    if !unreachable.is_empty() {
+        return Finding::failed(
+            step,
+            format!("partition(s) whose leader cannot be reached: {unreachable}"),
+            None,
+        );
     }
     Finding::ok(step, format!("{} partition(s), each with a leader", topic.partitions.len()))
 }
 
 /// Judges by a broker's bits, one for each operation.
-fn judge_rights(name: &str, who: Option<&str>, operations: i32, consumes: bool) -> Finding {
+fn evaluate_permissions(name: &str, who: Option<&str>, operations: i32, consumes: bool) -> Finding {
     let (reads, writes) = (has(operations, Operation::Read), has(operations, Operation::Write));
     let found = match (reads, writes) {
         (true, true) => "you may read and write",
@@ -114,78 +118,82 @@ fn judge_rights(name: &str, who: Option<&str>, operations: i32, consumes: bool) 
 pub(super) async fn group(
     home: &Connection,
     name: &str,
-    reached: &Reached,
+    reached: &ReachableBrokers,
     options: &ClientOptions,
     report: &mut Report<'_>,
 ) -> anyhow::Result<()> {
     let deadline = options.clock.elapsed() + options.bootstrap_timeout;
     let mut failures = 0;
     let outcome = loop {
-        let outcome = ask_group(home, name, reached, options).await;
-        let comes = outcome.as_ref().is_err_and(|error| error.code().is_some_and(ErrorCode::is_retriable));
+        let outcome = describe_group(home, name, reached, options).await;
+        let is_retriable =
+            outcome.as_ref().is_err_and(|error| error.code().is_some_and(ErrorCode::is_retriable));
         failures += 1;
         let pause = options.backoff.after(failures);
-        if !comes || options.clock.elapsed() + pause >= deadline {
+        if !is_retriable || options.clock.elapsed() + pause >= deadline {
             break outcome;
         }
         options.clock.wait(pause).await;
     };
     let who = options.login.as_ref().and_then(|login| login.user());
-    report.add(&judge_group(name, who, outcome))
+    report.add(&evaluate_group(name, who, outcome))
 }
 
 /// What is known of a group: its coordinator, whether one comes there, and whether one may read with the group.
 #[derive(Debug, Clone, Copy)]
-struct GroupFacts {
+struct GroupStatus {
     coordinator: BrokerId,
     is_reached: bool,
     may_read: bool,
 }
 
-async fn ask_group(
+async fn describe_group(
     home: &Connection,
     name: &str,
-    reached: &Reached,
+    reached: &ReachableBrokers,
     options: &ClientOptions,
-) -> Result<GroupFacts, ClientError> {
+) -> Result<GroupStatus, ClientError> {
     let about = || format!("group {name}");
-    let request = match home.version_of::<FindCoordinatorRequest>(i16::MAX)? >= FIND_SEVERAL_FROM {
+    let request = match home.version_of::<FindCoordinatorRequest>(i16::MAX)? >= BATCHED_FIND_COORDINATOR_FROM
+    {
         true => FindCoordinatorRequest { coordinator_keys: vec![name.into()], ..Default::default() },
         false => FindCoordinatorRequest { key: name.into(), ..Default::default() },
     };
-    let answer = home.call(&request).await?;
-    let (code, node) = match answer.coordinators.first() {
+    let response = home.call(&request).await?;
+    let (code, node) = match response.coordinators.first() {
         Some(found) => (found.error_code, found.node_id),
-        None => (answer.error_code, answer.node_id),
+        None => (response.error_code, response.node_id),
     };
     BrokerError::check(code, about, None)?;
     let coordinator = BrokerId(node);
     let Some(connection) = reached.get(&coordinator) else {
-        return Ok(GroupFacts { coordinator, is_reached: false, may_read: false });
+        return Ok(GroupStatus { coordinator, is_reached: false, may_read: false });
     };
     let groups = vec![name.into()];
     let request = DescribeGroupsRequest { groups, include_authorized_operations: true, ..Default::default() };
-    let version = connection.version_of::<DescribeGroupsRequest>(DESCRIBES_ABSENT)?;
-    let answer = connection.start(&request, version, options.bootstrap_timeout)?.answer().await?;
-    let (code, operations) =
-        answer.groups.first().map_or((0, UNTOLD), |group| (group.error_code, group.authorized_operations));
+    let version = connection.version_of::<DescribeGroupsRequest>(DESCRIBE_MISSING_GROUP_MAX)?;
+    let response = connection.start(&request, version, options.bootstrap_timeout)?.answer().await?;
+    let (code, operations) = response
+        .groups
+        .first()
+        .map_or((0, OPERATIONS_OMITTED), |group| (group.error_code, group.authorized_operations));
     BrokerError::check(code, about, None)?;
-    let may_read = operations == UNTOLD || has(operations, Operation::Read);
-    Ok(GroupFacts { coordinator, is_reached: true, may_read })
+    let may_read = operations == OPERATIONS_OMITTED || has(operations, Operation::Read);
+    Ok(GroupStatus { coordinator, is_reached: true, may_read })
 }
 
-fn judge_group(name: &str, who: Option<&str>, outcome: Result<GroupFacts, ClientError>) -> Finding {
+fn evaluate_group(name: &str, who: Option<&str>, outcome: Result<GroupStatus, ClientError>) -> Finding {
     let step = format!("group {name}");
     let forbidden = || {
         let remedy = grant(who, "read", &format!("group:{name}"));
         Finding::failed(step.clone(), "not authorized to read with this group", Some(remedy))
     };
     match outcome {
-        Ok(GroupFacts { coordinator, is_reached: false, .. }) => {
+        Ok(GroupStatus { coordinator, is_reached: false, .. }) => {
             Finding::failed(step, format!("its coordinator, broker {coordinator}, cannot be reached"), None)
         }
-        Ok(GroupFacts { may_read: false, .. }) => forbidden(),
-        Ok(GroupFacts { coordinator, .. }) => {
+        Ok(GroupStatus { may_read: false, .. }) => forbidden(),
+        Ok(GroupStatus { coordinator, .. }) => {
             Finding::ok(step, format!("you may read with it; broker {coordinator} coordinates"))
         }
         Err(error) if error.code() == Some(ErrorCode::GroupAuthorizationFailed) => forbidden(),
@@ -216,12 +224,12 @@ mod tests {
             MetadataResponseTopic { partitions, ..Default::default() }
         };
         let judged =
-            |leaders: &[i32]| judge_leaders("t", None, &topic(leaders), &BTreeSet::from([BrokerId(1)]));
+            |leaders: &[i32]| evaluate_leaders("t", None, &topic(leaders), &BTreeSet::from([BrokerId(1)]));
         assert!(judged(&[1, 1]).is_ok);
         assert!(judged(&[1, -1]).found.ends_with("without a leader: 1"));
         assert!(judged(&[2, 1, 2]).found.ends_with("cannot be reached: 0, 2"));
         let failed = |code: ErrorCode| {
-            judge_leaders(
+            evaluate_leaders(
                 "t",
                 None,
                 &MetadataResponseTopic { error_code: code.code(), ..topic(&[]) },
@@ -235,16 +243,16 @@ mod tests {
     }
 
     #[test]
-    fn a_group_needs_a_coordinator_that_can_be_reached_and_the_right_to_read() {
-        let facts = GroupFacts { coordinator: BrokerId(2), is_reached: true, may_read: true };
-        assert!(judge_group("g", None, Ok(facts)).is_ok);
-        let far = judge_group("g", None, Ok(GroupFacts { is_reached: false, ..facts }));
-        assert!(!far.is_ok && far.found.contains("broker 2"), "{far:?}");
-        let refusal =
+    fn a_group_needs_a_reachable_coordinator_and_read_permission() {
+        let status = GroupStatus { coordinator: BrokerId(2), is_reached: true, may_read: true };
+        assert!(evaluate_group("g", None, Ok(status)).is_ok);
+        let unreachable = evaluate_group("g", None, Ok(GroupStatus { is_reached: false, ..status }));
+        assert!(!unreachable.is_ok && unreachable.found.contains("broker 2"), "{unreachable:?}");
+        let rejection =
             BrokerError { code: ErrorCode::GroupAuthorizationFailed, about: "g".to_owned(), message: None };
-        for outcome in [Ok(GroupFacts { may_read: false, ..facts }), Err(refusal.into())] {
+        for outcome in [Ok(GroupStatus { may_read: false, ..status }), Err(rejection.into())] {
             assert!(
-                judge_group("g", None, outcome)
+                evaluate_group("g", None, outcome)
                     .remedy
                     .unwrap()
                     .contains("klamm acls allow PRINCIPAL read group:g")
@@ -253,10 +261,10 @@ mod tests {
     }
 
     #[test]
-    fn who_consumes_has_to_read() {
+    fn a_consumer_needs_read_permission() {
         let bits = |operations: &[Operation]| operations.iter().map(|it| 1 << it.id()).sum();
         let (reads, writes) = (bits(&[Operation::Read]), bits(&[Operation::Write, Operation::Describe]));
-        let is_ok = |operations, consumes| judge_rights("t", None, operations, consumes).is_ok;
+        let is_ok = |operations, consumes| evaluate_permissions("t", None, operations, consumes).is_ok;
         assert_eq!([is_ok(reads, true), is_ok(writes, true), is_ok(0, true)], [true, false, false]);
         assert_eq!([is_ok(reads, false), is_ok(writes, false), is_ok(0, false)], [true, true, false]);
     }

@@ -11,10 +11,10 @@ use tokio::task::JoinSet;
 use super::report::{Finding, Report};
 
 /// Brokers that a client comes to from here.
-pub(super) type Reached = BTreeMap<BrokerId, Connection>;
+pub(super) type ReachableBrokers = BTreeMap<BrokerId, Connection>;
 
 /// Takes each step to `address` and tells of it.
-pub(super) async fn to_first(
+pub(super) async fn check_bootstrap(
     address: &Address,
     options: &ClientOptions,
     report: &mut Report<'_>,
@@ -42,11 +42,11 @@ pub(super) async fn to_first(
 }
 
 /// Goes to every broker that `cluster` names, to all at once.
-pub(super) async fn to_all(
+pub(super) async fn check_brokers(
     cluster: &ClusterMetadata,
     options: &ClientOptions,
     report: &mut Report<'_>,
-) -> anyhow::Result<Reached> {
+) -> anyhow::Result<ReachableBrokers> {
     let mut approaches = JoinSet::new();
     for (id, broker) in &cluster.brokers {
         let (id, address, options) = (*id, broker.address.clone(), options.clone());
@@ -59,12 +59,12 @@ pub(super) async fn to_all(
         });
     }
     let mut ends: BTreeMap<BrokerId, Option<Approach>> = approaches.join_all().await.into_iter().collect();
-    let mut reached = Reached::new();
+    let mut reached = ReachableBrokers::new();
     for (id, broker) in &cluster.brokers {
         let end = ends.remove(id).flatten().map(|approach| approach.end);
         let other =
             end.as_ref().map(|end| end.as_ref().map(|arrival| arrival.metadata.cluster_id.as_deref()));
-        report.add(&judge(*id, broker, other, cluster.cluster_id.as_deref()))?;
+        report.add(&evaluate(*id, broker, other, cluster.cluster_id.as_deref()))?;
         if let Some(Ok(arrival)) = end {
             reached.insert(*id, arrival.connection);
         }
@@ -74,7 +74,7 @@ pub(super) async fn to_all(
 
 /// What it means how far one came to a broker: to the cluster of that id, to an obstacle, or nowhere, because its address is
 /// none.
-fn judge(
+fn evaluate(
     id: BrokerId,
     broker: &BrokerMetadata,
     end: Option<Result<Option<&str>, &Obstacle>>,
@@ -113,13 +113,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_advertised_address_is_judged_by_where_it_leads() {
+    fn an_advertised_address_must_lead_to_the_same_cluster() {
         let address: Address = "kafka2:9092".parse().unwrap();
         let broker =
             BrokerMetadata { host: "kafka2".to_owned(), port: 9092, address: Some(address), rack: None };
         let obstacles =
             [Step::Name, Step::Port, Step::Tls].map(|step| Obstacle { step, why: "no".to_owned() });
-        let judged = |end| judge(BrokerId(2), &broker, end, Some("c"));
+        let judged = |end| evaluate(BrokerId(2), &broker, end, Some("c"));
         assert_eq!(judged(Some(Ok(Some("c")))), Finding::ok("broker 2", "kafka2:9092"));
         let elsewhere = judged(Some(Ok(Some("d"))));
         assert_eq!(elsewhere.found, "kafka2:9092 leads to another cluster, d");

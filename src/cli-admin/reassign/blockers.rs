@@ -1,0 +1,101 @@
+//! What a reassignment waits for, as far as it can be seen from outside.
+
+use std::fmt;
+
+use klamm_types::{ByteSize, TopicPartition};
+
+use super::snapshot::Snapshot;
+use super::throttle::Throttles;
+
+/// Something that must happen before a reassignment is done.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Blocker {
+    /// Nobody leads the partition, and these of its replicas are down.
+    NoLeader { down: Vec<i32> },
+    /// A broker that is to keep it is not there.
+    Down { broker: i32 },
+    /// A broker cannot use a log directory, or does not answer.
+    BrokerError { broker: i32, why: String },
+    /// A broker has no replica yet.
+    NoReplica { broker: i32 },
+    /// A broker fetches what it lacks.
+    Copying { broker: i32, left_bytes: u64, rate: Option<u64> },
+    /// A broker has all, but is not in sync.
+    OutOfSync { broker: i32, rate: Option<u64> },
+    /// All are in sync.
+    Controller,
+}
+
+impl fmt::Display for Blocker {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let throttled = |rate: Option<u64>| match rate {
+            Some(rate) => format!(", throttled to {}/s", ByteSize(rate)),
+            None => String::new(),
+        };
+        match self {
+            Self::NoLeader { down } if down.is_empty() => f.write_str("it has no leader"),
+            Self::NoLeader { down } => {
+                write!(f, "it has no leader while broker {} is down", super::ids(down))
+            }
+            Self::Down { broker } => write!(f, "broker {broker} is down"),
+            Self::BrokerError { broker, why } => write!(f, "broker {broker}: {why}"),
+            Self::NoReplica { broker } => write!(f, "broker {broker} has no replica yet"),
+            Self::Copying { broker, left_bytes, rate } => {
+                write!(f, "broker {broker} lacks {}{}", ByteSize(*left_bytes), throttled(*rate))
+            }
+            Self::OutOfSync { broker, rate } => {
+                write!(f, "broker {broker} is not in sync{}", throttled(*rate))
+            }
+            Self::Controller => f.write_str("the controller: all replicas are in sync"),
+        }
+    }
+}
+
+impl Blocker {
+    /// Whether it will not end by itself, however long one waits.
+    pub(super) fn needs_intervention(&self) -> bool {
+        matches!(self, Self::NoLeader { .. } | Self::Down { .. } | Self::BrokerError { .. })
+    }
+}
+
+/// What a partition's reassignment waits for.
+pub(super) fn blockers(
+    snapshot: &Snapshot,
+    partition: &TopicPartition,
+    throttles: &Throttles,
+) -> Vec<Blocker> {
+    let Some(ongoing) = snapshot.ongoing.get(partition) else { return Vec::new() };
+    let in_sync: Vec<i32> = snapshot
+        .partition(partition)
+        .map(|one| one.in_sync.iter().map(|id| id.0).collect())
+        .unwrap_or_default();
+    let leader = snapshot.leader(partition);
+    let mut blockers = Vec::new();
+    if leader.is_none() {
+        let down = ongoing.replicas.iter().copied().filter(|&id| !snapshot.is_alive(id));
+        blockers.push(Blocker::NoLeader { down: down.collect() });
+    }
+    let whole = snapshot.sizes.of_partition(partition, leader);
+    for broker in ongoing.target().into_iter().filter(|id| !in_sync.contains(id)) {
+        let rate = throttles.rate(partition, leader, broker);
+        let blocker = match (snapshot.is_alive(broker), snapshot.sizes.errors.get(&broker)) {
+            (false, _) => Blocker::Down { broker },
+            (true, Some(why)) => Blocker::BrokerError { broker, why: why.clone() },
+            (true, None) => match snapshot.sizes.of(partition, broker) {
+                None => Blocker::NoReplica { broker },
+                Some(has) if has < whole => Blocker::Copying { broker, left_bytes: whole - has, rate },
+                Some(_) => Blocker::OutOfSync { broker, rate },
+            },
+        };
+        blockers.push(blocker);
+    }
+    if blockers.is_empty() {
+        blockers.push(Blocker::Controller);
+    }
+    blockers
+}
+
+/// Several, in one line.
+pub(super) fn summarize(blockers: &[Blocker]) -> String {
+    blockers.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
+}
