@@ -20,6 +20,8 @@ const PREALLOCATED_BYTES_MAX: u64 = 8 << 20;
 /// So much is written between two looks at the disk, at most.
 const CHECK_INTERVAL_BYTES: i64 = 16 << 20;
 
+const LOG_TARGET: &str = "klamm_storage::room";
+
 fn reserved_bytes(space: DiskSpace) -> u64 {
     (space.total_bytes / RESERVED_DIVISOR).min(RESERVED_BYTES_MAX)
 }
@@ -41,7 +43,7 @@ pub(super) fn preallocate(lock: &dyn DiskLock, space: DiskSpace) -> bool {
     let wanted = if has_space { bytes } else { 0 };
     if let Err(error) = lock.reserve_space(wanted) {
         // A file system that cannot do it has no room in advance.
-        tracing::debug!(%error, wanted, "cannot preallocate reserved space in the lock file");
+        tracing::debug!(target: LOG_TARGET, %error, wanted, "cannot preallocate reserved space in the lock file");
     }
     has_space
 }
@@ -72,12 +74,13 @@ impl SpaceBudget {
             let usable_bytes = space.usable_bytes;
             if is_exhausted {
                 tracing::error!(
+                    target: LOG_TARGET,
                     usable_bytes,
                     "the disk is full: records are rejected until space is freed; delete topics (klamm topics delete), \
                      trim records (klamm offsets trim), or enlarge the disk"
                 );
             } else {
-                tracing::info!(usable_bytes, "the disk has free space again: records are accepted");
+                tracing::info!(target: LOG_TARGET, usable_bytes, "the disk has free space again: records are accepted");
             }
         }
         !is_exhausted
