@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_deleted_by_a_default_that_may_not_have_been_in_force() {
+    fn default_retention_is_disabled_for_an_adopted_directory() {
         let (config, changed) = load(&[], &[]).with_unknown_file();
         assert_eq!(changed, ["log.retention.ms", "offsets.retention.minutes"]);
         assert_eq!((config.topic_defaults.retention_ms, config.topic_defaults.retention_bytes), (None, None));
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_are_in_force_unless_somebody_said_otherwise() {
+    fn acls_are_enforced_unless_the_authorizer_is_configured() {
         let is_on = |config: BrokerConfig| config.with_unknown_authorizer().map(|it| it.authorizer.is_some());
         assert_eq!(is_on(load(&[], &[])), Some(true));
         assert_eq!(is_on(load(&[("num.partitions", "3")], &[])), None);
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn what_somebody_said_counts() {
+    fn explicit_retention_settings_apply() {
         let (config, changed) = load(&[("num.partitions", "3")], &[]).with_unknown_file();
         assert_eq!((config.topic_defaults.retention_ms, changed), (Some(604_800_000), vec![]));
         let (config, changed) = load(&[], &[("log.retention.hours", "2")]).with_unknown_file();

@@ -47,7 +47,7 @@ mod tests {
     }
 
     #[test]
-    fn the_standard_authorizer_is_taken_and_any_other_refused() {
+    fn only_the_standard_authorizer_is_accepted() {
         assert_eq!(load(&[]), Ok(None));
         assert_eq!(load(&[(CLASS, "")]), Ok(None));
         let config = load(&[

@@ -23,12 +23,12 @@ impl Bounded {
     }
 
     /// What holds for a group with these settings: within the bounds, whatever they were when it was set.
-    pub(super) fn of(&self, own: &BTreeMap<String, String>) -> i32 {
-        self.set_in(own).map_or(self.default, |number| number.min(self.max).max(self.min))
+    pub(super) fn of(&self, overrides: &BTreeMap<String, String>) -> i32 {
+        self.set_in(overrides).map_or(self.default, |number| number.min(self.max).max(self.min))
     }
 
-    pub(super) fn check(&self, own: &BTreeMap<String, String>) -> Result<(), ConfigError> {
-        let (side, bound, limit) = match self.set_in(own) {
+    pub(super) fn check(&self, overrides: &BTreeMap<String, String>) -> Result<(), ConfigError> {
+        let (side, bound, limit) = match self.set_in(overrides) {
             Some(number) if number < self.min => ("below", "min.", self.min),
             Some(number) if number > self.max => ("above", "max.", self.max),
             _ => return Ok(()),
@@ -37,8 +37,8 @@ impl Bounded {
         Err(ConfigError::Conflict(format!("{} must not be {side} {bound}, {limit}", self.key)))
     }
 
-    fn set_in(&self, own: &BTreeMap<String, String>) -> Option<i32> {
-        match own_value(own, self.key)? {
+    fn set_in(&self, overrides: &BTreeMap<String, String>) -> Option<i32> {
+        match override_value(overrides, self.key)? {
             Value::Integer(number) => i32::try_from(number).ok(),
             _ => None,
         }
@@ -51,8 +51,8 @@ fn broker_key(key: &str, bound: &str) -> String {
 }
 
 /// What a group has set `key` to, where that can be read.
-pub(super) fn own_value(own: &BTreeMap<String, String>, key: &str) -> Option<Value> {
-    let text = own.get(key)?;
+pub(super) fn override_value(overrides: &BTreeMap<String, String>, key: &str) -> Option<Value> {
+    let text = overrides.get(key)?;
     table::find(Scope::Group, key)?.parse(text).ok()
 }
 
@@ -67,26 +67,26 @@ pub struct MemberTimes {
 
 /// Defaults and bounds of [`MemberTimes`] for one kind of group.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct BoundedTimes {
+pub(super) struct BoundedTimeouts {
     pub session_timeout: Bounded,
     pub heartbeat_interval: Bounded,
     pub assignment_interval: Bounded,
 }
 
-impl BoundedTimes {
-    pub(super) fn of(&self, own: &BTreeMap<String, String>) -> MemberTimes {
+impl BoundedTimeouts {
+    pub(super) fn of(&self, overrides: &BTreeMap<String, String>) -> MemberTimes {
         MemberTimes {
-            session_timeout_ms: self.session_timeout.of(own),
-            heartbeat_interval_ms: self.heartbeat_interval.of(own),
-            assignment_interval_ms: self.assignment_interval.of(own),
+            session_timeout_ms: self.session_timeout.of(overrides),
+            heartbeat_interval_ms: self.heartbeat_interval.of(overrides),
+            assignment_interval_ms: self.assignment_interval.of(overrides),
         }
     }
 
     /// Each is within its bounds, and a session is longer than the beats that keep it.
-    pub(super) fn check(&self, own: &BTreeMap<String, String>) -> Result<(), ConfigError> {
+    pub(super) fn check(&self, overrides: &BTreeMap<String, String>) -> Result<(), ConfigError> {
         let Self { session_timeout: session, heartbeat_interval: beat, assignment_interval } = self;
-        [session, beat, assignment_interval].iter().try_for_each(|time| time.check(own))?;
-        if session.of(own) <= beat.of(own) {
+        [session, beat, assignment_interval].iter().try_for_each(|time| time.check(overrides))?;
+        if session.of(overrides) <= beat.of(overrides) {
             return Err(ConfigError::Conflict(format!("{} must be greater than {}", session.key, beat.key)));
         }
         Ok(())

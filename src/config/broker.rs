@@ -242,7 +242,7 @@ impl BrokerConfig {
         let sasl_calls = match &quorum {
             // A standalone node connects to no other node.
             None => BTreeMap::new(),
-            Some(_) => sasl::calls(&layers, &resolved, inter_broker_listener.as_deref())?,
+            Some(_) => sasl::client_mechanisms(&layers, &resolved, inter_broker_listener.as_deref())?,
         };
         Ok(Self {
             node_id,
@@ -393,7 +393,7 @@ fn inter_broker_listener(
     let (far, near): (Vec<&AdvertisedListener>, Vec<_>) =
         clients.iter().copied().partition(|listener| !matches!(listener.address, ListenAddress::Unix(_)));
     let reached = if far.is_empty() { near } else { far };
-    let speaks = |protocol| reached.iter().copied().find(|listener| listener.protocol == protocol);
+    let with_protocol = |protocol| reached.iter().copied().find(|listener| listener.protocol == protocol);
     let (key, wanted, found) = match (layers.text(NAME)?, protocol) {
         (Some(_), Some(_)) => {
             return Err(ConfigError::Conflict(format!("{NAME} and {PROTOCOL} are both set; set only one")));
@@ -404,7 +404,7 @@ fn inter_broker_listener(
             let found = clients.iter().copied().find(|listener| listener.name.eq_ignore_ascii_case(&name));
             (NAME, name, found)
         }
-        (None, protocol) => match speaks(protocol.unwrap_or(SecurityProtocol::Plaintext)) {
+        (None, protocol) => match with_protocol(protocol.unwrap_or(SecurityProtocol::Plaintext)) {
             Some(listener) if listener.protocol == SecurityProtocol::Plaintext => return Ok(None),
             None if protocol.is_none() => return Ok(reached.first().map(|listener| listener.name.clone())),
             found => (PROTOCOL, protocol.map_or("", SecurityProtocol::name).to_owned(), found),
@@ -519,8 +519,8 @@ fn topic_defaults(layers: &BrokerLayers) -> Result<TopicConfig, ConfigError> {
         let mut set = broker_keys(topic_key).into_iter();
         let set = set.find_map(|(name, _)| Some((name, layers.value(name).ok()??)));
         let Some((name, Value::Integer(number))) = set else { continue };
-        let is_for_ever = topic_key == "retention.ms" && number < 0;
-        if number < least && !is_for_ever {
+        let is_unlimited = topic_key == "retention.ms" && number < 0;
+        if number < least && !is_unlimited {
             return Err(ConfigError::InvalidValue {
                 name: name.to_owned(),
                 value: number.to_string(),
@@ -597,7 +597,7 @@ log.retention.check.interval.ms=300000
     }
 
     #[test]
-    fn nobodys_broker_listens_on_loopback() {
+    fn the_default_listener_is_loopback() {
         let (config, warnings) = load(Layers::default()).unwrap();
         assert_eq!(config, BrokerConfig::default());
         assert_eq!(config.listeners[0].address.to_string(), "127.0.0.1:9092");
@@ -630,7 +630,7 @@ log.retention.check.interval.ms=300000
     }
 
     #[test]
-    fn a_dynamic_value_that_cannot_be_read_costs_itself_alone() {
+    fn an_invalid_dynamic_value_does_not_affect_other_settings() {
         let config = BrokerConfig::default();
         let settings = |settings: &[(&str, &str)]| pairs(settings).into_iter().collect();
         let cluster = settings(&[
@@ -660,7 +660,7 @@ log.retention.check.interval.ms=300000
     }
 
     #[test]
-    fn unknown_keys_are_warned_of_in_a_file_and_refused_by_flag() {
+    fn unknown_keys_warn_in_a_file_and_are_rejected_as_flags() {
         let (_, warnings) = file(&[("zookeeper.connect", "x"), ("my.plugin", "y")]).unwrap();
         assert_eq!(warnings, ["unknown configurations are ignored: zookeeper.connect, my.plugin"]);
         let error = file(&[("log.retention.huors", "1")]).unwrap_err();
@@ -671,7 +671,7 @@ log.retention.check.interval.ms=300000
     }
 
     #[test]
-    fn what_changes_a_promise_and_is_not_built_is_refused() {
+    fn unsupported_settings_that_change_guarantees_are_rejected() {
         for (name, value) in [
             ("authorizer.class.name", "org.example.Authorizer"),
             ("remote.log.storage.system.enable", "true"),
@@ -686,7 +686,7 @@ log.retention.check.interval.ms=300000
     }
 
     #[test]
-    fn settings_that_contradict_each_other_are_refused() {
+    fn conflicting_settings_are_rejected() {
         for settings in [
             &[("node.id", "1"), ("broker.id", "2")][..],
             &[("log.retention.ms", "0")],

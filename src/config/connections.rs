@@ -10,7 +10,7 @@ const MAX: &str = "max.connections";
 const RATE: &str = "max.connection.creation.rate";
 
 /// The keys that a listener may have for itself while their values for all listeners act as well.
-pub(super) const OF_LISTENERS_TOO: &[&str] = &[MAX, RATE];
+pub(super) const ALSO_PER_LISTENER: &[&str] = &[MAX, RATE];
 
 /// What holds for one listener, or for all of them together.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -37,7 +37,7 @@ impl ConnectionLimits {
             Ok(ConnectionLimit { max: layers.size(&key(MAX))?, rate })
         };
         let own = |listener: &Listener| {
-            let limit = limit(&|name| layers.place_for_listener(&listener.name, name).0)?;
+            let limit = limit(&|name| layers.key_and_text_for_listener(&listener.name, name).0)?;
             Ok((listener.name.clone(), limit))
         };
         Ok(Self {

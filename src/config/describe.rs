@@ -44,7 +44,7 @@ pub const REGISTRY_URL: &str = "confluent.schema.registry.url";
 
 /// Throttles that a reassignment sets and takes away again, what an authorizer reads by itself, and keys that are not Kafka's:
 /// where they are not set, Kafka does not list them.
-const SHOWN_WHERE_SET: &[&str] = &[
+const SHOWN_ONLY_IF_SET: &[&str] = &[
     "allow.everyone.if.no.acl.found",
     "confluent.key.schema.validation",
     REGISTRY_URL,
@@ -62,7 +62,7 @@ impl BrokerConfig {
     #[must_use]
     pub fn describe(&self) -> Vec<DescribedConfig> {
         let is_shown = |key: &&ConfigKey| {
-            !key.internal && (self.layers().set(key.name).is_some() || !SHOWN_WHERE_SET.contains(&key.name))
+            !key.internal && (self.layers().set(key.name).is_some() || !SHOWN_ONLY_IF_SET.contains(&key.name))
         };
         let of_all = table::keys(Scope::Broker).filter(is_shown).map(|key| self.describe_key(key));
         of_all.chain(self.describe_listeners()).collect()
@@ -107,7 +107,7 @@ impl BrokerConfig {
             described(key, value, synonyms, false)
         };
         let is_shown = |key: &&ConfigKey| {
-            !key.internal && (overrides.contains_key(key.name) || !SHOWN_WHERE_SET.contains(&key.name))
+            !key.internal && (overrides.contains_key(key.name) || !SHOWN_ONLY_IF_SET.contains(&key.name))
         };
         table::keys(Scope::Topic).filter(is_shown).map(describe).collect()
     }
@@ -144,7 +144,7 @@ impl BrokerConfig {
         let family = family(key.name);
         let names = if family.is_empty() { vec![key.name] } else { family.to_vec() };
         let synonyms = self.synonyms(key.name, &names, key.is_sensitive());
-        let value = match self.layers().is_unclear(key.name) {
+        let value = match self.layers().is_invalid(key.name) {
             // One that is passed over is shown as it stands there: it is to be found.
             true => synonyms.first().and_then(|synonym| synonym.value.clone()),
             false => self.layers().value(key.name).ok().flatten().map(|value| value.to_string()),
@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn a_default_in_hours_stands_behind_no_milliseconds_as_in_kafka() {
+    fn a_default_in_hours_is_not_a_synonym_of_an_unset_ms_key() {
         let config = find(broker(&[]).describe_topic(&BTreeMap::new()), "retention.ms");
         assert_eq!(config.value.as_deref(), Some("604800000"));
         assert_eq!((config.source, config.synonyms.len()), (ConfigSource::DefaultConfig, 0));

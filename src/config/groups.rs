@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::bounded::{Bounded, BoundedTimes, MemberTimes};
+use super::bounded::{Bounded, BoundedTimeouts, MemberTimes};
 use super::broker::BrokerConfig;
 use super::error::ConfigError;
 use super::layers::BrokerLayers;
@@ -49,7 +49,7 @@ pub struct GroupSettings {
     /// `group.consumer.regex.refresh.interval.ms`
     pub consumer_regex_refresh_interval_ms: i64,
     pub share: ShareSettings,
-    consumer_times: BoundedTimes,
+    consumer_times: BoundedTimeouts,
 }
 
 impl GroupSettings {
@@ -78,7 +78,7 @@ impl GroupSettings {
             ),
             consumer_regex_refresh_interval_ms: layers.integer("group.consumer.regex.refresh.interval.ms")?,
             share: ShareSettings::build(layers)?,
-            consumer_times: BoundedTimes {
+            consumer_times: BoundedTimeouts {
                 session_timeout: Bounded::build(layers, "consumer.session.timeout.ms")?,
                 heartbeat_interval: Bounded::build(layers, "consumer.heartbeat.interval.ms")?,
                 assignment_interval: Bounded::build(layers, "consumer.assignment.interval.ms")?,
@@ -88,16 +88,16 @@ impl GroupSettings {
 
     /// Whether a group may have these settings: within the broker's bounds, and a session longer than the beats
     /// that keep it.
-    pub fn check_group(&self, own: &BTreeMap<String, String>) -> Result<(), ConfigError> {
-        self.consumer_times.check(own)?;
-        self.share.check_group(own)
+    pub fn check_group(&self, overrides: &BTreeMap<String, String>) -> Result<(), ConfigError> {
+        self.consumer_times.check(overrides)?;
+        self.share.check_group(overrides)
     }
 
     /// What holds for a consumer group with these settings of its own: within the broker's bounds, whatever
     /// they were when the group was set up.
     #[must_use]
-    pub fn consumer_group(&self, own: &BTreeMap<String, String>) -> MemberTimes {
-        self.consumer_times.of(own)
+    pub fn consumer_group(&self, overrides: &BTreeMap<String, String>) -> MemberTimes {
+        self.consumer_times.of(overrides)
     }
 }
 
@@ -130,12 +130,12 @@ mod tests {
                 assignment_interval_ms: 1000
             }
         );
-        let own = |name: &str, value: &str| {
+        let overrides = |name: &str, value: &str| {
             settings.consumer_group(&BTreeMap::from([(name.to_owned(), value.to_owned())]))
         };
-        assert_eq!(own("consumer.session.timeout.ms", "50000").session_timeout_ms, 50_000);
-        assert_eq!(own("consumer.session.timeout.ms", "1").session_timeout_ms, 45_000);
-        assert_eq!(own("consumer.heartbeat.interval.ms", "99999").heartbeat_interval_ms, 15_000);
+        assert_eq!(overrides("consumer.session.timeout.ms", "50000").session_timeout_ms, 50_000);
+        assert_eq!(overrides("consumer.session.timeout.ms", "1").session_timeout_ms, 45_000);
+        assert_eq!(overrides("consumer.heartbeat.interval.ms", "99999").heartbeat_interval_ms, 15_000);
         let check = |name: &str, value: &str| {
             settings.check_group(&BTreeMap::from([(name.to_owned(), value.to_owned())]))
         };

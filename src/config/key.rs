@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use super::connections::OF_LISTENERS_TOO;
+use super::connections::ALSO_PER_LISTENER;
 use super::error::ConfigError;
 use super::java_text;
 
@@ -180,14 +180,14 @@ impl ConfigKey {
     #[must_use]
     pub fn is_dynamic(&self) -> bool {
         self.update != Update::ReadOnly
-            && !AT_START_ALONE.contains(&self.name)
-            && !self.name.starts_with(LOGINS_AT_START_ALONE)
+            && !STATIC_KEYS.contains(&self.name)
+            && !self.name.starts_with(STATIC_KEY_PREFIX)
     }
 
     /// Whether a listener may have a value of its own, `listener.name.<listener>.<key>`.
     #[must_use]
     pub fn is_of_listeners(&self) -> bool {
-        matches!(self.effect, Effect::ActsOn(_)) || OF_LISTENERS_TOO.contains(&self.name)
+        matches!(self.effect, Effect::ActsOn(_)) || ALSO_PER_LISTENER.contains(&self.name)
     }
 
     /// Whether its values are never shown.
@@ -342,9 +342,9 @@ impl ConfigKey {
 }
 
 /// Keys that are read at the start alone, although Kafka's brokers take them while they run.
-const AT_START_ALONE: &[&str] = &["listeners", "listener.security.protocol.map"];
+const STATIC_KEYS: &[&str] = &["listeners", "listener.security.protocol.map"];
 /// The same for all keys of logins: nobody names passwords or classes from afar.
-const LOGINS_AT_START_ALONE: &str = "sasl.";
+const STATIC_KEY_PREFIX: &str = "sasl.";
 
 /// Kafka drops an item that stands in a list twice.
 fn distinct(items: Vec<String>) -> Vec<String> {

@@ -91,7 +91,7 @@ impl BrokerLayers {
     }
 
     /// Whether a value that was to be in force is passed over, so that another one takes its place.
-    pub(super) fn is_unclear(&self, name: &str) -> bool {
+    pub(super) fn is_invalid(&self, name: &str) -> bool {
         self.passed_over.iter().any(|(_, error)| error.key() == Some(name))
     }
 
@@ -123,18 +123,18 @@ impl BrokerLayers {
 
     /// The value of a key for one listener: its own, else what holds for all of them, else the default.
     pub(super) fn text_for_listener(&self, listener: &str, name: &str) -> Option<String> {
-        self.own_text_of_listener(listener, name).or_else(|| self.text(name).ok().flatten())
+        self.listener_override(listener, name).or_else(|| self.text(name).ok().flatten())
     }
 
     /// What is said of one listener alone.
-    pub(super) fn own_text_of_listener(&self, listener: &str, name: &str) -> Option<String> {
+    pub(super) fn listener_override(&self, listener: &str, name: &str) -> Option<String> {
         let own = of_listener(listener, name);
         self.set(&own)?;
         self.text(&own).ok().flatten()
     }
 
     /// The key that decides for one listener, and its text as it may be shown.
-    pub(super) fn place_for_listener(&self, listener: &str, name: &str) -> (String, String) {
+    pub(super) fn key_and_text_for_listener(&self, listener: &str, name: &str) -> (String, String) {
         let own = of_listener(listener, name);
         let key = if self.set(&own).is_some() { own } else { name.to_owned() };
         let is_sensitive = self::key(name).is_ok_and(ConfigKey::is_sensitive);

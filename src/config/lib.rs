@@ -6,6 +6,7 @@
 
 mod adopted;
 mod authorizer;
+mod bootstrap;
 mod bounded;
 mod broker;
 mod cleaner;
@@ -23,7 +24,6 @@ mod log_tasks;
 mod metadata_log;
 mod metrics;
 mod nearest;
-mod own;
 mod password;
 pub mod properties;
 mod quorum;
@@ -41,6 +41,7 @@ mod units;
 mod verification;
 
 pub use authorizer::{AuthorizerConfig, STANDARD_AUTHORIZER};
+pub use bootstrap::{NODES, OwnCertificates};
 pub use bounded::MemberTimes;
 pub use broker::BrokerConfig;
 pub use cleaner::CleanerConfig;
@@ -57,7 +58,6 @@ pub use log_tasks::LogTaskIntervals;
 pub use metadata_log::MetadataLogConfig;
 pub use metrics::METRICS_LISTENER;
 pub use nearest::{edit_distance, nearest, suggest};
-pub use own::{NODES, OwnCertificates};
 pub use password::Password;
 pub use quorum::{ControllerAddress, QuorumConfig};
 pub use quotas::QuotaWindows;

@@ -328,14 +328,17 @@ impl ListenerSettings<'_> {
 
     fn advertised(&self, listeners: &[Listener]) -> Result<Vec<AdvertisedListener>, ConfigError> {
         const KEY: &str = "advertised.listeners";
-        let told = |listener: &Listener, address: ListenAddress| AdvertisedListener {
+        let to_advertise = |listener: &Listener, address: ListenAddress| AdvertisedListener {
             name: listener.name.clone(),
             protocol: listener.protocol,
             address,
             controller: listener.controller,
         };
         let Some(text) = self.advertised.filter(|text| !text.trim().is_empty()) else {
-            return Ok(listeners.iter().map(|listener| told(listener, named(&listener.address))).collect());
+            return Ok(listeners
+                .iter()
+                .map(|listener| to_advertise(listener, advertised_address(&listener.address)))
+                .collect());
         };
         let mut advertised: Vec<AdvertisedListener> = Vec::new();
         for (name, address) in parse_endpoints(KEY, text)? {
@@ -354,13 +357,13 @@ impl ListenerSettings<'_> {
             if advertised.iter().any(|known| known.name == name) {
                 return Err(invalid(KEY, text, format!("the name {name} is used twice")));
             }
-            advertised.push(told(listener, address));
+            advertised.push(to_advertise(listener, address));
         }
         // A controller listener, or one on a Unix socket, that is not named is told as it is.
         for listener in listeners {
             let local = listener.controller || matches!(listener.address, ListenAddress::Unix(_));
             if local && advertised.iter().all(|known| known.name != listener.name) {
-                advertised.push(told(listener, named(&listener.address)));
+                advertised.push(to_advertise(listener, advertised_address(&listener.address)));
             }
         }
         if self.is_broker && advertised.iter().all(|listener| listener.controller) {
@@ -371,7 +374,7 @@ impl ListenerSettings<'_> {
 }
 
 /// "Every address" is told to clients as this machine's name.
-fn named(address: &ListenAddress) -> ListenAddress {
+fn advertised_address(address: &ListenAddress) -> ListenAddress {
     match address {
         ListenAddress::Tcp { port, .. } if address.is_wildcard() => {
             ListenAddress::Tcp { host: String::new(), port: *port }
@@ -429,17 +432,17 @@ pub(super) fn from_flags(
     }
     if !advertise.is_empty() {
         let tcp = endpoints.iter().filter(|(_, address)| matches!(address, ListenAddress::Tcp { .. }));
-        let mut told = Vec::new();
+        let mut to_advertise = Vec::new();
         for (text, (name, _)) in advertise.iter().zip(tcp) {
             let address = ListenAddress::parse(text)
                 .map_err(|why| ConfigError::Conflict(format!("--advertise {text}: {why}")))?;
-            told.push((name.clone(), address));
+            to_advertise.push((name.clone(), address));
         }
-        if told.len() < advertise.len() {
+        if to_advertise.len() < advertise.len() {
             return Err(ConfigError::Conflict("more --advertise addresses than listeners".to_owned()));
         }
         settings.retain(|(name, _)| name != "advertised.listeners");
-        settings.push(("advertised.listeners".to_owned(), print_endpoints(&told)));
+        settings.push(("advertised.listeners".to_owned(), print_endpoints(&to_advertise)));
     }
     Ok(settings)
 }
@@ -491,7 +494,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wildcard_listener_is_told_by_the_machines_name() {
+    fn a_wildcard_listener_advertises_the_host_name() {
         for host in ["", "0.0.0.0", "[::]"] {
             let (_, advertised) = resolve(&format!("PLAINTEXT://{host}:9092"), None, &[]).unwrap();
             assert_eq!(advertised[0].address, ListenAddress::Tcp { host: String::new(), port: 9092 });

@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use super::bootstrap::{self, OwnCertificates};
 use super::broker::{BrokerConfig, default_text};
 use super::error::{ConfigError, Warning};
 use super::key::{ConfigKey, Effect, Scope};
 use super::layers::{self, BrokerLayers, listener_key};
 use super::listeners::{SecurityProtocol, from_flags};
 use super::nearest::{nearest, suggest};
-use super::own::{self, OwnCertificates};
 use super::quorum;
 use super::table;
 use super::units::without_unit;
@@ -49,37 +49,37 @@ impl BrokerConfig {
     /// What is wrong, as far as it can be told at once; the broker must not start.
     pub fn load(layers: Layers) -> Result<(Self, Vec<Warning>), ConfigError> {
         let has_file = !layers.file.is_empty();
-        let Merged { mut fixed, unknown, mut refused } = merge(&layers);
+        let Merged { mut fixed, unknown, mut rejected } = merge(&layers);
         let has_metadata_dir = fixed.get("metadata.log.dir").is_some_and(|dir| !dir.is_empty());
         let mut listen = layers.listen;
-        let (has_tls, has_login) = (layers.tls.is_some(), !layers.users.is_empty());
-        if (has_tls || has_login) && listen.is_empty() && !fixed.contains_key("listeners") {
+        let (has_tls, has_users) = (layers.tls.is_some(), !layers.users.is_empty());
+        if (has_tls || has_users) && listen.is_empty() && !fixed.contains_key("listeners") {
             listen.push(DEFAULT_ADDRESS.to_owned());
         }
         if let Some(certificates) = &layers.tls {
-            own::add_certificates(&mut fixed, certificates);
+            bootstrap::add_certificates(&mut fixed, certificates);
         }
-        if has_login {
-            own::add_users(&mut fixed, &layers.users, has_tls);
+        if has_users {
+            bootstrap::add_users(&mut fixed, &layers.users, has_tls);
         }
         let mut warnings = if unknown.is_empty() { vec![] } else { vec![Warning::UnknownKeys(unknown)] };
-        check_built(&mut fixed, &mut warnings, &mut refused);
+        check_built(&mut fixed, &mut warnings, &mut rejected);
         let built = add_flags(
             &mut fixed,
             layers.quorum.as_deref(),
-            (&listen, SecurityProtocol::with(has_tls, has_login)),
+            (&listen, SecurityProtocol::with(has_tls, has_users)),
             &layers.advertise,
         )
         .and_then(|()| Self::build(BrokerLayers { fixed, has_file, ..BrokerLayers::default() }));
         let mut config = match built {
-            Ok(config) if refused.is_empty() => config,
-            Ok(_) => return Err(all_of(refused)),
+            Ok(config) if rejected.is_empty() => config,
+            Ok(_) => return Err(all_of(rejected)),
             Err(error) => {
                 // With a key taken out, others may not go together that did; what is not built is so anyway.
-                if refused.is_empty() || matches!(error, ConfigError::NotBuilt { .. }) {
-                    refused.push(error);
+                if rejected.is_empty() || matches!(error, ConfigError::NotBuilt { .. }) {
+                    rejected.push(error);
                 }
-                return Err(all_of(refused));
+                return Err(all_of(rejected));
             }
         };
         if !layers.dirs.is_empty() {
@@ -108,18 +108,18 @@ struct Merged {
     fixed: BTreeMap<String, String>,
     /// Keys of the file that only get a warning.
     unknown: Vec<String>,
-    refused: Vec<ConfigError>,
+    rejected: Vec<ConfigError>,
 }
 
 fn merge(layers: &Layers) -> Merged {
-    let mut refused = Vec::new();
+    let mut rejected = Vec::new();
     let mut unknown = Vec::new();
     let mut fixed = BTreeMap::new();
     for (name, value) in &layers.file {
         if is_known(name) {
             fixed.insert(name.clone(), value.clone());
         } else if is_nearly_known(name) {
-            refused.push(unknown_key(name));
+            rejected.push(unknown_key(name));
         } else {
             unknown.push(name.clone());
         }
@@ -136,7 +136,7 @@ fn merge(layers: &Layers) -> Merged {
     for (name, value) in &layers.flags {
         match is_known(name) {
             true => drop(fixed.insert(name.clone(), without_unit(name, value))),
-            false => refused.push(unknown_key(name)),
+            false => rejected.push(unknown_key(name)),
         }
     }
     if !layers.dirs.is_empty() {
@@ -147,11 +147,11 @@ fn merge(layers: &Layers) -> Merged {
         fixed.insert("node.id".to_owned(), node.to_string());
         fixed.remove("broker.id");
     }
-    Merged { fixed, unknown, refused }
+    Merged { fixed, unknown, rejected }
 }
 
-fn all_of(mut refused: Vec<ConfigError>) -> ConfigError {
-    if refused.len() == 1 { refused.remove(0) } else { ConfigError::Several(refused) }
+fn all_of(mut rejected: Vec<ConfigError>) -> ConfigError {
+    if rejected.len() == 1 { rejected.remove(0) } else { ConfigError::Several(rejected) }
 }
 
 /// The keys that `--quorum`, `--listen` and `--advertise` stand for.
@@ -195,23 +195,23 @@ fn is_nearly_known(name: &str) -> bool {
 fn check_built(
     fixed: &mut BTreeMap<String, String>,
     warnings: &mut Vec<Warning>,
-    refused: &mut Vec<ConfigError>,
+    rejected: &mut Vec<ConfigError>,
 ) {
     let mut of_no_listener: BTreeMap<&'static str, Vec<String>> = BTreeMap::new();
-    fixed.retain(|name, value| match look_at(name, value) {
-        Ok(Found::Acts) => true,
-        Ok(Found::HasNoEffect(why)) => {
+    fixed.retain(|name, value| match classify(name, value) {
+        Ok(SettingEffect::Acts) => true,
+        Ok(SettingEffect::HasNoEffect(why)) => {
             let is_secret = layers::key(name).is_ok_and(ConfigKey::is_sensitive);
             let value = if is_secret { "[hidden]".to_owned() } else { value.clone() };
             warnings.push(Warning::NoEffect { name: name.clone(), value, why });
             true
         }
-        Ok(Found::OfListeners(part)) => {
+        Ok(SettingEffect::OfListeners(part)) => {
             of_no_listener.entry(part).or_default().push(name.clone());
             true
         }
         Err(error) => {
-            refused.push(error);
+            rejected.push(error);
             false
         }
     });
@@ -221,34 +221,34 @@ fn check_built(
 }
 
 /// What a setting of the start does.
-enum Found {
+enum SettingEffect {
     Acts,
     HasNoEffect(String),
     OfListeners(&'static str),
 }
 
-fn look_at(name: &str, value: &str) -> Result<Found, ConfigError> {
+fn classify(name: &str, value: &str) -> Result<SettingEffect, ConfigError> {
     let (row, is_for_listener) = match (table::find(Scope::Broker, name), listener_key(name)) {
         (Some(row), _) => (row, false),
         (None, Some(row)) => (row, true),
-        (None, None) => return Ok(Found::Acts),
+        (None, None) => return Ok(SettingEffect::Acts),
     };
     row.parse(value).map_err(|error| error.of_key(name))?;
     if row.is_default(value) {
-        return Ok(Found::Acts);
+        return Ok(SettingEffect::Acts);
     }
     match row.effect {
-        Effect::NoEffect(why) => Ok(Found::HasNoEffect(why.to_owned())),
-        Effect::Waits(part) => Ok(Found::HasNoEffect(format!("klamm does not support {part} yet"))),
-        Effect::ActsOn(part) => Ok(Found::OfListeners(part)),
+        Effect::NoEffect(why) => Ok(SettingEffect::HasNoEffect(why.to_owned())),
+        Effect::Waits(part) => Ok(SettingEffect::HasNoEffect(format!("klamm does not support {part} yet"))),
+        Effect::ActsOn(part) => Ok(SettingEffect::OfListeners(part)),
         Effect::Acts if is_for_listener && !row.is_of_listeners() => Err(ConfigError::NotBuilt {
             name: name.to_owned(),
             value: value.to_owned(),
             part: format!("{} for a single listener", row.name),
         }),
-        Effect::Acts | Effect::LoneNode => Ok(Found::Acts),
+        Effect::Acts | Effect::LoneNode => Ok(SettingEffect::Acts),
         Effect::ActsFor(..) | Effect::RefusedUntil(_) => {
-            row.check_built(value).map_err(|error| error.of_key(name)).map(|()| Found::Acts)
+            row.check_built(value).map_err(|error| error.of_key(name)).map(|()| SettingEffect::Acts)
         }
     }
 }
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn everything_that_a_file_asks_for_in_vain_is_refused_at_once() {
+    fn all_invalid_settings_of_a_file_are_reported_together() {
         let said = load(&[
             ("config.providers", "env"),
             ("authorizer.class.name", "org.example.Authorizer"),
@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_said_of_tls_and_sasl_counts_where_a_listener_has_them() {
+    fn tls_and_sasl_settings_apply_only_if_a_listener_uses_them() {
         let (_, said) = load(&[
             ("ssl.endpoint.identification.algorithm", "HTTPS"),
             ("listener.name.controlplane-9090.ssl.client.auth", "required"),
@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn a_finer_setting_stands_over_a_coarser_one_whatever_that_says() {
+    fn a_finer_unit_overrides_a_coarser_one_of_any_value() {
         for (settings, retention_ms) in [
             (&[("log.retention.hours", "0"), ("log.retention.minutes", "10")][..], Some(600_000)),
             (&[("log.retention.minutes", "0"), ("log.retention.ms", "600000")], Some(600_000)),
@@ -335,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn the_listener_between_brokers_has_to_be_there() {
+    fn the_inter_broker_listener_must_exist() {
         let listeners = ("listeners", "INSIDE://:9092,CONTROLLER://:9093");
         let map = ("listener.security.protocol.map", "INSIDE:PLAINTEXT,CONTROLLER:PLAINTEXT");
         let controller = ("controller.listener.names", "CONTROLLER");
@@ -354,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_of_another_machine_is_refused() {
+    fn windows_paths_are_rejected() {
         for (key, dir) in [
             ("log.dirs", "/a,D:/kafka/data"),
             ("log.dir", "c:\\kafka"),

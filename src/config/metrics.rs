@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_page_of_metrics_is_where_the_configuration_says() {
+    fn the_metrics_listener_is_read_from_the_configuration() {
         let at = |address: &str| {
             let flags = vec![(METRICS_LISTENER.to_owned(), address.to_owned())];
             BrokerConfig::load(Layers { flags, ..Layers::default() }).map(|(config, _)| config)

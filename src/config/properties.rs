@@ -206,7 +206,7 @@ mod tests {
         }
 
         #[test]
-        fn escaped_pairs_come_back(key in "[a-z.]{1,20}", value in ".{0,40}") {
+        fn escaped_pairs_round_trip(key in "[a-z.]{1,20}", value in ".{0,40}") {
             let all: String = value.encode_utf16().map(|unit| format!("\\u{unit:04x}")).collect();
             for escaped in [all, escape(&value)] {
                 assert!(escaped.is_ascii());

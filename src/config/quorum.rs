@@ -64,13 +64,13 @@ impl QuorumConfig {
                 |listener| matches!(listener.address, ListenAddress::Tcp { port, .. } if port == server.port),
             )
         };
-        let is_alone = has_role("broker")
+        let is_standalone = has_role("broker")
             && is_controller
             && voters.len() <= 1
             && voters.iter().all(|(id, _)| is_own(*id))
             && bootstrap.len() <= 1
             && (voters.len() == 1 || bootstrap.iter().all(own_port));
-        if is_alone {
+        if is_standalone {
             return Ok(None);
         }
         if is_controller && !listeners.iter().any(|listener| listener.controller) {
@@ -111,15 +111,19 @@ impl QuorumConfig {
 }
 
 fn parse_voter(text: &str) -> Result<(i32, ControllerAddress), ConfigError> {
-    let wrong = |why: &str| ConfigError::InvalidValue {
+    let invalid_setting = |why: &str| ConfigError::InvalidValue {
         name: "controller.quorum.voters".to_owned(),
         value: text.to_owned(),
         why: why.to_owned(),
     };
-    let (id, address) = text.split_once('@').ok_or_else(|| wrong("expected ID@HOST:PORT"))?;
-    let id =
-        id.trim().parse().ok().filter(|id| *id >= 0).ok_or_else(|| wrong("the id is not a valid node id"))?;
-    let address = parse_address(address).ok_or_else(|| wrong("expected ID@HOST:PORT"))?;
+    let (id, address) = text.split_once('@').ok_or_else(|| invalid_setting("expected ID@HOST:PORT"))?;
+    let id = id
+        .trim()
+        .parse()
+        .ok()
+        .filter(|id| *id >= 0)
+        .ok_or_else(|| invalid_setting("the id is not a valid node id"))?;
+    let address = parse_address(address).ok_or_else(|| invalid_setting("expected ID@HOST:PORT"))?;
     Ok((id, address))
 }
 

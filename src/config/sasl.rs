@@ -73,7 +73,7 @@ pub struct OAuthBearerConfig {
 }
 
 /// How a node logs in to `brokers` and to `controller`, which are listeners with their protocols.
-pub(super) fn calls(
+pub(super) fn client_mechanisms(
     layers: &BrokerLayers,
     resolved: &Resolved,
     inter_broker_listener: Option<&str>,
@@ -81,13 +81,13 @@ pub(super) fn calls(
     let brokers = resolved.advertised.iter().find(|it| Some(it.name.as_str()) == inter_broker_listener);
     let brokers = brokers.map(|it| (it.name.as_str(), it.protocol));
     let controller = resolved.controller.as_ref().map(|(name, protocol)| (name.as_str(), *protocol));
-    let mut calls = BTreeMap::new();
+    let mut client_mechanisms = BTreeMap::new();
     for (listener, key) in [(brokers, INTER_BROKER_MECHANISM), (controller, CONTROLLER_MECHANISM)] {
         let Some((name, _)) = listener.filter(|(_, protocol)| protocol.has_sasl()) else { continue };
         let mechanism = layers.text(key)?.unwrap_or_default();
-        calls.insert(name.to_owned(), SaslMechanism::resolve(layers, name, mechanism.trim())?);
+        client_mechanisms.insert(name.to_owned(), SaslMechanism::resolve(layers, name, mechanism.trim())?);
     }
-    Ok(calls)
+    Ok(client_mechanisms)
 }
 
 impl ListenerSasl {
@@ -96,7 +96,7 @@ impl ListenerSasl {
         let names = layers.text_for_listener(listener, KEY).unwrap_or_default();
         let names: Vec<&str> = names.split(',').map(str::trim).filter(|name| !name.is_empty()).collect();
         if names.is_empty() {
-            let (name, value) = layers.place_for_listener(listener, KEY);
+            let (name, value) = layers.key_and_text_for_listener(listener, KEY);
             let why =
                 format!("listener {listener} requires SASL authentication, but no mechanism is enabled");
             return Err(ConfigError::InvalidValue { name, value, why });
@@ -116,7 +116,7 @@ impl SaslMechanism {
         let prefix = mechanism.to_ascii_lowercase();
         let text = |name: &str| {
             layers
-                .own_text_of_listener(listener, &format!("{prefix}.{name}"))
+                .listener_override(listener, &format!("{prefix}.{name}"))
                 .or_else(|| layers.text_for_listener(listener, name))
                 .filter(|text| !text.trim().is_empty())
         };
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mechanism_has_its_own_settings_over_its_listeners_over_those_of_all() {
+    fn mechanism_settings_override_listener_and_global_settings() {
         let config = load(&[
             ("sasl.enabled.mechanisms", "PLAIN,SCRAM-SHA-512"),
             ("listener.name.inside.sasl.enabled.mechanisms", "OAUTHBEARER"),
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn a_listener_without_a_mechanism_is_refused() {
+    fn a_sasl_listener_without_a_mechanism_is_rejected() {
         let said = load(&[("listener.name.client.sasl.enabled.mechanisms", "")]).unwrap_err();
         assert!(
             said.contains("listener.name.client.sasl.enabled.mechanisms") && said.contains("CLIENT"),

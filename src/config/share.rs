@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use jiff::{Span, SpanRelativeTo};
 
-use super::bounded::{Bounded, BoundedTimes, MemberTimes, own_value};
+use super::bounded::{Bounded, BoundedTimeouts, MemberTimes, override_value};
 use super::error::ConfigError;
 use super::key::Value;
 use super::layers::BrokerLayers;
@@ -30,7 +30,7 @@ pub struct ShareSettings {
     /// `errors.deadletterqueue.auto.create.topics.enable`
     pub creates_dead_letter_topics: bool,
     pub coordinator: ShareCoordinatorSettings,
-    times: BoundedTimes,
+    times: BoundedTimeouts,
     delivery_count_limit: Bounded,
     record_locks_max: Bounded,
     lock_duration: Bounded,
@@ -111,7 +111,7 @@ impl ShareSettings {
             dead_letter_prefix: layers.text("errors.deadletterqueue.topic.name.prefix")?.unwrap_or_default(),
             creates_dead_letter_topics: layers.boolean("errors.deadletterqueue.auto.create.topics.enable")?,
             coordinator: ShareCoordinatorSettings::build(layers)?,
-            times: BoundedTimes {
+            times: BoundedTimeouts {
                 session_timeout: bounded("share.session.timeout.ms")?,
                 heartbeat_interval: bounded("share.heartbeat.interval.ms")?,
                 assignment_interval: bounded("share.assignment.interval.ms")?,
@@ -122,11 +122,11 @@ impl ShareSettings {
         })
     }
 
-    pub(super) fn check_group(&self, own: &BTreeMap<String, String>) -> Result<(), ConfigError> {
-        self.times.check(own)?;
+    pub(super) fn check_group(&self, overrides: &BTreeMap<String, String>) -> Result<(), ConfigError> {
+        self.times.check(overrides)?;
         let numbers = [self.delivery_count_limit, self.record_locks_max, self.lock_duration];
-        numbers.iter().try_for_each(|number| number.check(own))?;
-        match self.delivery(own).dead_letter_topic {
+        numbers.iter().try_for_each(|number| number.check(overrides))?;
+        match self.delivery(overrides).dead_letter_topic {
             Some(topic) if topic.starts_with("__") => Err(ConfigError::InvalidValue {
                 name: DEAD_LETTER_TOPIC.to_owned(),
                 value: topic,
@@ -138,20 +138,20 @@ impl ShareSettings {
 
     /// What the members of a share group with these settings of its own keep to.
     #[must_use]
-    pub fn member_times(&self, own: &BTreeMap<String, String>) -> MemberTimes {
-        self.times.of(own)
+    pub fn member_times(&self, overrides: &BTreeMap<String, String>) -> MemberTimes {
+        self.times.of(overrides)
     }
 
     /// How the records of a share group with these settings of its own are handed out.
     #[must_use]
-    pub fn delivery(&self, own: &BTreeMap<String, String>) -> DeliverySettings {
-        let text = |key| own_value(own, key).map(|value| value.to_string());
-        let is = |key, wanted| own_value(own, key) == Some(Value::Boolean(wanted));
+    pub fn delivery(&self, overrides: &BTreeMap<String, String>) -> DeliverySettings {
+        let text = |key| override_value(overrides, key).map(|value| value.to_string());
+        let is = |key, wanted| override_value(overrides, key) == Some(Value::Boolean(wanted));
         let offset_reset = text("share.auto.offset.reset").and_then(|text| ShareOffsetReset::parse(&text));
         DeliverySettings {
-            delivery_count_limit: i16::try_from(self.delivery_count_limit.of(own)).unwrap_or(i16::MAX),
-            record_locks_max: self.record_locks_max.of(own),
-            lock_duration_ms: self.lock_duration.of(own),
+            delivery_count_limit: i16::try_from(self.delivery_count_limit.of(overrides)).unwrap_or(i16::MAX),
+            record_locks_max: self.record_locks_max.of(overrides),
+            lock_duration_ms: self.lock_duration.of(overrides),
             allows_renewal: !is("share.renew.acknowledge.enable", false),
             reads_committed: text("share.isolation.level").is_some_and(|level| level == "read_committed"),
             offset_reset: offset_reset.unwrap_or(ShareOffsetReset::Latest),
@@ -196,10 +196,11 @@ mod tests {
     #[test]
     fn a_share_group_sets_its_limits_within_the_brokers() {
         let settings = GroupSettings::default();
-        let own = |value: &str| BTreeMap::from([("share.delivery.count.limit".to_owned(), value.to_owned())]);
-        assert_eq!(settings.share.delivery(&own("3")).delivery_count_limit, 3);
-        assert_eq!(settings.share.delivery(&own("11")).delivery_count_limit, 10);
-        let refusal = settings.check_group(&own("11")).unwrap_err().to_string();
+        let overrides =
+            |value: &str| BTreeMap::from([("share.delivery.count.limit".to_owned(), value.to_owned())]);
+        assert_eq!(settings.share.delivery(&overrides("3")).delivery_count_limit, 3);
+        assert_eq!(settings.share.delivery(&overrides("11")).delivery_count_limit, 10);
+        let refusal = settings.check_group(&overrides("11")).unwrap_err().to_string();
         assert!(refusal.contains("group.share.max.delivery.count.limit, 10"), "{refusal}");
     }
 }

@@ -124,7 +124,7 @@ impl TlsSettings {
         let file = text("ssl.truststore.location").map(|path| Source::File(path.into()));
         let trusted = password("ssl.truststore.certificates").map(Source::Text);
         if file.is_some() && trusted.is_some() {
-            return Err(wrong(
+            return Err(invalid_setting(
                 "ssl.truststore.certificates",
                 "ssl.truststore.location is also set; set only one",
             ));
@@ -138,7 +138,7 @@ impl TlsSettings {
             Some(text) if text.trim().eq_ignore_ascii_case("https") => ServerCheck::Name,
             Some(_) => {
                 let why = "expected https, or an empty value to disable host name verification";
-                return Err(wrong("ssl.endpoint.identification.algorithm", why));
+                return Err(invalid_setting("ssl.endpoint.identification.algorithm", why));
             }
         };
         let cipher_suites = text("ssl.cipher.suites").map(|text| items(&text)).unwrap_or_default();
@@ -166,14 +166,18 @@ impl TlsSettings {
     }
 }
 
-fn wrong(key: &'static str, why: &str) -> WrongTlsSetting {
+fn invalid_setting(key: &'static str, why: &str) -> WrongTlsSetting {
     WrongTlsSetting { key, why: why.to_owned() }
 }
 
 fn check_store_type(key: &'static str, given: Option<String>) -> Result<(), WrongTlsSetting> {
     let is_known =
         |given: String| ["JKS", "PEM", "PKCS12"].iter().any(|name| name.eq_ignore_ascii_case(given.trim()));
-    if given.is_none_or(is_known) { Ok(()) } else { Err(wrong(key, "klamm supports only PEM and PKCS12")) }
+    if given.is_none_or(is_known) {
+        Ok(())
+    } else {
+        Err(invalid_setting(key, "klamm supports only PEM and PKCS12"))
+    }
 }
 
 fn items(text: &str) -> Vec<String> {
@@ -192,14 +196,19 @@ fn key_store(
         (Some(file), None, None) => (file.clone(), file),
         (None, Some(chain), Some(key)) => (Source::Text(chain), Source::Text(key)),
         (Some(_), _, _) => {
-            return Err(wrong(
+            return Err(invalid_setting(
                 "ssl.keystore.location",
                 "ssl.keystore.key or ssl.keystore.certificate.chain is also set",
             ));
         }
-        (None, None, Some(_)) => return Err(wrong(CHAIN, "the certificate for ssl.keystore.key is missing")),
+        (None, None, Some(_)) => {
+            return Err(invalid_setting(CHAIN, "the certificate for ssl.keystore.key is missing"));
+        }
         (None, Some(_), None) => {
-            return Err(wrong(KEY, "the private key for ssl.keystore.certificate.chain is missing"));
+            return Err(invalid_setting(
+                KEY,
+                "the private key for ssl.keystore.certificate.chain is missing",
+            ));
         }
     };
     let (password, key_password) = (password("ssl.keystore.password"), password("ssl.key.password"));
@@ -215,11 +224,11 @@ fn versions(text: &str) -> Result<Vec<TlsVersion>, WrongTlsSetting> {
             "tlsv1.2" => versions.push(TlsVersion::V1_2),
             "tlsv1.3" => versions.push(TlsVersion::V1_3),
             "tlsv1" | "tlsv1.1" | "sslv3" | "sslv2hello" => {}
-            _ => return Err(wrong(KEY, "expected TLSv1.2 or TLSv1.3")),
+            _ => return Err(invalid_setting(KEY, "expected TLSv1.2 or TLSv1.3")),
         }
     }
     if versions.is_empty() {
-        Err(wrong(KEY, "klamm supports TLSv1.2 and TLSv1.3 only"))
+        Err(invalid_setting(KEY, "klamm supports TLSv1.2 and TLSv1.3 only"))
     } else {
         Ok(versions)
     }
@@ -233,7 +242,7 @@ impl ListenerTls {
         protocol: SecurityProtocol,
     ) -> Result<Self, ConfigError> {
         let invalid = |WrongTlsSetting { key, why }: WrongTlsSetting| {
-            let (key, value) = layers.place_for_listener(name, key);
+            let (key, value) = layers.key_and_text_for_listener(name, key);
             ConfigError::InvalidValue { name: key, value, why }
         };
         let settings = TlsSettings::read(|key| layers.text_for_listener(name, key)).map_err(invalid)?;
@@ -241,7 +250,7 @@ impl ListenerTls {
         let has_sasl = protocol == SecurityProtocol::SaslSsl;
         // With SASL, as in Kafka, only what is said of this very listener asks for certificates.
         let client_auth = match has_sasl {
-            true => layers.own_text_of_listener(name, "ssl.client.auth"),
+            true => layers.listener_override(name, "ssl.client.auth"),
             false => layers.text_for_listener(name, "ssl.client.auth"),
         };
         let client_auth = match client_auth.as_deref() {
@@ -252,7 +261,7 @@ impl ListenerTls {
         if client_auth != ClientAuth::None && settings.trust_store.is_none() {
             let why = "no trust store to verify client certificates: set ssl.truststore.location or \
                 ssl.truststore.certificates";
-            return Err(invalid(wrong("ssl.client.auth", why)));
+            return Err(invalid(invalid_setting("ssl.client.auth", why)));
         }
         Ok(Self {
             settings,
@@ -299,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn a_listener_has_its_own_settings_over_those_of_all() {
+    fn listener_settings_override_global_settings() {
         let (config, warnings) = load(&[
             ("ssl.keystore.location", "/all.pem"),
             ("ssl.keystore.type", "PEM"),
@@ -326,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_tls_listener_lacks_is_said_at_the_start() {
+    fn an_incomplete_tls_listener_is_reported_at_startup() {
         let store = ("ssl.keystore.location", "/k.pem");
         for (settings, word) in [
             (&[][..], "listener SSL uses TLS but has no certificate"),

@@ -69,13 +69,13 @@ const COMPACTING: &[&str] =
 /// What klamm leaves alone while a broker's setting cannot be read, in words: see [`PassedOver::consequence`].
 #[must_use]
 pub fn consequence_for_topics(error: &ConfigError) -> &'static str {
-    let stands_behind = |keys: &[&str]| {
-        let behind = |key: &&str| broker_keys(key).iter().any(|(name, _)| Some(*name) == error.key());
-        keys.iter().any(behind)
+    let is_synonym_of = |keys: &[&str]| {
+        let has_synonym = |key: &&str| broker_keys(key).iter().any(|(name, _)| Some(*name) == error.key());
+        keys.iter().any(has_synonym)
     };
-    if stands_behind(DELETING) {
+    if is_synonym_of(DELETING) {
         "; klamm deletes no records of topics that do not override this setting"
-    } else if stands_behind(COMPACTING) {
+    } else if is_synonym_of(COMPACTING) {
         "; klamm does not compact topics that do not override this setting"
     } else {
         ""
@@ -186,9 +186,9 @@ impl TopicConfig {
             unclean_leader_election_enable: view.value("unclean.leader.election.enable")
                 == Value::Boolean(true),
         };
-        if DELETING.iter().any(|name| view.is_unclear(name)) {
+        if DELETING.iter().any(|name| view.is_invalid(name)) {
             read.deleting_nothing()
-        } else if COMPACTING.iter().any(|name| view.is_unclear(name)) {
+        } else if COMPACTING.iter().any(|name| view.is_invalid(name)) {
             Self { min_compaction_lag_ms: i64::MAX, ..read }
         } else {
             read
@@ -290,13 +290,13 @@ impl View<'_> {
         let key = table::find(Scope::Topic, name);
         let own = || key?.parse(self.overrides.get(name)?).ok();
         own()
-            .or_else(|| self.below(name))
+            .or_else(|| self.broker_value(name))
             .or_else(|| key?.default_value())
             .unwrap_or(Value::Text(String::new()))
     }
 
     /// What the broker says of a topic's key.
-    fn below(&self, name: &str) -> Option<Value> {
+    fn broker_value(&self, name: &str) -> Option<Value> {
         let (unit, value) = broker_keys(name)
             .into_iter()
             .find_map(|(synonym, unit)| Some((unit, self.layers.value(synonym).ok()??)))?;
@@ -309,14 +309,14 @@ impl View<'_> {
     }
 
     /// Whether what was to be in force cannot be read.
-    fn is_unclear(&self, name: &str) -> bool {
+    fn is_invalid(&self, name: &str) -> bool {
         if let Some(text) = self.overrides.get(name) {
             return table::find(Scope::Topic, name).is_some_and(|key| key.parse(text).is_err());
         }
-        let mut said = broker_keys(name)
+        let mut synonyms = broker_keys(name)
             .into_iter()
-            .map(|(synonym, _)| (self.layers.is_unclear(synonym), self.layers.set(synonym).is_some()));
-        said.find(|(is_unclear, is_set)| *is_unclear || *is_set).is_some_and(|(is_unclear, _)| is_unclear)
+            .map(|(synonym, _)| (self.layers.is_invalid(synonym), self.layers.set(synonym).is_some()));
+        synonyms.find(|(is_invalid, is_set)| *is_invalid || *is_set).is_some_and(|(is_invalid, _)| is_invalid)
     }
 
     fn integer(&self, name: &str) -> i64 {
@@ -369,7 +369,7 @@ mod tests {
     }
 
     #[test]
-    fn a_setting_of_compaction_that_cannot_be_read_leaves_retention_as_it_is() {
+    fn an_invalid_compaction_setting_does_not_affect_retention() {
         let own = |name: &str| BTreeMap::from([(name.to_owned(), "0.5x".to_owned())]);
         let broker = broker(&[]);
         let config = TopicConfig::resolve(&broker, &own("min.cleanable.dirty.ratio"));
@@ -418,7 +418,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_built_or_not_known_is_refused() {
+    fn unsupported_and_unknown_settings_are_rejected() {
         let broker = broker(&[]);
         for (name, value, word) in [
             ("remote.storage.enable", "true", "tiered storage"),
@@ -441,7 +441,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_that_cannot_be_read_costs_itself_alone() {
+    fn an_invalid_value_does_not_affect_other_settings() {
         let broker = broker(&[("compression.type", "zstd"), ("compression.zstd.level", "7")]);
         let good = [("retention.ms", "-1"), ("max.message.bytes", "5")];
         let config = resolved(&broker, &[good[0], good[1], ("compression.type", "brotli")]);
@@ -450,7 +450,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_deleted_by_a_value_that_cannot_be_read() {
+    fn an_invalid_retention_value_disables_deletion() {
         let limits = [("retention.bytes", "1"), ("retention.ms", "1")];
         for (name, value) in [
             ("retention.ms", "P7D"),
@@ -469,7 +469,7 @@ mod tests {
     }
 
     #[test]
-    fn a_brokers_value_that_cannot_be_read_holds_back_the_topics_that_it_was_for() {
+    fn an_invalid_broker_value_disables_deletion_for_topics_that_inherit_it() {
         let set = |name: &str, value: &str| BTreeMap::from([(name.to_owned(), value.to_owned())]);
         let started = broker(&[("log.retention.hours", "1")]);
         let broker = started.with_dynamic(&set("log.retention.ms", "for ever"), &BTreeMap::new());

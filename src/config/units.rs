@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_plain_ambiguous_or_of_another_kind_stays() {
+    fn plain_ambiguous_and_unrelated_values_are_unchanged() {
         for (key, value) in [
             ("retention.ms", "90"),
             ("retention.ms", "-1"),

@@ -6,7 +6,7 @@ use klamm_protocol::messages::group_metadata_key::GroupMetadataKey;
 use klamm_protocol::messages::list_groups_response::ListedGroup;
 use klamm_protocol::{ErrorCode, Str};
 
-use super::exchange::{Answer, Refusal, Token};
+use super::api::{Answer, ApiError, Token};
 use super::group::{ClassicState, Group};
 use super::records::GroupRecord;
 use super::state::State;
@@ -52,9 +52,9 @@ impl State {
     }
 
     pub(super) fn delete_group(&mut self, step: &mut Step<'_>, token: Token, group_id: &Str) {
-        let refusal = match self.groups.get(group_id) {
+        let error = match self.groups.get(group_id) {
             None => {
-                Some(Refusal::new(ErrorCode::GroupIdNotFound, format!("group {group_id} does not exist")))
+                Some(ApiError::new(ErrorCode::GroupIdNotFound, format!("group {group_id} does not exist")))
             }
             Some(Group::Classic(group)) if group.state == ClassicState::Empty => None,
             Some(Group::Consumer(group)) if group.is_empty() => None,
@@ -63,20 +63,20 @@ impl State {
             // Who speaks the group's protocol may delete it; here nobody does.
             Some(Group::Foreign(_)) => {
                 let message = format!("klamm does not support the type of group {group_id}");
-                Some(Refusal::new(ErrorCode::NonEmptyGroup, message))
+                Some(ApiError::new(ErrorCode::NonEmptyGroup, message))
             }
         };
-        if refusal.is_none() {
+        if error.is_none() {
             for tombstone in self.offsets.tombstones_of_group(group_id) {
                 self.write(step, tombstone);
             }
-            self.forget_group(step, group_id);
+            self.write_group_tombstones(step, group_id);
         }
-        step.effects.answer(token, deletion(group_id, refusal));
+        step.effects.answer(token, deletion(group_id, error));
     }
 
     /// Writes the group's own tombstones. It has no members; ids that were given out are worth nothing.
-    pub(super) fn forget_group(&mut self, step: &mut Step<'_>, group_id: &Str) {
+    pub(super) fn write_group_tombstones(&mut self, step: &mut Step<'_>, group_id: &Str) {
         let tombstones = match self.groups.get_mut(group_id) {
             Some(Group::Classic(group)) => {
                 for member_id in group.pending_members.clone() {
@@ -95,12 +95,12 @@ impl State {
 }
 
 /// What DeleteGroups says of one group.
-pub(super) fn deletion(group_id: &Str, refusal: Option<Refusal>) -> Answer {
-    let (error_code, error_message) = refusal.map(Refusal::fields).unwrap_or_default();
+pub(super) fn deletion(group_id: &Str, error: Option<ApiError>) -> Answer {
+    let (error_code, error_message) = error.map(ApiError::fields).unwrap_or_default();
     let group_id = group_id.clone();
     Answer::DeleteGroup(DeletableGroupResult { group_id, error_code, error_message, ..Default::default() })
 }
 
-pub(super) fn has_members(group_id: &str) -> Refusal {
-    Refusal::new(ErrorCode::NonEmptyGroup, format!("group {group_id} still has members; stop them first"))
+pub(super) fn has_members(group_id: &str) -> ApiError {
+    ApiError::new(ErrorCode::NonEmptyGroup, format!("group {group_id} still has members; stop them first"))
 }

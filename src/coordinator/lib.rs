@@ -23,8 +23,8 @@
 //! | `share` | what share groups know of records, and the coordinator that keeps it |
 
 mod admin;
+mod api;
 mod assignor;
-mod exchange;
 mod group;
 mod log;
 mod membership;
@@ -38,8 +38,8 @@ mod step;
 mod timers;
 pub mod transactions;
 
+pub use api::{Answer, ApiError, Asked, Client, Effects, Request, Token, TransactionalCommit};
 pub use assignor::{Assignor, AssignorError, GroupSpec, Partitions, Subscriber};
-pub use exchange::{Answer, Asked, Client, Effects, Refusal, Request, Token, TransactionalCommit};
 pub use group::{
     ClassicGroup, ClassicMember, ClassicProtocol, ClassicState, ConsumerGroup, Group, GroupType,
     InitialDelay, ShareGroup, StateChange, StateErrand, StateReport,

@@ -11,7 +11,7 @@ use klamm_types::Offset;
 use thiserror::Error;
 use tracing::warn;
 
-use super::exchange::Effects;
+use super::api::Effects;
 use super::records::GroupRecord;
 use super::shard::Shard;
 
@@ -54,9 +54,9 @@ impl Effects {
 fn batches_by(
     producer: ProducerState,
     records: &[GroupRecord],
-    terms: (i64, Compression, usize),
+    options: (i64, Compression, usize),
 ) -> Result<Vec<Bytes>, LogError> {
-    build_batches(producer, records.iter().map(GroupRecord::encode), terms)
+    build_batches(producer, records.iter().map(GroupRecord::encode), options)
 }
 
 /// Encoded records as batches, each of at most `batch_bytes_max`, or of the one record that is larger.

@@ -9,8 +9,8 @@ use klamm_protocol::messages::leave_group_response::{LeaveGroupResponse, MemberR
 use klamm_protocol::messages::sync_group_request::SyncGroupRequest;
 use klamm_protocol::{ErrorCode, Str};
 
-use super::exchange::{Answer, Client, Token};
-use super::group::{ClassicGroup, Group, Join, refused_join, refused_sync};
+use super::api::{Answer, Client, Token};
+use super::group::{ClassicGroup, Group, Join, join_error, sync_error};
 use super::partition::is_group_id;
 use super::records::GroupRecord;
 use super::state::State;
@@ -26,12 +26,12 @@ impl State {
         request: &JoinGroupRequest,
     ) {
         if let Err((code, member_id)) = self.check_join(step, request) {
-            return step.effects.answer(token, Answer::JoinGroup(refused_join(code, member_id)));
+            return step.effects.answer(token, Answer::JoinGroup(join_error(code, member_id)));
         }
         if let Some(Group::Consumer(group)) = self.groups.get(&request.group_id) {
             if !group.is_empty() {
                 let joined = self.join_consumer_group(step, client, version, request);
-                let response = joined.unwrap_or_else(|refusal| refused_join(refusal.code, Str::empty()));
+                let response = joined.unwrap_or_else(|error| join_error(error.code, Str::empty()));
                 return step.effects.answer(token, Answer::JoinGroup(response));
             }
             // Nobody is left who speaks the newer protocol.
@@ -41,8 +41,8 @@ impl State {
         }
         if !self.groups.contains_key(&request.group_id) {
             if !request.member_id.is_empty() {
-                let refused = refused_join(ErrorCode::UnknownMemberId, request.member_id.clone());
-                return step.effects.answer(token, Answer::JoinGroup(refused));
+                let rejected = join_error(ErrorCode::UnknownMemberId, request.member_id.clone());
+                return step.effects.answer(token, Answer::JoinGroup(rejected));
             }
             self.create_classic_group(step, &request.group_id);
         }
@@ -76,12 +76,12 @@ impl State {
 
     pub(super) fn sync_group(&mut self, step: &mut Step<'_>, token: Token, request: &SyncGroupRequest) {
         let answer = match self.groups.get_mut(&request.group_id) {
-            _ if !is_group_id(&request.group_id) => refused_sync(ErrorCode::InvalidGroupId),
+            _ if !is_group_id(&request.group_id) => sync_error(ErrorCode::InvalidGroupId),
             Some(Group::Classic(group)) => return group.sync(step, token, request),
             Some(Group::Consumer(group)) if !group.is_empty() => {
-                self.sync_consumer_group(step, request).unwrap_or_else(|refusal| refused_sync(refusal.code))
+                self.sync_consumer_group(step, request).unwrap_or_else(|error| sync_error(error.code))
             }
-            _ => refused_sync(ErrorCode::UnknownMemberId),
+            _ => sync_error(ErrorCode::UnknownMemberId),
         };
         step.effects.answer(token, Answer::SyncGroup(answer));
     }
@@ -92,7 +92,7 @@ impl State {
             Some(Group::Classic(group)) => group.heartbeat(step, request),
             Some(Group::Consumer(_)) => match self.heartbeat_consumer_group(step, request) {
                 Ok(()) => ErrorCode::None,
-                Err(refusal) => refusal.code,
+                Err(error) => error.code,
             },
             _ => ErrorCode::UnknownMemberId,
         };
@@ -104,13 +104,13 @@ impl State {
         step: &mut Step<'_>,
         request: &LeaveGroupRequest,
     ) -> LeaveGroupResponse {
-        let refused =
+        let rejected =
             |code: ErrorCode| LeaveGroupResponse { error_code: code.code(), ..LeaveGroupResponse::default() };
         match self.groups.get_mut(&request.group_id) {
-            _ if !is_group_id(&request.group_id) => refused(ErrorCode::InvalidGroupId),
+            _ if !is_group_id(&request.group_id) => rejected(ErrorCode::InvalidGroupId),
             Some(Group::Classic(group)) => group.leave(step, request),
             Some(Group::Consumer(_)) => {
-                self.leave_consumer_group(step, request).unwrap_or_else(|refusal| refused(refusal.code))
+                self.leave_consumer_group(step, request).unwrap_or_else(|error| rejected(error.code))
             }
             // Nobody is in a group that is not there.
             _ => {

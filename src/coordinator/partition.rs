@@ -20,7 +20,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn groups_live_where_kafka_looks_for_them() {
+    fn groups_hash_to_kafkas_partitions() {
         // String.hashCode: "a" is 97, "my-group" is -1379785441.
         assert_eq!(group_partition("a", 50), 47);
         assert_eq!(group_partition("polygenelubricants", 50), 0, "its hash is the least integer");

@@ -89,7 +89,7 @@ macro_rules! records {
             /// Reads what a record of the log says.
             pub fn decode(key: Option<&Bytes>, value: Option<&Bytes>) -> Result<Self, RecordError> {
                 let key = key.ok_or(RecordError::NoKey)?;
-                let record_type = lead(key).ok_or(RecordError::NoKey)?;
+                let record_type = prefix(key).ok_or(RecordError::NoKey)?;
                 match record_type {
                     LEGACY_OFFSET_COMMIT => {
                         let key = read(key, 0)?;
@@ -187,8 +187,8 @@ impl GroupRecord {
 }
 
 /// The two bytes that keys and values start with.
-pub(crate) fn lead(bytes: &[u8]) -> Option<i16> {
-    bytes.first_chunk::<2>().map(|lead| i16::from_be_bytes(*lead))
+pub(crate) fn prefix(bytes: &[u8]) -> Option<i16> {
+    bytes.first_chunk::<2>().map(|prefix| i16::from_be_bytes(*prefix))
 }
 
 pub(crate) fn read<M: Message>(bytes: &Bytes, version: i16) -> Result<M, DecodeError> {
@@ -197,17 +197,17 @@ pub(crate) fn read<M: Message>(bytes: &Bytes, version: i16) -> Result<M, DecodeE
 
 fn read_value<M: Message>(value: Option<&Bytes>) -> Result<Option<M>, RecordError> {
     let Some(value) = value else { return Ok(None) };
-    let version = lead(value).ok_or(RecordError::NoVersion)?;
+    let version = prefix(value).ok_or(RecordError::NoVersion)?;
     Ok(Some(read(value, version)?))
 }
 
-pub(crate) fn write<M: Message>(lead: i16, message: &M, version: i16) -> Result<Bytes, EncodeError> {
+pub(crate) fn write<M: Message>(prefix: i16, message: &M, version: i16) -> Result<Bytes, EncodeError> {
     let mut encoder = Encoder::new();
     message.encode(&mut encoder, version)?;
     let body = encoder.into_bytes();
     let body = body.map_err(|fault| EncodeError { message: M::NAME, version, fault })?;
     let mut bytes = BytesMut::with_capacity(2 + body.len());
-    bytes.put_i16(lead);
+    bytes.put_i16(prefix);
     bytes.extend_from_slice(&body);
     Ok(bytes.freeze())
 }
@@ -222,12 +222,12 @@ mod tests {
         let value = OffsetCommitValue { offset: 7, metadata: "m".into(), ..Default::default() };
         let record = GroupRecord::OffsetCommit(key.clone(), Some(value.clone()));
         let (written_key, written_value) = record.encode().unwrap();
-        assert_eq!(lead(&written_key), Some(1));
-        assert_eq!(lead(written_value.as_ref().unwrap()), Some(4));
+        assert_eq!(prefix(&written_key), Some(1));
+        assert_eq!(prefix(written_value.as_ref().unwrap()), Some(4));
         assert_eq!(GroupRecord::decode(Some(&written_key), written_value.as_ref()).unwrap(), record);
         let expiring = OffsetCommitValue { expire_timestamp: 5, ..value };
         let (_, written) = GroupRecord::OffsetCommit(key.clone(), Some(expiring)).encode().unwrap();
-        assert_eq!(lead(written.as_ref().unwrap()), Some(1));
+        assert_eq!(prefix(written.as_ref().unwrap()), Some(1));
         let tombstone = GroupRecord::OffsetCommit(key, None);
         let (written_key, none) = tombstone.encode().unwrap();
         assert_eq!(none, None);
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_that_are_no_records_are_refused_and_later_types_passed_over() {
+    fn malformed_records_are_rejected_and_newer_types_skipped() {
         assert_eq!(GroupRecord::decode(None, None), Err(RecordError::NoKey));
         assert_eq!(GroupRecord::decode(Some(&Bytes::from_static(b"\0")), None), Err(RecordError::NoKey));
         let later = Bytes::from_static(b"\x7f\x00rest");

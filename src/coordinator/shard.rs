@@ -9,8 +9,8 @@ use klamm_protocol::Str;
 use klamm_protocol::messages::consumer_group_heartbeat_response::ConsumerGroupHeartbeatResponse;
 use klamm_types::{Offset, ProducerId};
 
+use super::api::{Answer, ApiError, Asked, Effects, Request};
 use super::assignor::Partitions;
-use super::exchange::{Answer, Asked, Effects, Refusal, Request};
 use super::group::{Group, StateReport};
 use super::offsets::Committed;
 use super::records::GroupRecord;
@@ -37,7 +37,7 @@ impl Shard {
     pub fn replay(&mut self, offset: Offset, record: &GroupRecord, producer_id: Option<ProducerId>) {
         match (record, producer_id) {
             (GroupRecord::OffsetCommit(key, Some(value)), Some(producer_id)) => {
-                self.state.simple_group(&key.group);
+                self.state.ensure_simple_group(&key.group);
                 self.state.offsets.apply_pending(producer_id.0, key, value, offset.0);
             }
             _ => self.state.apply(record, offset.0),
@@ -50,8 +50,8 @@ impl Shard {
     }
 
     /// Everything has been replayed: members are given their time from now on.
-    pub fn loaded(&mut self, around: Surroundings<'_>) -> Effects {
-        self.step(around, |state, step| {
+    pub fn loaded(&mut self, context: Surroundings<'_>) -> Effects {
+        self.step(context, |state, step| {
             for group in state.groups.values_mut() {
                 match group {
                     Group::Classic(group) => group.loaded(step),
@@ -64,8 +64,8 @@ impl Shard {
     }
 
     /// Answers a request, now or in the effects of a later call.
-    pub fn handle(&mut self, around: Surroundings<'_>, asked: Asked) -> Effects {
-        self.step(around, |state, step| state.handle(step, asked))
+    pub fn handle(&mut self, context: Surroundings<'_>, asked: Asked) -> Effects {
+        self.step(context, |state, step| state.handle(step, asked))
     }
 
     /// When [`Shard::tick`] is due next.
@@ -75,9 +75,9 @@ impl Shard {
     }
 
     /// Does the first thing that is due; `None` where nothing is. Each call's effects are one batch.
-    pub fn tick(&mut self, around: Surroundings<'_>) -> Option<Effects> {
-        let due = self.timers.pop_due(around.now.timer_ms)?;
-        Some(self.step(around, |state, step| match state.groups.get_mut(&due.group_id) {
+    pub fn tick(&mut self, context: Surroundings<'_>) -> Option<Effects> {
+        let due = self.timers.pop_due(context.now.timer_ms)?;
+        Some(self.step(context, |state, step| match state.groups.get_mut(&due.group_id) {
             Some(Group::Classic(group)) => group.timer(step, &due.timer),
             Some(Group::Consumer(_)) => state.consumer_group_timer(step, &due),
             Some(Group::Share(_)) => state.share_group_timer(step, &due),
@@ -86,14 +86,14 @@ impl Shard {
     }
 
     /// Removes offsets whose time is over, and groups that nothing is left of.
-    pub fn expire(&mut self, around: Surroundings<'_>) -> Effects {
-        self.step(around, State::expire_offsets)
+    pub fn expire(&mut self, context: Surroundings<'_>) -> Effects {
+        self.step(context, State::expire_offsets)
     }
 
     /// The cluster has changed.
-    pub fn follow(&mut self, around: Surroundings<'_>, changes: &TopicChanges) -> Effects {
-        self.step(around, |state, step| {
-            state.forget_topics(step, &changes.gone);
+    pub fn follow(&mut self, context: Surroundings<'_>, changes: &TopicChanges) -> Effects {
+        self.step(context, |state, step| {
+            state.delete_topic_offsets(step, &changes.gone);
             state.consumer_groups_follow(step, &changes.changed);
             for group in state.groups.values_mut() {
                 if let Group::Share(group) = group {
@@ -104,8 +104,8 @@ impl Shard {
     }
 
     /// One of its errands has ended.
-    pub fn hear(&mut self, around: Surroundings<'_>, report: &StateReport) -> Effects {
-        self.step(around, |state, step| state.hear(step, report))
+    pub fn hear(&mut self, context: Surroundings<'_>, report: &StateReport) -> Effects {
+        self.step(context, |state, step| state.hear(step, report))
     }
 
     /// How many groups there are.
@@ -153,9 +153,9 @@ impl Shard {
         self.state.offsets.get(group_id, topic, partition)
     }
 
-    fn step(&mut self, around: Surroundings<'_>, act: impl FnOnce(&mut State, &mut Step<'_>)) -> Effects {
+    fn step(&mut self, context: Surroundings<'_>, act: impl FnOnce(&mut State, &mut Step<'_>)) -> Effects {
         let mut effects = Effects::default();
-        let Surroundings { now, image, settings, record_bytes_max, draw_id } = around;
+        let Surroundings { now, image, settings, record_bytes_max, draw_id } = context;
         let mut step = Step {
             now,
             image,
@@ -196,8 +196,8 @@ impl State {
             Request::ListGroups { states, types } => Answer::ListGroups(self.list_groups(&states, &types)),
             Request::DeleteGroup(group_id) => return self.delete_group(step, token, &group_id),
             Request::ConsumerGroupHeartbeat(request) => {
-                let answered = self.consumer_group_heartbeat(step, &client, version, &request);
-                Answer::ConsumerGroupHeartbeat(answered.unwrap_or_else(refused_heartbeat))
+                let result = self.consumer_group_heartbeat(step, &client, version, &request);
+                Answer::ConsumerGroupHeartbeat(result.unwrap_or_else(heartbeat_error))
             }
             Request::ConsumerGroupDescribe(groups) => Answer::ConsumerGroupDescribe(
                 groups.iter().map(|group_id| self.describe_consumer_group(step, group_id)).collect(),
@@ -222,10 +222,10 @@ impl State {
     }
 }
 
-fn refused_heartbeat(refusal: Refusal) -> ConsumerGroupHeartbeatResponse {
+fn heartbeat_error(error: ApiError) -> ConsumerGroupHeartbeatResponse {
     ConsumerGroupHeartbeatResponse {
-        error_code: refusal.code.code(),
-        error_message: refusal.message,
+        error_code: error.code.code(),
+        error_message: error.message,
         ..ConsumerGroupHeartbeatResponse::default()
     }
 }

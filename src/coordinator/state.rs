@@ -39,7 +39,7 @@ impl State {
         key: OffsetCommitKey,
         value: OffsetCommitValue,
     ) {
-        self.simple_group(&key.group);
+        self.ensure_simple_group(&key.group);
         self.offsets.apply_pending(producer_id.0, &key, &value, NEWEST);
         step.effects.records.push(GroupRecord::OffsetCommit(key, Some(value)));
     }
@@ -50,7 +50,7 @@ impl State {
         match record {
             GroupRecord::OffsetCommit(key, value) => {
                 if value.is_some() {
-                    self.simple_group(&key.group);
+                    self.ensure_simple_group(&key.group);
                 }
                 self.offsets.apply(key, value.as_ref(), record_offset);
             }
@@ -89,7 +89,7 @@ impl State {
     }
 
     /// The group, made as an empty classic one where there is none: who only commits needs no more.
-    pub(super) fn simple_group(&mut self, group_id: &Str) {
+    pub(super) fn ensure_simple_group(&mut self, group_id: &Str) {
         if !self.groups.contains_key(group_id) {
             let group_id = group_id.detached();
             let group = Group::Classic(Box::new(ClassicGroup::new(group_id.clone())));

@@ -6,7 +6,7 @@ use klamm_config::GroupSettings;
 use klamm_metadata::{Image, Rights};
 use klamm_types::Uuid;
 
-use super::exchange::Effects;
+use super::api::Effects;
 use super::timers::Timers;
 
 /// Two clocks: stamps may jump with the machine's clock, timers may not.

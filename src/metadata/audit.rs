@@ -11,7 +11,7 @@ use klamm_security::rights::{Asker, Rule};
 use tracing::{Level, event};
 
 /// Where lines go.
-const LINES: &str = "klamm::audit";
+const LOG_TARGET: &str = "klamm::audit";
 
 /// Where the decisions of this process are kept besides its log.
 pub trait Journal: Send + Sync + 'static {
@@ -19,13 +19,13 @@ pub trait Journal: Send + Sync + 'static {
     fn note(&self, rule: &Rule<'_>, wish: &Wish<'_>);
 }
 
-static JOURNAL: OnceLock<Box<dyn Journal>> = OnceLock::new();
+static SINK: OnceLock<Box<dyn Journal>> = OnceLock::new();
 
-/// Has `journal` hear of what is decided from now on: each request that was denied, and each right that was allowed. A
+/// Has `sink` hear of what is decided from now on: each request that was denied, and each right that was allowed. A
 /// second one hears nothing.
-pub fn keep(journal: Box<dyn Journal>) {
+pub fn keep(sink: Box<dyn Journal>) {
     // As with the log itself, the first one stays.
-    let _ = JOURNAL.set(journal);
+    let _ = SINK.set(sink);
 }
 
 /// What was asked, and by whom.
@@ -41,33 +41,33 @@ pub struct Wish<'a> {
 
 /// How much a decision matters.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Weight {
+pub(super) enum Purpose {
     /// The request asked for it: without the right it is refused.
-    Demand,
+    Enforce,
     /// Without the right something is left out, or another right is looked for.
-    Search,
+    Filter,
     /// The request asks about rights. Nothing follows.
-    Question,
+    Describe,
 }
 
 /// Logs one decision.
-pub(super) fn log(rule: &Rule<'_>, wish: &Wish<'_>, weight: Weight) {
+pub(super) fn log(rule: &Rule<'_>, wish: &Wish<'_>, purpose: Purpose) {
     macro_rules! at {
         ($level:expr) => {
-            event!(target: LINES, $level, "{}", sentence(rule, wish))
+            event!(target: LOG_TARGET, $level, "{}", log_line(rule, wish))
         };
     }
-    match (rule.allows(), weight) {
-        (false, Weight::Demand) => at!(Level::INFO),
-        (true, Weight::Demand | Weight::Search) => at!(Level::DEBUG),
+    match (rule.allows(), purpose) {
+        (false, Purpose::Enforce) => at!(Level::INFO),
+        (true, Purpose::Enforce | Purpose::Filter) => at!(Level::DEBUG),
         _ => return at!(Level::TRACE),
     }
-    if let Some(journal) = JOURNAL.get() {
-        journal.note(rule, wish);
+    if let Some(sink) = SINK.get() {
+        sink.note(rule, wish);
     }
 }
 
-fn sentence(rule: &Rule<'_>, wish: &Wish<'_>) -> String {
+fn log_line(rule: &Rule<'_>, wish: &Wish<'_>) -> String {
     let Wish { asker, api, operation, resource: (resource_type, name), references } = wish;
     let decided = if rule.allows() { "Allowed" } else { "Denied" };
     format!(

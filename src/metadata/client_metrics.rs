@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_is_asked_for_what_all_its_subscriptions_want_at_the_shortest_interval() {
+    fn matching_subscriptions_are_merged_at_the_shortest_interval() {
         let subscriptions = [
             parse(&[("metrics", "a.,b."), ("interval.ms", "60000"), ("match", "client_id=billing-.*")]),
             parse(&[
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_subscription_is_refused_with_what_is_expected() {
+    fn an_invalid_subscription_is_rejected_with_the_expected_form() {
         for (name, value, said) in [
             ("interval.ms", "99", "between 100 and 3600000"),
             ("match", "client_id", "expected SELECTOR=PATTERN"),

@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_makes_the_same_image_and_drops_nothing() {
+    fn a_snapshot_reproduces_the_image() {
         let feature =
             FeatureLevelRecord { name: METADATA_VERSION.into(), feature_level: 30, ..Default::default() };
         let other =
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_named_leader_begins_an_epoch_and_every_change_counts() {
+    fn a_leader_change_bumps_the_leader_epoch_and_every_change_the_partition_epoch() {
         let mut builder = build(vec![topic("a", 1), partition(1, 0)]).builder();
         let topic_id = Uuid([1; 16]);
         let mut change =
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_counts_when_it_ends_and_never_when_it_is_aborted() {
+    fn a_transaction_applies_when_it_ends_and_not_when_it_is_aborted() {
         let begin = || MetadataRecord::from(BeginTransactionRecord::default());
         let image = build(vec![begin(), topic("a", 1)]);
         assert!(image.in_transaction() && image.topics().is_empty());
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn records_that_do_not_fit_are_refused() {
+    fn inconsistent_records_are_rejected() {
         let change = BrokerRegistrationChangeRecord { broker_id: 1, ..Default::default() };
         let unfit: Vec<MetadataRecord> = vec![
             partition(1, 0),
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_and_registrations_change_and_go() {
+    fn configs_and_registrations_are_updated_and_removed() {
         let mut builder = Image::default().builder();
         builder.apply(config(2, "a", "x", Some("1"))).unwrap();
         builder.apply(config(2, "a", "x", None)).unwrap();

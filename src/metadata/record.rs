@@ -160,8 +160,8 @@ impl MetadataRecord {
     /// The value of a log record, in the version that a cluster at this `metadata.version` reads.
     pub fn encode(&self, metadata_version: i16) -> Result<Bytes, EncodeError> {
         let version = self.written_version(metadata_version);
-        if self.names_more_than(metadata_version) {
-            return self.without_what_is_newer_than(metadata_version).encode(metadata_version);
+        if self.has_fields_newer_than(metadata_version) {
+            return self.without_fields_newer_than(metadata_version).encode(metadata_version);
         }
         let mut encoder = Encoder::with_capacity(64);
         encoder.unsigned_varint(FRAME_VERSION);
@@ -172,7 +172,7 @@ impl MetadataRecord {
     }
 
     /// Whether it says what records at this level have no field for.
-    fn names_more_than(&self, level: i16) -> bool {
+    fn has_fields_newer_than(&self, level: i16) -> bool {
         let (directories, replicas, cordoned) =
             (level < LEVEL_DIRECTORIES, level < LEVEL_ELIGIBLE_REPLICAS, level < LEVEL_CORDONED_DIRECTORIES);
         match self {
@@ -194,7 +194,7 @@ impl MetadataRecord {
     }
 
     /// The record for a cluster that keeps track of less: of no directories, no eligible replicas.
-    fn without_what_is_newer_than(&self, level: i16) -> Self {
+    fn without_fields_newer_than(&self, level: i16) -> Self {
         let mut older = self.clone();
         match &mut older {
             Self::RegisterBroker(record) => {
@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn every_type_comes_back_as_it_was() {
+    fn every_record_type_round_trips() {
         for record in MetadataRecord::one_of_each() {
             for level in LEVELS {
                 let bytes = record.encode(level).unwrap();
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_record_is_said_to_be_none() {
+    fn malformed_records_are_rejected() {
         for (bytes, word) in [
             ("", "frame"),
             ("000c00", "version is 0"),

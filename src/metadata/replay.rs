@@ -114,7 +114,7 @@ impl Replay {
             if id == SnapshotId::FORMATTED && !batch.header.is_control() {
                 return records_of(batch, &mut self.formatted_with);
             }
-            for kind in self.take_records(batch, Offset::ZERO)? {
+            for kind in self.apply_records(batch, Offset::ZERO)? {
                 has_header |= kind == ControlType::SnapshotHeader;
                 has_footer |= kind == ControlType::SnapshotFooter;
             }
@@ -137,7 +137,7 @@ impl Replay {
         if header.base_offset > self.end_offset {
             return Err(ReplayError::Gap { expected: self.end_offset, found: header.base_offset });
         }
-        self.take_records(batch, self.end_offset)?;
+        self.apply_records(batch, self.end_offset)?;
         self.end_offset = header.next_offset();
         self.last_timestamp_ms = self.last_timestamp_ms.max(header.max_timestamp_ms);
         Ok(true)
@@ -187,7 +187,7 @@ impl Replay {
     }
 
     /// Takes over the records from `from` on; returns what kinds of control records were among them.
-    fn take_records(&mut self, batch: &Batch, from: Offset) -> Result<Vec<ControlType>, ReplayError> {
+    fn apply_records(&mut self, batch: &Batch, from: Offset) -> Result<Vec<ControlType>, ReplayError> {
         let mut kinds = Vec::new();
         for record in batch.records(&InflateLimits::default())? {
             let record = record?;
@@ -200,7 +200,7 @@ impl Replay {
                 let decoded = decoded.map_err(|source| ReplayError::Record { offset, source })?;
                 self.builder.apply(decoded).map_err(|source| ReplayError::Apply { offset, source })?;
             } else if let Some(key) = record.key.as_deref().and_then(ControlKey::parse) {
-                let taken = self.take_control(key.kind, value);
+                let taken = self.apply_control(key.kind, value);
                 taken.map_err(|source| ReplayError::Control { offset, source })?;
                 kinds.push(key.kind);
             }
@@ -208,7 +208,7 @@ impl Replay {
         Ok(kinds)
     }
 
-    fn take_control(&mut self, kind: ControlType, value: Bytes) -> Result<(), DecodeError> {
+    fn apply_control(&mut self, kind: ControlType, value: Bytes) -> Result<(), DecodeError> {
         match kind {
             ControlType::SnapshotHeader => {
                 let header: SnapshotHeaderRecord = decode(value)?;

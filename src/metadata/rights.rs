@@ -15,7 +15,7 @@ use klamm_security::rights::acl::{ANY, CLUSTER_NAME, Operation, PatternType, Per
 use klamm_security::rights::{Acl, AclIndex, Asker, Authorizer};
 use thiserror::Error;
 
-use super::audit::{self, Weight};
+use super::audit::{self, Purpose};
 use super::image::ConfigResourceType;
 
 /// The only ACLs of the supervised schema registry. The cluster's ACLs and super users do not apply to it, so an
@@ -62,10 +62,10 @@ pub fn authorizer_of(config: &AuthorizerConfig) -> Arc<Authorizer> {
 
 /// See the module. Without an authorizer everybody may do everything, and to ask costs nothing.
 #[derive(Debug, Clone, Default)]
-pub struct Rights(Option<Arc<Case>>);
+pub struct Rights(Option<Arc<Enforcement>>);
 
 #[derive(Debug)]
-struct Case {
+struct Enforcement {
     authorizer: Arc<Authorizer>,
     acls: Arc<AclIndex>,
     asker: Asker,
@@ -123,14 +123,14 @@ impl<K> Deref for Allowed<'_, K> {
 
 /// Somebody asked for what they may not have. The text has no name in it: who asked by an id may not know it.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("{who} is not authorized to {operation} {}.", in_words(*.resource_type))]
+#[error("{principal} is not authorized to {operation} {}.", describe_resource(*.resource_type))]
 pub struct Denied {
-    who: Box<str>,
+    principal: Box<str>,
     operation: Operation,
     resource_type: ResourceType,
 }
 
-fn in_words(resource_type: ResourceType) -> &'static str {
+fn describe_resource(resource_type: ResourceType) -> &'static str {
     match resource_type {
         ResourceType::Topic => "this topic",
         ResourceType::Group => "this group",
@@ -171,7 +171,7 @@ impl Rights {
         } else {
             (Arc::clone(authorizer), acls)
         };
-        Self(Some(Arc::new(Case { authorizer, acls: Arc::clone(acls), asker, api: origin.api })))
+        Self(Some(Arc::new(Enforcement { authorizer, acls: Arc::clone(acls), asker, api: origin.api })))
     }
 
     /// The rights of another broker, if that is who asks: everything.
@@ -197,12 +197,12 @@ impl Rights {
         name: &'a str,
         partitions: usize,
     ) -> Result<AllowedTopic<'a>, Denied> {
-        self.demand(operation, (ResourceType::Topic, name), partitions).map(|()| Allowed::by_broker(name))
+        self.authorize(operation, (ResourceType::Topic, name), partitions).map(|()| Allowed::by_broker(name))
     }
 
     /// A group that the request names.
     pub fn group<'a>(&self, operation: Operation, id: &'a str) -> Result<AllowedGroup<'a>, Denied> {
-        self.demand(operation, (ResourceType::Group, id), 1).map(|()| Allowed::by_broker(id))
+        self.authorize(operation, (ResourceType::Group, id), 1).map(|()| Allowed::by_broker(id))
     }
 
     /// The configurations of a resource that the request names, by Kafka's number of its type: those of all but topics
@@ -221,17 +221,17 @@ impl Rights {
         operation: Operation,
         id: &'a str,
     ) -> Result<AllowedTransactionalId<'a>, Denied> {
-        self.demand(operation, (ResourceType::TransactionalId, id), 1).map(|()| Allowed::by_broker(id))
+        self.authorize(operation, (ResourceType::TransactionalId, id), 1).map(|()| Allowed::by_broker(id))
     }
 
     /// A principal, as it is written, whose delegation tokens the request is about.
     pub fn user(&self, operation: Operation, principal: &str) -> Result<(), Denied> {
-        self.demand(operation, (ResourceType::User, principal), 1)
+        self.authorize(operation, (ResourceType::User, principal), 1)
     }
 
     /// The cluster as a whole.
     pub fn cluster(&self, operation: Operation) -> Result<(), Denied> {
-        self.demand(operation, (ResourceType::Cluster, CLUSTER_NAME), 1)
+        self.authorize(operation, (ResourceType::Cluster, CLUSTER_NAME), 1)
     }
 
     /// Whether there is such a right to the cluster. If not, another one may do.
@@ -243,14 +243,19 @@ impl Rights {
     /// Whether there is such a right to something that the request did not name: else it is left out of the answer.
     #[must_use]
     pub fn has(&self, operation: Operation, resource: (ResourceType, &str)) -> bool {
-        self.decide(operation, resource, 1, Weight::Search)
+        self.is_authorized(operation, resource, 1, Purpose::Filter)
     }
 
     /// Whether there is such a right to any topic.
     #[must_use]
     pub fn has_some_topic(&self, operation: Operation) -> bool {
-        self.0.as_ref().is_none_or(|case| {
-            case.authorizer.allows_some(&case.acls, &case.asker, operation, ResourceType::Topic)
+        self.0.as_ref().is_none_or(|enforcement| {
+            enforcement.authorizer.allows_some(
+                &enforcement.acls,
+                &enforcement.asker,
+                operation,
+                ResourceType::Topic,
+            )
         })
     }
 
@@ -260,36 +265,36 @@ impl Rights {
         let allowed = resource_type
             .operations()
             .iter()
-            .filter(|operation| self.decide(**operation, (resource_type, name), 1, Weight::Question));
+            .filter(|operation| self.is_authorized(**operation, (resource_type, name), 1, Purpose::Describe));
         allowed.fold(0, |bits, operation| bits | 1 << operation.id())
     }
 
-    fn demand(
+    fn authorize(
         &self,
         operation: Operation,
         resource: (ResourceType, &str),
         references: usize,
     ) -> Result<(), Denied> {
-        if self.decide(operation, resource, references, Weight::Demand) {
+        if self.is_authorized(operation, resource, references, Purpose::Enforce) {
             return Ok(());
         }
-        let who = self.0.as_ref().map_or("", |case| &case.asker.principal).into();
-        Err(Denied { who, operation, resource_type: resource.0 })
+        let principal = self.0.as_ref().map_or("", |enforcement| &enforcement.asker.principal).into();
+        Err(Denied { principal, operation, resource_type: resource.0 })
     }
 
-    fn decide(
+    fn is_authorized(
         &self,
         operation: Operation,
         resource: (ResourceType, &str),
         references: usize,
-        weight: Weight,
+        purpose: Purpose,
     ) -> bool {
-        let Some(case) = &self.0 else { return true };
-        let rule = case.authorizer.decide(&case.acls, &case.asker, operation, resource);
+        let Some(enforcement) = &self.0 else { return true };
+        let rule = enforcement.authorizer.decide(&enforcement.acls, &enforcement.asker, operation, resource);
         audit::log(
             &rule,
-            &audit::Wish { asker: &case.asker, api: case.api, operation, resource, references },
-            weight,
+            &audit::Wish { asker: &enforcement.asker, api: enforcement.api, operation, resource, references },
+            purpose,
         );
         rule.allows()
     }
@@ -318,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_allowed_or_refused_with_the_code_of_its_kind() {
+    fn a_denial_has_the_error_code_of_its_resource_type() {
         let rights = rights(&[(ResourceType::Topic, "a", Operation::Read)]);
         assert_eq!(rights.topic(Operation::Read, "a").unwrap().name(), "a");
         let denied = rights.topic(Operation::Write, "a").unwrap_err();
@@ -355,7 +360,7 @@ mod tests {
     }
 
     #[test]
-    fn operations_are_the_bits_of_kafkas_numbers() {
+    fn authorized_operations_use_kafkas_bit_field() {
         let rights = rights(&[(ResourceType::Topic, "a", Operation::Write)]);
         assert_eq!(rights.operations(ResourceType::Topic, "a"), 1 << 4 | 1 << 8);
         assert_eq!(rights.operations(ResourceType::Topic, "b"), 0);

@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_that_are_no_certificate_are_refused() {
+    fn invalid_certificates_are_rejected() {
         for bytes in [&b""[..], b"\x30\x82", b"-----BEGIN CERTIFICATE-----"] {
             assert_eq!(Holder::of(bytes), Err(NoCertificate));
         }

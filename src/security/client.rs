@@ -28,9 +28,9 @@ pub enum Proof {
 #[derive(Debug)]
 pub enum Exchange {
     /// Everything was said with the first message.
-    Said,
+    Sent,
     Scram(Box<scram::Client>),
-    /// As [`Exchange::Said`], but the server may say why it refuses.
+    /// As [`Exchange::Sent`], but the server may say why it refuses.
     Bearer,
     Refused(Refused),
 }
@@ -50,7 +50,7 @@ impl Proof {
     #[must_use]
     pub fn begin(&self, nonce: &str) -> (Exchange, Vec<u8>) {
         match self {
-            Self::Plain(login) => (Exchange::Said, login.message()),
+            Self::Plain(login) => (Exchange::Sent, login.message()),
             Self::Scram { hash, user, password, by_token } => {
                 let (client, first) = scram::Client::begin(*hash, user, password.clone(), *by_token, nonce);
                 (Exchange::Scram(Box::new(client)), first)
@@ -67,8 +67,8 @@ impl Exchange {
     /// The server refuses, or is not who it says it is.
     pub fn answer(&mut self, message: &[u8]) -> Result<Option<Vec<u8>>, Refused> {
         match self {
-            Self::Said | Self::Bearer if message.is_empty() => Ok(None),
-            Self::Said => Err(Refused::new("the server sent an unexpected SASL challenge")),
+            Self::Sent | Self::Bearer if message.is_empty() => Ok(None),
+            Self::Sent => Err(Refused::new("the server sent an unexpected SASL challenge")),
             Self::Scram(client) => client.answer(message),
             Self::Bearer => {
                 let why = String::from_utf8_lossy(message);
@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_refused_bearer_says_that_it_has_understood_and_why_it_was_refused() {
+    fn a_rejected_bearer_acknowledges_the_error_and_reports_it() {
         let proof = Proof::Bearer { token: Secret::new("t"), extensions: Vec::new() };
         let (mut exchange, _) = proof.begin("n");
         assert_eq!(exchange.answer(crate::oauthbearer::INVALID_TOKEN), Ok(Some(b"\x01".to_vec())));

@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_is_written_says_the_same() {
+    fn a_generated_entry_round_trips() {
         let password = Secret::new("a\\t \"b\";\r\n /* \u{e4}");
         let entry = one(&scram_login("anna", &password));
         assert_eq!((&entry.module, entry.option("username")), (&Module::Scram, Some(&Secret::new("anna"))));
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_said_without_what_stands_there() {
+    fn errors_do_not_quote_the_configuration() {
         for (line, why) in [
             ("", "is empty"),
             ("/* x", "comment"),

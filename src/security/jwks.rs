@@ -78,26 +78,26 @@ impl Jwks {
         self.keys.iter().any(|key| key.id.as_deref() == Some(id))
     }
 
-    /// Checks that one of the keys has signed `said` by `algorithm`; where `id` names a key, that one.
+    /// Checks that one of the keys has signed `signing_input` by `algorithm`; where `id` names a key, that one.
     pub fn check(
         &self,
         algorithm: &str,
         id: Option<&str>,
-        said: &[u8],
+        signing_input: &[u8],
         signature: &[u8],
     ) -> Result<(), Refused> {
         let check = check_of(algorithm)
             .ok_or_else(|| Refused::new(format!("unsupported token signature algorithm {algorithm:?}")))?;
-        let is_meant = |key: &&Jwk| {
+        let is_match = |key: &&Jwk| {
             id.is_none_or(|id| key.id.as_deref() == Some(id))
                 && key.algorithm.as_deref().is_none_or(|only| only == algorithm)
         };
-        let mut meant = self.keys.iter().filter(is_meant).peekable();
-        if meant.peek().is_none() {
+        let mut candidates = self.keys.iter().filter(is_match).peekable();
+        if candidates.peek().is_none() {
             let named = id.map(|id| format!(" {id:?}")).unwrap_or_default();
             return Err(Refused::new(format!("the JWKS has no key{named} for {algorithm}")));
         }
-        if meant.any(|key| key.key.has_signed(&check, said, signature)) {
+        if candidates.any(|key| key.key.verifies(&check, signing_input, signature)) {
             return Ok(());
         }
         Err(Refused::new("invalid token signature"))
@@ -133,13 +133,14 @@ fn point(x: &[u8], y: &[u8]) -> Vec<u8> {
 }
 
 impl PublicKey {
-    fn has_signed(&self, check: &Check, said: &[u8], signature: &[u8]) -> bool {
+    fn verifies(&self, check: &Check, signing_input: &[u8], signature: &[u8]) -> bool {
         match (self, check) {
             (Self::Rsa { n, e }, Check::Rsa(parameters)) => {
-                RsaPublicKeyComponents { n, e }.verify(parameters, said, signature).is_ok()
+                RsaPublicKeyComponents { n, e }.verify(parameters, signing_input, signature).is_ok()
             }
             (Self::Curve(curve, point), Check::Curve(wanted, algorithm)) => {
-                curve == wanted && UnparsedPublicKey::new(*algorithm, point).verify(said, signature).is_ok()
+                curve == wanted
+                    && UnparsedPublicKey::new(*algorithm, point).verify(signing_input, signature).is_ok()
             }
             _ => false,
         }

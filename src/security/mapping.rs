@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn slashes_commas_and_backslashes_stand_within_rules() {
+    fn rules_may_contain_slashes_commas_and_backslashes() {
         let name = "CN=Tkac\\, Adam,OU=ITZ,DC=geodis,DC=cz";
         let rules = r"RULE:^CN=((\\, *|\w)+)(,.*|$)/$1/,DEFAULT";
         assert_eq!(map(rules, name).as_deref(), Some("Tkac\\, Adam"));
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_rule_is_refused() {
+    fn invalid_rules_are_rejected() {
         for rules in [
             "default",
             "DEFAUL",

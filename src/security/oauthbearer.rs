@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_message_is_read_as_it_is_written() {
+    fn a_message_round_trips() {
         let token = Secret::new("a.b.c");
         assert_eq!(Bearer::message(&token, &[]), b"n,,\x01auth=Bearer a.b.c\x01\x01");
         let extensions = [("logicalCluster".to_owned(), "lkc-1".to_owned())];

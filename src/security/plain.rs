@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_message_is_read_as_it_is_written() {
+    fn a_message_round_trips() {
         let login = Login { user: "tim".to_owned(), password: Secret::new("tan staaf tan staaf") };
         assert_eq!(login.message(), b"\0tim\0tan staaf tan staaf");
         assert_eq!(Login::read(&login.message()), Ok(login));
@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn cve_2017_12610_nobody_acts_as_somebody_else() {
+    fn cve_2017_12610_impersonation_is_rejected() {
         assert!(Login::read(b"tim\0tim\0secret").is_ok());
         let refused = Login::read(b"admin\0tim\0secret").unwrap_err();
         assert!(refused.0.contains("admin") && !refused.0.contains("secret"), "{refused}");

@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_principal_is_read_as_it_is_written() {
+    fn a_principal_round_trips() {
         for text in ["User:anna", "User:CN=anna,O=x:y", "Role:ops"] {
             assert_eq!(text.parse::<Principal>().unwrap().to_string(), text);
         }

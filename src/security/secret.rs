@@ -36,8 +36,8 @@ impl Secret {
     #[must_use]
     pub fn password_for(&self, purpose: &str) -> Self {
         let key = hmac::Key::new(hmac::HMAC_SHA256, self.0.as_bytes());
-        let drawn = hmac::sign(&key, purpose.as_bytes());
-        Self(URL_SAFE_NO_PAD.encode(&drawn.as_ref()[..PASSWORD_BYTES]))
+        let derived = hmac::sign(&key, purpose.as_bytes());
+        Self(URL_SAFE_NO_PAD.encode(&derived.as_ref()[..PASSWORD_BYTES]))
     }
 }
 

@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn an_id_and_its_hmac_log_in_and_one_that_is_gone_is_asked_the_same() {
+    fn a_token_authenticates_and_a_missing_one_gets_the_same_challenge() {
         let key = TokenKey::new("sesame");
         for hash in Hash::ALL {
             let log_in = |credential: Credential, is_known| {

@@ -13,7 +13,7 @@ use super::{GroupSpec, Partitions, Subscriber};
 struct Topic {
     partitions: i32,
     subscribers: i32,
-    handed_out: i32,
+    assigned_count: i32,
     served: i32,
 }
 
@@ -21,10 +21,10 @@ impl Topic {
     /// The run of the next subscriber.
     fn next_run(&mut self) -> std::ops::Range<i32> {
         let one_more = i32::from(self.served < self.partitions % self.subscribers);
-        let start = self.handed_out;
-        self.handed_out = start + self.partitions / self.subscribers + one_more;
+        let start = self.assigned_count;
+        self.assigned_count = start + self.partitions / self.subscribers + one_more;
         self.served += 1;
-        start..self.handed_out
+        start..self.assigned_count
     }
 }
 
@@ -32,7 +32,7 @@ pub(super) fn assign<'a>(group: &GroupSpec<'a>) -> BTreeMap<&'a str, Partitions>
     let mut topics: BTreeMap<Uuid, Topic> = BTreeMap::new();
     for id in group.members.values().flat_map(|member| member.topics.iter()) {
         let partitions = group.partition_count(*id);
-        let unserved = Topic { partitions, subscribers: 0, handed_out: 0, served: 0 };
+        let unserved = Topic { partitions, subscribers: 0, assigned_count: 0, served: 0 };
         topics.entry(*id).or_insert(unserved).subscribers += 1;
     }
     let mut members: Vec<_> = group.members.iter().collect();

@@ -33,46 +33,47 @@ pub(crate) fn assign(members: &[Subscriber<'_>], assignable: &Partitions) -> Vec
         let mut indexes = indexes.to_vec();
         indexes.sort_by_key(|index| assigned[*index].len());
         let before: Vec<&Partitions> = indexes.iter().map(|index| members[*index].assigned).collect();
-        for (index, hand) in indexes.into_iter().zip(deal(&before, &partitions)) {
-            assigned[index].extend(hand);
+        for (index, assignment) in indexes.into_iter().zip(distribute(&before, &partitions)) {
+            assigned[index].extend(assignment);
         }
     }
     assigned.into_iter().map(Partitions::from_iter).collect()
 }
 
 /// Deals the partitions of one pool out to members that had these `before`.
-fn deal(before: &[&Partitions], partitions: &[Partition]) -> Vec<Vec<Partition>> {
+fn distribute(before: &[&Partitions], partitions: &[Partition]) -> Vec<Vec<Partition>> {
     let sharing = before.len().div_ceil(partitions.len());
-    let seats = sharing * partitions.len();
-    let (quota, mut spare) = (seats / before.len(), seats % before.len());
-    let mut open = OpenSeats(partitions.iter().map(|partition| (*partition, sharing)).collect());
-    let mut hands = vec![Vec::new(); before.len()];
+    let slots = sharing * partitions.len();
+    let (quota, mut spare) = (slots / before.len(), slots % before.len());
+    let mut open = OpenSlots(partitions.iter().map(|partition| (*partition, sharing)).collect());
+    let mut assignments = vec![Vec::new(); before.len()];
     let mut former: Vec<_> = before.iter().map(|partitions| partitions.flat()).collect();
-    for (hand, former) in hands.iter_mut().zip(&mut former) {
-        hand.extend(former.filter(|partition| open.take(*partition)).take(quota));
+    for (assignment, former) in assignments.iter_mut().zip(&mut former) {
+        assignment.extend(former.filter(|partition| open.take(*partition)).take(quota));
     }
-    for (hand, former) in hands.iter_mut().zip(&mut former) {
+    for (assignment, former) in assignments.iter_mut().zip(&mut former) {
         if spare > 0
             && let Some(partition) = former.find(|partition| open.take(*partition))
         {
-            hand.push(partition);
+            assignment.push(partition);
             spare -= 1;
         }
     }
     // Round by round, so that a topic is spread over the members. The last round deals the spare seats.
     for size in 0..=quota {
-        for hand in hands.iter_mut().filter(|hand| hand.len() == size) {
-            let next = open.0.keys().copied().find(|partition| sharing == 1 || !hand.contains(partition));
-            hand.extend(next.filter(|partition| open.take(*partition)));
+        for assignment in assignments.iter_mut().filter(|assignment| assignment.len() == size) {
+            let next =
+                open.0.keys().copied().find(|partition| sharing == 1 || !assignment.contains(partition));
+            assignment.extend(next.filter(|partition| open.take(*partition)));
         }
     }
-    hands
+    assignments
 }
 
 /// How many more members each partition needs.
-struct OpenSeats(BTreeMap<Partition, usize>);
+struct OpenSlots(BTreeMap<Partition, usize>);
 
-impl OpenSeats {
+impl OpenSlots {
     /// Takes a seat at a partition, if one is open.
     fn take(&mut self, partition: Partition) -> bool {
         let Some(open) = self.0.get_mut(&partition) else { return false };
@@ -108,10 +109,10 @@ mod tests {
             before.resize(then, Partitions::default());
             let after = of_a(&before, partitions);
             for partition in 0..partitions {
-                let readers = after.iter().filter(|hand| hand.of(A).contains(&partition)).count();
+                let readers = after.iter().filter(|assignment| assignment.of(A).contains(&partition)).count();
                 assert_eq!(readers, then.div_ceil(partitions as usize), "{case}");
             }
-            let sizes = after.iter().map(|hand| hand.of(A).len());
+            let sizes = after.iter().map(|assignment| assignment.of(A).len());
             let (least, most) = (sizes.clone().min().unwrap(), sizes.max().unwrap());
             assert!(least >= 1 && most - least <= 1, "{case}");
             assert_eq!(of_a(&after, partitions), after, "{case}");
@@ -136,7 +137,7 @@ mod tests {
             |topics: &[Uuid]| Subscriber { instance_id: None, topics: topics.into(), assigned: &stale };
         let members = [member(&[A]), member(&[A, B]), member(&[B]), member(&[])];
         let after = assign(&members, &[(A, 0), (A, 2), (B, 0)].into_iter().collect());
-        let after: Vec<Vec<_>> = after.iter().map(|hand| hand.flat().collect()).collect();
+        let after: Vec<Vec<_>> = after.iter().map(|assignment| assignment.flat().collect()).collect();
         assert_eq!(after, [vec![(A, 0)], vec![(A, 2), (B, 0)], vec![(B, 0)], vec![]]);
     }
 }

@@ -63,7 +63,7 @@ fn assignments_are_those_of_kafka() {
 }
 
 /// xorshift: enough to vary inputs.
-fn draw(state: &mut u64, below: usize) -> usize {
+fn next_random(state: &mut u64, below: usize) -> usize {
     *state ^= *state << 13;
     *state ^= *state >> 7;
     *state ^= *state << 17;
@@ -87,13 +87,13 @@ fn spec<'a>(
 fn every_subscribed_partition_has_one_owner_and_stays_where_nothing_changed() {
     for seed in 1..400_u64 {
         let mut random = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        let counts: BTreeMap<Uuid, i32> = (1..=u8::try_from(1 + draw(&mut random, 5)).unwrap())
-            .map(|id| (topic(id), i32::try_from(1 + draw(&mut random, 8)).unwrap()))
+        let counts: BTreeMap<Uuid, i32> = (1..=u8::try_from(1 + next_random(&mut random, 5)).unwrap())
+            .map(|id| (topic(id), i32::try_from(1 + next_random(&mut random, 8)).unwrap()))
             .collect();
-        let ids: Vec<String> = (0..=draw(&mut random, 7)).map(|index| format!("m{index}")).collect();
+        let ids: Vec<String> = (0..=next_random(&mut random, 7)).map(|index| format!("m{index}")).collect();
         let topics: Vec<Vec<Uuid>> = ids
             .iter()
-            .map(|_| counts.keys().copied().filter(|_| draw(&mut random, 3) > 0).collect())
+            .map(|_| counts.keys().copied().filter(|_| next_random(&mut random, 3) > 0).collect())
             .collect();
         for assignor in [Assignor::Range, Assignor::Uniform] {
             let nothing = vec![Partitions::default(); ids.len()];
@@ -119,20 +119,23 @@ fn every_subscribed_partition_has_one_owner_and_stays_where_nothing_changed() {
 
 /// Members may be said to have anything: the same partition as another, one that is not there, too many, too few.
 #[test]
-fn whatever_members_are_said_to_have_each_partition_gets_one_owner_who_reads_it() {
+fn any_previous_assignment_yields_one_subscribed_owner_per_partition() {
     for seed in 1..2_000_u64 {
         let mut random = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        let counts: BTreeMap<Uuid, i32> = (1..=u8::try_from(1 + draw(&mut random, 4)).unwrap())
-            .map(|id| (topic(id), i32::try_from(draw(&mut random, 9)).unwrap()))
+        let counts: BTreeMap<Uuid, i32> = (1..=u8::try_from(1 + next_random(&mut random, 4)).unwrap())
+            .map(|id| (topic(id), i32::try_from(next_random(&mut random, 9)).unwrap()))
             .collect();
-        let ids: Vec<String> = (0..=draw(&mut random, 9)).map(|index| format!("m{index}")).collect();
+        let ids: Vec<String> = (0..=next_random(&mut random, 9)).map(|index| format!("m{index}")).collect();
         let all: Vec<Uuid> = counts.keys().copied().collect();
-        let alike = draw(&mut random, 2) == 0;
-        let mut some = || all.iter().copied().filter(|_| alike || draw(&mut random, 2) == 0).collect();
+        let alike = next_random(&mut random, 2) == 0;
+        let mut some = || all.iter().copied().filter(|_| alike || next_random(&mut random, 2) == 0).collect();
         let topics: Vec<Vec<Uuid>> = ids.iter().map(|_| some()).collect();
         let mut claim = || {
-            let any = (0..draw(&mut random, 30)).map(|_| {
-                (all[draw(&mut random, all.len())], i32::try_from(draw(&mut random, 12)).unwrap() - 1)
+            let any = (0..next_random(&mut random, 30)).map(|_| {
+                (
+                    all[next_random(&mut random, all.len())],
+                    i32::try_from(next_random(&mut random, 12)).unwrap() - 1,
+                )
             });
             any.collect::<Vec<_>>().into_iter().collect()
         };
@@ -155,7 +158,7 @@ fn whatever_members_are_said_to_have_each_partition_gets_one_owner_who_reads_it(
 }
 
 #[test]
-fn what_two_members_are_said_to_have_goes_to_one_and_what_is_not_there_to_none() {
+fn duplicate_and_missing_partitions_in_the_previous_assignment_are_dropped() {
     let counts = BTreeMap::from([(topic(1), 4)]);
     let ids = ["a".to_owned(), "b".to_owned(), "c".to_owned()];
     let had = [partitions("1=0,1"), partitions("1=0,1,2"), partitions("1=2,3,9")];
@@ -171,7 +174,7 @@ fn what_two_members_are_said_to_have_goes_to_one_and_what_is_not_there_to_none()
 }
 
 #[test]
-fn topics_without_partitions_given_are_refused() {
+fn topics_without_a_partition_count_are_rejected() {
     let nothing = Partitions::default();
     let member = Subscriber { instance_id: None, topics: [topic(1)].into(), assigned: &nothing };
     let group = GroupSpec {

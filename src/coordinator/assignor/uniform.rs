@@ -28,8 +28,8 @@ pub(super) fn assign<'a>(group: &GroupSpec<'a>) -> Result<BTreeMap<&'a str, Part
     let total = usize::try_from(total).unwrap_or(0);
     let mut kept = keep_within_quota(group, &topics, total, &mut open);
     let mut left = open.partitions.into_iter();
-    for (member, room) in open.members {
-        for (topic, partition) in left.by_ref().take(room) {
+    for (member, capacity) in open.members {
+        for (topic, partition) in left.by_ref().take(capacity) {
             kept.entry(member).or_default().entry(topic).or_default().insert(partition);
         }
     }

@@ -47,14 +47,14 @@ impl Counts {
 
 /// Who reads a topic: so many members by its name, so many patterns.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Readers {
+pub(crate) struct Subscribers {
     pub(crate) by_name: usize,
     pub(crate) by_regex: usize,
 }
 
 /// The topics that somebody reads.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Topics(BTreeMap<Str, Readers>);
+pub(crate) struct Topics(BTreeMap<Str, Subscribers>);
 
 impl Topics {
     /// The names.
@@ -63,7 +63,7 @@ impl Topics {
     }
 
     /// Who reads each.
-    pub(crate) fn readers(&self) -> impl Iterator<Item = Readers> {
+    pub(crate) fn subscribers(&self) -> impl Iterator<Item = Subscribers> {
         self.0.values().copied()
     }
 
@@ -73,15 +73,15 @@ impl Topics {
     }
 
     /// Changes who reads a topic.
-    pub(crate) fn change(&mut self, topic: &Str, change: impl FnOnce(&mut Readers)) {
-        let mut readers = self.0.get(topic).copied().unwrap_or_default();
-        change(&mut readers);
-        if readers == Readers::default() {
+    pub(crate) fn change(&mut self, topic: &Str, change: impl FnOnce(&mut Subscribers)) {
+        let mut subscribers = self.0.get(topic).copied().unwrap_or_default();
+        change(&mut subscribers);
+        if subscribers == Subscribers::default() {
             self.0.remove(topic);
         } else if let Some(entry) = self.0.get_mut(topic) {
-            *entry = readers;
+            *entry = subscribers;
         } else {
-            self.0.insert(topic.clone(), readers);
+            self.0.insert(topic.clone(), subscribers);
         }
     }
 }

@@ -8,7 +8,7 @@ mod metadata_hash;
 mod share;
 
 pub use classic::{ClassicGroup, ClassicMember, ClassicProtocol, ClassicState, InitialDelay};
-pub(super) use classic::{Join, refused_join, refused_sync};
+pub(super) use classic::{Join, join_error, sync_error};
 pub use consumer::ConsumerGroup;
 use klamm_protocol::Str;
 pub use share::{ShareGroup, StateChange, StateErrand, StateReport};

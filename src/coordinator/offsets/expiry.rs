@@ -31,7 +31,7 @@ impl State {
         let (now_ms, retention_ms) = (step.now.wall_ms, step.settings.offsets_retention_ms);
         if let Some(since) = retention_of(group) {
             let is_expired = |topic: &Str, partition: i32, committed: &Committed| {
-                is_over(committed, since, now_ms, retention_ms)
+                has_expired(committed, since, now_ms, retention_ms)
                     && !group.is_subscribed_to(topic)
                     && !self.offsets.is_pending(group_id, topic, partition)
             };
@@ -47,12 +47,12 @@ impl State {
             Some(Group::Share(_) | Group::Foreign(_)) | None => false,
         };
         if is_empty && self.offsets.of_group(group_id).is_none() && !self.offsets.has_pending(group_id) {
-            self.forget_group(step, group_id);
+            self.write_group_tombstones(step, group_id);
         }
     }
 
     /// Topics of these names are gone, and their offsets with them.
-    pub(crate) fn forget_topics(&mut self, step: &mut Step<'_>, gone: &BTreeSet<Str>) {
+    pub(crate) fn delete_topic_offsets(&mut self, step: &mut Step<'_>, gone: &BTreeSet<Str>) {
         if gone.is_empty() {
             return;
         }
@@ -83,7 +83,7 @@ fn retention_of_classic(group: &ClassicGroup) -> Option<Since> {
     }
 }
 
-fn is_over(committed: &Committed, since: Since, now_ms: i64, retention_ms: i64) -> bool {
+fn has_expired(committed: &Committed, since: Since, now_ms: i64, retention_ms: i64) -> bool {
     if committed.expire_timestamp_ms != -1 {
         return now_ms >= committed.expire_timestamp_ms;
     }

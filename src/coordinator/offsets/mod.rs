@@ -59,16 +59,16 @@ pub(super) struct Offsets {
     /// By the producer of the open transaction.
     pending: BTreeMap<i64, HashMap<Str, GroupOffsets>>,
     /// The place of the newest record.
-    last_place: i64,
+    last_position: i64,
 }
 
 impl Offsets {
     /// Where a record stands among the others. Those that are on their way to the log follow each other behind all that
     /// were read from it.
-    fn place(&mut self, record_offset: i64) -> i64 {
-        let place = if record_offset == NEWEST { self.last_place + 1 } else { record_offset };
-        self.last_place = self.last_place.max(place);
-        place
+    fn position(&mut self, record_offset: i64) -> i64 {
+        let position = if record_offset == NEWEST { self.last_position + 1 } else { record_offset };
+        self.last_position = self.last_position.max(position);
+        position
     }
 
     /// Makes one record hold, `record_offset` being its place in the log.
@@ -78,9 +78,9 @@ impl Offsets {
         value: Option<&OffsetCommitValue>,
         record_offset: i64,
     ) {
-        let place = self.place(record_offset);
+        let position = self.position(record_offset);
         match value {
-            Some(value) => insert(&mut self.groups, key, Committed::new(value, place)),
+            Some(value) => insert(&mut self.groups, key, Committed::new(value, position)),
             None => {
                 remove(&mut self.groups, key);
                 for groups in self.pending.values_mut() {
@@ -99,9 +99,9 @@ impl Offsets {
         value: &OffsetCommitValue,
         record_offset: i64,
     ) {
-        let place = self.place(record_offset);
+        let position = self.position(record_offset);
         let groups = self.pending.entry(producer_id).or_default();
-        insert(groups, key, Committed::new(value, place));
+        insert(groups, key, Committed::new(value, position));
     }
 
     /// The producer's transaction has ended. An offset that was committed meanwhile without one stays.
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn offsets_of_a_transaction_count_once_it_is_committed_and_not_over_later_ones() {
+    fn transactional_offsets_apply_on_commit_without_overwriting_later_ones() {
         let mut offsets = Offsets::default();
         offsets.apply_pending(7, &key(0), &value(10), 100);
         offsets.apply_pending(7, &key(1), &value(10), 101);

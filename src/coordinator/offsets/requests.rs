@@ -21,7 +21,7 @@ use klamm_protocol::{ErrorCode, Str};
 use klamm_types::Uuid;
 
 use super::Committed;
-use crate::exchange::Refusal;
+use crate::api::ApiError;
 use crate::group::{ClassicState, Group};
 use crate::partition::is_group_id;
 use crate::records::GroupRecord;
@@ -43,20 +43,20 @@ impl State {
         version: i16,
         request: &OffsetCommitRequest,
     ) -> OffsetCommitResponse {
-        let refused = match self.check_commit(step.image, version, request) {
+        let rejected = match self.check_commit(step.image, version, request) {
             Err(code) => code,
             Ok(()) if commit_size(request) > step.record_bytes_max => ErrorCode::InvalidCommitOffsetSize,
             Ok(()) => ErrorCode::None,
         };
-        if refused.is_ok()
+        if rejected.is_ok()
             && let Some(Group::Classic(group)) = self.groups.get(&request.group_id)
             && matches!(group.state, ClassicState::Stable | ClassicState::PreparingRebalance)
         {
             group.renew_session(step, &request.member_id);
         }
-        answer_commit(request, |topic, partition| {
-            if refused != ErrorCode::None {
-                return refused;
+        commit_response(request, |topic, partition| {
+            if rejected != ErrorCode::None {
+                return rejected;
             }
             match offset_record(step, request, topic, partition) {
                 Ok((key, value)) => {
@@ -110,13 +110,13 @@ impl State {
             Some(Group::Classic(known)) => known.state != ClassicState::Dead,
             Some(Group::Share(_) | Group::Foreign(_)) | None => false,
         };
-        let Some(asked) = &group.topics else {
+        let Some(requested) = &group.topics else {
             if is_readable {
                 response.topics = self.all_offsets(&group.group_id, require_stable);
             }
             return response;
         };
-        let topics = asked.iter().map(|topic| OffsetFetchResponseTopics {
+        let topics = requested.iter().map(|topic| OffsetFetchResponseTopics {
             name: topic.name.clone(),
             topic_id: topic.topic_id,
             partitions: topic
@@ -181,11 +181,8 @@ impl State {
         step: &mut Step<'_>,
         request: &OffsetDeleteRequest,
     ) -> OffsetDeleteResponse {
-        if let Err(refusal) = self.check_delete(&request.group_id) {
-            return OffsetDeleteResponse {
-                error_code: refusal.code.code(),
-                ..OffsetDeleteResponse::default()
-            };
+        if let Err(error) = self.check_delete(&request.group_id) {
+            return OffsetDeleteResponse { error_code: error.code.code(), ..OffsetDeleteResponse::default() };
         }
         let mut topics = Vec::with_capacity(request.topics.len());
         for topic in &request.topics {
@@ -210,7 +207,7 @@ impl State {
         OffsetDeleteResponse { topics, ..OffsetDeleteResponse::default() }
     }
 
-    fn check_delete(&self, group_id: &Str) -> Result<(), Refusal> {
+    fn check_delete(&self, group_id: &Str) -> Result<(), ApiError> {
         match self.groups.get(group_id) {
             _ if !is_group_id(group_id) => Err(ErrorCode::InvalidGroupId.into()),
             None | Some(Group::Share(_) | Group::Foreign(_)) => Err(ErrorCode::GroupIdNotFound.into()),
@@ -231,7 +228,7 @@ fn is_of_topic(committed: &Committed, topic_id: Uuid) -> bool {
 }
 
 /// Answers for each partition with the code that `commit` gives it.
-pub(super) fn answer_commit(
+pub(super) fn commit_response(
     request: &OffsetCommitRequest,
     mut commit: impl FnMut(&OffsetCommitRequestTopic, &OffsetCommitRequestPartition) -> ErrorCode,
 ) -> OffsetCommitResponse {
@@ -291,8 +288,8 @@ pub(super) fn offset_record(
 pub(super) fn commit_size(request: &OffsetCommitRequest) -> usize {
     let topic = |topic: &OffsetCommitRequestTopic| {
         let partition = |partition: &OffsetCommitRequestPartition| {
-            let note = partition.committed_metadata.as_ref().map_or(0, |note| note.len());
-            RECORD_OVERHEAD + request.group_id.len() + topic.name.len() + note
+            let metadata = partition.committed_metadata.as_ref().map_or(0, |metadata| metadata.len());
+            RECORD_OVERHEAD + request.group_id.len() + topic.name.len() + metadata
         };
         topic.partitions.iter().map(partition).sum::<usize>()
     };

@@ -5,14 +5,14 @@ use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::offset_commit_request::OffsetCommitRequest;
 use klamm_protocol::messages::offset_commit_response::OffsetCommitResponse;
 
-use super::requests::{answer_commit, commit_size, offset_record};
-use crate::exchange::TransactionalCommit;
+use super::requests::{commit_response, commit_size, offset_record};
+use crate::api::TransactionalCommit;
 use crate::group::{ClassicState, Group};
 use crate::state::State;
 use crate::step::Step;
 
 /// From this version of TxnOffsetCommit on a group or an epoch that is not there is told from a generation that is not.
-const ERRORS_OF_THEIR_OWN_FROM: i16 = 6;
+const SPECIFIC_ERRORS_FROM: i16 = 6;
 /// OffsetCommit's first version for members of the consumer protocol; TxnOffsetCommit takes them in every version.
 const ANY_MEMBER: i16 = i16::MAX;
 
@@ -25,15 +25,15 @@ impl State {
         commit: &TransactionalCommit,
     ) -> OffsetCommitResponse {
         let TransactionalCommit { producer_id, producer_epoch, request } = commit;
-        let refused = match self.check_transactional_commit(step.image, version, request) {
+        let rejected = match self.check_transactional_commit(step.image, version, request) {
             Err(code) => code,
             Ok(()) if commit_size(request) > step.record_bytes_max => ErrorCode::InvalidCommitOffsetSize,
             Ok(()) => ErrorCode::None,
         };
         step.effects.producer = Some((*producer_id, *producer_epoch));
-        answer_commit(request, |topic, partition| {
-            if refused != ErrorCode::None {
-                return refused;
+        commit_response(request, |topic, partition| {
+            if rejected != ErrorCode::None {
+                return rejected;
             }
             match offset_record(step, request, topic, partition) {
                 Ok((key, value)) => {
@@ -56,8 +56,8 @@ impl State {
         let (instance_id, generation) =
             (request.group_instance_id.as_ref(), request.generation_id_or_member_epoch);
         let is_anonymous = generation < 0 && request.member_id.is_empty() && instance_id.is_none();
-        let of_old = |code| match code {
-            ErrorCode::StaleMemberEpoch if version < ERRORS_OF_THEIR_OWN_FROM => ErrorCode::IllegalGeneration,
+        let for_old_versions = |code| match code {
+            ErrorCode::StaleMemberEpoch if version < SPECIFIC_ERRORS_FROM => ErrorCode::IllegalGeneration,
             code => code,
         };
         match self.groups.get(&request.group_id) {
@@ -71,10 +71,10 @@ impl State {
                 group.check_generation(&request.member_id, instance_id, generation)
             }
             Some(Group::Consumer(group)) => {
-                group.check_offset_commit(image, ANY_MEMBER, request).map_err(of_old)
+                group.check_offset_commit(image, ANY_MEMBER, request).map_err(for_old_versions)
             }
             None if generation < 0 => Ok(()),
-            None if version >= ERRORS_OF_THEIR_OWN_FROM => Err(ErrorCode::GroupIdNotFound),
+            None if version >= SPECIFIC_ERRORS_FROM => Err(ErrorCode::GroupIdNotFound),
             None => Err(ErrorCode::IllegalGeneration),
         }
     }
@@ -113,15 +113,15 @@ mod tests {
     fn handle(shard: &mut Shard, version: i16, request: Request) -> (Answer, Effects) {
         let (image, settings) = (Arc::new(Image::default()), GroupSettings::default());
         let mut draw_id = || Uuid::ZERO;
-        let around = Surroundings {
+        let context = Surroundings {
             now: Now::default(),
             image: &image,
             settings: &settings,
             record_bytes_max: 1 << 20,
             draw_id: &mut draw_id,
         };
-        let asked = Asked { token: Token(0), client: Client::default(), version, request };
-        let mut effects = shard.handle(around, asked);
+        let requested = Asked { token: Token(0), client: Client::default(), version, request };
+        let mut effects = shard.handle(context, requested);
         let (_, answer) = effects.answers.remove(0);
         (answer, effects)
     }
@@ -165,17 +165,17 @@ mod tests {
             topics: Some(vec![topic]),
             ..OffsetFetchRequestGroup::default()
         };
-        let mut ask = |require_stable| {
+        let mut send = |require_stable| {
             let request = Request::OffsetFetch { group: group.clone(), require_stable };
             let (answer, _) = handle(shard, 10, request);
             let Answer::OffsetFetch(response) = answer else { panic!("{answer:?}") };
             response.topics[0].partitions[0].clone()
         };
-        (ask(false).committed_offset, ErrorCode::from_wire(ask(true).error_code))
+        (send(false).committed_offset, ErrorCode::from_wire(send(true).error_code))
     }
 
     #[test]
-    fn offsets_of_a_transaction_hold_with_its_commit_and_are_unstable_before() {
+    fn transactional_offsets_are_unstable_until_the_commit() {
         for commits in [true, false] {
             let mut shard = Shard::new();
             handle(&mut shard, 8, Request::OffsetCommit(commit("g", 5)));
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plain_commit_after_the_transactions_stays_when_that_ends() {
+    fn a_later_plain_commit_survives_the_end_of_the_transaction() {
         let mut shard = Shard::new();
         in_transaction(&mut shard, 3, commit("g", 10));
         handle(&mut shard, 8, Request::OffsetCommit(commit("g", 12)));
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn deleting_an_offset_deletes_what_a_transaction_was_about_to_make_of_it() {
+    fn deleting_an_offset_deletes_its_pending_commit() {
         let mut shard = Shard::new();
         in_transaction(&mut shard, 3, commit("g", 10));
         let partition = OffsetDeleteRequestPartition::default();
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn who_says_that_it_is_a_member_has_to_be_one_in_every_version() {
+    fn a_member_id_is_validated_in_every_version() {
         let mut shard = Shard::new();
         classic(&mut shard);
         consumer(&mut shard);

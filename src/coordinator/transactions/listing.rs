@@ -16,20 +16,20 @@ use super::transaction::Status;
 /// Compiled patterns may be this large.
 const PATTERN_SIZE_MAX: usize = 1 << 20;
 /// States that Kafka names and that no transaction here is ever seen in.
-const PASSING_STATES: [&str; 2] = ["Dead", "PrepareEpochFence"];
+const TRANSIENT_STATES: [&str; 2] = ["Dead", "PrepareEpochFence"];
 
 impl State {
     pub(super) fn describe(&self, id: &Str) -> TransactionState {
-        let refused = |code: ErrorCode| TransactionState {
+        let rejected = |code: ErrorCode| TransactionState {
             error_code: code.code(),
             transactional_id: id.clone(),
             ..TransactionState::default()
         };
         if id.is_empty() {
-            return refused(ErrorCode::InvalidRequest);
+            return rejected(ErrorCode::InvalidRequest);
         }
         let Some(transaction) = self.transactions.get(id) else {
-            return refused(ErrorCode::TransactionalIdNotFound);
+            return rejected(ErrorCode::TransactionalIdNotFound);
         };
         let mut topics: Vec<TopicData> = Vec::new();
         for (topic, partition) in &transaction.partitions {
@@ -66,7 +66,8 @@ impl State {
         };
         let status_of = |name: &Str| Status::ALL.into_iter().find(|status| status.name() == name.as_str());
         let states: BTreeSet<Status> = request.state_filters.iter().filter_map(status_of).collect();
-        let is_unknown = |name: &&Str| status_of(name).is_none() && !PASSING_STATES.contains(&name.as_str());
+        let is_unknown =
+            |name: &&Str| status_of(name).is_none() && !TRANSIENT_STATES.contains(&name.as_str());
         let now_ms = step.now_ms();
         let chosen = self.transactions.iter().filter(|(id, transaction)| {
             let producers = &request.producer_id_filters;

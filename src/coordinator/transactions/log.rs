@@ -33,7 +33,7 @@ pub fn replay(shard: &mut Shard, bytes: &Bytes, from: Offset) -> Result<Offset, 
             Ok(decoded) => shard.replay(&decoded),
             Err(error) => {
                 warn!(offset = record.offset.0, "ignored a malformed record of __transaction_state: {error}");
-                shard.pass_over();
+                shard.skip_record();
             }
         }
     })

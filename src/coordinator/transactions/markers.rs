@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use klamm_protocol::Str;
 use klamm_types::{ProducerEpoch, ProducerId};
 
-use super::exchange::{Marked, Marker, MarkerId, MarkerResult, Partition};
-use super::state::{Marking, State, Step};
+use super::api::{Marked, Marker, MarkerId, MarkerResult, Partition};
+use super::state::{PendingMarkers, State, Step};
 use super::transaction::{Status, Transaction};
 
 /// How long a marker that a partition could not take rests before it is sent again.
@@ -18,25 +18,27 @@ impl Step<'_> {
     /// by this image, knows of every topic that a committed record of its predecessors names.
     pub(super) fn existing(&self, partitions: &BTreeSet<Partition>) -> BTreeSet<Partition> {
         let exists =
-            |(topic, partition): &&Partition| self.around.image.partition(topic, *partition).is_some();
+            |(topic, partition): &&Partition| self.context.image.partition(topic, *partition).is_some();
         partitions.iter().filter(exists).cloned().collect()
     }
 }
 
 impl State {
     /// Sends the markers of a transaction that has just been prepared, or was found so.
-    pub(super) fn begin_marking(&mut self, step: &mut Step<'_>, id: &Str, partitions: BTreeSet<Partition>) {
+    pub(super) fn send_markers(&mut self, step: &mut Step<'_>, id: &Str, partitions: BTreeSet<Partition>) {
         self.last_marker += 1;
         let marker_id = MarkerId(self.last_marker);
         if let Some(transaction) = self.transactions.get(id) {
             step.effects.markers.push(marker(step, id, marker_id, transaction, &partitions));
         }
-        self.marking
-            .insert(id.detached(), Marking { id: marker_id, left: partitions, retry: BTreeSet::new() });
+        self.pending_markers.insert(
+            id.detached(),
+            PendingMarkers { id: marker_id, left: partitions, retry: BTreeSet::new() },
+        );
     }
 
     /// Goes on with every transaction whose end stands in the log and may not have been told.
-    pub(super) fn resume(&mut self, step: &mut Step<'_>) {
+    pub(super) fn resume_prepared(&mut self, step: &mut Step<'_>) {
         let prepared = self.transactions.iter().filter(|(_, transaction)| transaction.status.is_prepared());
         let mut prepared: Vec<Str> = prepared.map(|(id, _)| id.clone()).collect();
         prepared.sort_unstable();
@@ -44,79 +46,82 @@ impl State {
             let Some(transaction) = self.transactions.get(&id) else { continue };
             let partitions = step.existing(&transaction.partitions);
             if partitions.is_empty() {
-                self.complete(step, &id);
+                self.complete_commit_or_abort(step, &id);
             } else {
-                self.begin_marking(step, &id, partitions);
+                self.send_markers(step, &id, partitions);
             }
         }
     }
 
     /// Takes note of what became of a marker.
-    pub(super) fn marked(&mut self, step: &mut Step<'_>, marked: &Marked) {
+    pub(super) fn on_marker_response(&mut self, step: &mut Step<'_>, marked: &Marked) {
         let id = &marked.transactional_id;
         // A result that came late, of a transaction before this one, says nothing about it.
-        let Some(marking) = self.marking.get_mut(id).filter(|marking| marking.id == marked.id) else {
+        let Some(pending_markers) =
+            self.pending_markers.get_mut(id).filter(|pending_markers| pending_markers.id == marked.id)
+        else {
             return;
         };
-        let had_retries = !marking.retry.is_empty();
+        let had_retries = !pending_markers.retry.is_empty();
         for (partition, result) in &marked.results {
             match result {
                 MarkerResult::Written | MarkerResult::Over => {
-                    marking.left.remove(partition);
-                    marking.retry.remove(partition);
+                    pending_markers.left.remove(partition);
+                    pending_markers.retry.remove(partition);
                 }
-                MarkerResult::Retry if marking.left.contains(partition) => {
-                    marking.retry.insert(partition.clone());
+                MarkerResult::Retry if pending_markers.left.contains(partition) => {
+                    pending_markers.retry.insert(partition.clone());
                 }
                 MarkerResult::Retry => {}
             }
         }
-        if marking.left.is_empty() {
-            self.complete(step, id);
-        } else if !had_retries && !marking.retry.is_empty() {
-            self.retries.insert((step.around.now.timer_ms.saturating_add(RETRY_MS), id.detached()));
+        if pending_markers.left.is_empty() {
+            self.complete_commit_or_abort(step, id);
+        } else if !had_retries && !pending_markers.retry.is_empty() {
+            self.retries.insert((step.context.now.timer_ms.saturating_add(RETRY_MS), id.detached()));
         }
     }
 
     /// Sends again what is due.
     pub(super) fn retry_markers(&mut self, step: &mut Step<'_>) {
         while let Some((at_ms, _)) = self.retries.first()
-            && *at_ms <= step.around.now.timer_ms
+            && *at_ms <= step.context.now.timer_ms
         {
             let Some((_, id)) = self.retries.pop_first() else { return };
-            let (Some(marking), Some(transaction)) = (self.marking.get_mut(&id), self.transactions.get(&id))
+            let (Some(pending_markers), Some(transaction)) =
+                (self.pending_markers.get_mut(&id), self.transactions.get(&id))
             else {
                 continue;
             };
-            let again = std::mem::take(&mut marking.retry);
+            let again = std::mem::take(&mut pending_markers.retry);
             if !again.is_empty() {
-                step.effects.markers.push(marker(step, &id, marking.id, transaction, &again));
+                step.effects.markers.push(marker(step, &id, pending_markers.id, transaction, &again));
             }
         }
     }
 
     /// Topics of these names are gone: nobody is left there to be told.
-    pub(super) fn forget_topics(&mut self, step: &mut Step<'_>, gone: &BTreeSet<Str>) {
-        if gone.is_empty() {
+    pub(super) fn on_topics_deleted(&mut self, step: &mut Step<'_>, deleted_topics: &BTreeSet<Str>) {
+        if deleted_topics.is_empty() {
             return;
         }
         let mut finished = Vec::new();
-        for (id, marking) in &mut self.marking {
-            marking.left.retain(|(topic, _)| !gone.contains(topic));
-            marking.retry.retain(|(topic, _)| !gone.contains(topic));
-            if marking.left.is_empty() {
+        for (id, pending_markers) in &mut self.pending_markers {
+            pending_markers.left.retain(|(topic, _)| !deleted_topics.contains(topic));
+            pending_markers.retry.retain(|(topic, _)| !deleted_topics.contains(topic));
+            if pending_markers.left.is_empty() {
                 finished.push(id.clone());
             }
         }
         finished.sort_unstable();
         for id in finished {
-            self.complete(step, &id);
+            self.complete_commit_or_abort(step, &id);
         }
     }
 
     /// Every partition knows.
-    fn complete(&mut self, step: &mut Step<'_>, id: &Str) {
-        self.marking.remove(id);
+    fn complete_commit_or_abort(&mut self, step: &mut Step<'_>, id: &Str) {
+        self.pending_markers.remove(id);
         let Some(transaction) = self.transactions.get(id) else { return };
         let completed = transaction.completed(step.now_ms());
         self.write(step, id, Some(completed));
@@ -135,7 +140,7 @@ fn marker(
         transactional_id: id.detached(),
         producer_id: ProducerId(transaction.producer_id),
         producer_epoch: ProducerEpoch(transaction.producer_epoch),
-        coordinator_epoch: step.around.coordinator_epoch,
+        coordinator_epoch: step.context.coordinator_epoch,
         commits: transaction.status == Status::PrepareCommit,
         transaction_version: transaction.client_version,
         partitions: partitions.iter().cloned().collect(),

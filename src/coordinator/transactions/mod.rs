@@ -22,22 +22,22 @@
 //! | file | what it is |
 //! |---|---|
 //! | `shard` | one partition's transactions; requests to functions |
-//! | `exchange` | requests, answers, markers, what a step may look at |
-//! | `refusal` | answers that say no, error codes by version of the request |
+//! | `api` | requests, answers, markers, what a step may look at |
+//! | `errors` | answers that say no, error codes by version of the request |
 //! | `transaction` | a transactional id's state, as its record has it |
 //! | `state` | all of a shard's, what is due, and which markers are on their way |
-//! | `init`, `partitions`, `ending`, `markers`, `listing` | what is asked, one file each |
+//! | `init_producer_id`, `partitions`, `end_txn`, `markers`, `listing` | what is asked, one file each |
 //! | `records`, `log` | what stands in the log |
 
-mod ending;
-mod exchange;
-mod init;
+mod add_partitions;
+mod api;
+mod end_txn;
+mod errors;
+mod init_producer_id;
 mod listing;
 mod log;
 mod markers;
-mod partitions;
 mod records;
-mod refusal;
 mod shard;
 mod state;
 mod transaction;
@@ -45,14 +45,14 @@ mod transaction;
 #[cfg(test)]
 mod tests;
 
-pub use exchange::{
+pub use add_partitions::{join_results, split_request};
+pub use api::{
     Answer, Asked, Effects, Marked, Marker, MarkerId, MarkerResult, Partition, Request, Surroundings,
 };
+pub use errors::append_error;
 pub use klamm_config::TransactionSettings;
 pub use log::{batches_of, replay};
-pub use partitions::{join_results, split_request};
 pub use records::{RecordError, TransactionRecord};
-pub use refusal::append_error;
 pub use shard::Shard;
 pub use transaction::{Status, Transaction};
 

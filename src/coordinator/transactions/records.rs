@@ -8,7 +8,7 @@ use klamm_protocol::{DecodeError, EncodeError, Str};
 use thiserror::Error;
 
 use super::transaction::{NO_ID, Transaction};
-use crate::records::{lead, read, write};
+use crate::records::{prefix, read, write};
 
 /// The one version of the key.
 const KEY_VERSION: i16 = 0;
@@ -68,7 +68,7 @@ impl TransactionRecord {
     /// Reads what a record of the log says.
     pub fn decode(key: Option<&Bytes>, value: Option<&Bytes>) -> Result<Self, RecordError> {
         let key = key.ok_or(RecordError::NoKey)?;
-        let key_version = lead(key).ok_or(RecordError::NoKey)?;
+        let key_version = prefix(key).ok_or(RecordError::NoKey)?;
         if key_version != KEY_VERSION {
             return Ok(Self::Unread { version: key_version });
         }
@@ -76,7 +76,7 @@ impl TransactionRecord {
         let Some(value) = value else {
             return Ok(Self::Transaction { transactional_id, transaction: None, version: 0 });
         };
-        let version = lead(value).ok_or(RecordError::NoVersion)?;
+        let version = prefix(value).ok_or(RecordError::NoVersion)?;
         if !(0..=FLEXIBLE).contains(&version) {
             return Ok(Self::Unread { version });
         }

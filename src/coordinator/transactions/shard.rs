@@ -1,7 +1,7 @@
 //! One partition of `__transaction_state`, coordinated: requests, time and the cluster's changes in; records, answers
 //! and markers out.
 
-use super::exchange::{Answer, Asked, Effects, Marked, Request, Surroundings};
+use super::api::{Answer, Asked, Effects, Marked, Request, Surroundings};
 use super::records::TransactionRecord;
 use super::state::{NoProducerId, State, Step};
 use super::transaction::Transaction;
@@ -35,21 +35,21 @@ impl Shard {
     }
 
     /// Counts a record that could not be read.
-    pub(super) fn pass_over(&mut self) {
+    pub(super) fn skip_record(&mut self) {
         self.state.unread += 1;
     }
 
     /// Everything has been replayed: transactions that were prepared are completed.
-    pub fn loaded(&mut self, around: Surroundings<'_>) -> Effects {
+    pub fn loaded(&mut self, context: Surroundings<'_>) -> Effects {
         // Markers are never called as those of an earlier shard of this partition were.
-        self.state.last_marker = (around.now.timer_ms.max(0) as u64) << 20;
-        self.step(around, State::resume)
+        self.state.last_marker = (context.now.timer_ms.max(0) as u64) << 20;
+        self.step(context, State::resume_prepared)
     }
 
     /// Answers a request.
-    pub fn handle(&mut self, around: Surroundings<'_>, asked: Asked) -> Effects {
-        self.step(around, |state, step| match state.handle(step, &asked) {
-            Ok(answer) => step.effects.answers.push((asked.token, answer)),
+    pub fn handle(&mut self, context: Surroundings<'_>, asked: Asked) -> Effects {
+        self.step(context, |state, step| match state.handle(step, &asked) {
+            Ok(response) => step.effects.answers.push((asked.token, response)),
             Err(NoProducerId) => {
                 step.effects.needs_producer_ids = true;
                 step.effects.again.push(asked);
@@ -58,10 +58,10 @@ impl Shard {
     }
 
     /// What became of markers. Several results make one batch.
-    pub fn marked(&mut self, around: Surroundings<'_>, results: &[Marked]) -> Effects {
-        self.step(around, |state, step| {
+    pub fn marked(&mut self, context: Surroundings<'_>, results: &[Marked]) -> Effects {
+        self.step(context, |state, step| {
             for marked in results {
-                state.marked(step, marked);
+                state.on_marker_response(step, marked);
             }
         })
     }
@@ -83,16 +83,16 @@ impl Shard {
     }
 
     /// Does what is due; `None` where nothing is.
-    pub fn tick(&mut self, around: Surroundings<'_>) -> Option<Effects> {
-        self.note_clocks(&around);
-        let Now { timer_ms, .. } = around.now;
+    pub fn tick(&mut self, context: Surroundings<'_>) -> Option<Effects> {
+        self.record_clocks(&context);
+        let Now { timer_ms, .. } = context.now;
         if self.next_deadline_ms()? > timer_ms {
             return None;
         }
         let aborts = self.next_abort_ms().is_some_and(|at_ms| at_ms <= timer_ms);
-        let effects = self.step(around, |state, step| {
+        let effects = self.step(context, |state, step| {
             state.retry_markers(step);
-            if aborts && state.abort_overdue(step) == Err(NoProducerId) {
+            if aborts && state.abort_timed_out(step) == Err(NoProducerId) {
                 step.effects.needs_producer_ids = true;
             }
         });
@@ -103,13 +103,13 @@ impl Shard {
     }
 
     /// Forgets ids that nobody has used for long.
-    pub fn expire(&mut self, around: Surroundings<'_>) -> Effects {
-        self.step(around, State::expire)
+    pub fn expire(&mut self, context: Surroundings<'_>) -> Effects {
+        self.step(context, State::expire)
     }
 
     /// The cluster has changed.
-    pub fn follow(&mut self, around: Surroundings<'_>, changes: &TopicChanges) -> Effects {
-        self.step(around, |state, step| state.forget_topics(step, &changes.gone))
+    pub fn follow(&mut self, context: Surroundings<'_>, changes: &TopicChanges) -> Effects {
+        self.step(context, |state, step| state.on_topics_deleted(step, &changes.gone))
     }
 
     /// How many transactional ids there are.
@@ -130,14 +130,14 @@ impl Shard {
         self.state.transactions.get(transactional_id)
     }
 
-    fn note_clocks(&mut self, around: &Surroundings<'_>) {
-        self.wall_ahead_ms = around.now.wall_ms.saturating_sub(around.now.timer_ms);
-        self.abort_interval_ms = around.settings.abort_interval_ms;
+    fn record_clocks(&mut self, context: &Surroundings<'_>) {
+        self.wall_ahead_ms = context.now.wall_ms.saturating_sub(context.now.timer_ms);
+        self.abort_interval_ms = context.settings.abort_interval_ms;
     }
 
-    fn step(&mut self, around: Surroundings<'_>, act: impl FnOnce(&mut State, &mut Step<'_>)) -> Effects {
-        self.note_clocks(&around);
-        let mut step = Step { around, effects: Effects::default() };
+    fn step(&mut self, context: Surroundings<'_>, act: impl FnOnce(&mut State, &mut Step<'_>)) -> Effects {
+        self.record_clocks(&context);
+        let mut step = Step { context, effects: Effects::default() };
         act(&mut self.state, &mut step);
         step.effects
     }
@@ -146,7 +146,7 @@ impl Shard {
 impl State {
     fn handle(&mut self, step: &mut Step<'_>, asked: &Asked) -> Result<Answer, NoProducerId> {
         let refuse = |code| asked.request.refuse(asked.version, code);
-        let answered = match &asked.request {
+        let result = match &asked.request {
             Request::InitProducerId(request) => {
                 self.init_producer_id(step, &asked.client, request)?.map(Answer::InitProducerId)
             }
@@ -156,12 +156,12 @@ impl State {
             Request::AddOffsets { request, partition } => {
                 self.add_offsets(step, request, *partition).map(Answer::AddOffsets)
             }
-            Request::EndTxn(request) => self.end(step, asked.version, request)?.map(Answer::EndTxn),
+            Request::EndTxn(request) => self.end_txn(step, asked.version, request)?.map(Answer::EndTxn),
             Request::DescribeTransactions(ids) => {
                 Ok(Answer::DescribeTransactions(ids.iter().map(|id| self.describe(id)).collect()))
             }
             Request::ListTransactions(request) => self.list(step, request).map(Answer::ListTransactions),
         };
-        Ok(answered.unwrap_or_else(refuse))
+        Ok(result.unwrap_or_else(refuse))
     }
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use klamm_protocol::Str;
 
-use super::exchange::{Effects, MarkerId, Partition, Surroundings};
+use super::api::{Effects, MarkerId, Partition, Surroundings};
 use super::records::TransactionRecord;
 use super::transaction::Transaction;
 
@@ -18,7 +18,7 @@ pub(super) struct State {
     /// When open transactions have taken too long, by the wall's clock.
     pub(super) due: BTreeSet<(i64, Str)>,
     /// Prepared transactions whose markers are on their way.
-    pub(super) marking: HashMap<Str, Marking>,
+    pub(super) pending_markers: HashMap<Str, PendingMarkers>,
     /// When markers are to be tried again, by the clock of timers.
     pub(super) retries: BTreeSet<(i64, Str)>,
     /// The last marker's number.
@@ -29,7 +29,7 @@ pub(super) struct State {
 
 /// The markers of one transaction.
 #[derive(Debug)]
-pub(super) struct Marking {
+pub(super) struct PendingMarkers {
     pub(super) id: MarkerId,
     /// Partitions that are not known to have theirs.
     pub(super) left: BTreeSet<Partition>,
@@ -39,7 +39,7 @@ pub(super) struct Marking {
 
 /// What the functions of a shard work with.
 pub(super) struct Step<'a> {
-    pub(super) around: Surroundings<'a>,
+    pub(super) context: Surroundings<'a>,
     pub(super) effects: Effects,
 }
 
@@ -50,16 +50,16 @@ pub(super) struct NoProducerId;
 impl Step<'_> {
     /// The finalised level of `transaction.version`.
     pub(super) fn transaction_version(&self) -> i16 {
-        self.around.image.feature(TRANSACTION_VERSION)
+        self.context.image.feature(TRANSACTION_VERSION)
     }
 
-    pub(super) fn draw_producer_id(&mut self) -> Result<i64, NoProducerId> {
-        (self.around.producer_ids)().map(|id| id.0).ok_or(NoProducerId)
+    pub(super) fn allocate_producer_id(&mut self) -> Result<i64, NoProducerId> {
+        (self.context.producer_ids)().map(|id| id.0).ok_or(NoProducerId)
     }
 
     /// The wall's clock.
     pub(super) fn now_ms(&self) -> i64 {
-        self.around.now.wall_ms
+        self.context.now.wall_ms
     }
 }
 

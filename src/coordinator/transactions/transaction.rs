@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 
 use klamm_protocol::messages::transaction_log_value::{PartitionsSchema, TransactionLogValue};
 
-use super::exchange::Partition;
+use super::api::Partition;
 
 /// No producer id, or none yet.
 pub(super) const NO_ID: i64 = -1;
 /// The last epoch that a producer is given: the one behind it is kept for fencing it.
 pub(super) const LAST_EPOCH: i16 = i16::MAX - 1;
 /// The version from which on each transaction has its own epoch.
-pub(super) const EPOCH_BUMPS: i16 = 2;
+pub(super) const TRANSACTION_V2: i16 = 2;
 
 /// Where a transaction is. The numbers are those of the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
@@ -150,10 +150,10 @@ impl Transaction {
 
     /// The producer id and epoch that a request carried which brought the transaction here; who sends it again has not
     /// heard the answer.
-    pub(super) fn producer_before(&self) -> Option<(i64, i16)> {
+    pub(super) fn retry_identity(&self) -> Option<(i64, i16)> {
         let is_continued = match self.status {
             Status::Empty => self.is_continued,
-            Status::CompleteCommit | Status::CompleteAbort => self.client_version >= EPOCH_BUMPS,
+            Status::CompleteCommit | Status::CompleteAbort => self.client_version >= TRANSACTION_V2,
             Status::Ongoing | Status::PrepareCommit | Status::PrepareAbort => false,
         };
         match self.producer_epoch {
@@ -177,7 +177,7 @@ impl Transaction {
 
     /// Committed or aborted, once every partition has its marker.
     pub(super) fn completed(&self, now_ms: i64) -> Self {
-        let rotates = self.client_version >= EPOCH_BUMPS && self.next_producer_id != NO_ID;
+        let rotates = self.client_version >= TRANSACTION_V2 && self.next_producer_id != NO_ID;
         Self {
             producer_id: if rotates { self.next_producer_id } else { self.producer_id },
             producer_epoch: if rotates { 0 } else { self.producer_epoch },

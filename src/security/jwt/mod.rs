@@ -57,7 +57,7 @@ struct Token<'a> {
     header: Map<String, Value>,
     claims: Map<String, Value>,
     /// What is signed.
-    said: &'a [u8],
+    signing_input: &'a [u8],
     signature: Vec<u8>,
 }
 
@@ -87,7 +87,7 @@ impl<'a> Token<'a> {
         Ok(Self {
             header: object(header)?,
             claims: object(claims)?,
-            said: &token.as_bytes()[..header.len() + 1 + claims.len()],
+            signing_input: &token.as_bytes()[..header.len() + 1 + claims.len()],
             signature: decode(signature)?,
         })
     }
@@ -138,8 +138,8 @@ impl<'a> Token<'a> {
             return Err(Refused::new(format!("unexpected issuer {issuer}, expected {expected:?}")));
         }
         let audiences = self.texts("aud")?;
-        let is_meant = |audience: &String| audiences.contains(&audience.as_str());
-        if !rules.audiences.is_empty() && !rules.audiences.iter().any(is_meant) {
+        let is_match = |audience: &String| audiences.contains(&audience.as_str());
+        if !rules.audiences.is_empty() && !rules.audiences.iter().any(is_match) {
             let (found, expected) = (quoted(&audiences.join(",")), rules.audiences.join(","));
             return Err(Refused::new(format!("unexpected audience {found}, expected one of {expected:?}")));
         }
@@ -171,7 +171,7 @@ pub fn key_id(token: &Secret) -> Option<String> {
 pub fn check_signed(token: &Secret, keys: &Jwks, rules: &Rules, now_ms: i64) -> Result<Accepted, Refused> {
     let token = Token::read(token.reveal())?;
     let id = token.header.get("kid").and_then(Value::as_str);
-    keys.check(token.algorithm()?, id, token.said, &token.signature)?;
+    keys.check(token.algorithm()?, id, token.signing_input, &token.signature)?;
     if !token.claims.contains_key("iat") {
         return Err(malformed("it has no iat claim"));
     }
@@ -193,10 +193,10 @@ pub fn check_unsecured(token: &Secret, rules: &Rules, now_ms: i64) -> Result<Acc
 /// A token with these claims that nobody has signed, for a server that accepts such.
 #[must_use]
 pub fn unsecured(claims: &[(String, String)], now_ms: i64, lifetime_ms: i64) -> Secret {
-    let said = claims.iter().map(|(name, value)| (name.clone(), Value::from(value.as_str())));
+    let signing_input = claims.iter().map(|(name, value)| (name.clone(), Value::from(value.as_str())));
     let times = [("iat", now_ms), ("exp", now_ms.saturating_add(lifetime_ms))];
     let times = times.map(|(name, ms)| (name.to_owned(), Value::from(ms / 1_000)));
-    let claims = Value::Object(said.chain(times).collect()).to_string();
+    let claims = Value::Object(signing_input.chain(times).collect()).to_string();
     let [header, claims] = [r#"{"alg":"none"}"#, &claims].map(|part| URL_SAFE_NO_PAD.encode(part));
     Secret::new(format!("{header}.{claims}."))
 }

@@ -18,7 +18,7 @@ const EC_SIGNATURE: &str =
     "DtEhU3ljbEg8L38VWAfUAqOyKAM6-Xx-F4GawxaepmXFCgfTjDxw5djxLa8ISlSApmWQxfKTUJqPP3-Kg6NU1Q";
 
 #[test]
-fn signatures_of_rfc_7515_are_right_and_any_other_is_wrong() {
+fn rfc_7515_signatures_verify_and_altered_ones_do_not() {
     let keys = Jwks::read(
         &json!({ "keys": [
             { "kty": "oct", "k": "AAAA", "kid": "secret" },
@@ -35,18 +35,18 @@ fn signatures_of_rfc_7515_are_right_and_any_other_is_wrong() {
         ("RS256", "eyJhbGciOiJSUzI1NiJ9", "rsa", RSA_SIGNATURE),
         ("ES256", "eyJhbGciOiJFUzI1NiJ9", "ec", EC_SIGNATURE),
     ] {
-        let said = format!("{header}.{SIGNED}");
+        let signing_input = format!("{header}.{SIGNED}");
         let signature = URL_SAFE_NO_PAD.decode(signature).unwrap();
-        let check = |algorithm: &str, id, said: &str, signature: &[u8]| {
-            keys.check(algorithm, id, said.as_bytes(), signature)
+        let check = |algorithm: &str, id, signing_input: &str, signature: &[u8]| {
+            keys.check(algorithm, id, signing_input.as_bytes(), signature)
         };
-        assert_eq!(check(algorithm, Some(id), &said, &signature), Ok(()), "{algorithm}");
-        assert_eq!(check(algorithm, None, &said, &signature), Ok(()), "{algorithm}");
-        assert!(check(algorithm, Some("other"), &said, &signature).is_err());
-        assert!(check(algorithm, None, &format!("{said}A"), &signature).is_err());
-        assert!(check(algorithm, None, &said, &signature[1..]).is_err());
+        assert_eq!(check(algorithm, Some(id), &signing_input, &signature), Ok(()), "{algorithm}");
+        assert_eq!(check(algorithm, None, &signing_input, &signature), Ok(()), "{algorithm}");
+        assert!(check(algorithm, Some("other"), &signing_input, &signature).is_err());
+        assert!(check(algorithm, None, &format!("{signing_input}A"), &signature).is_err());
+        assert!(check(algorithm, None, &signing_input, &signature[1..]).is_err());
         for other in ["HS256", "none", "PS256", "ES384", ""] {
-            assert!(check(other, None, &said, &signature).is_err(), "{other}");
+            assert!(check(other, None, &signing_input, &signature).is_err(), "{other}");
         }
     }
     for bad in ["", "[]", r#"{"keys":[]}"#, r#"{"keys":[{"kty":"oct","k":"AAAA"}]}"#] {
@@ -74,9 +74,9 @@ impl Issuer {
     }
 
     fn token(&self, header: &Value, claims: &Value) -> Secret {
-        let said = [header, claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
-        let signature = self.key.sign(&SystemRandom::new(), said.as_bytes()).unwrap();
-        Secret::new(format!("{said}.{}", URL_SAFE_NO_PAD.encode(signature)))
+        let signing_input = [header, claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
+        let signature = self.key.sign(&SystemRandom::new(), signing_input.as_bytes()).unwrap();
+        Secret::new(format!("{signing_input}.{}", URL_SAFE_NO_PAD.encode(signature)))
     }
 }
 
@@ -92,7 +92,7 @@ fn with(mut claims: Value, changes: &Value) -> Value {
 }
 
 #[test]
-fn a_token_holds_where_everything_in_it_does() {
+fn a_token_is_valid_only_if_every_claim_is() {
     let issuer = Issuer::new();
     let rules = Rules {
         audiences: vec!["kafka".to_owned(), "other".to_owned()],
@@ -103,7 +103,7 @@ fn a_token_holds_where_everything_in_it_does() {
     let claims = json!({
         "sub": " anna ", "iss": "https://id", "aud": ["x", "kafka"], "iat": NOW, "exp": NOW + 60, "scope": "a b",
     });
-    let ask = |header: Value, changes: Value| {
+    let validate = |header: Value, changes: Value| {
         let token = issuer.token(&header, &with(claims.clone(), &changes));
         check_signed(&token, &issuer.keys, &rules, NOW_MS)
     };
@@ -115,9 +115,9 @@ fn a_token_holds_where_everything_in_it_does() {
         json!({ "nbf": NOW + 29 }),
         json!({ "exp": NOW + 60, "scope": ["a", "b"] }),
     ] {
-        assert_eq!(ask(header.clone(), changes.clone()), Ok(accepted.clone()), "{changes}");
+        assert_eq!(validate(header.clone(), changes.clone()), Ok(accepted.clone()), "{changes}");
     }
-    assert!(ask(header.clone(), json!({ "exp": NOW - 29 })).is_ok(), "clocks differ");
+    assert!(validate(header.clone(), json!({ "exp": NOW - 29 })).is_ok(), "clocks differ");
     for (changes, why) in [
         (json!({ "exp": NOW - 30 }), "expired"),
         (json!({ "exp": null }), "exp"),
@@ -134,7 +134,7 @@ fn a_token_holds_where_everything_in_it_does() {
         (json!({ "sub": 7 }), "sub"),
         (json!({ "scope": 7 }), "scope"),
     ] {
-        let refused = ask(header.clone(), changes.clone()).unwrap_err();
+        let refused = validate(header.clone(), changes.clone()).unwrap_err();
         assert!(refused.0.contains(why), "{changes}: {refused}");
     }
     for header in [
@@ -145,14 +145,14 @@ fn a_token_holds_where_everything_in_it_does() {
         json!({ "alg": "ES256", "kid": "other" }),
         json!({ "alg": "ES256", "crit": ["b64"], "b64": false }),
     ] {
-        assert!(ask(header.clone(), json!({})).is_err(), "{header}");
+        assert!(validate(header.clone(), json!({})).is_err(), "{header}");
     }
     let foreign = Issuer::new().token(&header, &claims);
     assert!(check_signed(&foreign, &issuer.keys, &rules, NOW_MS).unwrap_err().0.contains("signature"));
 }
 
 #[test]
-fn a_token_that_nobody_signed_holds_only_where_that_is_asked_for() {
+fn an_unsigned_token_is_accepted_only_by_the_unsecured_validator() {
     let claims = [("sub", "anna"), ("scope", "write read")];
     let claims = claims.map(|(name, value)| (name.to_owned(), value.to_owned()));
     let token = unsecured(&claims, NOW_MS, 60_000);
@@ -168,7 +168,7 @@ fn a_token_that_nobody_signed_holds_only_where_that_is_asked_for() {
 }
 
 #[test]
-fn what_is_no_token_is_refused() {
+fn malformed_tokens_are_rejected() {
     let long = "A".repeat(TOKEN_BYTES_MAX + 1);
     for bad in ["", "a", "a.b", "a.b.c", "e30.e30", "e30.e30.e30.e30", "W10.e30.", long.as_str()] {
         assert!(check_unsecured(&Secret::new(bad), &Rules::default(), NOW_MS).is_err(), "{:.20}", bad);

@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn another_quota_fills_what_is_owed_at_its_own_rate() {
+    fn a_changed_quota_refills_the_deficit_at_the_new_rate() {
         let mut bucket = Bucket::new(REFILL, 0);
         bucket.take(REFILL, 0, 60.0);
         let faster = Refill { rate: 10.0, ..REFILL };

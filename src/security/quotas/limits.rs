@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn the_limits_of_others_do_not_hold() {
+    fn limits_of_other_clients_do_not_apply() {
         let others = [entity(Some(Some("bert")), None), entity(None, Some(Some("tool")))];
         let limits = rates(Quota::RequestPercentage, others.into_iter().map(|entity| (entity, 1.0)));
         assert_eq!(limits.find(Quota::RequestPercentage, "anna", "app"), None);
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_for_addresses_or_unknown_limits_no_client() {
+    fn ip_quotas_and_unknown_quotas_limit_no_client() {
         let address = vec![("ip".to_owned(), None)];
         let settings: Settings = [
             (address, BTreeMap::from([("connection_creation_rate".to_owned(), 1.0)])),

@@ -3,12 +3,12 @@
 mod addresses;
 mod bucket;
 mod limits;
-mod shares;
+mod usage;
 
 pub use addresses::AddressRates;
 pub use bucket::{Bucket, Refill};
 pub use limits::{Entity, Limits, Settings, Share};
-pub use shares::Shares;
+pub use usage::Shares;
 
 /// What a quota limits.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]

@@ -12,11 +12,11 @@ pub const ANY: &str = "*";
 pub const CLUSTER_NAME: &str = "kafka-cluster";
 
 /// The number of a filter that leaves a field open.
-const OPEN: i8 = 1;
+const FILTER_ANY: i8 = 1;
 /// The number of a filter for whatever holds for a resource of that name.
-const MATCHING: i8 = 2;
+const FILTER_MATCH: i8 = 2;
 
-macro_rules! words {
+macro_rules! acl_enum {
     ($(#[$about:meta])* $kind:ident { $($name:ident = $id:literal $text:literal,)* }) => {
         $(#[$about])*
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -55,7 +55,7 @@ macro_rules! words {
     };
 }
 
-words! {
+acl_enum! {
     /// What there are rights to.
     ResourceType {
         Topic = 2 "TOPIC",
@@ -67,7 +67,7 @@ words! {
     }
 }
 
-words! {
+acl_enum! {
     /// Which names an entry holds for: its own, or all that begin with it.
     PatternType {
         Literal = 3 "LITERAL",
@@ -75,7 +75,7 @@ words! {
     }
 }
 
-words! {
+acl_enum! {
     /// What somebody does to a resource.
     Operation {
         All = 2 "ALL",
@@ -95,7 +95,7 @@ words! {
     }
 }
 
-words! {
+acl_enum! {
     /// What an entry says.
     Permission {
         Deny = 2 "DENY",
@@ -161,15 +161,15 @@ impl Acl<'_> {
 }
 
 /// See [`Acl::covers`].
-pub(super) fn covers(permission: Permission, said: Operation, asked: Operation) -> bool {
+pub(super) fn covers(permission: Permission, granted: Operation, requested: Operation) -> bool {
     use Operation::{All, Alter, AlterConfigs, Delete, Describe, DescribeConfigs, Read, Write};
-    let implies = match asked {
+    let implies = match requested {
         _ if permission == Permission::Deny => false,
-        Describe => matches!(said, Read | Write | Delete | Alter),
-        DescribeConfigs => said == AlterConfigs,
+        Describe => matches!(granted, Read | Write | Delete | Alter),
+        DescribeConfigs => granted == AlterConfigs,
         _ => false,
     };
-    implies || said == asked || said == All
+    implies || granted == requested || granted == All
 }
 
 /// Which names a filter asks for.
@@ -205,9 +205,13 @@ pub struct UnknownNumber {
 }
 
 /// The word that a filter's number stands for, or none where it leaves the field open.
-fn asked<T>(what: &'static str, id: i8, from_id: fn(i8) -> Option<T>) -> Result<Option<T>, UnknownNumber> {
+fn requested<T>(
+    what: &'static str,
+    id: i8,
+    from_id: fn(i8) -> Option<T>,
+) -> Result<Option<T>, UnknownNumber> {
     match id {
-        OPEN => Ok(None),
+        FILTER_ANY => Ok(None),
         id => from_id(id).map(Some).ok_or(UnknownNumber { what, id }),
     }
 }
@@ -232,18 +236,18 @@ impl<'a> AclFilter<'a> {
         (operation, permission): (i8, i8),
     ) -> Result<Self, UnknownNumber> {
         let pattern = match pattern {
-            MATCHING => PatternFilter::Matching,
-            id => asked("pattern type", id, PatternType::from_id)?
+            FILTER_MATCH => PatternFilter::Matching,
+            id => requested("pattern type", id, PatternType::from_id)?
                 .map_or(PatternFilter::Either, PatternFilter::Only),
         };
         Ok(Self {
-            resource_type: asked("resource type", resource_type, ResourceType::from_id)?,
+            resource_type: requested("resource type", resource_type, ResourceType::from_id)?,
             resource_name,
             pattern,
             principal,
             host,
-            operation: asked("operation", operation, Operation::from_id)?,
-            permission: asked("permission type", permission, Permission::from_id)?,
+            operation: requested("operation", operation, Operation::from_id)?,
+            permission: requested("permission type", permission, Permission::from_id)?,
         })
     }
 
@@ -252,14 +256,17 @@ impl<'a> AclFilter<'a> {
     #[allow(clippy::type_complexity, reason = "the same as from_wire takes")]
     pub fn to_wire(&self) -> ((i8, Option<&'a str>, i8), (Option<&'a str>, Option<&'a str>), (i8, i8)) {
         let pattern = match self.pattern {
-            PatternFilter::Either => OPEN,
-            PatternFilter::Matching => MATCHING,
+            PatternFilter::Either => FILTER_ANY,
+            PatternFilter::Matching => FILTER_MATCH,
             PatternFilter::Only(pattern) => pattern.id(),
         };
         (
-            (self.resource_type.map_or(OPEN, ResourceType::id), self.resource_name, pattern),
+            (self.resource_type.map_or(FILTER_ANY, ResourceType::id), self.resource_name, pattern),
             (self.principal, self.host),
-            (self.operation.map_or(OPEN, Operation::id), self.permission.map_or(OPEN, Permission::id)),
+            (
+                self.operation.map_or(FILTER_ANY, Operation::id),
+                self.permission.map_or(FILTER_ANY, Permission::id),
+            ),
         )
     }
 
@@ -280,8 +287,8 @@ impl<'a> AclFilter<'a> {
     /// Whether the filter finds `acl`.
     #[must_use]
     pub fn matches(&self, acl: &Acl<'_>) -> bool {
-        fn is<T: PartialEq + Copy>(asked: Option<T>, found: T) -> bool {
-            asked.is_none_or(|asked| asked == found)
+        fn is<T: PartialEq + Copy>(requested: Option<T>, found: T) -> bool {
+            requested.is_none_or(|requested| requested == found)
         }
         is(self.resource_type, acl.resource_type)
             && self.matches_name(acl)
@@ -341,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_finds_what_it_says_or_all_that_holds_for_it() {
+    fn a_name_filter_matches_exactly_or_all_applicable_patterns() {
         let literal = Acl { pattern_type: PatternType::Literal, ..ACL };
         let every = Acl { resource_name: ANY, ..literal };
         // Kafka's numbers: 1 either type, 2 matching, 3 literal, 4 prefixed.
@@ -356,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn a_filter_is_sent_as_it_is_read() {
+    fn a_filter_round_trips() {
         for filter in [
             AclFilter::EVERY,
             AclFilter::exactly(&ACL),
@@ -375,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_that_kafka_does_not_have_are_refused() {
+    fn unknown_ids_are_rejected() {
         for (resource, pattern, operation, permission) in
             [(0, 1, 1, 1), (1, 0, 1, 1), (1, 5, 1, 1), (8, 1, 1, 1), (1, 1, 16, 1), (1, 1, 1, 4)]
         {

@@ -59,8 +59,8 @@ impl Authorizer {
         let mut allows = None;
         for pattern in acls.section(resource_type).patterns_of(resource_type, name) {
             has_entries = true;
-            let about = pattern.entries.about(&asker.principal, asker.host);
-            for entry in about.filter(|entry| entry.covers(operation)) {
+            let applicable = pattern.entries.applicable(&asker.principal, asker.host);
+            for entry in applicable.filter(|entry| entry.covers(operation)) {
                 match entry.permission {
                     Permission::Deny => return Rule::Entry(pattern.acl(entry)),
                     Permission::Allow => allows = allows.or_else(|| Some(pattern.acl(entry))),
@@ -85,11 +85,11 @@ impl Authorizer {
         }
         let section = acls.section(resource_type);
         let is_of = |entry: &Entry| entry.operation == operation || entry.operation == Operation::All;
-        let mut every = section.every.about(&asker.principal, asker.host);
+        let mut every = section.every.applicable(&asker.principal, asker.host);
         if every.any(|entry| entry.permission == Permission::Deny && is_of(entry)) {
             return false;
         }
-        section.allows_some(|entry| is_of(entry) && entry.is_about(&asker.principal, asker.host))
+        section.allows_some(|entry| is_of(entry) && entry.applies_to(&asker.principal, asker.host))
     }
 }
 

@@ -13,7 +13,7 @@ pub(crate) enum Hosts {
     /// All addresses whose first bits are those of this one.
     Range(IpAddr, u32),
     /// A text that is no address. Kafka keeps such entries, and nobody comes from there.
-    Nowhere,
+    Invalid,
 }
 
 /// A range of addresses that is none.
@@ -23,7 +23,7 @@ pub struct InvalidRange(String);
 
 /// Checks the host of a new entry, where it is a range of addresses.
 pub fn check_range(host: &str) -> Result<(), InvalidRange> {
-    match host.contains('/') && Hosts::of(host) == Hosts::Nowhere {
+    match host.contains('/') && Hosts::of(host) == Hosts::Invalid {
         true => Err(InvalidRange(host.to_owned())),
         false => Ok(()),
     }
@@ -36,12 +36,12 @@ impl Hosts {
         }
         let (address, bits) =
             text.split_once('/').map_or((text, None), |(address, bits)| (address, Some(bits)));
-        let Ok(address) = address.parse::<IpAddr>() else { return Self::Nowhere };
+        let Ok(address) = address.parse::<IpAddr>() else { return Self::Invalid };
         let most = if address.is_ipv4() { Ipv4Addr::BITS } else { Ipv6Addr::BITS };
         match bits.map(str::parse) {
             None => Self::Range(address, most),
             Some(Ok(bits)) if bits <= most => Self::Range(address, bits),
-            Some(_) => Self::Nowhere,
+            Some(_) => Self::Invalid,
         }
     }
 
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn a_range_that_is_none_is_refused() {
+    fn an_invalid_cidr_range_is_rejected() {
         for good in ["*", "10.0.0.0/8", "10.0.0.0/0", "::1/128", "10.0.0.1", "a-name"] {
             assert_eq!(check_range(good), Ok(()), "{good}");
         }

@@ -54,7 +54,7 @@ impl AclIndex {
     /// Arranges these entries. One that is there twice counts once.
     pub fn new<'a>(acls: impl IntoIterator<Item = Acl<'a>>) -> Self {
         let mut index = Self::default();
-        let mut texts = Texts::default();
+        let mut texts = Interner::default();
         let mut sorted: Vec<Acl<'a>> = acls.into_iter().collect();
         sorted.sort_unstable();
         sorted.dedup();
@@ -62,7 +62,7 @@ impl AclIndex {
         for acls in sorted.chunk_by(|one, other| pattern_of(one) == pattern_of(other)) {
             let (resource_type, name, pattern_type) = pattern_of(&acls[0]);
             let entries = Entries(acls.iter().map(|acl| texts.entry(acl)).collect());
-            let section = &mut index.0[place_of(resource_type)];
+            let section = &mut index.0[section_index(resource_type)];
             match pattern_type {
                 PatternType::Literal if name == ANY => section.every = entries,
                 PatternType::Literal => drop(section.literal.insert(name.into(), entries)),
@@ -73,7 +73,7 @@ impl AclIndex {
     }
 
     pub(crate) fn section(&self, resource_type: ResourceType) -> &Section {
-        &self.0[place_of(resource_type)]
+        &self.0[section_index(resource_type)]
     }
 
     /// Whether there is such an entry.
@@ -91,11 +91,11 @@ impl AclIndex {
         let is_it = |entry: &Entry| {
             *entry.host == *acl.host && entry.operation == acl.operation && entry.permission == acl.permission
         };
-        entries.is_some_and(|entries| entries.naming(acl.principal).iter().any(is_it))
+        entries.is_some_and(|entries| entries.of_principal(acl.principal).iter().any(is_it))
     }
 }
 
-fn place_of(resource_type: ResourceType) -> usize {
+fn section_index(resource_type: ResourceType) -> usize {
     ResourceType::EACH.iter().position(|known| *known == resource_type).unwrap_or_default()
 }
 
@@ -145,11 +145,11 @@ impl Section {
         own.into_iter().chain(prefixed).chain(every)
     }
 
-    /// Whether there is a name, or a beginning of names, of which `says` is true for an `Allow`, and which no `Deny` of
+    /// Whether there is a name, or a beginning of names, of which `applies` is true for an `Allow`, and which no `Deny` of
     /// which it is true covers as a whole.
-    pub(crate) fn allows_some(&self, says: impl Fn(&Entry) -> bool) -> bool {
+    pub(crate) fn allows_some(&self, applies: impl Fn(&Entry) -> bool) -> bool {
         let has = |entries: &Entries, permission| {
-            entries.0.iter().any(|entry| entry.permission == permission && says(entry))
+            entries.0.iter().any(|entry| entry.permission == permission && applies(entry))
         };
         let is_covered =
             |name: &str| self.prefixes_of(name).any(|prefix| has(&prefix.entries, Permission::Deny));
@@ -166,22 +166,22 @@ impl Section {
 
 impl Entries {
     /// Those that name `principal`.
-    fn naming(&self, principal: &str) -> &[Entry] {
+    fn of_principal(&self, principal: &str) -> &[Entry] {
         let from = self.0.partition_point(|entry| *entry.principal < *principal);
         let count = self.0[from..].partition_point(|entry| *entry.principal == *principal);
         &self.0[from..from + count]
     }
 
     /// Those that are about `principal` where it comes from `host`.
-    pub(crate) fn about(&self, principal: &str, host: IpAddr) -> impl Iterator<Item = &Entry> {
-        let named = self.naming(principal).iter().chain(self.naming(ANYBODY));
+    pub(crate) fn applicable(&self, principal: &str, host: IpAddr) -> impl Iterator<Item = &Entry> {
+        let named = self.of_principal(principal).iter().chain(self.of_principal(ANYBODY));
         named.filter(move |entry| entry.hosts.has(host))
     }
 }
 
 impl Entry {
     /// Whether it is about `principal` where it comes from `host`.
-    pub(crate) fn is_about(&self, principal: &str, host: IpAddr) -> bool {
+    pub(crate) fn applies_to(&self, principal: &str, host: IpAddr) -> bool {
         (*self.principal == *principal || &*self.principal == ANYBODY) && self.hosts.has(host)
     }
 }
@@ -203,17 +203,17 @@ impl<'i> Pattern<'i> {
 
 /// Principals and hosts stand in many entries: each is kept once.
 #[derive(Default)]
-struct Texts<'a>(HashMap<&'a str, Arc<str>>);
+struct Interner<'a>(HashMap<&'a str, Arc<str>>);
 
-impl<'a> Texts<'a> {
-    fn keep(&mut self, text: &'a str) -> Arc<str> {
+impl<'a> Interner<'a> {
+    fn intern(&mut self, text: &'a str) -> Arc<str> {
         Arc::clone(self.0.entry(text).or_insert_with(|| text.into()))
     }
 
     fn entry(&mut self, acl: &Acl<'a>) -> Entry {
         Entry {
-            principal: self.keep(acl.principal),
-            host: self.keep(acl.host),
+            principal: self.intern(acl.principal),
+            host: self.intern(acl.host),
             hosts: Hosts::of(acl.host),
             operation: acl.operation,
             permission: acl.permission,

@@ -47,26 +47,26 @@ fn naive(acls: &[Acl<'_>], asker: &Asker, operation: Operation, name: &str, by_d
     if of_name.is_empty() {
         return by_default;
     }
-    let is_about = |acl: &&&Acl<'_>| {
+    let applies_to = |acl: &&&Acl<'_>| {
         (acl.principal == asker.principal || acl.principal == ANYBODY) && Hosts::of(acl.host).has(asker.host)
     };
-    let about: Vec<&&Acl<'_>> = of_name.iter().filter(is_about).collect();
-    let says = |acl: &Acl<'_>, operations: &[Operation]| {
+    let about: Vec<&&Acl<'_>> = of_name.iter().filter(applies_to).collect();
+    let applies = |acl: &Acl<'_>, operations: &[Operation]| {
         acl.operation == Operation::All || operations.contains(&acl.operation)
     };
-    if about.iter().any(|acl| acl.permission == Permission::Deny && says(acl, &[operation])) {
+    if about.iter().any(|acl| acl.permission == Permission::Deny && applies(acl, &[operation])) {
         return false;
     }
     let enough = match operation {
         Operation::Describe => vec![Operation::Describe, Operation::Read, Operation::Write],
         other => vec![other],
     };
-    about.iter().any(|acl| acl.permission == Permission::Allow && says(acl, &enough))
+    about.iter().any(|acl| acl.permission == Permission::Allow && applies(acl, &enough))
 }
 
 proptest! {
     #[test]
-    fn the_index_decides_as_a_look_at_every_entry_does(
+    fn the_index_agrees_with_a_linear_scan(
         acls in prop::collection::vec(acl(), 0..12),
         by_default: bool,
         principal in one_of(PRINCIPALS),
@@ -96,9 +96,9 @@ proptest! {
 
 /// `testdata/golden/rights.tsv`, which `tests/interop/drivers/Rights.java` has Kafka's StandardAuthorizer write.
 #[test]
-fn every_decision_of_kafkas_authorizer_is_ours() {
+fn decisions_match_kafkas_standard_authorizer() {
     let mut acls: Vec<Acl<'static>> = Vec::new();
-    let (mut index, mut by_default, mut asked) = (AclIndex::default(), false, 0);
+    let (mut index, mut by_default, mut requested) = (AclIndex::default(), false, 0);
     let operation = |name: &str| *Operation::EACH.iter().find(|known| known.name() == name).unwrap();
     let resource = |name: &str| *ResourceType::EACH.iter().find(|known| known.name() == name).unwrap();
     let table = include_str!("../../../testdata/golden/rights.tsv");
@@ -133,18 +133,18 @@ fn every_decision_of_kafkas_authorizer_is_ours() {
                 let rule =
                     authorizer(by_default).decide(&index, &asker, operation(done), (resource(kind), name));
                 assert_eq!(rule.allows(), answer == "ALLOWED", "{line}: {rule}\n{acls:#?}");
-                asked += 1;
+                requested += 1;
             }
             ["some", principal, host, done, kind, answer] => {
                 let asker = asker(principal, host);
                 let may = authorizer(by_default).allows_some(&index, &asker, operation(done), resource(kind));
                 assert_eq!(may, answer == "ALLOWED", "{line}\n{acls:#?}");
-                asked += 1;
+                requested += 1;
             }
             _ => panic!("{line}"),
         }
     }
-    assert!(asked > 1_000, "{asked}");
+    assert!(requested > 1_000, "{requested}");
 }
 
 #[test]

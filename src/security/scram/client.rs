@@ -56,8 +56,8 @@ impl Client {
         }
     }
 
-    fn prove(&mut self, question: &str) -> Result<Vec<u8>, Refused> {
-        let [("r", nonce), ("s", salt), ("i", iterations), ..] = attributes(question)?[..] else {
+    fn prove(&mut self, challenge: &str) -> Result<Vec<u8>, Refused> {
+        let [("r", nonce), ("s", salt), ("i", iterations), ..] = attributes(challenge)?[..] else {
             return Err(malformed());
         };
         if !nonce.starts_with(&self.nonce) || nonce.len() == self.nonce.len() {
@@ -71,10 +71,10 @@ impl Client {
         }
         let salted = salted_password(self.hash, self.password.reveal(), &decode(salt)?, iterations);
         let without_proof = format!("c={},r={nonce}", encode(b"n,,"));
-        let said = format!("{},{question},{without_proof}", self.bare);
+        let auth_message = format!("{},{challenge},{without_proof}", self.bare);
         let key = client_key(self.hash, &salted);
-        let signature = self.hash.hmac(&self.hash.of(&key), said.as_bytes());
-        self.expected = Some(self.hash.hmac(&server_key(self.hash, &salted), said.as_bytes()));
+        let signature = self.hash.hmac(&self.hash.of(&key), auth_message.as_bytes());
+        self.expected = Some(self.hash.hmac(&server_key(self.hash, &salted), auth_message.as_bytes()));
         Ok(format!("{without_proof},p={}", encode(&xor(&key, &signature))).into_bytes())
     }
 }

@@ -64,11 +64,11 @@ impl Credential {
             Some(another) => (another.server_key.as_slice(), another.salt.len(), another.iterations),
             None => (&[][..], 16, *super::ITERATIONS.start()),
         };
-        let drawn = |what: &str| hash.hmac(secret, format!("{what} of {user}").as_bytes());
+        let derived = |what: &str| hash.hmac(secret, format!("{what} of {user}").as_bytes());
         Self {
-            salt: drawn("salt").into_iter().cycle().take(salt_len).collect(),
-            stored_key: drawn("stored key"),
-            server_key: drawn("server key"),
+            salt: derived("salt").into_iter().cycle().take(salt_len).collect(),
+            stored_key: derived("stored key"),
+            server_key: derived("server key"),
             iterations,
         }
     }

@@ -64,10 +64,10 @@ pub struct Server {
     is_known: bool,
     /// The nonces of both sides.
     nonce: String,
-    clients_nonce: String,
+    client_nonce: String,
     header: String,
     /// What both sides sign, as far as it has been said.
-    said: String,
+    auth_message: String,
 }
 
 impl Server {
@@ -82,10 +82,13 @@ impl Server {
         nonce: &str,
     ) -> (Self, Vec<u8>) {
         let nonce = format!("{}{nonce}", first.nonce);
-        let question = format!("r={nonce},s={},i={}", encode(&credential.salt), credential.iterations);
-        let said = format!("{},{question}", first.bare);
-        let (clients_nonce, header) = (first.nonce, first.header);
-        (Self { hash, credential, is_known, nonce, clients_nonce, header, said }, question.into_bytes())
+        let challenge = format!("r={nonce},s={},i={}", encode(&credential.salt), credential.iterations);
+        let auth_message = format!("{},{challenge}", first.bare);
+        let (client_nonce, header) = (first.nonce, first.header);
+        (
+            Self { hash, credential, is_known, nonce, client_nonce, header, auth_message },
+            challenge.into_bytes(),
+        )
     }
 
     /// Checks the proof; what comes back proves the server to the client.
@@ -103,18 +106,17 @@ impl Server {
             ));
         }
         // Versions of librdkafka before 2.6.1 say their own part twice.
-        let once =
-            nonce.strip_prefix(&self.clients_nonce).filter(|rest| rest.starts_with(&self.clients_nonce));
+        let once = nonce.strip_prefix(&self.client_nonce).filter(|rest| rest.starts_with(&self.client_nonce));
         if !are_same(once.unwrap_or(nonce).as_bytes(), self.nonce.as_bytes()) {
             return Err(Refused::new("the nonce in the client's final SCRAM message does not match"));
         }
-        let said = format!("{},{without_proof}", self.said);
-        let signature = self.hash.hmac(&self.credential.stored_key, said.as_bytes());
+        let auth_message = format!("{},{without_proof}", self.auth_message);
+        let signature = self.hash.hmac(&self.credential.stored_key, auth_message.as_bytes());
         let client_key = xor(&decode(proof)?, &signature);
         let is_proved = are_same(&self.hash.of(&client_key), &self.credential.stored_key);
         match (self.is_known, is_proved) {
             (true, true) => {
-                let signature = self.hash.hmac(&self.credential.server_key, said.as_bytes());
+                let signature = self.hash.hmac(&self.credential.server_key, auth_message.as_bytes());
                 Ok(format!("v={}", encode(&signature)).into_bytes())
             }
             (true, false) => Err(Refused::new("invalid password")),

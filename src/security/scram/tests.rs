@@ -16,38 +16,38 @@ const SIGNATURE_512: &str =
     "v=ZQnYEgWQMFmmsM8aQMF0nDDCy/AgCzkwk8CmMZYcMg0vSVlKDanekLtifDSeVGT4+5ZxXnJq199RVG2rR7N7Zw==";
 
 /// A login from its first message to its last, as far as it comes.
-fn log_in(
+fn authenticate(
     hash: Hash,
     user: &str,
     password: &str,
     credential: Option<&Credential>,
 ) -> (Vec<String>, Result<(), Refused>) {
-    let mut said = Vec::new();
-    let mut say = |message: &[u8]| said.push(String::from_utf8(message.to_vec()).unwrap());
+    let mut messages = Vec::new();
+    let mut record = |message: &[u8]| messages.push(String::from_utf8(message.to_vec()).unwrap());
     let (mut client, first) = Client::begin(hash, user, Secret::new(password), false, CLIENT_NONCE);
-    say(&first);
+    record(&first);
     let first = ClientFirst::read(&first).unwrap();
     assert_eq!((first.user.as_str(), first.by_token), (user, false));
     let known = credential.cloned().unwrap_or_else(|| Credential::of_nobody(hash, user, None));
-    let (server, question) = Server::ask(hash, first, known, credential.is_some(), SERVER_NONCE);
-    say(&question);
-    let proof = client.answer(&question).unwrap().unwrap();
-    say(&proof);
+    let (server, challenge) = Server::ask(hash, first, known, credential.is_some(), SERVER_NONCE);
+    record(&challenge);
+    let proof = client.answer(&challenge).unwrap().unwrap();
+    record(&proof);
     let outcome = server.check(&proof).map(|signature| {
-        say(&signature);
+        record(&signature);
         assert_eq!(client.answer(&signature), Ok(None));
         assert!(client.answer(b"v=AAAA").is_err(), "a server that only pretends");
     });
-    (said, outcome)
+    (messages, outcome)
 }
 
 #[test]
-fn the_login_of_rfc_7677_goes_as_it_stands_there() {
+fn the_exchange_matches_the_rfc_7677_example() {
     let credential = Credential::new(Hash::Sha256, "pencil", SALT, 4_096);
-    let (said, outcome) = log_in(Hash::Sha256, "user", "pencil", Some(&credential));
+    let (messages, outcome) = authenticate(Hash::Sha256, "user", "pencil", Some(&credential));
     assert_eq!(outcome, Ok(()));
     assert_eq!(
-        said,
+        messages,
         [
             "n,,n=user,r=rOprNGfwEbeRWgbNEkqO",
             "r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096",
@@ -60,19 +60,19 @@ fn the_login_of_rfc_7677_goes_as_it_stands_there() {
 
 /// The answers are those of Python's hashlib and hmac.
 #[test]
-fn the_same_login_with_sha_512_goes_as_another_implementation_computes_it() {
+fn the_sha_512_exchange_matches_another_implementation() {
     let credential = Credential::new(Hash::Sha512, "pencil", SALT, 4_096);
-    let (said, outcome) = log_in(Hash::Sha512, "user", "pencil", Some(&credential));
+    let (messages, outcome) = authenticate(Hash::Sha512, "user", "pencil", Some(&credential));
     assert_eq!(outcome, Ok(()));
-    assert!(said[2].ends_with(PROOF_512), "{}", said[2]);
-    assert_eq!(said[3], SIGNATURE_512);
+    assert!(messages[2].ends_with(PROOF_512), "{}", messages[2]);
+    assert_eq!(messages[3], SIGNATURE_512);
 }
 
 #[test]
 fn names_may_have_commas_and_equals_signs() {
     for user in ["a,b=c", "=2C", "CN=anna,O=x", "\u{e4}nne"] {
         let credential = Credential::new(Hash::Sha256, "p,=w", SALT, 4_096);
-        assert_eq!(log_in(Hash::Sha256, user, "p,=w", Some(&credential)).1, Ok(()), "{user}");
+        assert_eq!(authenticate(Hash::Sha256, user, "p,=w", Some(&credential)).1, Ok(()), "{user}");
     }
     // As in RFC 5802.
     assert_eq!(message::escape("a,b=c"), "a=2Cb=3Dc");
@@ -82,14 +82,14 @@ fn names_may_have_commas_and_equals_signs() {
 }
 
 #[test]
-fn a_wrong_password_and_a_user_who_does_not_exist_are_asked_alike() {
+fn an_unknown_user_gets_a_challenge_like_a_known_one() {
     let credential = Credential::new(Hash::Sha256, "right", SALT, 8_192);
-    let (said, outcome) = log_in(Hash::Sha256, "anna", "wrong", Some(&credential));
+    let (messages, outcome) = authenticate(Hash::Sha256, "anna", "wrong", Some(&credential));
     assert_eq!(outcome, Err(Refused::new("invalid password")));
-    let shape = |question: &str| question.split(',').map(str::len).collect::<Vec<_>>();
-    let (unknown, outcome) = log_in(Hash::Sha256, "nobody", "wrong", None);
+    let shape = |challenge: &str| challenge.split(',').map(str::len).collect::<Vec<_>>();
+    let (unknown, outcome) = authenticate(Hash::Sha256, "nobody", "wrong", None);
     assert_eq!(outcome, Err(Refused::new("unknown user")));
-    assert_eq!(shape(&said[1]), shape(&unknown[1]));
+    assert_eq!(shape(&messages[1]), shape(&unknown[1]));
 
     let like = |user| Credential::of_nobody(Hash::Sha256, user, Some(&credential));
     assert_eq!((like("x").iterations, like("x").salt.len()), (8_192, SALT.len()));
@@ -99,16 +99,16 @@ fn a_wrong_password_and_a_user_who_does_not_exist_are_asked_alike() {
 }
 
 #[test]
-fn cve_2024_56128_a_proof_answers_the_question_that_was_asked() {
+fn cve_2024_56128_a_proof_cannot_be_replayed_with_another_nonce() {
     let credential = Credential::new(Hash::Sha256, "pencil", SALT, 4_096);
-    let ask = |nonce| {
+    let begin = |nonce| {
         let (client, first) = Client::begin(Hash::Sha256, "user", Secret::new("pencil"), false, CLIENT_NONCE);
         let first = ClientFirst::read(&first).unwrap();
         (client, Server::ask(Hash::Sha256, first, credential.clone(), true, nonce))
     };
-    let (mut client, (_, question)) = ask("first");
-    let overheard = client.answer(&question).unwrap().unwrap();
-    let (_, (server, _)) = ask("second");
+    let (mut client, (_, challenge)) = begin("first");
+    let overheard = client.answer(&challenge).unwrap().unwrap();
+    let (_, (server, _)) = begin("second");
     assert_eq!(
         server.check(&overheard),
         Err(Refused::new("the nonce in the client's final SCRAM message does not match"))
@@ -116,18 +116,18 @@ fn cve_2024_56128_a_proof_answers_the_question_that_was_asked() {
 }
 
 #[test]
-fn an_older_librdkafka_is_let_in_that_says_its_own_nonce_twice() {
+fn older_librdkafka_that_repeats_its_nonce_is_accepted() {
     let credential = Credential::new(Hash::Sha256, "pencil", SALT, 4_096);
     let prove = |password: &str, repeated: &str| {
         let (_, first) = Client::begin(Hash::Sha256, "user", Secret::new(password), false, CLIENT_NONCE);
         let bare = String::from_utf8(first.clone()).unwrap().split_off(3);
         let first = ClientFirst::read(&first).unwrap();
-        let (server, question) = Server::ask(Hash::Sha256, first, credential.clone(), true, SERVER_NONCE);
+        let (server, challenge) = Server::ask(Hash::Sha256, first, credential.clone(), true, SERVER_NONCE);
         let salted = salted_password(Hash::Sha256, password, SALT, 4_096);
         let without_proof = format!("c=biws,r={repeated}{CLIENT_NONCE}{SERVER_NONCE}");
-        let said = format!("{bare},{},{without_proof}", String::from_utf8(question).unwrap());
+        let messages = format!("{bare},{},{without_proof}", String::from_utf8(challenge).unwrap());
         let key = client_key(Hash::Sha256, &salted);
-        let signature = Hash::Sha256.hmac(&Hash::Sha256.of(&key), said.as_bytes());
+        let signature = Hash::Sha256.hmac(&Hash::Sha256.of(&key), messages.as_bytes());
         server.check(format!("{without_proof},p={}", encode(&xor(&key, &signature))).as_bytes())
     };
     assert!(prove("pencil", "").is_ok() && prove("pencil", CLIENT_NONCE).is_ok());
@@ -136,7 +136,7 @@ fn an_older_librdkafka_is_let_in_that_says_its_own_nonce_twice() {
 }
 
 #[test]
-fn what_is_no_login_is_refused() {
+fn malformed_messages_are_rejected() {
     for bad in [
         &b""[..],
         b"n,,",
@@ -165,7 +165,7 @@ fn what_is_no_login_is_refused() {
 }
 
 #[test]
-fn a_client_answers_no_question_that_another_was_asked_or_that_costs_too_much() {
+fn the_client_rejects_a_wrong_nonce_or_iteration_count() {
     for bad in ["", "r=y,s=AAAA,i=4096", "r=x,s=AAAA,i=4096", "r=xy,s=AAAA,i=1", "r=xy,s=AAAA,i=4000000000"] {
         let (mut client, _) = Client::begin(Hash::Sha256, "user", Secret::new("pencil"), false, "x");
         assert!(client.answer(bad.as_bytes()).is_err(), "{bad}");

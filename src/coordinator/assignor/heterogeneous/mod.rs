@@ -31,7 +31,7 @@ struct Plan {
 pub(super) fn assign<'a>(group: &GroupSpec<'a>) -> BTreeMap<&'a str, Partitions> {
     let mut plan = Plan::new(group);
     let mut balancer = Balancer::default();
-    plan.hand_out_the_rest(&mut balancer);
+    plan.assign_remaining(&mut balancer);
     plan.balance(&mut balancer);
     let mut owned: Vec<BTreeMap<Uuid, BTreeSet<i32>>> = vec![BTreeMap::new(); group.members.len()];
     for topic in &plan.topics {
@@ -72,7 +72,7 @@ impl Plan {
         Self { topics, loads }
     }
 
-    fn hand_out_the_rest(&mut self, balancer: &mut Balancer) {
+    fn assign_remaining(&mut self, balancer: &mut Balancer) {
         for topic in &mut self.topics {
             if topic.owners.iter().all(Option::is_some) {
                 continue;

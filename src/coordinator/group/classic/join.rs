@@ -5,10 +5,10 @@ use klamm_protocol::messages::join_group_response::JoinGroupResponse;
 use klamm_protocol::{ErrorCode, Str};
 use klamm_types::Uuid;
 
-use super::members::{answer_join, answer_join_refused, protocols_of, refused_join};
+use super::members::{fail_pending_join, join_error, protocols_of, respond_to_join};
 use super::rebalance::encoded_size;
 use super::{ClassicGroup, ClassicMember, ClassicState};
-use crate::exchange::{Client, Token};
+use crate::api::{Client, Token};
 use crate::step::Step;
 use crate::timers::Timer;
 
@@ -33,22 +33,22 @@ impl ClassicGroup {
     /// JoinGroup: answered now, or when the others have joined.
     pub(crate) fn join(&mut self, step: &mut Step<'_>, join: &Join<'_>) {
         let request = join.request;
-        let refused = |code, member_id: &Str| Some(refused_join(code, member_id.clone()));
+        let rejected = |code, member_id: &Str| Some(join_error(code, member_id.clone()));
         let is_unknown = request.member_id.is_empty();
         let answer = if !self.accepts(&request.member_id, step.settings.max_size) {
             self.remove(step, &request.member_id);
-            refused(ErrorCode::GroupMaxSizeReached, &Str::empty())
+            rejected(ErrorCode::GroupMaxSizeReached, &Str::empty())
         } else if self.state == ClassicState::Dead {
-            refused(ErrorCode::CoordinatorNotAvailable, &request.member_id)
+            rejected(ErrorCode::CoordinatorNotAvailable, &request.member_id)
         } else if !self.supports_protocols(&request.protocol_type, &request.protocols) {
-            refused(ErrorCode::InconsistentGroupProtocol, &request.member_id)
+            rejected(ErrorCode::InconsistentGroupProtocol, &request.member_id)
         } else if is_unknown {
             self.join_new(step, join)
         } else {
             self.join_known(step, join)
         };
         if let Some(answer) = answer {
-            answer_join(step, join.token, answer);
+            respond_to_join(step, join.token, answer);
         }
     }
 
@@ -70,13 +70,13 @@ impl ClassicGroup {
     fn join_new(&mut self, step: &mut Step<'_>, join: &Join<'_>) -> Option<JoinGroupResponse> {
         let request = join.request;
         let prefix = request.group_instance_id.as_ref().unwrap_or(&join.client.id);
-        let member_id = Str::from(format!("{prefix}-{}", java_text((step.draw_id)())));
+        let member_id = Str::from(format!("{prefix}-{}", java_uuid_string((step.draw_id)())));
         if member_id.len() > TEXT_BYTES_MAX {
-            return Some(refused_join(ErrorCode::InvalidRequest, Str::empty()));
+            return Some(join_error(ErrorCode::InvalidRequest, Str::empty()));
         }
         if let Some(instance_id) = &request.group_instance_id {
             return match self.static_members.get(instance_id).cloned() {
-                Some(old_id) => self.join_static_again(step, join, &old_id, &member_id),
+                Some(old_id) => self.replace_static_member_on_join(step, join, &old_id, &member_id),
                 None => self.join_as(step, join, member_id),
             };
         }
@@ -86,7 +86,7 @@ impl ClassicGroup {
         self.pending_members.insert(member_id.clone());
         let session_ms = i64::from(request.session_timeout_ms);
         step.timers.set(&self.id, Timer::Session(member_id.clone()), step.now.timer_ms + session_ms);
-        Some(refused_join(ErrorCode::MemberIdRequired, member_id))
+        Some(join_error(ErrorCode::MemberIdRequired, member_id))
     }
 
     fn join_known(&mut self, step: &mut Step<'_>, join: &Join<'_>) -> Option<JoinGroupResponse> {
@@ -94,26 +94,26 @@ impl ClassicGroup {
         if self.pending_members.contains(&request.member_id) {
             if request.group_instance_id.is_some() {
                 // A static member is never given an id in advance: this one contradicts itself.
-                return Some(refused_join(ErrorCode::UnknownMemberId, request.member_id.clone()));
+                return Some(join_error(ErrorCode::UnknownMemberId, request.member_id.clone()));
             }
             return self.join_as(step, join, request.member_id.detached());
         }
-        if let Err(code) = self.check_member(&request.member_id, request.group_instance_id.as_ref()) {
-            return Some(refused_join(code, request.member_id.clone()));
+        if let Err(code) = self.validate_member(&request.member_id, request.group_instance_id.as_ref()) {
+            return Some(join_error(code, request.member_id.clone()));
         }
         let member_id = request.member_id.detached();
         let is_same = self.members.get(&member_id).is_some_and(|member| member.matches(&request.protocols));
         match self.state {
             // It may have missed the answer to its first JoinGroup.
-            ClassicState::CompletingRebalance if is_same => Some(self.joined(&member_id, false)),
+            ClassicState::CompletingRebalance if is_same => Some(self.join_response(&member_id, false)),
             // A leader asks for a rebalance because something outside of the group has changed.
             ClassicState::Stable if is_same && !self.is_leader(&member_id) => {
-                let mut response = self.joined(&member_id, false);
+                let mut response = self.join_response(&member_id, false);
                 response.members = Vec::new();
                 Some(response)
             }
             ClassicState::Empty | ClassicState::Dead => {
-                Some(refused_join(ErrorCode::UnknownMemberId, member_id))
+                Some(join_error(ErrorCode::UnknownMemberId, member_id))
             }
             _ => self.rejoin(step, join, &member_id),
         }
@@ -155,7 +155,7 @@ impl ClassicGroup {
     fn update(&mut self, step: &mut Step<'_>, join: &Join<'_>, member_id: &Str) {
         let Some(member) = self.members.get_mut(member_id) else { return };
         // Its client has given up on the one before.
-        answer_join_refused(step, member, ErrorCode::RebalanceInProgress, member_id.clone());
+        fail_pending_join(step, member, ErrorCode::RebalanceInProgress, member_id.clone());
         member.protocols = protocols_of(&join.request.protocols);
         member.rebalance_timeout_ms = rebalance_timeout_ms(join.request, join.version);
         member.session_timeout_ms = join.request.session_timeout_ms;
@@ -163,7 +163,7 @@ impl ClassicGroup {
     }
 
     /// A static member that was restarted takes its place again: in a stable group without a rebalance.
-    fn join_static_again(
+    fn replace_static_member_on_join(
         &mut self,
         step: &mut Step<'_>,
         join: &Join<'_>,
@@ -177,7 +177,7 @@ impl ClassicGroup {
         step.timers.set(&self.id, Timer::Session(member_id.clone()), step.now.timer_ms + session_ms);
         match self.state {
             ClassicState::Stable if self.select_protocol() == self.protocol_name => {
-                self.take_back(step, join, leader_before, member_id)
+                self.readmit_static_member(step, join, leader_before, member_id)
             }
             ClassicState::Stable => {
                 self.rebalance_or_complete(step, "a static member changed the selected protocol");
@@ -195,7 +195,7 @@ impl ClassicGroup {
         }
     }
 
-    fn take_back(
+    fn readmit_static_member(
         &mut self,
         step: &mut Step<'_>,
         join: &Join<'_>,
@@ -207,14 +207,14 @@ impl ClassicGroup {
         }
         let value = self.to_value();
         if encoded_size(&value) > step.record_bytes_max {
-            return Some(refused_join(ErrorCode::UnknownServerError, Str::empty()));
+            return Some(join_error(ErrorCode::UnknownServerError, Str::empty()));
         }
         self.write(step, value);
         if join.version >= SKIP_ASSIGNMENT_FROM {
-            return Some(self.joined(member_id, self.is_leader(member_id)));
+            return Some(self.join_response(member_id, self.is_leader(member_id)));
         }
         // Told of the leader under its old id, the member does not take itself for it and assigns nothing.
-        let mut response = self.joined(member_id, false);
+        let mut response = self.join_response(member_id, false);
         response.members = Vec::new();
         response.leader = leader_before.unwrap_or_default();
         Some(response)
@@ -227,7 +227,7 @@ fn rebalance_timeout_ms(request: &JoinGroupRequest, version: i16) -> i32 {
 }
 
 /// A UUID as Java prints it.
-fn java_text(id: Uuid) -> String {
+fn java_uuid_string(id: Uuid) -> String {
     let hex: String = id.0.iter().map(|byte| format!("{byte:02x}")).collect();
     format!("{}-{}-{}-{}-{}", &hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..])
 }

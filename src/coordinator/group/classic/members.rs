@@ -10,7 +10,7 @@ use klamm_protocol::messages::sync_group_response::SyncGroupResponse;
 use klamm_protocol::{Decoder, ErrorCode, Message, Str};
 
 use super::{ClassicGroup, ClassicMember, ClassicProtocol, ClassicState};
-use crate::exchange::Token;
+use crate::api::Token;
 use crate::step::Step;
 use crate::timers::Timer;
 
@@ -18,12 +18,12 @@ use crate::timers::Timer;
 pub(super) const CONSUMER: &str = "consumer";
 
 /// The names and metadata of a JoinGroup, in buffers of their own.
-pub(super) fn protocols_of(asked: &[JoinGroupRequestProtocol]) -> Vec<ClassicProtocol> {
-    let protocol = |asked: &JoinGroupRequestProtocol| ClassicProtocol {
-        name: asked.name.detached(),
-        metadata: Bytes::copy_from_slice(&asked.metadata),
+pub(super) fn protocols_of(requested: &[JoinGroupRequestProtocol]) -> Vec<ClassicProtocol> {
+    let protocol = |requested: &JoinGroupRequestProtocol| ClassicProtocol {
+        name: requested.name.detached(),
+        metadata: Bytes::copy_from_slice(&requested.metadata),
     };
-    asked.iter().map(protocol).collect()
+    requested.iter().map(protocol).collect()
 }
 
 impl ClassicMember {
@@ -35,11 +35,11 @@ impl ClassicMember {
     }
 
     /// Whether a JoinGroup says nothing new.
-    pub(super) fn matches(&self, asked: &[JoinGroupRequestProtocol]) -> bool {
-        let same = |(known, asked): (&ClassicProtocol, &JoinGroupRequestProtocol)| {
-            known.name == asked.name && known.metadata == asked.metadata
+    pub(super) fn matches(&self, requested: &[JoinGroupRequestProtocol]) -> bool {
+        let same = |(known, requested): (&ClassicProtocol, &JoinGroupRequestProtocol)| {
+            known.name == requested.name && known.metadata == requested.metadata
         };
-        self.protocols.len() == asked.len() && self.protocols.iter().zip(asked).all(same)
+        self.protocols.len() == requested.len() && self.protocols.iter().zip(requested).all(same)
     }
 
     /// Whether it may be silent: its own request waits here. One that joins for the first time has no id yet that
@@ -61,16 +61,26 @@ impl ClassicGroup {
     }
 
     /// Whether a member with these protocols has one in common with all others.
-    pub(super) fn supports_protocols(&self, protocol_type: &str, asked: &[JoinGroupRequestProtocol]) -> bool {
+    pub(super) fn supports_protocols(
+        &self,
+        protocol_type: &str,
+        requested: &[JoinGroupRequestProtocol],
+    ) -> bool {
         if self.state == ClassicState::Empty {
-            return !protocol_type.is_empty() && !asked.is_empty();
+            return !protocol_type.is_empty() && !requested.is_empty();
         }
         self.protocol_type.as_ref().is_some_and(|known| *known == *protocol_type)
-            && asked.iter().any(|asked| self.members.values().all(|member| member.supports(&asked.name)))
+            && requested
+                .iter()
+                .any(|requested| self.members.values().all(|member| member.supports(&requested.name)))
     }
 
     /// Kafka's rules for a member that says who it is.
-    pub(super) fn check_member(&self, member_id: &str, instance_id: Option<&Str>) -> Result<(), ErrorCode> {
+    pub(super) fn validate_member(
+        &self,
+        member_id: &str,
+        instance_id: Option<&Str>,
+    ) -> Result<(), ErrorCode> {
         if let Some(instance_id) = instance_id {
             match self.static_members.get(instance_id) {
                 None => return Err(ErrorCode::UnknownMemberId),
@@ -129,8 +139,8 @@ impl ClassicGroup {
     pub(crate) fn remove(&mut self, step: &mut Step<'_>, member_id: &Str) {
         step.timers.cancel(&self.id, Timer::Session(member_id.clone()));
         if let Some(mut member) = self.members.remove(member_id) {
-            answer_join_refused(step, &mut member, ErrorCode::UnknownMemberId, Str::empty());
-            answer_sync_refused(step, &mut member, ErrorCode::UnknownMemberId);
+            fail_pending_join(step, &mut member, ErrorCode::UnknownMemberId, Str::empty());
+            fail_pending_sync(step, &mut member, ErrorCode::UnknownMemberId);
             if let Some(instance_id) = &member.instance_id {
                 self.static_members.remove(instance_id);
             }
@@ -146,8 +156,8 @@ impl ClassicGroup {
     pub(super) fn replace_static(&mut self, step: &mut Step<'_>, old_id: &Str, new_id: &Str) {
         let Some(mut member) = self.members.remove(old_id) else { return };
         step.timers.cancel(&self.id, Timer::Session(old_id.clone()));
-        answer_join_refused(step, &mut member, ErrorCode::FencedInstanceId, old_id.clone());
-        answer_sync_refused(step, &mut member, ErrorCode::FencedInstanceId);
+        fail_pending_join(step, &mut member, ErrorCode::FencedInstanceId, old_id.clone());
+        fail_pending_sync(step, &mut member, ErrorCode::FencedInstanceId);
         if let Some(instance_id) = &member.instance_id {
             self.static_members.insert(instance_id.clone(), new_id.clone());
         }
@@ -210,34 +220,34 @@ impl ClassicGroup {
 }
 
 /// Answers a waiting JoinGroup with an error.
-pub(super) fn answer_join_refused(
+pub(super) fn fail_pending_join(
     step: &mut Step<'_>,
     member: &mut ClassicMember,
     code: ErrorCode,
     member_id: Str,
 ) {
     if let Some(token) = member.waiting_join.take() {
-        answer_join(step, token, refused_join(code, member_id));
+        respond_to_join(step, token, join_error(code, member_id));
     }
 }
 
 /// Answers a waiting SyncGroup with an error.
-pub(super) fn answer_sync_refused(step: &mut Step<'_>, member: &mut ClassicMember, code: ErrorCode) {
+pub(super) fn fail_pending_sync(step: &mut Step<'_>, member: &mut ClassicMember, code: ErrorCode) {
     if let Some(token) = member.waiting_sync.take() {
-        answer_sync(step, token, refused_sync(code));
+        respond_to_sync(step, token, sync_error(code));
     }
 }
 
-pub(super) fn answer_join(step: &mut Step<'_>, token: Token, response: JoinGroupResponse) {
+pub(super) fn respond_to_join(step: &mut Step<'_>, token: Token, response: JoinGroupResponse) {
     step.effects.answer(token, crate::Answer::JoinGroup(response));
 }
 
-pub(super) fn answer_sync(step: &mut Step<'_>, token: Token, response: SyncGroupResponse) {
+pub(super) fn respond_to_sync(step: &mut Step<'_>, token: Token, response: SyncGroupResponse) {
     step.effects.answer(token, crate::Answer::SyncGroup(response));
 }
 
 /// A JoinGroup that is refused. Without a protocol: a name is due before version 7, and empty then.
-pub(crate) fn refused_join(code: ErrorCode, member_id: Str) -> JoinGroupResponse {
+pub(crate) fn join_error(code: ErrorCode, member_id: Str) -> JoinGroupResponse {
     JoinGroupResponse {
         error_code: code.code(),
         member_id,
@@ -247,6 +257,6 @@ pub(crate) fn refused_join(code: ErrorCode, member_id: Str) -> JoinGroupResponse
 }
 
 /// A SyncGroup that is refused.
-pub(crate) fn refused_sync(code: ErrorCode) -> SyncGroupResponse {
+pub(crate) fn sync_error(code: ErrorCode) -> SyncGroupResponse {
     SyncGroupResponse { error_code: code.code(), ..SyncGroupResponse::default() }
 }

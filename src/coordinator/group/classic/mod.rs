@@ -19,10 +19,10 @@ use bytes::Bytes;
 pub(crate) use join::Join;
 use klamm_protocol::Str;
 use klamm_protocol::messages::group_metadata_value::{GroupMetadataValue, MemberMetadata};
-pub(crate) use members::{refused_join, refused_sync};
+pub(crate) use members::{join_error, sync_error};
 pub use rebalance::InitialDelay;
 
-use crate::exchange::Token;
+use crate::api::Token;
 
 /// Where a classic group stands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

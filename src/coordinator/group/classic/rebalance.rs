@@ -11,7 +11,7 @@ use klamm_protocol::messages::sync_group_response::SyncGroupResponse;
 use klamm_protocol::{ErrorCode, Str};
 use tracing::debug;
 
-use super::members::{answer_join, answer_sync, answer_sync_refused};
+use super::members::{fail_pending_sync, respond_to_join, respond_to_sync};
 use super::{ClassicGroup, ClassicMember, ClassicState};
 use crate::records::GroupRecord;
 use crate::step::Step;
@@ -101,9 +101,10 @@ impl ClassicGroup {
     fn complete_join(&mut self, step: &mut Step<'_>) {
         step.timers.cancel(&self.id, Timer::Join);
         self.initial_delay = None;
-        let late = self.members.values().filter(|it| it.waiting_join.is_none() && it.instance_id.is_none());
-        let late: Vec<Str> = late.map(|member| member.id.clone()).collect();
-        for member_id in &late {
+        let missing =
+            self.members.values().filter(|it| it.waiting_join.is_none() && it.instance_id.is_none());
+        let missing: Vec<Str> = missing.map(|member| member.id.clone()).collect();
+        for member_id in &missing {
             self.remove(step, member_id);
         }
         if !self.elect_joined_leader() && !self.members.is_empty() {
@@ -122,17 +123,17 @@ impl ClassicGroup {
         }
         self.transition(step, ClassicState::CompletingRebalance);
         debug!(group = %self.id, generation = self.generation, members = self.members.len(), "all members joined, completing rebalance");
-        self.answer_joins(step);
+        self.respond_to_joins(step);
         step.timers.set(&self.id, Timer::Sync, step.now.timer_ms + self.rebalance_timeout_ms());
     }
 
-    fn answer_joins(&mut self, step: &mut Step<'_>) {
+    fn respond_to_joins(&mut self, step: &mut Step<'_>) {
         let ids: Vec<Str> = self.members.keys().cloned().collect();
         for member_id in ids {
-            let response = self.joined(&member_id, false);
+            let response = self.join_response(&member_id, false);
             let Some(member) = self.members.get_mut(&member_id) else { continue };
             if let Some(token) = member.waiting_join.take() {
-                answer_join(step, token, response);
+                respond_to_join(step, token, response);
             }
             member.is_new = false;
             let session_ms = i64::from(member.session_timeout_ms);
@@ -142,7 +143,7 @@ impl ClassicGroup {
     }
 
     /// What a member that joined is told: the leader about everybody, the others about themselves.
-    pub(super) fn joined(&self, member_id: &Str, skip_assignment: bool) -> JoinGroupResponse {
+    pub(super) fn join_response(&self, member_id: &Str, skip_assignment: bool) -> JoinGroupResponse {
         let member = |member: &ClassicMember| JoinGroupResponseMember {
             member_id: member.id.clone(),
             group_instance_id: member.instance_id.clone(),
@@ -185,10 +186,10 @@ impl ClassicGroup {
         self.state_timestamp_ms = Some(step.now.wall_ms);
         let ids: Vec<Str> = self.members.keys().cloned().collect();
         for member_id in ids {
-            let response = self.synced(&member_id);
+            let response = self.sync_response(&member_id);
             let Some(member) = self.members.get_mut(&member_id) else { continue };
             if let Some(token) = member.waiting_sync.take() {
-                answer_sync(step, token, response);
+                respond_to_sync(step, token, response);
                 let session_ms = i64::from(member.session_timeout_ms);
                 step.timers.set(&self.id, Timer::Session(member_id), step.now.timer_ms + session_ms);
             }
@@ -196,7 +197,7 @@ impl ClassicGroup {
     }
 
     /// What a member that synced is told.
-    pub(super) fn synced(&self, member_id: &Str) -> SyncGroupResponse {
+    pub(super) fn sync_response(&self, member_id: &Str) -> SyncGroupResponse {
         SyncGroupResponse {
             protocol_type: self.protocol_type.clone(),
             protocol_name: self.protocol_name.clone(),
@@ -214,7 +215,7 @@ impl ClassicGroup {
         for member_id in ids {
             let Some(member) = self.members.get_mut(&member_id) else { continue };
             if member.waiting_sync.is_some() {
-                answer_sync_refused(step, member, code);
+                fail_pending_sync(step, member, code);
                 let session_ms = i64::from(member.session_timeout_ms);
                 step.timers.set(&self.id, Timer::Session(member_id), step.now.timer_ms + session_ms);
             }

@@ -10,9 +10,9 @@ use klamm_protocol::messages::leave_group_response::{LeaveGroupResponse, MemberR
 use klamm_protocol::messages::sync_group_request::SyncGroupRequest;
 use klamm_protocol::{ErrorCode, Str};
 
-use super::members::{answer_sync, answer_sync_refused, refused_sync};
+use super::members::{fail_pending_sync, respond_to_sync, sync_error};
 use super::{ClassicGroup, ClassicMember, ClassicState};
-use crate::exchange::Token;
+use crate::api::Token;
 use crate::step::Step;
 use crate::timers::Timer;
 
@@ -20,15 +20,15 @@ impl ClassicGroup {
     /// SyncGroup: answered now, or when the leader has assigned.
     pub(crate) fn sync(&mut self, step: &mut Step<'_>, token: Token, request: &SyncGroupRequest) {
         if let Err(code) = self.check_sync(request) {
-            return answer_sync(step, token, refused_sync(code));
+            return respond_to_sync(step, token, sync_error(code));
         }
         match self.state {
             ClassicState::PreparingRebalance => {
-                answer_sync(step, token, refused_sync(ErrorCode::RebalanceInProgress));
+                respond_to_sync(step, token, sync_error(ErrorCode::RebalanceInProgress));
             }
             ClassicState::CompletingRebalance => {
                 if let Some(member) = self.members.get_mut(&request.member_id) {
-                    answer_sync_refused(step, member, ErrorCode::RebalanceInProgress);
+                    fail_pending_sync(step, member, ErrorCode::RebalanceInProgress);
                     member.waiting_sync = Some(token);
                 }
                 self.has_synced(step, &request.member_id);
@@ -40,11 +40,11 @@ impl ClassicGroup {
             }
             ClassicState::Stable => {
                 self.has_synced(step, &request.member_id);
-                let response = self.synced(&request.member_id);
-                answer_sync(step, token, response);
+                let response = self.sync_response(&request.member_id);
+                respond_to_sync(step, token, response);
             }
             ClassicState::Empty | ClassicState::Dead => {
-                answer_sync(step, token, refused_sync(ErrorCode::UnknownMemberId));
+                respond_to_sync(step, token, sync_error(ErrorCode::UnknownMemberId));
             }
         }
     }
@@ -55,11 +55,11 @@ impl ClassicGroup {
             ClassicState::Empty => return Err(ErrorCode::UnknownMemberId),
             _ => {}
         }
-        self.check_member(&request.member_id, request.group_instance_id.as_ref())?;
+        self.validate_member(&request.member_id, request.group_instance_id.as_ref())?;
         if request.generation_id != self.generation {
             return Err(ErrorCode::IllegalGeneration);
         }
-        let differ = |asked: &Option<Str>, known: &Option<Str>| matches!((asked, known), (Some(asked), Some(known)) if asked != known);
+        let differ = |requested: &Option<Str>, known: &Option<Str>| matches!((requested, known), (Some(requested), Some(known)) if requested != known);
         if differ(&request.protocol_type, &self.protocol_type)
             || differ(&request.protocol_name, &self.protocol_name)
         {
@@ -80,7 +80,7 @@ impl ClassicGroup {
         if self.state == ClassicState::Dead {
             return ErrorCode::CoordinatorNotAvailable;
         }
-        if let Err(code) = self.check_member(&request.member_id, request.group_instance_id.as_ref()) {
+        if let Err(code) = self.validate_member(&request.member_id, request.group_instance_id.as_ref()) {
             return code;
         }
         if request.generation_id != self.generation {
@@ -140,7 +140,7 @@ impl ClassicGroup {
             return by_instance.cloned().ok_or(ErrorCode::UnknownMemberId);
         }
         if !self.pending_members.contains(&member.member_id) {
-            self.check_member(&member.member_id, member.group_instance_id.as_ref())?;
+            self.validate_member(&member.member_id, member.group_instance_id.as_ref())?;
         }
         Ok(member.member_id.detached())
     }
@@ -243,7 +243,7 @@ impl ClassicGroup {
         instance_id: Option<&Str>,
         generation: i32,
     ) -> Result<(), ErrorCode> {
-        self.check_member(member_id, instance_id)?;
+        self.validate_member(member_id, instance_id)?;
         if generation == self.generation { Ok(()) } else { Err(ErrorCode::IllegalGeneration) }
     }
 }

@@ -10,12 +10,12 @@ use klamm_protocol::messages::sync_group_request::SyncGroupRequest;
 use klamm_protocol::messages::sync_group_response::SyncGroupResponse;
 use klamm_protocol::{ErrorCode, Str};
 
-use super::heartbeat::{Found, check_instance};
+use super::heartbeat::{MemberLookup, check_instance};
 use super::member::{ClassicMetadata, Member, MemberState};
-use super::{ConsumerGroup, embedded};
-use crate::exchange::{Client, Refusal};
+use super::{ConsumerGroup, consumer_protocol};
+use crate::api::{ApiError, Client};
 use crate::group::ClassicProtocol;
-use crate::group::heartbeats::{check_room, sorted};
+use crate::group::heartbeats::{check_record_size, sorted};
 use crate::state::State;
 use crate::step::Step;
 use crate::timers::Timer;
@@ -25,7 +25,7 @@ const FIRST_VERSION_WITH_KNOWN_IDS: i16 = 4;
 
 /// A classic member that may join, with what it reads.
 struct Joiner {
-    found: Found,
+    lookup: MemberLookup,
     subscription: ConsumerProtocolSubscription,
 }
 
@@ -37,7 +37,7 @@ impl State {
         client: &Client,
         version: i16,
         request: &JoinGroupRequest,
-    ) -> Result<JoinGroupResponse, Refusal> {
+    ) -> Result<JoinGroupResponse, ApiError> {
         let group_id = &request.group_id;
         let group = self.consumer_group(group_id).ok_or(ErrorCode::GroupIdNotFound)?;
         let is_unknown = request.member_id.is_empty();
@@ -53,16 +53,16 @@ impl State {
             let held = group.static_member(instance_id);
             held.is_some_and(|held| group.may_downgrade_replacing(step, held))
         });
-        let before = match &joiner.found.replaces {
-            Some(old_id) => self.replace_member(step, group_id, old_id, joiner.found.member),
-            None => joiner.found.member,
+        let before = match &joiner.lookup.replaces {
+            Some(old_id) => self.replace_member(step, group_id, old_id, joiner.lookup.member),
+            None => joiner.lookup.member,
         };
-        let owned = embedded::owned(&joiner.subscription, step.image);
-        let after = described(&before, request, client, &joiner.subscription);
-        let has_changed = self.take_description(step, group_id, &before, &after);
+        let owned = consumer_protocol::owned(&joiner.subscription, step.image);
+        let after = updated_member(&before, request, client, &joiner.subscription);
+        let has_changed = self.update_member_metadata(step, group_id, &before, &after);
         let member_id = after.id.clone();
         let (after, generation_id) = if downgrades {
-            let generation = self.become_classic_group(step, group_id, &[]);
+            let generation = self.downgrade_to_classic_group(step, group_id, &[]);
             (after, generation)
         } else {
             let after = self.advance(step, group_id, &member_id, has_changed, Some(&owned))?;
@@ -80,7 +80,7 @@ impl State {
         Ok(JoinGroupResponse {
             member_id,
             generation_id,
-            protocol_type: Some(Str::from_static(embedded::PROTOCOL_TYPE)),
+            protocol_type: Some(Str::from_static(consumer_protocol::PROTOCOL_TYPE)),
             protocol_name: after.classic_protocols().first().map(|protocol| protocol.name.clone()),
             ..JoinGroupResponse::default()
         })
@@ -91,15 +91,17 @@ impl State {
         &mut self,
         step: &mut Step<'_>,
         request: &SyncGroupRequest,
-    ) -> Result<SyncGroupResponse, Refusal> {
+    ) -> Result<SyncGroupResponse, ApiError> {
         let group = self.consumer_group(&request.group_id).ok_or(ErrorCode::UnknownMemberId)?;
         let member = group.classic_member(&request.member_id, request.group_instance_id.as_ref())?;
         check_generation(member, request.generation_id)?;
         let protocol = member.classic_protocols().first();
-        let is_consumer = request.protocol_type.as_ref().is_none_or(|it| *it == *embedded::PROTOCOL_TYPE);
+        let is_consumer =
+            request.protocol_type.as_ref().is_none_or(|it| *it == *consumer_protocol::PROTOCOL_TYPE);
         let name = request.protocol_name.as_ref();
-        let is_told = name.is_none_or(|name| protocol.is_some_and(|protocol| protocol.name == *name));
-        if !is_consumer || !is_told {
+        let is_selected_protocol =
+            name.is_none_or(|name| protocol.is_some_and(|protocol| protocol.name == *name));
+        if !is_consumer || !is_selected_protocol {
             return Err(ErrorCode::InconsistentGroupProtocol.into());
         }
         if group.assignment_epoch > member.epoch && member.state != MemberState::UnrevokedPartitions {
@@ -112,7 +114,11 @@ impl State {
         Ok(SyncGroupResponse {
             protocol_type: request.protocol_type.clone(),
             protocol_name: request.protocol_name.clone(),
-            assignment: embedded::assignment_bytes(&member.assigned.partitions(), &metadata, step.image),
+            assignment: consumer_protocol::assignment_bytes(
+                &member.assigned.partitions(),
+                &metadata,
+                step.image,
+            ),
             ..SyncGroupResponse::default()
         })
     }
@@ -122,17 +128,17 @@ impl State {
         &mut self,
         step: &mut Step<'_>,
         request: &HeartbeatRequest,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ApiError> {
         let group = self.consumer_group(&request.group_id).ok_or(ErrorCode::UnknownMemberId)?;
         let member = group.classic_member(&request.member_id, request.group_instance_id.as_ref())?;
         check_generation(member, request.generation_id)?;
         group.renew_classic_session(step, member);
-        let can_go_on = match member.state {
+        let can_progress = match member.state {
             MemberState::UnrevokedPartitions => true,
             MemberState::UnreleasedPartitions => !group.waits_for_others(member),
             MemberState::Stable | MemberState::Unknown => false,
         };
-        if member.epoch < group.assignment_epoch || can_go_on {
+        if member.epoch < group.assignment_epoch || can_progress {
             group.expect_rejoin(step, member);
             return Err(ErrorCode::RebalanceInProgress.into());
         }
@@ -147,7 +153,7 @@ impl ConsumerGroup {
         step: &Step<'_>,
         member_id: &Str,
         request: &JoinGroupRequest,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ApiError> {
         let policy = step.settings.consumer_migration;
         if !policy.upgrade && !policy.downgrade {
             let message = format!(
@@ -155,17 +161,17 @@ impl ConsumerGroup {
                  disabled.",
                 self.id
             );
-            return Err(Refusal::new(ErrorCode::InconsistentGroupProtocol, message));
+            return Err(ApiError::new(ErrorCode::InconsistentGroupProtocol, message));
         }
         self.check_size(step, member_id)?;
         // The subscription is kept as it was said, and as it was read.
-        let said = request.protocols.iter().map(|protocol| protocol.name.len() + protocol.metadata.len());
-        check_room(step, said.sum::<usize>() * 2)?;
+        let sent = request.protocols.iter().map(|protocol| protocol.name.len() + protocol.metadata.len());
+        check_record_size(step, sent.sum::<usize>() * 2)?;
         let all_support = |name: &str| self.classic_protocols.of(name) == self.classic_members;
-        let is_consumer = request.protocol_type == *embedded::PROTOCOL_TYPE;
+        let is_consumer = request.protocol_type == *consumer_protocol::PROTOCOL_TYPE;
         if !is_consumer || !request.protocols.iter().any(|protocol| all_support(&protocol.name)) {
             let message = format!("member {member_id} has no assignor in common with all classic members");
-            return Err(Refusal::new(ErrorCode::InconsistentGroupProtocol, message));
+            return Err(ApiError::new(ErrorCode::InconsistentGroupProtocol, message));
         }
         Ok(())
     }
@@ -175,20 +181,20 @@ impl ConsumerGroup {
         member_id: &Str,
         is_unknown: bool,
         request: &JoinGroupRequest,
-    ) -> Result<Joiner, Refusal> {
-        let found = match &request.group_instance_id {
+    ) -> Result<Joiner, ApiError> {
+        let lookup = match &request.group_instance_id {
             None => self.dynamic_member(member_id, true)?,
             Some(instance_id) => self.static_member_for(member_id, instance_id, is_unknown)?,
         };
         let metadata = request.protocols.first().map(|protocol| &protocol.metadata);
-        let subscription = metadata.and_then(embedded::subscription);
+        let subscription = metadata.and_then(consumer_protocol::subscription);
         let subscription = subscription.ok_or_else(|| {
-            Refusal::new(ErrorCode::InconsistentGroupProtocol, "the subscription of the member is malformed")
+            ApiError::new(ErrorCode::InconsistentGroupProtocol, "the subscription of the member is malformed")
         })?;
-        Ok(Joiner { found, subscription })
+        Ok(Joiner { lookup, subscription })
     }
 
-    fn classic_member(&self, member_id: &Str, instance_id: Option<&Str>) -> Result<&Member, Refusal> {
+    fn classic_member(&self, member_id: &Str, instance_id: Option<&Str>) -> Result<&Member, ApiError> {
         let member = match instance_id {
             None => self.members.get(member_id).ok_or_else(|| self.unknown_member(member_id))?,
             Some(instance_id) => check_instance(self.static_member(instance_id), member_id, instance_id)?,
@@ -196,7 +202,7 @@ impl ConsumerGroup {
         if member.classic.is_none() {
             let message =
                 format!("{member_id} uses the consumer protocol, but sent a classic protocol request");
-            return Err(Refusal::new(ErrorCode::UnknownMemberId, message));
+            return Err(ApiError::new(ErrorCode::UnknownMemberId, message));
         }
         Ok(member)
     }
@@ -226,13 +232,13 @@ impl ConsumerGroup {
     }
 }
 
-fn check_generation(member: &Member, generation: i32) -> Result<(), Refusal> {
+fn check_generation(member: &Member, generation: i32) -> Result<(), ApiError> {
     if member.epoch == generation {
         return Ok(());
     }
     let message =
         format!("illegal generation {generation}: member {} is at generation {}", member.id, member.epoch);
-    Err(Refusal::new(ErrorCode::IllegalGeneration, message))
+    Err(ApiError::new(ErrorCode::IllegalGeneration, message))
 }
 
 /// Version 0 has no time for rebalances but the session's.
@@ -240,7 +246,7 @@ fn rebalance_timeout_ms(request: &JoinGroupRequest) -> i32 {
     if request.rebalance_timeout_ms < 0 { request.session_timeout_ms } else { request.rebalance_timeout_ms }
 }
 
-fn described(
+fn updated_member(
     before: &Member,
     request: &JoinGroupRequest,
     client: &Client,

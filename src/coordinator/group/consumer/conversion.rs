@@ -14,10 +14,10 @@ use klamm_protocol::{ErrorCode, Str};
 
 use super::leaving::cancel_timers;
 use super::member::{ClassicMetadata, Member};
-use super::owned::Owned;
-use super::{ConsumerGroup, embedded, metadata_hash, records};
+use super::owned::AssignedPartitions;
+use super::{ConsumerGroup, consumer_protocol, metadata_hash, records};
+use crate::api::{Answer, ApiError, Token};
 use crate::assignor::Partitions;
-use crate::exchange::{Answer, Refusal, Token};
 use crate::group::heartbeats::sorted;
 use crate::group::{ClassicGroup, ClassicMember, Group};
 use crate::records::GroupRecord;
@@ -27,18 +27,18 @@ use crate::timers::Timer;
 
 impl State {
     /// Makes way for a member of the consumer protocol. What the group is was checked before.
-    pub(super) fn become_consumer_group(
+    pub(super) fn upgrade_to_consumer_group(
         &mut self,
         step: &mut Step<'_>,
         group_id: &Str,
         joins: bool,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ApiError> {
         let Some(Group::Classic(group)) = self.groups.get(group_id) else { return Ok(()) };
         if !joins {
             return Ok(());
         }
         let members = group.upgraded_members(step.image)?;
-        let answers: Vec<_> = group.members.values().flat_map(|member| rebalance_answers(member)).collect();
+        let answers: Vec<_> = group.members.values().flat_map(|member| rebalance_responses(member)).collect();
         for (token, answer) in answers {
             step.effects.answer(token, answer);
         }
@@ -63,13 +63,13 @@ impl State {
         }
         // What the classic leader gave out need not be what is read today, as where a static member came back with other
         // topics and nobody rebalanced: a hash of nothing makes the next heartbeat, this one, ask for a target.
-        self.write(step, records::epoch(group_id, generation, metadata_hash::OF_NOTHING));
+        self.write(step, records::epoch(group_id, generation, metadata_hash::EMPTY));
         for member in members {
             self.write(step, records::target(group_id, &member.id, &member.assigned.partitions()));
         }
         self.write(step, records::target_epoch(group_id, generation, 0));
         for member in members {
-            self.write(step, records::standing(group_id, member));
+            self.write(step, records::current_assignment(group_id, member));
             let timeout_ms = member.classic.as_ref().map_or(0, |classic| classic.session_timeout_ms);
             let session_ends_ms = step.now.timer_ms + i64::from(timeout_ms);
             step.timers.set(group_id, Timer::Session(member.id.clone()), session_ends_ms);
@@ -80,7 +80,7 @@ impl State {
     /// what they have in it until they have joined again: members may have left, and none of them leads, so that
     /// nobody would see a topic grow. The record names no leader, so that a coordinator that loads it knows as much.
     /// Returns the generation that the group begins with.
-    pub(super) fn become_classic_group(
+    pub(super) fn downgrade_to_classic_group(
         &mut self,
         step: &mut Step<'_>,
         group_id: &Str,
@@ -96,7 +96,7 @@ impl State {
         for (id, member) in &mut classic.members {
             let target = group.target(id).cloned().unwrap_or_default();
             member.assignment =
-                embedded::assignment_bytes(&target, &member.metadata(protocol.as_ref()), step.image);
+                consumer_protocol::assignment_bytes(&target, &member.metadata(protocol.as_ref()), step.image);
         }
         let all: Vec<Str> = group.members.keys().cloned().collect();
         for tombstone in group.tombstones() {
@@ -143,43 +143,43 @@ fn may_be_classic(step: &Step<'_>, size: usize) -> bool {
 
 impl ClassicGroup {
     /// Whether the group, which has members, may become a consumer group.
-    pub(super) fn check_upgrade(&self, step: &Step<'_>) -> Result<(), Refusal> {
-        let refuse = |why: &str| {
+    pub(super) fn check_upgrade(&self, step: &Step<'_>) -> Result<(), ApiError> {
+        let reject = |why: &str| {
             let message = format!("cannot upgrade classic group {} to the consumer protocol: {why}", self.id);
-            Err(Refusal::new(ErrorCode::GroupIdNotFound, message))
+            Err(ApiError::new(ErrorCode::GroupIdNotFound, message))
         };
         if !step.settings.consumer_migration.upgrade {
-            return refuse("group.consumer.migration.policy does not allow upgrades");
+            return reject("group.consumer.migration.policy does not allow upgrades");
         }
-        if self.protocol_type.as_deref() != Some(embedded::PROTOCOL_TYPE) {
-            return refuse("its members are not consumers");
+        if self.protocol_type.as_deref() != Some(consumer_protocol::PROTOCOL_TYPE) {
+            return reject("its members are not consumers");
         }
         if self.members.len() > step.settings.consumer_max_size {
-            return refuse("it has more members than group.consumer.max.size");
+            return reject("it has more members than group.consumer.max.size");
         }
         Ok(())
     }
 
     /// The members as they go on in the consumer group. What their leader gave them is theirs; what it gave to several
     /// is the first one's, and the others are told to join again without it.
-    fn upgraded_members(&self, image: &Image) -> Result<Vec<Member>, Refusal> {
-        let refuse = |why: &str| {
+    fn upgraded_members(&self, image: &Image) -> Result<Vec<Member>, ApiError> {
+        let reject = |why: &str| {
             let message = format!("cannot upgrade classic group {} to the consumer protocol: {why}", self.id);
-            Refusal::new(ErrorCode::GroupIdNotFound, message)
+            ApiError::new(ErrorCode::GroupIdNotFound, message)
         };
-        let malformed = || refuse("the subscription of a member is malformed");
+        let malformed = || reject("the subscription of a member is malformed");
         let mut given = BTreeSet::new();
         self.members
             .values()
             .map(|member| {
-                let assignment = embedded::assignment(&member.assignment).ok_or_else(malformed)?;
+                let assignment = consumer_protocol::assignment(&member.assignment).ok_or_else(malformed)?;
                 if assignment.user_data.as_ref().is_some_and(|data| !data.is_empty()) {
-                    return Err(refuse(
+                    return Err(reject(
                         "its assignor stores custom user data, which the consumer protocol does not support; change \
                         to range, roundrobin or cooperative-sticky first",
                     ));
                 }
-                let assigned = embedded::assigned(&assignment, image);
+                let assigned = consumer_protocol::assigned(&assignment, image);
                 let assigned = assigned.flat().filter(|partition| given.insert(*partition)).collect();
                 self.upgraded(member, &assigned).ok_or_else(malformed)
             })
@@ -189,7 +189,7 @@ impl ClassicGroup {
     fn upgraded(&self, classic: &ClassicMember, assigned: &Partitions) -> Option<Member> {
         let voted = |name: &Str| classic.protocols.iter().find(|protocol| protocol.name == *name);
         let protocol = self.protocol_name.as_ref().and_then(voted).or_else(|| classic.protocols.first())?;
-        let subscription = embedded::subscription(&protocol.metadata)?;
+        let subscription = consumer_protocol::subscription(&protocol.metadata)?;
         let mut member = Member::new(classic.id.clone());
         (member.epoch, member.previous_epoch) = (self.generation, self.generation);
         member.instance_id.clone_from(&classic.instance_id);
@@ -198,7 +198,7 @@ impl ClassicGroup {
         member.client_id = classic.client_id.clone();
         member.client_host = classic.client_host.clone();
         member.topics = sorted(subscription.topics);
-        member.assigned = Owned::since(assigned, self.generation);
+        member.assigned = AssignedPartitions::since(assigned, self.generation);
         member.classic = Some(Box::new(ClassicMetadata {
             session_timeout_ms: classic.session_timeout_ms,
             protocols: classic.protocols.clone(),
@@ -208,7 +208,7 @@ impl ClassicGroup {
 }
 
 /// Whoever waits for the others of a classic group is told to begin anew.
-fn rebalance_answers(member: &ClassicMember) -> Vec<(Token, Answer)> {
+fn rebalance_responses(member: &ClassicMember) -> Vec<(Token, Answer)> {
     let error_code = ErrorCode::RebalanceInProgress.code();
     let join = member.waiting_join.map(|token| {
         let member_id = member.id.clone();

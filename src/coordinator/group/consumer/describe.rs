@@ -64,8 +64,11 @@ impl ConsumerGroup {
             client_host: member.client_host.clone(),
             subscribed_topic_names: member.topics.to_vec(),
             subscribed_topic_regex: member.regex.clone(),
-            assignment: named(&held, image),
-            target_assignment: self.target(&member.id).map(|target| named(target, image)).unwrap_or_default(),
+            assignment: with_topic_names(&held, image),
+            target_assignment: self
+                .target(&member.id)
+                .map(|target| with_topic_names(target, image))
+                .unwrap_or_default(),
             member_type: if member.classic.is_some() { CLASSIC_MEMBER } else { CONSUMER_MEMBER },
             ..DescribedMember::default()
         }
@@ -73,7 +76,7 @@ impl ConsumerGroup {
 }
 
 /// Partitions with their topics' names; topics that are gone are left out.
-fn named(partitions: &Partitions, image: &Image) -> Assignment {
+fn with_topic_names(partitions: &Partitions, image: &Image) -> Assignment {
     let topics = partitions.iter().filter_map(|(topic_id, partitions)| {
         let topic = image.topic_by_id(topic_id)?;
         Some(TopicPartitions {

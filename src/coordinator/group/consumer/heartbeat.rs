@@ -9,15 +9,15 @@ use klamm_protocol::messages::consumer_group_heartbeat_response::{
 };
 use klamm_protocol::{ErrorCode, Str};
 
-use super::member::{LEAVE_FOR_A_WHILE, Member, MemberState};
-use super::owned::Owned;
+use super::member::{LEAVE_STATIC, Member, MemberState};
+use super::owned::AssignedPartitions;
 use super::reconcile::Reconciliation;
-use super::regexes::PatternChange;
+use super::regex_refresh::PatternChange;
 use super::{ConsumerGroup, records, regex};
+use crate::api::{ApiError, Client};
 use crate::assignor::Partitions;
-use crate::exchange::{Client, Refusal};
 use crate::group::Group;
-use crate::group::heartbeats::{LEAVE, LENGTH_BYTES_MAX, check_room, sorted, unknown_member};
+use crate::group::heartbeats::{LEAVE, LENGTH_BYTES_MAX, check_record_size, sorted, unknown_member};
 use crate::state::State;
 use crate::step::Step;
 use crate::timers::Timer;
@@ -29,7 +29,7 @@ struct Heartbeat<'a> {
 }
 
 /// A member that a request is for.
-pub(super) struct Found {
+pub(super) struct MemberLookup {
     /// As it is, or as a new one begins.
     pub(super) member: Member,
     /// The id under which a static member was known before.
@@ -59,24 +59,24 @@ impl State {
         client: &Client,
         version: i16,
         request: &ConsumerGroupHeartbeatRequest,
-    ) -> Result<ConsumerGroupHeartbeatResponse, Refusal> {
+    ) -> Result<ConsumerGroupHeartbeatResponse, ApiError> {
         check_request(step, version, request)?;
-        if matches!(request.member_epoch, LEAVE | LEAVE_FOR_A_WHILE) {
+        if matches!(request.member_epoch, LEAVE | LEAVE_STATIC) {
             return self.leave_by_heartbeat(step, request);
         }
         let topics = request.topic_partitions.as_ref();
         let owned = topics.map(|topics| {
             Partitions::of_topics(topics.iter().map(|topic| (topic.topic_id, &topic.partitions)))
         });
-        self.stay(step, client, &Heartbeat { request, owned })
+        self.handle_heartbeat(step, client, &Heartbeat { request, owned })
     }
 
-    fn stay(
+    fn handle_heartbeat(
         &mut self,
         step: &mut Step<'_>,
         client: &Client,
         heartbeat: &Heartbeat<'_>,
-    ) -> Result<ConsumerGroupHeartbeatResponse, Refusal> {
+    ) -> Result<ConsumerGroupHeartbeatResponse, ApiError> {
         let request = heartbeat.request;
         let group_id = &request.group_id;
         let joins = request.member_epoch == 0;
@@ -84,18 +84,18 @@ impl State {
         if joins {
             self.check_pattern(request)?;
         }
-        self.become_consumer_group(step, group_id, joins)?;
-        let found = self.find_member(step, heartbeat)?;
+        self.upgrade_to_consumer_group(step, group_id, joins)?;
+        let lookup = self.find_member(step, heartbeat)?;
         // Who is not a member any more is to hear that first.
         if !joins {
             self.check_pattern(request)?;
         }
-        let before = match &found.replaces {
-            Some(old_id) => self.replace_member(step, group_id, old_id, found.member),
-            None => found.member,
+        let before = match &lookup.replaces {
+            Some(old_id) => self.replace_member(step, group_id, old_id, lookup.member),
+            None => lookup.member,
         };
-        let after = described(&before, request, client);
-        let has_changed = self.take_description(step, group_id, &before, &after);
+        let after = updated_member(&before, request, client);
+        let has_changed = self.update_member_metadata(step, group_id, &before, &after);
         let after = self.advance(step, group_id, &after.id, has_changed, heartbeat.owned.as_ref())?;
         let group = self.consumer_group(group_id).ok_or(ErrorCode::UnknownServerError)?;
         let settings = group.settings(step);
@@ -111,14 +111,14 @@ impl State {
     }
 
     /// Whether the group can take this request at all.
-    fn check_group(&self, step: &Step<'_>, heartbeat: &Heartbeat<'_>) -> Result<(), Refusal> {
+    fn check_group(&self, step: &Step<'_>, heartbeat: &Heartbeat<'_>) -> Result<(), ApiError> {
         let request = heartbeat.request;
         let joins = request.member_epoch == 0;
         match self.groups.get(&request.group_id) {
             None if !joins => {
                 let message =
                     format!("group {} does not exist; a member joins with epoch 0", request.group_id);
-                return Err(Refusal::new(ErrorCode::GroupIdNotFound, message));
+                return Err(ApiError::new(ErrorCode::GroupIdNotFound, message));
             }
             None => {}
             Some(Group::Consumer(group)) => group.check_size(step, &request.member_id)?,
@@ -136,7 +136,7 @@ impl State {
     }
 
     /// Whether a member's pattern can be read, where the group does not know it yet.
-    fn check_pattern(&self, request: &ConsumerGroupHeartbeatRequest) -> Result<(), Refusal> {
+    fn check_pattern(&self, request: &ConsumerGroupHeartbeatRequest) -> Result<(), ApiError> {
         let pattern = request.subscribed_topic_regex.as_ref().filter(|pattern| !pattern.is_empty());
         let Some(pattern) = pattern else { return Ok(()) };
         let group = self.consumer_group(&request.group_id);
@@ -145,12 +145,16 @@ impl State {
         }
         regex::compile(pattern).map(drop).map_err(|error| {
             let message = format!("the pattern {pattern} is not a valid RE2 expression: {error}");
-            Refusal::new(ErrorCode::InvalidRegularExpression, message)
+            ApiError::new(ErrorCode::InvalidRegularExpression, message)
         })
     }
 
     /// The member that a heartbeat is for, if it may be.
-    fn find_member(&mut self, step: &mut Step<'_>, heartbeat: &Heartbeat<'_>) -> Result<Found, Refusal> {
+    fn find_member(
+        &mut self,
+        step: &mut Step<'_>,
+        heartbeat: &Heartbeat<'_>,
+    ) -> Result<MemberLookup, ApiError> {
         let request = heartbeat.request;
         let group_id = &request.group_id;
         let fresh = ConsumerGroup::new(group_id.clone());
@@ -160,31 +164,29 @@ impl State {
             "" => Str::from((step.draw_id)().to_string()),
             _ => request.member_id.clone(),
         };
-        let found = match &request.instance_id {
+        let lookup = match &request.instance_id {
             None => group.dynamic_member(&member_id, joins)?,
             Some(instance_id) => {
-                let found = group.static_member_for(&member_id, instance_id, joins)?;
-                let held = found.replaces.as_ref().and_then(|_| group.static_member(instance_id));
-                if let Some(held) =
-                    held.filter(|held| held.classic.is_none() && held.epoch != LEAVE_FOR_A_WHILE)
-                {
+                let lookup = group.static_member_for(&member_id, instance_id, joins)?;
+                let held = lookup.replaces.as_ref().and_then(|_| group.static_member(instance_id));
+                if let Some(held) = held.filter(|held| held.classic.is_none() && held.epoch != LEAVE_STATIC) {
                     let message = format!(
                         "Static member {member_id} with instance id {instance_id} cannot join the group because \
                          the instance id is owned by {} member.",
                         held.id
                     );
-                    return Err(Refusal::new(ErrorCode::UnreleasedInstanceId, message));
+                    return Err(ApiError::new(ErrorCode::UnreleasedInstanceId, message));
                 }
-                found
+                lookup
             }
         };
-        check_epoch(&found.member, request.member_epoch, heartbeat.owned.as_ref())?;
-        Ok(found)
+        check_epoch(&lookup.member, request.member_epoch, heartbeat.owned.as_ref())?;
+        Ok(lookup)
     }
 
     /// Writes down what a member says of itself, and bumps the group epoch where that asks for another target.
     /// Says whether what it reads has changed.
-    pub(super) fn take_description(
+    pub(super) fn update_member_metadata(
         &mut self,
         step: &mut Step<'_>,
         group_id: &Str,
@@ -198,7 +200,7 @@ impl State {
             self.write(step, record);
         }
         let topics_changed = before.topics != after.topics;
-        let pattern = self.follow_pattern(step, group_id, before, after);
+        let pattern = self.on_pattern_change(step, group_id, before, after);
         // A classic member cannot have a pattern: where it had one, what it reads is known at once.
         let bump = match pattern {
             PatternChange::None => topics_changed,
@@ -224,13 +226,13 @@ impl State {
         member_id: &Str,
         has_changed: bool,
         owned: Option<&Partitions>,
-    ) -> Result<Member, Refusal> {
+    ) -> Result<Member, ApiError> {
         let group = self.consumer_group(group_id).ok_or(ErrorCode::UnknownServerError)?;
         if group.target_is_due(step) {
             let target = group.next_target(step).map_err(|error| {
                 let epoch = group.group_epoch;
                 let message = format!("partitions could not be assigned for epoch {epoch}: {error}");
-                Refusal::new(ErrorCode::UnknownServerError, message)
+                ApiError::new(ErrorCode::UnknownServerError, message)
             })?;
             for record in target {
                 self.write(step, record);
@@ -247,7 +249,7 @@ impl State {
         member_id: &Str,
         has_changed: bool,
         owned: Option<&Partitions>,
-    ) -> Result<Member, Refusal> {
+    ) -> Result<Member, ApiError> {
         let group = self.consumer_group(group_id).ok_or(ErrorCode::UnknownServerError)?;
         let member = group.members.get(member_id).ok_or(ErrorCode::UnknownMemberId)?;
         if !has_changed && member.is_reconciled_to(group.assignment_epoch) {
@@ -265,7 +267,7 @@ impl State {
                 step.timers.cancel(&group.id, timer);
             }
         }
-        let record = records::standing(group_id, &after);
+        let record = records::current_assignment(group_id, &after);
         self.write(step, record);
         Ok(after)
     }
@@ -282,21 +284,23 @@ impl State {
         self.write_removal(step, group_id, old_id);
         self.write(step, records::member(group_id, &new));
         self.write(step, records::target(group_id, &new.id, &target.unwrap_or_default()));
-        self.write(step, records::standing(group_id, &new));
+        self.write(step, records::current_assignment(group_id, &new));
         new
     }
 }
 
 impl ConsumerGroup {
-    pub(super) fn check_size(&self, step: &Step<'_>, member_id: &str) -> Result<(), Refusal> {
+    pub(super) fn check_size(&self, step: &Step<'_>, member_id: &str) -> Result<(), ApiError> {
         check_size(step, self.members.len(), self.members.contains_key(member_id))
     }
 
     /// A dynamic member, made where it `may_be_new`.
-    pub(super) fn dynamic_member(&self, member_id: &Str, may_be_new: bool) -> Result<Found, Refusal> {
+    pub(super) fn dynamic_member(&self, member_id: &Str, may_be_new: bool) -> Result<MemberLookup, ApiError> {
         match self.members.get(member_id) {
-            Some(member) => Ok(Found { member: Member::clone(member), replaces: None }),
-            None if may_be_new => Ok(Found { member: Member::new(member_id.detached()), replaces: None }),
+            Some(member) => Ok(MemberLookup { member: Member::clone(member), replaces: None }),
+            None if may_be_new => {
+                Ok(MemberLookup { member: Member::new(member_id.detached()), replaces: None })
+            }
             None => Err(self.unknown_member(member_id)),
         }
     }
@@ -307,23 +311,23 @@ impl ConsumerGroup {
         member_id: &Str,
         instance_id: &Str,
         joins: bool,
-    ) -> Result<Found, Refusal> {
+    ) -> Result<MemberLookup, ApiError> {
         match self.static_member(instance_id) {
             None if joins => self.dynamic_member(member_id, true),
             Some(held) if joins => {
                 let mut member = held.clone();
                 member.id = member_id.detached();
                 (member.epoch, member.previous_epoch) = (0, 0);
-                Ok(Found { member, replaces: Some(held.id.clone()) })
+                Ok(MemberLookup { member, replaces: Some(held.id.clone()) })
             }
             held => {
                 let member = check_instance(held, member_id, instance_id)?;
-                Ok(Found { member: member.clone(), replaces: None })
+                Ok(MemberLookup { member: member.clone(), replaces: None })
             }
         }
     }
 
-    pub(super) fn unknown_member(&self, member_id: &str) -> Refusal {
+    pub(super) fn unknown_member(&self, member_id: &str) -> ApiError {
         unknown_member(&self.id, member_id)
     }
 }
@@ -333,52 +337,52 @@ pub(super) fn check_instance<'a>(
     held: Option<&'a Member>,
     member_id: &str,
     instance_id: &str,
-) -> Result<&'a Member, Refusal> {
+) -> Result<&'a Member, ApiError> {
     let Some(held) = held else {
         let message = format!("no member has instance id {instance_id}");
-        return Err(Refusal::new(ErrorCode::UnknownMemberId, message));
+        return Err(ApiError::new(ErrorCode::UnknownMemberId, message));
     };
     if held.id != *member_id {
         let holder = &held.id;
         let message = format!("instance id {instance_id} now belongs to {holder}, not to {member_id}");
-        return Err(Refusal::new(ErrorCode::FencedInstanceId, message));
+        return Err(ApiError::new(ErrorCode::FencedInstanceId, message));
     }
     Ok(held)
 }
 
 /// A group is no consumer group, and cannot become one.
-pub(super) fn not_a_consumer_group(group_id: &str) -> Refusal {
-    Refusal::new(
+pub(super) fn not_a_consumer_group(group_id: &str) -> ApiError {
+    ApiError::new(
         ErrorCode::GroupIdNotFound,
         format!("group {group_id} is not a consumer group, and cannot be converted to one"),
     )
 }
 
-fn check_size(step: &Step<'_>, size: usize, is_member: bool) -> Result<(), Refusal> {
+fn check_size(step: &Step<'_>, size: usize, is_member: bool) -> Result<(), ApiError> {
     let max = step.settings.consumer_max_size;
     if size >= max && !is_member {
         let message = format!("the group is full: group.consumer.max.size is {max}");
-        return Err(Refusal::new(ErrorCode::GroupMaxSizeReached, message));
+        return Err(ApiError::new(ErrorCode::GroupMaxSizeReached, message));
     }
     Ok(())
 }
 
 /// An older epoch is taken only from a member whose last answer was lost: it says the previous epoch, and owns
 /// nothing but what that answer left it.
-fn check_epoch(member: &Member, epoch: i32, owned: Option<&Partitions>) -> Result<(), Refusal> {
-    let keeps_to = |owned: &Partitions| {
+fn check_epoch(member: &Member, epoch: i32, owned: Option<&Partitions>) -> Result<(), ApiError> {
+    let is_subset = |owned: &Partitions| {
         owned.flat().all(|(topic, partition)| member.assigned.contains(topic, partition))
     };
     let known = member.epoch;
     let how = if epoch != 0 && epoch > known {
         "greater"
-    } else if epoch != 0 && epoch < known && !(epoch == member.previous_epoch && owned.is_some_and(keeps_to))
+    } else if epoch != 0 && epoch < known && !(epoch == member.previous_epoch && owned.is_some_and(is_subset))
     {
         "smaller"
     } else if member.state == MemberState::Unknown && !owned.is_some_and(Partitions::is_empty) {
         let message = "The consumer group member is in a unknown state. The member must abandon all its \
                        partitions and rejoin.";
-        return Err(Refusal::new(ErrorCode::FencedMemberEpoch, message));
+        return Err(ApiError::new(ErrorCode::FencedMemberEpoch, message));
     } else {
         return Ok(());
     };
@@ -386,15 +390,15 @@ fn check_epoch(member: &Member, epoch: i32, owned: Option<&Partitions>) -> Resul
         "The consumer group member has a {how} member epoch ({epoch}) than the one known by the group \
          coordinator ({known}). The member must abandon all its partitions and rejoin."
     );
-    Err(Refusal::new(ErrorCode::FencedMemberEpoch, message))
+    Err(ApiError::new(ErrorCode::FencedMemberEpoch, message))
 }
 
 /// A member with what a request says of it; what the request leaves out stays.
-fn described(before: &Member, request: &ConsumerGroupHeartbeatRequest, client: &Client) -> Member {
+fn updated_member(before: &Member, request: &ConsumerGroupHeartbeatRequest, client: &Client) -> Member {
     let mut member = before.clone();
-    let keep = |field: &mut Option<Str>, said: &Option<Str>| {
-        if said.is_some() {
-            field.clone_from(said);
+    let keep = |field: &mut Option<Str>, sent: &Option<Str>| {
+        if sent.is_some() {
+            field.clone_from(sent);
         }
     };
     keep(&mut member.instance_id, &request.instance_id);
@@ -417,12 +421,12 @@ fn described(before: &Member, request: &ConsumerGroupHeartbeatRequest, client: &
 fn assignment_for(heartbeat: &Heartbeat<'_>, before: &Member, after: &Member) -> Option<Assignment> {
     let request = heartbeat.request;
     let subscribes = request.subscribed_topic_names.is_some() || request.subscribed_topic_regex.is_some();
-    let says_everything = request.rebalance_timeout_ms != -1 && subscribes && heartbeat.owned.is_some();
-    let told = request.member_epoch == 0 || says_everything || before.assigned != after.assigned;
-    told.then(|| wire_assignment(&after.assigned))
+    let is_full_request = request.rebalance_timeout_ms != -1 && subscribes && heartbeat.owned.is_some();
+    let is_included = request.member_epoch == 0 || is_full_request || before.assigned != after.assigned;
+    is_included.then(|| wire_assignment(&after.assigned))
 }
 
-fn wire_assignment(assigned: &Owned) -> Assignment {
+fn wire_assignment(assigned: &AssignedPartitions) -> Assignment {
     let partitions = assigned.partitions();
     let topics = partitions.iter().map(|(topic_id, partitions)| TopicPartitions {
         topic_id,
@@ -436,8 +440,8 @@ fn check_request(
     step: &Step<'_>,
     version: i16,
     request: &ConsumerGroupHeartbeatRequest,
-) -> Result<(), Refusal> {
-    let invalid = |message: &str| Err(Refusal::new(ErrorCode::InvalidRequest, message));
+) -> Result<(), ApiError> {
+    let invalid = |message: &str| Err(ApiError::new(ErrorCode::InvalidRequest, message));
     let blank = |text: &str| text.trim().is_empty();
     let blank_option = |text: &Option<Str>| text.as_ref().is_some_and(|text| blank(text));
     let epoch = request.member_epoch;
@@ -463,20 +467,20 @@ fn check_request(
         if request.subscribed_topic_names.is_none() && request.subscribed_topic_regex.is_none() {
             return invalid("a member that joins must send SubscribedTopicNames or SubscribedTopicRegex");
         }
-    } else if epoch == LEAVE_FOR_A_WHILE && request.instance_id.is_none() {
+    } else if epoch == LEAVE_STATIC && request.instance_id.is_none() {
         return invalid("MemberEpoch -2 needs an InstanceId");
-    } else if epoch < LEAVE_FOR_A_WHILE {
+    } else if epoch < LEAVE_STATIC {
         return invalid("MemberEpoch must not be below -2");
     }
     let names = request.subscribed_topic_names.iter().flatten();
     let regex = request.subscribed_topic_regex.as_ref().map_or(0, |regex| regex.len());
-    check_room(step, regex + names.map(|name| name.len() + LENGTH_BYTES_MAX).sum::<usize>())?;
+    check_record_size(step, regex + names.map(|name| name.len() + LENGTH_BYTES_MAX).sum::<usize>())?;
     let assignors = &step.settings.consumer_assignors;
     match &request.server_assignor {
         Some(assignor) if !assignors.iter().any(|known| *known == **assignor) => {
             let message =
                 format!("unknown assignor {assignor}; group.consumer.assignors has {}", assignors.join(", "));
-            Err(Refusal::new(ErrorCode::UnsupportedAssignor, message))
+            Err(ApiError::new(ErrorCode::UnsupportedAssignor, message))
         }
         _ => Ok(()),
     }

@@ -9,11 +9,11 @@ use klamm_protocol::messages::leave_group_request::MemberIdentity;
 use klamm_protocol::messages::leave_group_response::{LeaveGroupResponse, MemberResponse};
 
 use super::heartbeat::{check_instance, not_a_consumer_group};
-use super::member::{LEAVE_FOR_A_WHILE, MemberState};
-use super::owned::Owned;
+use super::member::{LEAVE_STATIC, MemberState};
+use super::owned::AssignedPartitions;
 use super::{ConsumerGroup, metadata_hash, records};
+use crate::api::ApiError;
 use crate::assignor::Partitions;
-use crate::exchange::Refusal;
 use crate::group::Group;
 use crate::state::State;
 use crate::step::Step;
@@ -25,13 +25,13 @@ impl State {
         &mut self,
         step: &mut Step<'_>,
         request: &ConsumerGroupHeartbeatRequest,
-    ) -> Result<ConsumerGroupHeartbeatResponse, Refusal> {
+    ) -> Result<ConsumerGroupHeartbeatResponse, ApiError> {
         let (group_id, member_id) = (&request.group_id, &request.member_id);
         let group = match self.groups.get(group_id) {
             Some(Group::Consumer(group)) => group,
             Some(_) => return Err(not_a_consumer_group(group_id)),
             None => {
-                return Err(Refusal::new(
+                return Err(ApiError::new(
                     ErrorCode::GroupIdNotFound,
                     format!("group {group_id} does not exist"),
                 ));
@@ -44,8 +44,8 @@ impl State {
                 check_instance(group.static_member(instance_id), member_id, instance_id)?;
             }
         }
-        if request.member_epoch == LEAVE_FOR_A_WHILE {
-            self.leave_for_a_while(step, group_id, member_id);
+        if request.member_epoch == LEAVE_STATIC {
+            self.leave_static(step, group_id, member_id);
         } else {
             self.fence_members(step, group_id, std::slice::from_ref(member_id));
         }
@@ -57,15 +57,15 @@ impl State {
     }
 
     /// A static member keeps its place, and its session goes on running out.
-    fn leave_for_a_while(&mut self, step: &mut Step<'_>, group_id: &Str, member_id: &Str) {
+    fn leave_static(&mut self, step: &mut Step<'_>, group_id: &Str, member_id: &Str) {
         let Some(group) = self.consumer_group(group_id) else { return };
         let Some(mut member) = group.members.get(member_id).cloned() else { return };
         step.timers.cancel(&group.id, Timer::Rebalance(member.id.clone()));
         let assigned: Partitions = member.assigned.partitions();
-        member.assigned = Owned::since(&assigned, 0);
-        member.pending_revocation = Owned::default();
-        member.epoch = LEAVE_FOR_A_WHILE;
-        self.write(step, records::standing(group_id, &member));
+        member.assigned = AssignedPartitions::since(&assigned, 0);
+        member.pending_revocation = AssignedPartitions::default();
+        member.epoch = LEAVE_STATIC;
+        self.write(step, records::current_assignment(group_id, &member));
     }
 
     /// LeaveGroup, where the group is a consumer group.
@@ -73,20 +73,20 @@ impl State {
         &mut self,
         step: &mut Step<'_>,
         request: &LeaveGroupRequest,
-    ) -> Result<LeaveGroupResponse, Refusal> {
+    ) -> Result<LeaveGroupResponse, ApiError> {
         let group_id = &request.group_id;
         let group = self.consumer_group(group_id).ok_or(ErrorCode::UnknownMemberId)?;
         let mut leaving: Vec<Str> = Vec::new();
         let mut members = Vec::new();
         for identity in &request.members {
-            let found = group.leaving_member(identity);
+            let lookup = group.leaving_member(identity);
             members.push(MemberResponse {
                 member_id: identity.member_id.clone(),
                 group_instance_id: identity.group_instance_id.clone(),
-                error_code: found.as_ref().map_or_else(|refusal| refusal.code, |_| ErrorCode::None).code(),
+                error_code: lookup.as_ref().map_or_else(|error| error.code, |_| ErrorCode::None).code(),
                 ..MemberResponse::default()
             });
-            leaving.extend(found.ok());
+            leaving.extend(lookup.ok());
         }
         leaving.sort_unstable();
         leaving.dedup();
@@ -102,7 +102,7 @@ impl State {
             return;
         }
         if group.may_downgrade_without(step, leaving) {
-            self.become_classic_group(step, group_id, leaving);
+            self.downgrade_to_classic_group(step, group_id, leaving);
             return;
         }
         let group_id = group.id.clone();
@@ -132,7 +132,7 @@ impl State {
 
     /// The tombstones of one member.
     pub(super) fn write_removal(&mut self, step: &mut Step<'_>, group_id: &Str, member_id: &Str) {
-        self.write(step, records::standing_tombstone(group_id, member_id));
+        self.write(step, records::current_assignment_tombstone(group_id, member_id));
         self.write(step, records::target_tombstone(group_id, member_id));
         self.write(step, records::member_tombstone(group_id, member_id));
     }
@@ -186,8 +186,8 @@ impl State {
 
 impl ConsumerGroup {
     /// The member that a LeaveGroup names. Of a static member, the instance id is enough.
-    fn leaving_member(&self, identity: &MemberIdentity) -> Result<Str, Refusal> {
-        let found = match &identity.group_instance_id {
+    fn leaving_member(&self, identity: &MemberIdentity) -> Result<Str, ApiError> {
+        let lookup = match &identity.group_instance_id {
             None => self
                 .members
                 .get(&identity.member_id)
@@ -201,7 +201,7 @@ impl ConsumerGroup {
                 check_instance(held, member_id, instance_id)?
             }
         };
-        Ok(found.id.clone())
+        Ok(lookup.id.clone())
     }
 }
 

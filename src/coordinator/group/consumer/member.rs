@@ -16,12 +16,12 @@ use klamm_protocol::messages::consumer_group_member_metadata_value::{
     ClassicMemberMetadata, ClassicProtocol as RecordedProtocol, ConsumerGroupMemberMetadataValue,
 };
 
-use super::owned::Owned;
+use super::owned::AssignedPartitions;
 use crate::group::ClassicProtocol;
 use crate::group::heartbeats::sorted;
 
 /// In a heartbeat: the static member leaves and will be back.
-pub(crate) const LEAVE_FOR_A_WHILE: i32 = -2;
+pub(crate) const LEAVE_STATIC: i32 = -2;
 
 /// Where a member's assignment stands. Kafka's numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -68,7 +68,7 @@ pub(crate) struct ClassicMetadata {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Member {
     pub(crate) id: Str,
-    /// The assignment epoch that it has come to; [`LEAVE_FOR_A_WHILE`] while a static member is away.
+    /// The assignment epoch that it has come to; [`LEAVE_STATIC`] while a static member is away.
     pub(crate) epoch: i32,
     /// The one before: a member whose answer was lost still says this one.
     pub(crate) previous_epoch: i32,
@@ -83,8 +83,8 @@ pub(crate) struct Member {
     /// A pattern of topics; empty or none: no pattern.
     pub(crate) regex: Option<Str>,
     pub(crate) assignor: Option<Str>,
-    pub(crate) assigned: Owned,
-    pub(crate) pending_revocation: Owned,
+    pub(crate) assigned: AssignedPartitions,
+    pub(crate) pending_revocation: AssignedPartitions,
     /// It uses the classic protocol.
     pub(crate) classic: Option<Box<ClassicMetadata>>,
 }
@@ -105,8 +105,8 @@ impl Member {
             topics: Box::default(),
             regex: Some(Str::empty()),
             assignor: None,
-            assigned: Owned::default(),
-            pending_revocation: Owned::default(),
+            assigned: AssignedPartitions::default(),
+            pending_revocation: AssignedPartitions::default(),
             classic: None,
         }
     }
@@ -133,7 +133,7 @@ impl Member {
     }
 
     /// Takes over what a record says of it.
-    pub(super) fn describe_by(&mut self, value: &ConsumerGroupMemberMetadataValue) {
+    pub(super) fn apply_metadata(&mut self, value: &ConsumerGroupMemberMetadataValue) {
         let own = |text: &Option<Str>| text.as_ref().map(Str::detached);
         self.instance_id = own(&value.instance_id);
         self.rack_id = own(&value.rack_id);
@@ -155,8 +155,8 @@ impl Member {
         });
     }
 
-    /// What [`Member::describe_by`] takes over.
-    pub(super) fn description(&self) -> ConsumerGroupMemberMetadataValue {
+    /// What [`Member::apply_metadata`] takes over.
+    pub(super) fn to_metadata_value(&self) -> ConsumerGroupMemberMetadataValue {
         let classic = self.classic.as_ref().map(|classic| ClassicMemberMetadata {
             session_timeout_ms: classic.session_timeout_ms,
             supported_protocols: classic
@@ -185,17 +185,17 @@ impl Member {
     }
 
     /// Takes over where a record says that its assignment stands.
-    pub(super) fn stand_at(&mut self, value: &ConsumerGroupCurrentMemberAssignmentValue) {
+    pub(super) fn apply_current_assignment(&mut self, value: &ConsumerGroupCurrentMemberAssignmentValue) {
         self.epoch = value.member_epoch;
         self.previous_epoch = value.previous_member_epoch;
         self.state = MemberState::from_number(value.state);
-        self.assigned = Owned::from_record(&value.assigned_partitions, value.member_epoch);
+        self.assigned = AssignedPartitions::from_record(&value.assigned_partitions, value.member_epoch);
         self.pending_revocation =
-            Owned::from_record(&value.partitions_pending_revocation, value.member_epoch);
+            AssignedPartitions::from_record(&value.partitions_pending_revocation, value.member_epoch);
     }
 
-    /// What [`Member::stand_at`] takes over.
-    pub(super) fn standing(&self) -> ConsumerGroupCurrentMemberAssignmentValue {
+    /// What [`Member::apply_current_assignment`] takes over.
+    pub(super) fn current_assignment(&self) -> ConsumerGroupCurrentMemberAssignmentValue {
         ConsumerGroupCurrentMemberAssignmentValue {
             member_epoch: self.epoch,
             previous_member_epoch: self.previous_epoch,

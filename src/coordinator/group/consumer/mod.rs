@@ -16,25 +16,25 @@
 //! | `leaving` | leave, or be thrown out; timers |
 //! | `target` | who should have what |
 //! | `reconcile` | one member's next step towards it |
-//! | `regexes` | patterns of topics, looked up again as topics come |
+//! | `regex_refresh` | patterns of topics, looked up again as topics come |
 //! | `classic_members` | members that use the classic protocol |
 //! | `conversion` | a classic group becomes a consumer group, and the other way round |
 //! | `replay` | records to state, the only way in which state changes |
 
 mod classic_members;
-mod commits;
+mod consumer_protocol;
 mod conversion;
 mod describe;
-mod embedded;
 mod heartbeat;
 mod leaving;
 mod member;
+mod offset_checks;
 mod owned;
 mod re2;
 mod reconcile;
 mod records;
 mod regex;
-mod regexes;
+mod regex_refresh;
 mod replay;
 mod target;
 
@@ -51,7 +51,7 @@ use member::Member;
 use regex::Resolved;
 
 use super::counts::{Counts, Topics};
-use super::heartbeats::own_settings;
+use super::heartbeats::group_overrides;
 use super::metadata_hash;
 use crate::assignor::Partitions;
 use crate::records::GroupRecord;
@@ -97,7 +97,7 @@ impl ConsumerGroup {
         Self {
             id,
             group_epoch: 1,
-            metadata_hash: metadata_hash::OF_NOTHING,
+            metadata_hash: metadata_hash::EMPTY,
             assignment_epoch: 1,
             assignment_timestamp_ms: 0,
             members: BTreeMap::new(),
@@ -154,7 +154,7 @@ impl ConsumerGroup {
     pub fn tombstones(&self) -> Vec<GroupRecord> {
         let members = self.members.keys();
         let mut tombstones: Vec<_> =
-            members.clone().map(|member| records::standing_tombstone(&self.id, member)).collect();
+            members.clone().map(|member| records::current_assignment_tombstone(&self.id, member)).collect();
         tombstones.extend(members.clone().map(|member| records::target_tombstone(&self.id, member)));
         tombstones.push(records::target_epoch_tombstone(&self.id));
         tombstones.extend(members.map(|member| records::member_tombstone(&self.id, member)));
@@ -183,10 +183,11 @@ impl ConsumerGroup {
     fn is_homogeneous(&self) -> bool {
         let count = self.members.len();
         match self.patterns.iter().next() {
-            None => self.topics.readers().all(|readers| readers.by_name == count),
-            Some((_, subscribers)) if subscribers == count => {
-                self.topics.readers().all(|readers| readers.by_regex == 1 && readers.by_name == 0)
-            }
+            None => self.topics.subscribers().all(|subscribers| subscribers.by_name == count),
+            Some((_, subscribers)) if subscribers == count => self
+                .topics
+                .subscribers()
+                .all(|subscribers| subscribers.by_regex == 1 && subscribers.by_name == 0),
             Some(_) => false,
         }
     }
@@ -199,6 +200,6 @@ impl ConsumerGroup {
 
     /// The settings of the group.
     fn settings(&self, step: &Step<'_>) -> MemberTimes {
-        step.settings.consumer_group(&own_settings(step, &self.id))
+        step.settings.consumer_group(&group_overrides(step, &self.id))
     }
 }

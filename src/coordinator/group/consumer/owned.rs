@@ -1,4 +1,4 @@
-//! [`Owned`]: partitions, each with the epoch at which its member was given it.
+//! [`AssignedPartitions`]: partitions, each with the epoch at which its member was given it.
 
 use std::collections::BTreeMap;
 
@@ -12,9 +12,9 @@ type Since = (i32, i32);
 
 /// Partitions by topic id, with the epoch of their assignment, in ascending order. No topic is empty.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Owned(Box<[(Uuid, Box<[Since]>)]>);
+pub(crate) struct AssignedPartitions(Box<[(Uuid, Box<[Since]>)]>);
 
-impl Owned {
+impl AssignedPartitions {
     /// Topic, partition and epoch of each.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (Uuid, i32, i32)> {
         self.0.iter().flat_map(|(topic, partitions)| {
@@ -73,7 +73,7 @@ impl Owned {
     }
 }
 
-impl FromIterator<(Uuid, i32, i32)> for Owned {
+impl FromIterator<(Uuid, i32, i32)> for AssignedPartitions {
     fn from_iter<I: IntoIterator<Item = (Uuid, i32, i32)>>(entries: I) -> Self {
         let mut topics: BTreeMap<Uuid, BTreeMap<i32, i32>> = BTreeMap::new();
         for (topic, partition, epoch) in entries {

@@ -8,7 +8,7 @@ use klamm_types::Uuid;
 
 use super::ConsumerGroup;
 use super::member::{Member, MemberState};
-use super::owned::Owned;
+use super::owned::AssignedPartitions;
 use crate::assignor::Partitions;
 
 /// What a step depends on.
@@ -50,7 +50,7 @@ impl Reconciliation<'_> {
     }
 
     /// Whether the member says that it still has one of these, or does not say.
-    fn has_any_of(&self, partitions: &Owned) -> bool {
+    fn has_any_of(&self, partitions: &AssignedPartitions) -> bool {
         match self.owned {
             None => true,
             Some(owned) => owned.flat().any(|(topic, partition)| partitions.contains(topic, partition)),
@@ -67,7 +67,7 @@ impl Reconciliation<'_> {
         let mut after = member.clone();
         after.assigned = member.assigned.iter().filter(reads).collect();
         let unread = member.assigned.iter().filter(|entry| !reads(entry));
-        let pending: Owned = member.pending_revocation.iter().chain(unread).collect();
+        let pending: AssignedPartitions = member.pending_revocation.iter().chain(unread).collect();
         after.move_to(member.epoch);
         if self.has_any_of(&pending) {
             after.state = MemberState::UnrevokedPartitions;
@@ -84,7 +84,8 @@ impl Reconciliation<'_> {
         let target: BTreeSet<(Uuid, i32)> =
             target.flat().filter(|(topic, _)| self.topics.contains(topic)).collect();
         let stays = |(topic, partition, _): &(Uuid, i32, i32)| target.contains(&(*topic, *partition));
-        let pending_revocation: Owned = member.assigned.iter().filter(|entry| !stays(entry)).collect();
+        let pending_revocation: AssignedPartitions =
+            member.assigned.iter().filter(|entry| !stays(entry)).collect();
         let mut after = member.clone();
         if !pending_revocation.is_empty() && self.has_any_of(&pending_revocation) {
             after.assigned = member.assigned.iter().filter(stays).collect();
@@ -103,7 +104,7 @@ impl Reconciliation<'_> {
         let epoch = self.group.assignment_epoch;
         let taken = free.into_iter().map(|(topic, partition)| (topic, partition, epoch));
         after.assigned = member.assigned.iter().filter(stays).chain(taken).collect();
-        after.pending_revocation = Owned::default();
+        after.pending_revocation = AssignedPartitions::default();
         after.state = if others.is_empty() { MemberState::Stable } else { MemberState::UnreleasedPartitions };
         after.move_to(epoch);
         after

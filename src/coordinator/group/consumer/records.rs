@@ -40,7 +40,10 @@ pub(super) fn partition_metadata_tombstone(group_id: &Str) -> GroupRecord {
 }
 
 pub(super) fn member(group_id: &Str, member: &Member) -> GroupRecord {
-    GroupRecord::ConsumerGroupMemberMetadata(member_key(group_id, &member.id), Some(member.description()))
+    GroupRecord::ConsumerGroupMemberMetadata(
+        member_key(group_id, &member.id),
+        Some(member.to_metadata_value()),
+    )
 }
 
 pub(super) fn member_tombstone(group_id: &Str, member_id: &Str) -> GroupRecord {
@@ -89,16 +92,16 @@ fn target_key(group_id: &Str, member_id: &Str) -> ConsumerGroupTargetAssignmentM
     ConsumerGroupTargetAssignmentMemberKey { group_id, member_id }
 }
 
-pub(super) fn standing(group_id: &Str, member: &Member) -> GroupRecord {
-    let key = standing_key(group_id, &member.id);
-    GroupRecord::ConsumerGroupCurrentMemberAssignment(key, Some(member.standing()))
+pub(super) fn current_assignment(group_id: &Str, member: &Member) -> GroupRecord {
+    let key = current_assignment_key(group_id, &member.id);
+    GroupRecord::ConsumerGroupCurrentMemberAssignment(key, Some(member.current_assignment()))
 }
 
-pub(super) fn standing_tombstone(group_id: &Str, member_id: &Str) -> GroupRecord {
-    GroupRecord::ConsumerGroupCurrentMemberAssignment(standing_key(group_id, member_id), None)
+pub(super) fn current_assignment_tombstone(group_id: &Str, member_id: &Str) -> GroupRecord {
+    GroupRecord::ConsumerGroupCurrentMemberAssignment(current_assignment_key(group_id, member_id), None)
 }
 
-fn standing_key(group_id: &Str, member_id: &Str) -> ConsumerGroupCurrentMemberAssignmentKey {
+fn current_assignment_key(group_id: &Str, member_id: &Str) -> ConsumerGroupCurrentMemberAssignmentKey {
     let (group_id, member_id) = (group_id.clone(), member_id.clone());
     ConsumerGroupCurrentMemberAssignmentKey { group_id, member_id }
 }

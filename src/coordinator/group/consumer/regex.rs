@@ -42,10 +42,10 @@ pub(super) fn compile(pattern: &str) -> Result<Regex, InvalidPattern> {
 }
 
 /// The names of the topics that match and are seen, in ascending order. A pattern that does not compile matches none.
-pub(super) fn matching(pattern: &str, image: &Image, is_seen: impl Fn(&str) -> bool) -> Box<[Str]> {
+pub(super) fn matching(pattern: &str, image: &Image, is_authorized: impl Fn(&str) -> bool) -> Box<[Str]> {
     let Ok(regex) = compile(pattern) else { return Box::default() };
     let names = image.topics().iter().map(|topic| topic.name.as_str());
-    names.filter(|name| regex.is_match(name) && is_seen(name)).map(Str::from).collect()
+    names.filter(|name| regex.is_match(name) && is_authorized(name)).map(Str::from).collect()
 }
 
 #[cfg(test)]
@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn what_only_re2_knows_is_understood() {
+    fn re2_only_syntax_is_supported() {
         assert!(matches(r"\Qa.b\E.*", "a.b-1") && !matches(r"\Qa.b\E", "axb"));
         assert!(matches("a{,3}", "a{,3}"), "no number, no repetition");
         assert!(matches("[[a]+", "[a["), "classes do not nest");
@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn what_re2_refuses_is_refused() {
+    fn patterns_that_re2_rejects_are_rejected() {
         for pattern in [
             "[",
             "(",

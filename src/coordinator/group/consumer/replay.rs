@@ -10,7 +10,7 @@ use klamm_protocol::messages::consumer_group_target_assignment_member_value::Con
 
 use super::ConsumerGroup;
 use super::member::Member;
-use super::owned::Owned;
+use super::owned::AssignedPartitions;
 use super::regex::Resolved;
 use crate::assignor::Partitions;
 use crate::group::Group;
@@ -57,7 +57,7 @@ impl ConsumerGroup {
             }
             GroupRecord::ConsumerGroupCurrentMemberAssignment(key, value) => {
                 if let Some(group) = find(groups, &key.group_id, value.is_some()) {
-                    group.apply_standing(&key.member_id, value.as_ref());
+                    group.apply_current_assignment_record(&key.member_id, value.as_ref());
                 }
             }
             GroupRecord::ConsumerGroupRegularExpression(key, value) => {
@@ -76,11 +76,15 @@ impl ConsumerGroup {
         }
         let Some(value) = value else { return };
         let mut member = before.unwrap_or_else(|| Box::new(Member::new(member_id.detached())));
-        member.describe_by(value);
+        member.apply_metadata(value);
         self.count(member);
     }
 
-    fn apply_standing(&mut self, member_id: &Str, value: Option<&ConsumerGroupCurrentMemberAssignmentValue>) {
+    fn apply_current_assignment_record(
+        &mut self,
+        member_id: &Str,
+        value: Option<&ConsumerGroupCurrentMemberAssignmentValue>,
+    ) {
         let before = self.members.remove(member_id);
         if let Some(member) = &before {
             self.uncount(member);
@@ -89,12 +93,13 @@ impl ConsumerGroup {
             (None, None) => {}
             (before, Some(value)) => {
                 let mut member = before.unwrap_or_else(|| Box::new(Member::new(member_id.detached())));
-                member.stand_at(value);
+                member.apply_current_assignment(value);
                 self.count(member);
             }
             (Some(mut member), None) => {
                 (member.epoch, member.previous_epoch) = (LEAVE, LEAVE);
-                (member.assigned, member.pending_revocation) = (Owned::default(), Owned::default());
+                (member.assigned, member.pending_revocation) =
+                    (AssignedPartitions::default(), AssignedPartitions::default());
                 self.count(member);
             }
         }
@@ -119,7 +124,9 @@ impl ConsumerGroup {
     fn apply_regex(&mut self, regex: &Str, value: Option<&ConsumerGroupRegularExpressionValue>) {
         if let Some(before) = self.resolved.remove(regex) {
             for topic in &before.topics {
-                self.topics.change(topic, |readers| readers.by_regex = readers.by_regex.saturating_sub(1));
+                self.topics.change(topic, |subscribers| {
+                    subscribers.by_regex = subscribers.by_regex.saturating_sub(1)
+                });
             }
         }
         let Some(value) = value else { return };
@@ -129,7 +136,7 @@ impl ConsumerGroup {
             timestamp_ms: value.timestamp,
         };
         for topic in &resolved.topics {
-            self.topics.change(topic, |readers| readers.by_regex += 1);
+            self.topics.change(topic, |subscribers| subscribers.by_regex += 1);
         }
         self.resolved.insert(regex.detached(), resolved);
     }
@@ -137,7 +144,7 @@ impl ConsumerGroup {
     /// Takes a member in, with all that follows from it.
     fn count(&mut self, member: Box<Member>) {
         for topic in &member.topics {
-            self.topics.change(topic, |readers| readers.by_name += 1);
+            self.topics.change(topic, |subscribers| subscribers.by_name += 1);
         }
         if let Some(assignor) = &member.assignor {
             self.assignors.add(assignor);
@@ -164,7 +171,8 @@ impl ConsumerGroup {
     /// Takes back what [`ConsumerGroup::count`] did. What meanwhile belongs to somebody else stays.
     fn uncount(&mut self, member: &Member) {
         for topic in &member.topics {
-            self.topics.change(topic, |readers| readers.by_name = readers.by_name.saturating_sub(1));
+            self.topics
+                .change(topic, |subscribers| subscribers.by_name = subscribers.by_name.saturating_sub(1));
         }
         if let Some(assignor) = &member.assignor {
             self.assignors.remove(assignor);

@@ -24,8 +24,8 @@ impl State {
                 members: group.members.iter().map(|(id, member)| member.describe(id, image)).collect(),
                 ..Default::default()
             },
-            Err(refusal) => {
-                let (error_code, error_message) = refusal.fields();
+            Err(error) => {
+                let (error_code, error_message) = error.fields();
                 DescribedGroup { group_id, error_code, error_message, ..Default::default() }
             }
         }
@@ -35,7 +35,7 @@ impl State {
 impl Member {
     /// Topics that are gone are left out.
     fn describe(&self, id: &Str, image: &Image) -> DescribedMember {
-        let topics = self.standing.assigned.iter().filter_map(|(topic_id, partitions)| {
+        let topics = self.current_assignment.assigned.iter().filter_map(|(topic_id, partitions)| {
             let topic_name = image.topic_by_id(topic_id)?.name.as_str().into();
             Some(TopicPartitions {
                 topic_id,
@@ -46,11 +46,11 @@ impl Member {
         });
         DescribedMember {
             member_id: id.clone(),
-            rack_id: self.description.rack_id.clone(),
-            member_epoch: self.standing.epoch,
-            client_id: self.description.client_id.clone(),
-            client_host: self.description.client_host.clone(),
-            subscribed_topic_names: self.description.topics.to_vec(),
+            rack_id: self.metadata.rack_id.clone(),
+            member_epoch: self.current_assignment.epoch,
+            client_id: self.metadata.client_id.clone(),
+            client_host: self.metadata.client_host.clone(),
+            subscribed_topic_names: self.metadata.topics.to_vec(),
             assignment: Assignment { topic_partitions: topics.collect(), ..Default::default() },
             ..Default::default()
         }

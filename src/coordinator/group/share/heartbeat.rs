@@ -9,11 +9,11 @@ use klamm_protocol::messages::share_group_heartbeat_response::{
 };
 use klamm_protocol::{ErrorCode, Str};
 
-use super::{Description, ShareGroup, Standing, records};
+use super::{CurrentAssignment, MemberMetadata, ShareGroup, records};
+use crate::api::{ApiError, Client};
 use crate::assignor::Partitions;
-use crate::exchange::{Client, Refusal};
 use crate::group::heartbeats::{
-    LEAVE, LENGTH_BYTES_MAX, check_room, sorted, unknown_member, until_next_target_ms,
+    LEAVE, LENGTH_BYTES_MAX, check_record_size, sorted, unknown_member, until_next_target_ms,
 };
 use crate::state::State;
 use crate::step::Step;
@@ -36,8 +36,8 @@ impl State {
                 let member_id = Some(request.member_id.clone());
                 ShareGroupHeartbeatResponse { member_id, member_epoch: LEAVE, ..Default::default() }
             }
-            Ok(group) => group.stay(step, client, request),
-            Err(Refusal { code, message }) => ShareGroupHeartbeatResponse {
+            Ok(group) => group.handle_heartbeat(step, client, request),
+            Err(ApiError { code, message }) => ShareGroupHeartbeatResponse {
                 error_code: code.code(),
                 error_message: message,
                 ..Default::default()
@@ -50,11 +50,11 @@ impl State {
         &mut self,
         step: &Step<'_>,
         request: &ShareGroupHeartbeatRequest,
-    ) -> Result<&mut ShareGroup, Refusal> {
+    ) -> Result<&mut ShareGroup, ApiError> {
         check_request(request)?;
         if let Some(names) = &request.subscribed_topic_names {
-            check_room(step, names.iter().map(|name| name.len() + LENGTH_BYTES_MAX).sum())?;
-            self.check_share_room(step, &request.group_id, names.iter())?;
+            check_record_size(step, names.iter().map(|name| name.len() + LENGTH_BYTES_MAX).sum())?;
+            self.check_partition_metadata_size(step, &request.group_id, names.iter())?;
         }
         let group = match request.member_epoch {
             0 => self.share_group_or_new(&request.group_id)?,
@@ -72,7 +72,7 @@ impl State {
                 group.remove(step, member_id);
             }
             Timer::Errand => {
-                if let Some(report) = group.report_of_silence() {
+                if let Some(report) = group.timeout_report() {
                     self.hear(step, &report);
                 }
             }
@@ -94,37 +94,37 @@ impl ShareGroup {
         step.timers.set(&self.id, Timer::Session(member_id.detached()), ends_ms);
     }
 
-    fn check_member(&self, step: &Step<'_>, member_id: &Str, epoch: i32) -> Result<(), Refusal> {
+    fn check_member(&self, step: &Step<'_>, member_id: &Str, epoch: i32) -> Result<(), ApiError> {
         let max = step.settings.share.max_size;
-        match self.members.get(member_id).map(|member| &member.standing) {
+        match self.members.get(member_id).map(|member| &member.current_assignment) {
             Some(known) if [0, LEAVE, known.epoch, known.previous_epoch].contains(&epoch) => Ok(()),
             Some(known) => {
                 let message = format!(
                     "member {member_id} is at epoch {}, not at {epoch}; it must rejoin with epoch 0",
                     known.epoch
                 );
-                Err(Refusal::new(ErrorCode::FencedMemberEpoch, message))
+                Err(ApiError::new(ErrorCode::FencedMemberEpoch, message))
             }
             None if epoch != LEAVE && self.members.len() >= max => {
                 let message = format!("the group is full: group.share.max.size is {max}");
-                Err(Refusal::new(ErrorCode::GroupMaxSizeReached, message))
+                Err(ApiError::new(ErrorCode::GroupMaxSizeReached, message))
             }
             None if epoch == 0 => self.check_open(),
             None => Err(unknown_member(&self.id, member_id)),
         }
     }
 
-    fn stay(
+    fn handle_heartbeat(
         &mut self,
         step: &mut Step<'_>,
         client: &Client,
         request: &ShareGroupHeartbeatRequest,
     ) -> ShareGroupHeartbeatResponse {
         let (member_id, times) = (&request.member_id, self.times(step));
-        let has_resubscribed = self.take_description(step, client, request);
-        let is_outgrown = std::mem::take(&mut self.metadata_is_stale) && self.has_outgrown_epoch(step.image);
+        let has_resubscribed = self.update_member_metadata(step, client, request);
+        let needs_bump = std::mem::take(&mut self.metadata_is_stale) && self.needs_epoch_bump(step.image);
         let initializations = self.due_initializations(step);
-        if has_resubscribed || is_outgrown || !initializations.is_empty() {
+        if has_resubscribed || needs_bump || !initializations.is_empty() {
             self.bump_epoch(step);
         }
         if self.until_target_ms(step, times) == Some(0) {
@@ -139,28 +139,28 @@ impl ShareGroup {
             heartbeat_interval_ms: self.interval_ms(step, times),
             ..Default::default()
         };
-        if let Some(Standing { epoch, assigned, .. }) =
-            self.members.get(member_id).map(|member| &member.standing)
+        if let Some(CurrentAssignment { epoch, assigned, .. }) =
+            self.members.get(member_id).map(|member| &member.current_assignment)
         {
             // Who says an older epoch may have lost the answer that had its assignment.
-            let is_told =
+            let is_included =
                 has_moved || request.member_epoch != *epoch || request.subscribed_topic_names.is_some();
             response.member_epoch = *epoch;
-            response.assignment = is_told.then(|| wire_assignment(assigned));
+            response.assignment = is_included.then(|| wire_assignment(assigned));
         }
         response
     }
 
     /// Writes down what a member says of itself; what it leaves out stays. Says whether its topics have changed.
-    fn take_description(
+    fn update_member_metadata(
         &mut self,
         step: &mut Step<'_>,
         client: &Client,
         request: &ShareGroupHeartbeatRequest,
     ) -> bool {
-        let unknown = Description::default();
-        let before = self.members.get(&request.member_id).map_or(&unknown, |member| &member.description);
-        let after = Description {
+        let unknown = MemberMetadata::default();
+        let before = self.members.get(&request.member_id).map_or(&unknown, |member| &member.metadata);
+        let after = MemberMetadata {
             rack_id: request.rack_id.clone().or_else(|| before.rack_id.clone()),
             client_id: client.id.clone(),
             client_host: client.host.clone(),
@@ -168,7 +168,7 @@ impl ShareGroup {
         };
         let has_resubscribed = after.topics != before.topics;
         if after != *before {
-            self.write(step, records::description(&self.id, &request.member_id, Some(&after)));
+            self.write(step, records::metadata(&self.id, &request.member_id, Some(&after)));
         }
         has_resubscribed
     }
@@ -176,19 +176,19 @@ impl ShareGroup {
     /// Gives a member its target, without topics that it has left since. Says whether its partitions have changed.
     fn reconcile(&mut self, step: &mut Step<'_>, member_id: &Str, has_resubscribed: bool) -> bool {
         let Some(member) = self.members.get(member_id) else { return false };
-        let (before, epoch) = (&member.standing, self.assignment_epoch);
+        let (before, epoch) = (&member.current_assignment, self.assignment_epoch);
         if before.epoch == epoch && !has_resubscribed {
             return false;
         }
-        let topics = member.description.topics.iter().filter_map(|name| step.image.topic(name));
+        let topics = member.metadata.topics.iter().filter_map(|name| step.image.topic(name));
         let target = self.targets.get(member_id);
         let assigned =
             Partitions::of_topics(topics.filter_map(|topic| Some((topic.id, target?.of(topic.id)))));
         let has_moved = assigned != before.assigned;
         let previous_epoch = if before.epoch == epoch { before.previous_epoch } else { before.epoch };
-        let after = Standing { epoch, previous_epoch, assigned };
+        let after = CurrentAssignment { epoch, previous_epoch, assigned };
         if after != *before {
-            self.write(step, records::standing(&self.id, member_id, Some(&after)));
+            self.write(step, records::current_assignment(&self.id, member_id, Some(&after)));
         }
         has_moved
     }
@@ -207,9 +207,9 @@ impl ShareGroup {
     }
 
     fn remove(&mut self, step: &mut Step<'_>, member_id: &Str) {
-        self.write(step, records::standing(&self.id, member_id, None));
+        self.write(step, records::current_assignment(&self.id, member_id, None));
         self.write(step, records::target(&self.id, member_id, None));
-        self.write(step, records::description(&self.id, member_id, None));
+        self.write(step, records::metadata(&self.id, member_id, None));
         self.bump_epoch(step);
         step.timers.cancel(&self.id, Timer::Session(member_id.clone()));
     }
@@ -220,16 +220,16 @@ fn wire_assignment(assigned: &Partitions) -> Assignment {
     Assignment { topic_partitions: assigned.listed(topic), ..Default::default() }
 }
 
-fn check_request(request: &ShareGroupHeartbeatRequest) -> Result<(), Refusal> {
+fn check_request(request: &ShareGroupHeartbeatRequest) -> Result<(), ApiError> {
     let is_blank = |text: &Str| text.trim().is_empty();
     let has_no_topics = request.subscribed_topic_names.as_ref().is_none_or(Vec::is_empty);
-    let mistakes = [
+    let checks = [
         (is_blank(&request.member_id), "MemberId is empty"),
         (is_blank(&request.group_id), "GroupId is empty"),
         (request.rack_id.as_ref().is_some_and(is_blank), "RackId is empty"),
         (request.member_epoch == 0 && has_no_topics, "a member that joins must send SubscribedTopicNames"),
         (request.member_epoch < LEAVE, "MemberEpoch must not be below -1"),
     ];
-    let mistake = mistakes.into_iter().find(|(is_made, _)| *is_made);
-    mistake.map_or(Ok(()), |(_, message)| Err(Refusal::new(ErrorCode::InvalidRequest, message)))
+    let failed = checks.into_iter().find(|(has_failed, _)| *has_failed);
+    failed.map_or(Ok(()), |(_, message)| Err(ApiError::new(ErrorCode::InvalidRequest, message)))
 }

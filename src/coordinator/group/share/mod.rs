@@ -9,19 +9,19 @@
 //! |---|---|
 //! | `heartbeat` | join, stay a member, leave |
 //! | `target` | the group epoch, and who should read what |
-//! | `inventory` | which partitions have state |
-//! | `errands` | what share coordinators are asked, and what follows from their answers |
+//! | `partition_metadata` | which partitions have state |
+//! | `state_tasks` | what share coordinators are asked, and what follows from their answers |
 //! | `offsets` | state that administrators set or delete |
 //! | `describe` | a group as it stands |
 //! | `records`, `replay` | state to records and back |
 
 mod describe;
-mod errands;
 mod heartbeat;
-mod inventory;
 mod offsets;
+mod partition_metadata;
 mod records;
 mod replay;
+mod state_tasks;
 mod target;
 
 #[cfg(test)]
@@ -29,17 +29,17 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-use errands::{Retry, Underway};
-pub use errands::{StateChange, StateErrand, StateReport};
-use inventory::Inventory;
 use klamm_config::MemberTimes;
 use klamm_protocol::{ErrorCode, Str};
+use partition_metadata::PartitionMetadata;
+use state_tasks::{PendingTask, Retry};
+pub use state_tasks::{StateChange, StateErrand, StateReport};
 
 use super::counts::Counts;
-use super::heartbeats::own_settings;
+use super::heartbeats::group_overrides;
 use super::{Group, metadata_hash};
+use crate::api::ApiError;
 use crate::assignor::Partitions;
-use crate::exchange::Refusal;
 use crate::state::State;
 use crate::step::Step;
 
@@ -55,10 +55,10 @@ pub struct ShareGroup {
     targets: BTreeMap<Str, Partitions>,
     /// The topics that members subscribe to.
     topics: Counts,
-    inventory: Inventory,
+    partition_metadata: PartitionMetadata,
     /// Its topics are to be looked at again. This and the following are not in records.
     metadata_is_stale: bool,
-    underway: Option<Underway>,
+    pending_task: Option<PendingTask>,
     retry: Retry,
     /// The highest state epoch that is known to have been used under this id, by an earlier group.
     used_epoch: i32,
@@ -66,13 +66,13 @@ pub struct ShareGroup {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Member {
-    description: Description,
-    standing: Standing,
+    metadata: MemberMetadata,
+    current_assignment: CurrentAssignment,
 }
 
 /// What a member said of itself.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-struct Description {
+struct MemberMetadata {
     rack_id: Option<Str>,
     client_id: Str,
     client_host: Str,
@@ -82,7 +82,7 @@ struct Description {
 
 /// What a member was told.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-struct Standing {
+struct CurrentAssignment {
     epoch: i32,
     /// A member whose answer was lost still says this one.
     previous_epoch: i32,
@@ -94,15 +94,15 @@ impl ShareGroup {
         Self {
             id,
             group_epoch: 1,
-            metadata_hash: metadata_hash::OF_NOTHING,
+            metadata_hash: metadata_hash::EMPTY,
             assignment_epoch: 1,
             assignment_timestamp_ms: 0,
             members: BTreeMap::new(),
             targets: BTreeMap::new(),
             topics: Counts::default(),
-            inventory: Inventory::default(),
+            partition_metadata: PartitionMetadata::default(),
             metadata_is_stale: true,
-            underway: None,
+            pending_task: None,
             retry: Retry::default(),
             used_epoch: 0,
         }
@@ -129,7 +129,7 @@ impl ShareGroup {
     /// The partitions that have state.
     #[must_use]
     pub fn initialized(&self) -> Partitions {
-        self.inventory.initialized()
+        self.partition_metadata.initialized()
     }
 
     fn topic_names(&self) -> impl Iterator<Item = &Str> {
@@ -137,23 +137,23 @@ impl ShareGroup {
     }
 
     fn times(&self, step: &Step<'_>) -> MemberTimes {
-        step.settings.share.member_times(&own_settings(step, &self.id))
+        step.settings.share.member_times(&group_overrides(step, &self.id))
     }
 }
 
 impl State {
     /// The share group of this id.
-    pub(crate) fn share_group(&mut self, group_id: &str) -> Result<&mut ShareGroup, Refusal> {
+    pub(crate) fn share_group(&mut self, group_id: &str) -> Result<&mut ShareGroup, ApiError> {
         let message = match self.groups.get_mut(group_id) {
             Some(Group::Share(group)) => return Ok(group),
             Some(other) => format!("{group_id} is a {} group, not a share group", other.group_type().name()),
             None => format!("share group {group_id} does not exist"),
         };
-        Err(Refusal::new(ErrorCode::GroupIdNotFound, message))
+        Err(ApiError::new(ErrorCode::GroupIdNotFound, message))
     }
 
     /// The share group of this id, made where the id is free. The caller then writes a record of it.
-    fn share_group_or_new(&mut self, group_id: &Str) -> Result<&mut ShareGroup, Refusal> {
+    fn share_group_or_new(&mut self, group_id: &Str) -> Result<&mut ShareGroup, ApiError> {
         if !self.groups.contains_key(group_id) {
             let group =
                 ShareGroup { used_epoch: self.deleted_share_epoch, ..ShareGroup::new(group_id.detached()) };
@@ -163,15 +163,15 @@ impl State {
     }
 
     /// Whether the group's record of its partitions has room for those of these topics too.
-    fn check_share_room<'a>(
+    fn check_partition_metadata_size<'a>(
         &mut self,
         step: &Step<'_>,
         group_id: &str,
         topics: impl Iterator<Item = &'a Str>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ApiError> {
         match self.share_group(group_id) {
-            Ok(group) => group.inventory.check_room(step, topics),
-            Err(_) => Inventory::default().check_room(step, topics),
+            Ok(group) => group.partition_metadata.check_record_size(step, topics),
+            Err(_) => PartitionMetadata::default().check_record_size(step, topics),
         }
     }
 }

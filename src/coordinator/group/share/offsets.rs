@@ -20,16 +20,16 @@ use klamm_security::rights::Operation;
 use klamm_types::Uuid;
 
 use super::ShareGroup;
-use super::errands::{Changes, StateChange};
+use super::state_tasks::{Changes, StateChange};
 use crate::admin::{deletion, has_members};
-use crate::exchange::{Answer, Refusal, Token};
+use crate::api::{Answer, ApiError, Token};
 use crate::partition::is_group_id;
 use crate::state::State;
 use crate::step::Step;
 
 /// An answer as it is if the share coordinators make every change.
 #[derive(Debug)]
-pub(super) enum Draft {
+pub(super) enum PendingResponse {
     Alter(Vec<AlterShareGroupOffsetsResponseTopic>),
     Delete(Vec<DeleteShareGroupOffsetsResponseTopic>),
     DeleteGroup(Str),
@@ -47,17 +47,18 @@ impl State {
         let mut changes = Changes::new();
         let topics = request.topics.iter().map(|topic| alter_topic(step, topic, &mut changes)).collect();
         let names = request.topics.iter().map(|topic| &topic.topic_name);
-        let checked =
-            check_id(group_id).and_then(|()| self.check_share_room(step, group_id, names)).and_then(|()| {
+        let checked = check_id(group_id)
+            .and_then(|()| self.check_partition_metadata_size(step, group_id, names))
+            .and_then(|()| {
                 if !changes.is_empty() || self.groups.contains_key(group_id) {
-                    self.share_group_or_new(group_id)?.unused()?.bump_epoch(step);
+                    self.share_group_or_new(group_id)?.check_empty()?.bump_epoch(step);
                 }
                 Ok(())
             });
-        let Err(refusal) = checked else {
-            return self.carry_out(step, group_id, changes, token, Draft::Alter(topics));
+        let Err(error) = checked else {
+            return self.start_task(step, group_id, changes, token, PendingResponse::Alter(topics));
         };
-        let (error_code, error_message) = refusal.fields();
+        let (error_code, error_message) = error.fields();
         let response = AlterShareGroupOffsetsResponse { error_code, error_message, ..Default::default() };
         step.effects.answer(token, Answer::AlterShareGroupOffsets(response));
     }
@@ -70,18 +71,18 @@ impl State {
         request: &DeleteShareGroupOffsetsRequest,
     ) {
         let group_id = &request.group_id;
-        match check_id(group_id).and_then(|()| self.share_group(group_id)?.unused()) {
+        match check_id(group_id).and_then(|()| self.share_group(group_id)?.check_empty()) {
             Ok(group) => {
                 let mut changes = Changes::new();
                 let topics = request
                     .topics
                     .iter()
                     .map(|topic| group.delete_topic(step, &topic.topic_name, &mut changes));
-                let draft = Draft::Delete(topics.collect());
-                self.carry_out(step, group_id, changes, token, draft);
+                let pending_response = PendingResponse::Delete(topics.collect());
+                self.start_task(step, group_id, changes, token, pending_response);
             }
-            Err(refusal) => {
-                let (error_code, error_message) = refusal.fields();
+            Err(error) => {
+                let (error_code, error_message) = error.fields();
                 let response =
                     DeleteShareGroupOffsetsResponse { error_code, error_message, ..Default::default() };
                 step.effects.answer(token, Answer::DeleteShareGroupOffsets(response));
@@ -91,40 +92,47 @@ impl State {
 
     /// DeleteGroups. The group goes last: while any of its state may be left, it can be deleted again.
     pub(crate) fn delete_share_group(&mut self, step: &mut Step<'_>, token: Token, group_id: &Str) {
-        match self.share_group(group_id).and_then(ShareGroup::unused) {
+        match self.share_group(group_id).and_then(ShareGroup::check_empty) {
             Ok(group) => {
-                let topics = group.inventory.topics().filter_map(|topic_id| step.image.topic_by_id(topic_id));
+                let topics =
+                    group.partition_metadata.topics().filter_map(|topic_id| step.image.topic_by_id(topic_id));
                 let changes = topics.flat_map(|topic| deletions(topic)).collect();
-                self.carry_out(step, group_id, changes, token, Draft::DeleteGroup(group_id.detached()));
+                self.start_task(
+                    step,
+                    group_id,
+                    changes,
+                    token,
+                    PendingResponse::DeleteGroup(group_id.detached()),
+                );
             }
-            Err(refusal) => step.effects.answer(token, deletion(group_id, Some(refusal))),
+            Err(error) => step.effects.answer(token, deletion(group_id, Some(error))),
         }
     }
 
-    fn carry_out(
+    fn start_task(
         &mut self,
         step: &mut Step<'_>,
         group_id: &Str,
         changes: Changes,
         token: Token,
-        draft: Draft,
+        pending_response: PendingResponse,
     ) {
         match self.share_group(group_id) {
-            Ok(group) if !changes.is_empty() => group.send(step, changes, Some((token, draft))),
-            _ => self.answer_draft(step, token, draft, &BTreeMap::new()),
+            Ok(group) if !changes.is_empty() => group.send(step, changes, Some((token, pending_response))),
+            _ => self.respond_with_failures(step, token, pending_response, &BTreeMap::new()),
         }
     }
 
     /// Answers with the share coordinators' failures put in.
-    pub(super) fn answer_draft(
+    pub(super) fn respond_with_failures(
         &mut self,
         step: &mut Step<'_>,
         token: Token,
-        draft: Draft,
+        pending_response: PendingResponse,
         failures: &BTreeMap<(Uuid, i32), ErrorCode>,
     ) {
-        let answer = match draft {
-            Draft::Alter(mut responses) => {
+        let answer = match pending_response {
+            PendingResponse::Alter(mut responses) => {
                 for topic in &mut responses {
                     for partition in &mut topic.partitions {
                         if let Some(code) = failures.get(&(topic.topic_id, partition.partition_index)) {
@@ -137,7 +145,7 @@ impl State {
                     ..Default::default()
                 })
             }
-            Draft::Delete(mut responses) => {
+            PendingResponse::Delete(mut responses) => {
                 for topic in &mut responses {
                     if let Some((_, code)) =
                         failures.range((topic.topic_id, 0)..=(topic.topic_id, i32::MAX)).next()
@@ -150,9 +158,9 @@ impl State {
                     ..Default::default()
                 })
             }
-            Draft::DeleteGroup(group_id) => {
+            PendingResponse::DeleteGroup(group_id) => {
                 if failures.is_empty() {
-                    self.forget_group(step, &group_id);
+                    self.write_group_tombstones(step, &group_id);
                 }
                 deletion(&group_id, failures.values().next().copied().map(unconfirmed))
             }
@@ -163,7 +171,7 @@ impl State {
 
 impl ShareGroup {
     /// The group, if it has neither members nor an errand.
-    fn unused(&mut self) -> Result<&mut Self, Refusal> {
+    fn check_empty(&mut self) -> Result<&mut Self, ApiError> {
         if !self.members.is_empty() {
             return Err(has_members(&self.id));
         }
@@ -179,29 +187,29 @@ impl ShareGroup {
     ) -> DeleteShareGroupOffsetsResponseTopic {
         let mut response =
             DeleteShareGroupOffsetsResponseTopic { topic_name: name.detached(), ..Default::default() };
-        let refusal = match readable(step, name) {
-            Ok(topic) if self.inventory.has(topic.id) => {
+        let error = match readable(step, name) {
+            Ok(topic) if self.partition_metadata.has(topic.id) => {
                 changes.extend(deletions(topic));
                 response.topic_id = topic.id;
                 return response;
             }
             Ok(_) => unknown(format!("share group {} has no offsets of topic {name}", self.id)),
-            Err(refusal) => refusal,
+            Err(error) => error,
         };
-        (response.error_code, response.error_message) = refusal.fields();
+        (response.error_code, response.error_message) = error.fields();
         response
     }
 }
 
 fn alter_topic(
     step: &Step<'_>,
-    asked: &AlterShareGroupOffsetsRequestTopic,
+    requested: &AlterShareGroupOffsetsRequestTopic,
     changes: &mut Changes,
 ) -> AlterShareGroupOffsetsResponseTopic {
-    let topic = readable(step, &asked.topic_name);
-    let partitions = asked.partitions.iter().map(|partition| {
+    let topic = readable(step, &requested.topic_name);
+    let partitions = requested.partitions.iter().map(|partition| {
         let altered = topic.clone().and_then(|topic| alter_partition(topic, partition, changes));
-        let (error_code, error_message) = altered.err().map(Refusal::fields).unwrap_or_default();
+        let (error_code, error_message) = altered.err().map(ApiError::fields).unwrap_or_default();
         let partition_index = partition.partition_index;
         AlterShareGroupOffsetsResponsePartition {
             partition_index,
@@ -212,7 +220,7 @@ fn alter_topic(
     });
     AlterShareGroupOffsetsResponseTopic {
         partitions: partitions.collect(),
-        topic_name: asked.topic_name.detached(),
+        topic_name: requested.topic_name.detached(),
         topic_id: topic.map_or(Uuid::ZERO, |topic| topic.id),
         ..Default::default()
     }
@@ -220,17 +228,17 @@ fn alter_topic(
 
 fn alter_partition(
     topic: &Topic,
-    asked: &AlterShareGroupOffsetsRequestPartition,
+    requested: &AlterShareGroupOffsetsRequestPartition,
     changes: &mut Changes,
-) -> Result<(), Refusal> {
-    let index = asked.partition_index;
+) -> Result<(), ApiError> {
+    let index = requested.partition_index;
     if !topic.partitions.contains_key(&index) {
         return Err(unknown(format!("topic {} has no partition {index}", topic.name)));
     }
-    if asked.start_offset < -1 {
-        return Err(Refusal::new(ErrorCode::InvalidRequest, "StartOffset must not be below -1"));
+    if requested.start_offset < -1 {
+        return Err(ApiError::new(ErrorCode::InvalidRequest, "StartOffset must not be below -1"));
     }
-    changes.insert((topic.id, index), StateChange::Initialize(asked.start_offset));
+    changes.insert((topic.id, index), StateChange::Initialize(requested.start_offset));
     Ok(())
 }
 
@@ -240,24 +248,27 @@ fn deletions(topic: &Topic) -> impl Iterator<Item = ((Uuid, i32), StateChange)> 
 }
 
 /// The topic, if the client may read it.
-fn readable<'a>(step: &'a Step<'_>, name: &str) -> Result<&'a Topic, Refusal> {
+fn readable<'a>(step: &'a Step<'_>, name: &str) -> Result<&'a Topic, ApiError> {
     if let Err(denied) = step.rights.topic(Operation::Read, name) {
-        return Err(Refusal::new(denied.into(), "the client is not authorized to read the topic"));
+        return Err(ApiError::new(denied.into(), "the client is not authorized to read the topic"));
     }
     let topic = step.image.topic(name).ok_or_else(|| unknown("the topic does not exist".to_owned()))?;
     Ok(topic)
 }
 
-pub(super) fn check_id(group_id: &str) -> Result<(), Refusal> {
+pub(super) fn check_id(group_id: &str) -> Result<(), ApiError> {
     is_group_id(group_id)
         .then_some(())
-        .ok_or_else(|| Refusal::new(ErrorCode::InvalidGroupId, "GroupId is empty"))
+        .ok_or_else(|| ApiError::new(ErrorCode::InvalidGroupId, "GroupId is empty"))
 }
 
-fn unknown(message: String) -> Refusal {
-    Refusal::new(ErrorCode::UnknownTopicOrPartition, message)
+fn unknown(message: String) -> ApiError {
+    ApiError::new(ErrorCode::UnknownTopicOrPartition, message)
 }
 
-fn unconfirmed(code: ErrorCode) -> Refusal {
-    Refusal::new(code, format!("a share coordinator did not confirm the change ({}); try again", code.name()))
+fn unconfirmed(code: ErrorCode) -> ApiError {
+    ApiError::new(
+        code,
+        format!("a share coordinator did not confirm the change ({}); try again", code.name()),
+    )
 }

@@ -17,7 +17,7 @@ use klamm_protocol::messages::share_group_target_assignment_member_value::{
 use klamm_protocol::messages::share_group_target_assignment_metadata_key::ShareGroupTargetAssignmentMetadataKey;
 use klamm_protocol::messages::share_group_target_assignment_metadata_value::ShareGroupTargetAssignmentMetadataValue;
 
-use super::{Description, Inventory, Standing};
+use super::{CurrentAssignment, MemberMetadata, PartitionMetadata};
 use crate::assignor::Partitions;
 use crate::records::GroupRecord;
 
@@ -30,12 +30,12 @@ pub(super) fn epoch(group_id: &Str, epoch_and_hash: Option<(i32, i64)>) -> Group
     (ShareGroupMetadataKey { group_id: group_id.clone() }, value).into()
 }
 
-pub(super) fn description(group_id: &Str, member_id: &Str, description: Option<&Description>) -> GroupRecord {
-    let value = description.map(|description| ShareGroupMemberMetadataValue {
-        rack_id: description.rack_id.clone(),
-        client_id: description.client_id.clone(),
-        client_host: description.client_host.clone(),
-        subscribed_topic_names: description.topics.to_vec(),
+pub(super) fn metadata(group_id: &Str, member_id: &Str, metadata: Option<&MemberMetadata>) -> GroupRecord {
+    let value = metadata.map(|metadata| ShareGroupMemberMetadataValue {
+        rack_id: metadata.rack_id.clone(),
+        client_id: metadata.client_id.clone(),
+        client_host: metadata.client_host.clone(),
+        subscribed_topic_names: metadata.topics.to_vec(),
         ..Default::default()
     });
     (ShareGroupMemberMetadataKey { group_id: group_id.clone(), member_id: member_id.clone() }, value).into()
@@ -63,19 +63,26 @@ pub(super) fn target(group_id: &Str, member_id: &Str, target: Option<&Partitions
 }
 
 /// Its state is always 0, stable.
-pub(super) fn standing(group_id: &Str, member_id: &Str, standing: Option<&Standing>) -> GroupRecord {
+pub(super) fn current_assignment(
+    group_id: &Str,
+    member_id: &Str,
+    current_assignment: Option<&CurrentAssignment>,
+) -> GroupRecord {
     let topic = |topic_id, partitions| TopicPartitions { topic_id, partitions, ..Default::default() };
-    let value = standing.map(|standing| ShareGroupCurrentMemberAssignmentValue {
-        member_epoch: standing.epoch,
-        previous_member_epoch: standing.previous_epoch,
-        assigned_partitions: standing.assigned.listed(topic),
+    let value = current_assignment.map(|current_assignment| ShareGroupCurrentMemberAssignmentValue {
+        member_epoch: current_assignment.epoch,
+        previous_member_epoch: current_assignment.previous_epoch,
+        assigned_partitions: current_assignment.assigned.listed(topic),
         ..Default::default()
     });
     let (group_id, member_id) = (group_id.clone(), member_id.clone());
     (ShareGroupCurrentMemberAssignmentKey { group_id, member_id }, value).into()
 }
 
-pub(super) fn inventory(group_id: &Str, inventory: Option<&Inventory>) -> GroupRecord {
+pub(super) fn partition_metadata(
+    group_id: &Str,
+    partition_metadata: Option<&PartitionMetadata>,
+) -> GroupRecord {
     let key = ShareGroupStatePartitionMetadataKey { group_id: group_id.clone() };
-    (key, inventory.map(Inventory::to_value)).into()
+    (key, partition_metadata.map(PartitionMetadata::to_value)).into()
 }

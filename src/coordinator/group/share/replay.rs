@@ -4,7 +4,7 @@ use klamm_protocol::Str;
 use klamm_protocol::messages::share_group_current_member_assignment_value::ShareGroupCurrentMemberAssignmentValue;
 use klamm_protocol::messages::share_group_member_metadata_value::ShareGroupMemberMetadataValue;
 
-use super::{Description, Inventory, ShareGroup, Standing, records};
+use super::{CurrentAssignment, MemberMetadata, PartitionMetadata, ShareGroup, records};
 use crate::assignor::Partitions;
 use crate::group::Group;
 use crate::group::heartbeats::sorted;
@@ -37,18 +37,22 @@ impl ShareGroup {
     }
 
     /// Writes the inventory as `change` leaves it, if that is another.
-    pub(super) fn change_inventory(&mut self, step: &mut Step<'_>, change: impl FnOnce(&mut Inventory)) {
-        let mut inventory = self.inventory.clone();
-        change(&mut inventory);
-        if inventory != self.inventory {
-            self.write(step, records::inventory(&self.id, Some(&inventory)));
+    pub(super) fn update_partition_metadata(
+        &mut self,
+        step: &mut Step<'_>,
+        change: impl FnOnce(&mut PartitionMetadata),
+    ) {
+        let mut partition_metadata = self.partition_metadata.clone();
+        change(&mut partition_metadata);
+        if partition_metadata != self.partition_metadata {
+            self.write(step, records::partition_metadata(&self.id, Some(&partition_metadata)));
         }
     }
 
     /// The tombstones of a group without members, in the order that Kafka checks when it loads them.
     pub(crate) fn tombstones(&self) -> Vec<GroupRecord> {
         let id = &self.id;
-        vec![records::target_epoch(id, None), records::inventory(id, None), records::epoch(id, None)]
+        vec![records::target_epoch(id, None), records::partition_metadata(id, None), records::epoch(id, None)]
     }
 
     fn apply(&mut self, record: &GroupRecord) {
@@ -57,7 +61,7 @@ impl ShareGroup {
                 (self.group_epoch, self.metadata_hash) = (value.epoch, value.metadata_hash);
             }
             GroupRecord::ShareGroupMemberMetadata(key, value) => {
-                self.apply_description(&key.member_id, value.as_ref());
+                self.apply_member_metadata(&key.member_id, value.as_ref());
             }
             GroupRecord::ShareGroupTargetAssignmentMetadata(_, value) => {
                 (self.assignment_epoch, self.assignment_timestamp_ms) = value
@@ -72,39 +76,44 @@ impl ShareGroup {
                 self.targets.insert(key.member_id.detached(), Partitions::of_topics(topics));
             }
             GroupRecord::ShareGroupCurrentMemberAssignment(key, value) => {
-                self.apply_standing(&key.member_id, value.as_ref());
+                self.apply_current_assignment_record(&key.member_id, value.as_ref());
             }
             GroupRecord::ShareGroupStatePartitionMetadata(_, value) => {
-                self.inventory = value.as_ref().map(Inventory::from_value).unwrap_or_default();
+                self.partition_metadata =
+                    value.as_ref().map(PartitionMetadata::from_value).unwrap_or_default();
             }
             _ => {}
         }
     }
 
-    fn apply_description(&mut self, member_id: &Str, value: Option<&ShareGroupMemberMetadataValue>) {
+    fn apply_member_metadata(&mut self, member_id: &Str, value: Option<&ShareGroupMemberMetadataValue>) {
         let mut member = self.members.remove(member_id).unwrap_or_default();
-        member.description.topics.iter().for_each(|topic| self.topics.remove(topic));
+        member.metadata.topics.iter().for_each(|topic| self.topics.remove(topic));
         let Some(value) = value else { return };
-        member.description = Description {
+        member.metadata = MemberMetadata {
             rack_id: value.rack_id.as_ref().map(Str::detached),
             client_id: value.client_id.detached(),
             client_host: value.client_host.detached(),
             topics: sorted(value.subscribed_topic_names.iter().map(Str::detached).collect()),
         };
-        member.description.topics.iter().for_each(|topic| self.topics.add(topic));
+        member.metadata.topics.iter().for_each(|topic| self.topics.add(topic));
         self.members.insert(member_id.detached(), member);
     }
 
-    fn apply_standing(&mut self, member_id: &Str, value: Option<&ShareGroupCurrentMemberAssignmentValue>) {
+    fn apply_current_assignment_record(
+        &mut self,
+        member_id: &Str,
+        value: Option<&ShareGroupCurrentMemberAssignmentValue>,
+    ) {
         if let Some(value) = value {
             let topics = value.assigned_partitions.iter().map(|topic| (topic.topic_id, &topic.partitions));
-            self.members.entry(member_id.detached()).or_default().standing = Standing {
+            self.members.entry(member_id.detached()).or_default().current_assignment = CurrentAssignment {
                 epoch: value.member_epoch,
                 previous_epoch: value.previous_member_epoch,
                 assigned: Partitions::of_topics(topics),
             };
         } else if let Some(member) = self.members.get_mut(member_id) {
-            member.standing = Standing::default();
+            member.current_assignment = CurrentAssignment::default();
         }
     }
 }

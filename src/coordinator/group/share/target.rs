@@ -19,16 +19,16 @@ impl ShareGroup {
 
     pub(super) fn forget_deleted_topics(&mut self, step: &mut Step<'_>) {
         let image = step.image;
-        self.change_inventory(step, |inventory| inventory.forget_deleted(image));
+        self.update_partition_metadata(step, |partition_metadata| partition_metadata.forget_deleted(image));
     }
 
     /// Whether the topics have changed since the group epoch began. Kafka also leaves logs in which partitions have
     /// got their state and the epoch has yet to follow.
-    pub(super) fn has_outgrown_epoch(&self, image: &Image) -> bool {
+    pub(super) fn needs_epoch_bump(&self, image: &Image) -> bool {
         let targeted: Partitions = self.targets.values().flat_map(Partitions::flat).collect();
         let mut topics = self.topic_names().filter_map(|name| image.topic(name));
-        let is_left_out =
-            topics.any(|topic| targeted.of(topic.id).len() != self.inventory.initialized_count(topic.id));
+        let is_left_out = topics
+            .any(|topic| targeted.of(topic.id).len() != self.partition_metadata.initialized_count(topic.id));
         is_left_out && self.assignment_epoch == self.group_epoch
             || metadata_hash::of_group(self.topic_names(), image) != self.metadata_hash
     }
@@ -49,7 +49,7 @@ impl ShareGroup {
         let subscribers = self.members.iter().map(|(id, member)| Subscriber {
             instance_id: None,
             topics: member
-                .description
+                .metadata
                 .topics
                 .iter()
                 .filter_map(|name| Some(step.image.topic(name)?.id))

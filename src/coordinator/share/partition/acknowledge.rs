@@ -110,22 +110,22 @@ impl SharePartition {
         &mut self,
         member: &str,
         acknowledgements: &[Acknowledgement],
-        terms: Terms<'_>,
+        context: Terms<'_>,
     ) -> Result<(), AcknowledgeError> {
         let start = self.start_offset();
-        for said in acknowledgements.iter().filter(|said| said.last >= start) {
-            self.check(member, Acknowledgement { first: said.first.max(start), ..*said }, terms)?;
+        for ack in acknowledgements.iter().filter(|ack| ack.last >= start) {
+            self.check(member, Acknowledgement { first: ack.first.max(start), ..*ack }, context)?;
         }
-        for said in acknowledgements {
-            for mut run in self.window.take(said.first, said.last) {
-                match said.verdict {
+        for ack in acknowledgements {
+            for mut run in self.window.take(ack.first, ack.last) {
+                match ack.verdict {
                     Verdict::Gap => self.finish(&run, DeliveryState::Archived),
                     Verdict::Accept => self.finish(&run, DeliveryState::Acknowledged),
-                    Verdict::Release => self.release(run, terms),
-                    Verdict::Reject => self.give_up(run, Cause::Rejected, terms),
+                    Verdict::Release => self.release(run, context),
+                    Verdict::Reject => self.archive_or_dead_letter(run, Cause::Rejected, context),
                     Verdict::Renew => {
                         if let State::Acquired(lock) = &mut run.state {
-                            lock.until_ms = terms.lock_end_ms();
+                            lock.until_ms = context.lock_end_ms();
                         }
                         self.window.put(run);
                     }
@@ -135,27 +135,27 @@ impl SharePartition {
         Ok(())
     }
 
-    fn check(&self, member: &str, said: Acknowledgement, terms: Terms<'_>) -> Result<(), AcknowledgeError> {
-        if said.verdict == Verdict::Renew && !terms.settings.allows_renewal {
+    fn check(&self, member: &str, ack: Acknowledgement, context: Terms<'_>) -> Result<(), AcknowledgeError> {
+        if ack.verdict == Verdict::Renew && !context.settings.allows_renewal {
             return Err(AcknowledgeError::NoRenewal);
         }
-        if said.last >= self.end {
+        if ack.last >= self.end {
             let has_any = self.window.count() > 0;
             return Err(if has_any {
-                AcknowledgeError::BeyondEnd(said.last)
+                AcknowledgeError::BeyondEnd(ack.last)
             } else {
-                AcknowledgeError::NotHeld(said.first)
+                AcknowledgeError::NotHeld(ack.first)
             });
         }
         // Offsets without records are finished before anybody gets them; a member may call them gaps all the same.
-        let needs_all = said.verdict != Verdict::Gap;
-        let mut next = said.first;
-        for run in self.window.within(said.first, said.last) {
+        let needs_all = ack.verdict != Verdict::Gap;
+        let mut next = ack.first;
+        for run in self.window.within(ack.first, ack.last) {
             if !run.is_held_by(member) || (needs_all && run.first > next) {
                 return Err(AcknowledgeError::NotHeld(next));
             }
             next = run.last + 1;
         }
-        if needs_all && next <= said.last { Err(AcknowledgeError::NotHeld(next)) } else { Ok(()) }
+        if needs_all && next <= ack.last { Err(AcknowledgeError::NotHeld(next)) } else { Ok(()) }
     }
 }

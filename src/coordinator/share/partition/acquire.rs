@@ -10,9 +10,9 @@ use super::{SharePartition, Terms};
 use crate::share::DeliveryState;
 
 /// How much of the log one acquisition looks through before it lets others have their turn.
-const LOOK_BYTES_MAX: usize = 2 << 20;
+const SCAN_BYTES_MAX: usize = 2 << 20;
 /// What looking at a batch's header counts as.
-const HEADER_LOOK_BYTES: usize = 256;
+const HEADER_SCAN_BYTES: usize = 256;
 /// A member gets whole batches beyond the limit of locks, as in Kafka, but no more records of one than this: their states
 /// have to fit into one record of the share coordinator.
 const BATCH_RECORDS_MAX: i64 = 10_000;
@@ -81,18 +81,23 @@ pub struct Acquisition {
 
 impl SharePartition {
     /// Locks records for a member, and has `log` send them.
-    pub fn acquire(&mut self, log: &mut dyn ShareLog, wanted: Wanted<'_>, terms: Terms<'_>) -> Acquisition {
-        self.has_delayed |= terms.delays;
+    pub fn acquire(
+        &mut self,
+        log: &mut dyn ShareLog,
+        request: Wanted<'_>,
+        context: Terms<'_>,
+    ) -> Acquisition {
+        self.has_delayed |= context.delays;
         self.follow_log_start(log.start_offset());
-        let mut has_more = self.recall_delays(log);
-        has_more |= self.admit(log, wanted, terms);
+        let mut has_more = self.rescan_delays(log);
+        has_more |= self.admit(log, request, context);
         let count_before = self.window.count();
-        let records = self.hand_out(log, wanted, terms);
+        let records = self.lock_available(log, request, context);
         // Offsets without records have made room.
         has_more |= self.window.count() < count_before;
         // One that is due already waits for room, not for time.
-        let due_ms = self.delays.next_due_ms().filter(|due_ms| *due_ms > terms.due_until_ms());
-        let due_after_ms = due_ms.map(|due_ms| due_ms.saturating_sub(terms.due_until_ms()));
+        let due_ms = self.delays.next_due_ms().filter(|due_ms| *due_ms > context.due_until_ms());
+        let due_after_ms = due_ms.map(|due_ms| due_ms.saturating_sub(context.due_until_ms()));
         Acquisition { records, again_after_ms: if has_more { Some(0) } else { due_after_ms } }
     }
 
@@ -109,15 +114,15 @@ impl SharePartition {
     }
 
     /// Goes on finding the records that waited under the last leader; `true` where it has paused.
-    fn recall_delays(&mut self, log: &mut dyn ShareLog) -> bool {
-        let mut looked = 0;
+    fn rescan_delays(&mut self, log: &mut dyn ShareLog) -> bool {
+        let mut scanned = 0;
         while let Some(batch) = self.delays.next_unread().and_then(|offset| log.batch(offset)) {
             let Some(times) = (if batch.is_void { Some(Vec::new()) } else { log.times(batch) }) else {
                 break;
             };
-            self.delays.recall(&times, batch.last + 1);
-            looked += HEADER_LOOK_BYTES + batch.size;
-            if looked >= LOOK_BYTES_MAX {
+            self.delays.restore(&times, batch.last + 1);
+            scanned += HEADER_SCAN_BYTES + batch.size;
+            if scanned >= SCAN_BYTES_MAX {
                 return true;
             }
         }
@@ -126,53 +131,57 @@ impl SharePartition {
 
     /// How many more records the window takes. As in Kafka it spans the limit of locks from the start offset on; where
     /// records are delayed, only those count that are in it.
-    fn room(&self, terms: Terms<'_>) -> i64 {
-        let locks_max = i64::from(terms.settings.record_locks_max);
-        let is_sparse = terms.delays || !self.delays.is_empty();
+    fn free_capacity(&self, context: Terms<'_>) -> i64 {
+        let locks_max = i64::from(context.settings.record_locks_max);
+        let is_sparse = context.delays || !self.delays.is_empty();
         locks_max - if is_sparse { self.window.count() } else { self.end - self.start_offset() }
     }
 
     /// Brings records into the window until enough are available; `true` where it has paused before that.
-    fn admit(&mut self, log: &mut dyn ShareLog, wanted: Wanted<'_>, terms: Terms<'_>) -> bool {
+    fn admit(&mut self, log: &mut dyn ShareLog, request: Wanted<'_>, context: Terms<'_>) -> bool {
         let available: i64 = self.window.available_from(0).map(Run::count).sum();
-        let count_wanted = self.window.count() - available + wanted.records_max;
-        let mut looked = 0;
-        while looked < LOOK_BYTES_MAX {
-            let missing = (count_wanted - self.window.count()).min(self.room(terms));
+        let count_wanted = self.window.count() - available + request.records_max;
+        let mut scanned = 0;
+        while scanned < SCAN_BYTES_MAX {
+            let missing = (count_wanted - self.window.count()).min(self.free_capacity(context));
             if missing <= 0 {
                 return false;
             }
-            if let Some(offset) = self.delays.release(terms.due_until_ms()) {
+            if let Some(offset) = self.delays.release(context.due_until_ms()) {
                 self.window.put(Run::fresh(offset, offset));
                 continue;
             }
             let Some(batch) = log.batch(self.end) else { return false };
-            looked += HEADER_LOOK_BYTES;
+            scanned += HEADER_SCAN_BYTES;
             self.skip_to(if batch.is_void { batch.last + 1 } else { batch.first });
             if batch.is_void {
                 continue;
             }
-            if !terms.delays && self.delays.is_empty() {
-                self.ahead = Ahead::default();
-            } else if self.ahead.until <= self.end {
+            if !context.delays && self.delays.is_empty() {
+                self.read_ahead = ReadAhead::default();
+            } else if self.read_ahead.until <= self.end {
                 let Some(times) = log.times(batch) else { return false };
                 let times = times.into_iter().filter(|record| record.offset >= self.end).collect();
-                self.ahead = Ahead { times, until: batch.last + 1 };
-                looked += batch.size;
+                self.read_ahead = ReadAhead { times, until: batch.last + 1 };
+                scanned += batch.size;
             }
-            self.admit_batch(batch.last, if wanted.is_strict { missing } else { BATCH_RECORDS_MAX }, terms);
+            self.admit_batch(
+                batch.last,
+                if request.is_strict { missing } else { BATCH_RECORDS_MAX },
+                context,
+            );
         }
         true
     }
 
     /// Takes up to `count` records of a batch that need not wait.
-    fn admit_batch(&mut self, last: i64, mut count: i64, terms: Terms<'_>) {
+    fn admit_batch(&mut self, last: i64, mut count: i64, context: Terms<'_>) {
         while count > 0 && self.end <= last {
             let first = self.end;
-            let timed = self.ahead.times.front().copied();
+            let timed = self.read_ahead.times.front().copied();
             if let Some(record) = timed.filter(|record| record.offset <= first) {
-                self.ahead.times.pop_front();
-                if record.offset == first && self.delays.hold(record, terms.due_until_ms()) {
+                self.read_ahead.times.pop_front();
+                if record.offset == first && self.delays.hold(record, context.due_until_ms()) {
                     self.end += 1;
                 }
                 continue;
@@ -199,27 +208,32 @@ impl SharePartition {
         }
     }
 
-    fn hand_out(&mut self, log: &mut dyn ShareLog, wanted: Wanted<'_>, terms: Terms<'_>) -> Vec<Acquired> {
+    fn lock_available(
+        &mut self,
+        log: &mut dyn ShareLog,
+        request: Wanted<'_>,
+        context: Terms<'_>,
+    ) -> Vec<Acquired> {
         let mut acquired: Vec<Acquired> = Vec::new();
-        let (mut from, mut left) = (0, wanted.records_max);
+        let (mut from, mut left) = (0, request.records_max);
         while left > 0 {
             let Some(first) = self.window.available_from(from).next().map(|run| run.first) else { break };
             let Some(batch) = log.batch(first.max(from)) else { break };
             from = batch.last + 1;
             // Compaction may have taken them since they came into the window.
             self.archive_available(first, if batch.is_void { batch.last } else { batch.first - 1 });
-            let count = if wanted.is_strict { left } else { left.max(BATCH_RECORDS_MAX) };
-            let (chosen, is_last) = self.choose(batch, count, acquired.is_empty(), terms);
+            let count = if request.is_strict { left } else { left.max(BATCH_RECORDS_MAX) };
+            let (chosen, is_last) = self.choose(batch, count, acquired.is_empty(), context);
             if !chosen.is_empty() && !log.send(batch, &chosen) {
                 break;
             }
             for records in chosen {
-                self.lock(records, wanted.member, terms);
+                self.lock(records, request.member, context);
                 left -= records.count();
                 add(
                     &mut acquired,
                     records,
-                    if records.first == batch.first { wanted.batch_size } else { i64::MAX },
+                    if records.first == batch.first { request.batch_size } else { i64::MAX },
                 );
             }
             if is_last {
@@ -235,29 +249,29 @@ impl SharePartition {
         batch: LogBatch,
         mut count: i64,
         is_first: bool,
-        terms: Terms<'_>,
+        context: Terms<'_>,
     ) -> (Vec<Acquired>, bool) {
         let mut chosen = Vec::new();
         for run in self.window.within(batch.first, batch.last).filter(|run| run.state == State::Available) {
-            let suspects = suspects_at_a_time(run, batch, terms.settings.delivery_count_limit);
-            if suspects.is_some() && !(is_first && chosen.is_empty()) {
+            let limit = redelivery_limit(run, batch, context.settings.delivery_count_limit);
+            if limit.is_some() && !(is_first && chosen.is_empty()) {
                 return (chosen, true);
             }
-            count = count.min(suspects.unwrap_or(count));
+            count = count.min(limit.unwrap_or(count));
             let first = run.first.max(batch.first);
             let last = run.last.min(batch.last).min(first + count - 1);
             chosen.push(Acquired { first, last, delivery_count: run.delivery_count.saturating_add(1) });
             count -= last - first + 1;
-            if count == 0 || suspects.is_some() {
+            if count == 0 || limit.is_some() {
                 return (chosen, true);
             }
         }
         (chosen, false)
     }
 
-    fn lock(&mut self, records: Acquired, member: &Arc<str>, terms: Terms<'_>) {
+    fn lock(&mut self, records: Acquired, member: &Arc<str>, context: Terms<'_>) {
         for run in self.window.take(records.first, records.last) {
-            let state = State::Acquired(Lock { member: Arc::clone(member), until_ms: terms.lock_end_ms() });
+            let state = State::Acquired(Lock { member: Arc::clone(member), until_ms: context.lock_end_ms() });
             self.window.put(Run { state, delivery_count: records.delivery_count, ..run });
         }
     }
@@ -265,7 +279,7 @@ impl SharePartition {
 
 /// The times of the batch that is coming into the window, so that it is read once.
 #[derive(Debug, Default)]
-pub(super) struct Ahead {
+pub(super) struct ReadAhead {
     times: VecDeque<Timed>,
     /// The offset behind the batch.
     until: i64,
@@ -273,7 +287,7 @@ pub(super) struct Ahead {
 
 /// Records that have used up half of their deliveries go out apart from others, and the last time alone: one that kills its
 /// consumers then takes no others with it. Where a batch is split already, fewer come each time. `None` for all other records.
-fn suspects_at_a_time(run: &Run, batch: LogBatch, limit: i16) -> Option<i64> {
+fn redelivery_limit(run: &Run, batch: LogBatch, limit: i16) -> Option<i64> {
     let beyond_half = run.delivery_count - ((limit + 1) / 2).max(2);
     if beyond_half < 0 {
         None

@@ -102,7 +102,7 @@ impl Delays {
     }
 
     /// The log has been read again up to `next`, and had these records.
-    pub(super) fn recall(&mut self, records: &[Timed], next: i64) {
+    pub(super) fn restore(&mut self, records: &[Timed], next: i64) {
         for record in records {
             if self.unread.contains(&record.offset) && self.add(*record) {
                 self.unread_count = self.unread_count.saturating_sub(1);

@@ -24,7 +24,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 pub use acknowledge::{AcknowledgeError, Acknowledgement, Verdict};
-use acquire::Ahead;
+use acquire::ReadAhead;
 pub use acquire::{Acquired, Acquisition, LogBatch, ShareLog, Wanted};
 use delays::Delays;
 pub use delays::Timed;
@@ -67,7 +67,7 @@ pub struct SharePartition {
     delays: Delays,
     /// The topic has had delays: the state may have a mark.
     has_delayed: bool,
-    ahead: Ahead,
+    read_ahead: ReadAhead,
     unwritten: Unwritten,
 }
 
@@ -125,18 +125,19 @@ impl SharePartition {
     }
 
     /// Takes back the records whose locks have expired; `true` where there were any.
-    pub fn expire_locks(&mut self, terms: Terms<'_>) -> bool {
-        let expired =
-            self.window.take_where(|run| run.lock().is_some_and(|lock| lock.until_ms <= terms.now.timer_ms));
+    pub fn expire_locks(&mut self, context: Terms<'_>) -> bool {
+        let expired = self
+            .window
+            .take_where(|run| run.lock().is_some_and(|lock| lock.until_ms <= context.now.timer_ms));
         let has_any = !expired.is_empty();
-        expired.into_iter().for_each(|run| self.release(run, terms));
+        expired.into_iter().for_each(|run| self.release(run, context));
         has_any
     }
 
     /// Takes back all that a member holds, because its session has ended.
-    pub fn release_member(&mut self, member: &str, terms: Terms<'_>) {
+    pub fn release_member(&mut self, member: &str, context: Terms<'_>) {
         for run in self.window.take_where(|run| run.is_held_by(member)) {
-            self.release(run, terms);
+            self.release(run, context);
         }
     }
 
@@ -171,7 +172,7 @@ impl SharePartition {
 
     /// What is locked, has been tried, or waits.
     #[must_use]
-    pub fn in_flight(&self, terms: Terms<'_>) -> InFlight {
+    pub fn in_flight(&self, context: Terms<'_>) -> InFlight {
         let records = self.window.runs().filter(|run| run.delivery_count > 0).map(|run| Unfinished {
             first: run.first,
             last: run.last,
@@ -182,10 +183,10 @@ impl SharePartition {
             },
             delivery_count: run.delivery_count,
             member: run.lock().map(|lock| Arc::clone(&lock.member)),
-            lock_left_ms: run.lock().map_or(0, |lock| (lock.until_ms - terms.now.timer_ms).max(0)),
+            lock_left_ms: run.lock().map_or(0, |lock| (lock.until_ms - context.now.timer_ms).max(0)),
         });
         // A leader that still reads the log again knows of no next time.
-        let is_none_due = self.delays.next_due_ms().is_some_and(|due_ms| due_ms > terms.due_until_ms());
+        let is_none_due = self.delays.next_due_ms().is_some_and(|due_ms| due_ms > context.due_until_ms());
         let first_unfinished = self.window.runs().next().map_or(self.end, |run| run.first);
         InFlight {
             first_due_offset: if is_none_due { first_unfinished } else { self.start_offset() },
@@ -195,16 +196,16 @@ impl SharePartition {
         }
     }
 
-    fn release(&mut self, run: Run, terms: Terms<'_>) {
-        if run.delivery_count >= terms.settings.delivery_count_limit {
-            self.give_up(run, Cause::DeliveryLimit, terms);
+    fn release(&mut self, run: Run, context: Terms<'_>) {
+        if run.delivery_count >= context.settings.delivery_count_limit {
+            self.archive_or_dead_letter(run, Cause::DeliveryLimit, context);
         } else {
             self.change(run, State::Available);
         }
     }
 
-    fn give_up(&mut self, run: Run, cause: Cause, terms: Terms<'_>) {
-        match terms.settings.dead_letter_topic {
+    fn archive_or_dead_letter(&mut self, run: Run, cause: Cause, context: Terms<'_>) {
+        match context.settings.dead_letter_topic {
             Some(_) => self.change(run, State::Archiving(cause)),
             None => self.finish(&run, DeliveryState::Archived),
         }

@@ -7,7 +7,7 @@
 use klamm_config::DeliverySettings;
 
 use super::SharePartition;
-use super::acquire::Ahead;
+use super::acquire::ReadAhead;
 use super::delays::Delays;
 use super::window::{Cause, Run, State, Window};
 use crate::share::{DeliveryState, Progress, StateBatch};
@@ -21,7 +21,7 @@ const SPAN_MAX: i64 = 10_000;
 pub(super) struct Unwritten {
     pub finished: Vec<StateBatch>,
     is_due: bool,
-    under_way: Option<Write>,
+    in_flight: Option<Write>,
     /// The coordinator may have no batches for some finished records.
     pub lacks_finished: bool,
 }
@@ -67,7 +67,7 @@ impl SharePartition {
             window,
             delays,
             has_delayed: stored.delay.is_some(),
-            ahead: Ahead::default(),
+            read_ahead: ReadAhead::default(),
             unwritten,
         }
     }
@@ -86,12 +86,12 @@ impl SharePartition {
     /// Whether the share coordinator has all changes.
     #[must_use]
     pub fn is_written(&self) -> bool {
-        !self.unwritten.is_due && self.unwritten.under_way.is_none()
+        !self.unwritten.is_due && self.unwritten.in_flight.is_none()
     }
 
     /// All changes so far, where there are any and no write is under way. [`Self::end_write`] has to follow.
     pub fn begin_write(&mut self) -> Option<Progress> {
-        if self.unwritten.under_way.is_some() || !std::mem::take(&mut self.unwritten.is_due) {
+        if self.unwritten.in_flight.is_some() || !std::mem::take(&mut self.unwritten.is_due) {
             return None;
         }
         let start_offset = self.start_offset();
@@ -115,14 +115,14 @@ impl SharePartition {
         let unfinished = self.window.count() + self.delays.count() as i64;
         let complete_count = i32::try_from((self.end - start_offset - unfinished).max(0)).unwrap_or(i32::MAX);
         self.unwritten.lacks_finished = is_sparse;
-        self.unwritten.under_way = Some(Write { finished, fills_gaps });
+        self.unwritten.in_flight = Some(Write { finished, fills_gaps });
         let delay = is_sparse.then(|| self.delays.mark(self.end));
         Some(Progress { state_epoch: self.state_epoch, start_offset, complete_count, batches, delay })
     }
 
     /// The write has ended. What one that failed had, the next has too.
     pub fn end_write(&mut self, is_stored: bool) {
-        let Some(write) = self.unwritten.under_way.take() else { return };
+        let Some(write) = self.unwritten.in_flight.take() else { return };
         if !is_stored {
             self.unwritten.lacks_finished |= write.fills_gaps;
             self.unwritten.finished.extend(write.finished);

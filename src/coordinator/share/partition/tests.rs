@@ -54,25 +54,26 @@ impl Leader {
     }
 
     fn acquire(&mut self, member: &str, records_max: i64) -> Vec<(i64, i64, i16)> {
-        let terms = Terms { now: self.now, settings: &self.settings, delays: self.delays };
-        self.share.expire_locks(terms);
-        let wanted = Wanted { member: &member.into(), records_max, batch_size: records_max, is_strict: true };
+        let context = Terms { now: self.now, settings: &self.settings, delays: self.delays };
+        self.share.expire_locks(context);
+        let request =
+            Wanted { member: &member.into(), records_max, batch_size: records_max, is_strict: true };
         loop {
-            let got = self.share.acquire(&mut self.log, wanted, terms);
+            let got = self.share.acquire(&mut self.log, request, context);
             if !got.records.is_empty() || got.again_after_ms != Some(0) {
                 return got.records.iter().map(|it| (it.first, it.last, it.delivery_count)).collect();
             }
         }
     }
 
-    fn say(
+    fn acknowledge(
         &mut self,
         member: &str,
         (first, last): (i64, i64),
         verdict: Verdict,
     ) -> Result<(), AcknowledgeError> {
-        let terms = Terms { now: self.now, settings: &self.settings, delays: self.delays };
-        self.share.acknowledge(member, &[Acknowledgement { first, last, verdict }], terms)
+        let context = Terms { now: self.now, settings: &self.settings, delays: self.delays };
+        self.share.acknowledge(member, &[Acknowledgement { first, last, verdict }], context)
     }
 
     /// Accepts all that is handed out now, and says how many records that were.
@@ -80,7 +81,7 @@ impl Leader {
         let mut count = 0;
         while let acquired @ [_, ..] = &self.acquire("a", 500)[..] {
             for &(first, last, _) in acquired {
-                self.say("a", (first, last), Verdict::Accept).unwrap();
+                self.acknowledge("a", (first, last), Verdict::Accept).unwrap();
                 count += last - first + 1;
             }
             self.write();
@@ -101,16 +102,16 @@ impl Leader {
 }
 
 #[test]
-fn a_lock_expires_unless_it_is_renewed_and_its_member_is_refused_then() {
+fn a_lock_expires_unless_renewed_and_a_late_acknowledgement_is_rejected() {
     let mut leader = Leader::of(10, []);
     assert_eq!(leader.acquire("a", 10), [(0, 9, 1)]);
     leader.now.timer_ms = 29_999;
     assert_eq!(leader.acquire("b", 10), []);
-    leader.say("a", (0, 3), Verdict::Renew).unwrap();
+    leader.acknowledge("a", (0, 3), Verdict::Renew).unwrap();
     leader.now.timer_ms = 30_000;
     assert_eq!(leader.acquire("b", 10), [(4, 9, 2)]);
-    assert_eq!(leader.say("a", (0, 9), Verdict::Accept), Err(AcknowledgeError::NotHeld(4)));
-    leader.say("a", (0, 3), Verdict::Accept).unwrap();
+    assert_eq!(leader.acknowledge("a", (0, 9), Verdict::Accept), Err(AcknowledgeError::NotHeld(4)));
+    leader.acknowledge("a", (0, 3), Verdict::Accept).unwrap();
     assert_eq!(leader.share.start_offset(), 4);
 }
 
@@ -119,17 +120,17 @@ fn one_unfinished_record_holds_the_window_at_the_limit_of_locks() {
     let mut leader = Leader::of(5000, []);
     assert_eq!(leader.acquire("slow", 1), [(0, 0, 1)]);
     assert_eq!((leader.drain(), leader.write().complete_count), (1999, 1999));
-    leader.say("slow", (0, 0), Verdict::Reject).unwrap();
+    leader.acknowledge("slow", (0, 0), Verdict::Reject).unwrap();
     assert_eq!(leader.drain(), 3000);
 }
 
 #[test]
-fn a_record_that_kills_its_consumers_takes_no_others_with_it() {
+fn a_poison_record_does_not_archive_its_neighbors() {
     let mut leader = Leader::of(10, []);
     leader.settings.dead_letter_topic = Some("dlq.jobs".to_owned());
     while let [(first, last, _), ..] = leader.acquire("a", 10)[..] {
         let verdict = if (first..=last).contains(&6) { Verdict::Release } else { Verdict::Accept };
-        leader.say("a", (first, last), verdict).unwrap();
+        leader.acknowledge("a", (first, last), verdict).unwrap();
     }
     assert_eq!(leader.share.dead_letters(), [], "not before the share coordinator knows");
     assert_eq!(leader.write().start_offset, 6);
@@ -159,7 +160,7 @@ fn delayed_records_hold_no_others_up_and_need_no_stored_batches() {
 }
 
 #[test]
-fn waiting_records_go_with_the_log_start_and_come_out_when_the_topic_delays_no_more() {
+fn delayed_records_follow_the_log_start_and_are_released_when_delays_are_disabled() {
     let mut leader = Leader::of(30, (0..30).map(|offset| (offset, i64::MAX)));
     assert_eq!(leader.drain(), 0);
     leader.log.start = 15;
@@ -169,7 +170,7 @@ fn waiting_records_go_with_the_log_start_and_come_out_when_the_topic_delays_no_m
 }
 
 #[test]
-fn acknowledgements_at_the_ends_of_the_numbers_are_read_or_refused() {
+fn acknowledgements_at_extreme_offsets_do_not_overflow() {
     let parse = |first, last, types: &[i8]| Acknowledgement::parse([(first, last, types)].into_iter(), false);
     assert_eq!(parse(i64::MAX - 1, i64::MAX, &[1, 2]).unwrap().len(), 2);
     assert_eq!(parse(i64::MIN, i64::MAX, &[1]), Err(AcknowledgeError::OutOfOrder(i64::MIN)));

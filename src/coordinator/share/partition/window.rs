@@ -113,8 +113,8 @@ impl Window {
         if first > last {
             return Vec::new();
         }
-        self.cut_behind(first - 1);
-        self.cut_behind(last);
+        self.split_after(first - 1);
+        self.split_after(last);
         let keys: Vec<i64> = self.within(first, last).map(|run| run.last).collect();
         self.remove(&keys)
     }
@@ -131,7 +131,7 @@ impl Window {
         runs
     }
 
-    fn cut_behind(&mut self, offset: i64) {
+    fn split_after(&mut self, offset: i64) {
         if let Some((_, run)) = self.runs.range_mut(offset..).next()
             && (run.first..run.last).contains(&offset)
         {

@@ -13,7 +13,7 @@ use klamm_protocol::messages::{
     write_share_group_state_request,
 };
 
-use super::exchange::{Refusal, State};
+use super::api::{Refusal, State};
 use crate::share::{DelayMark, DeliveryState, Progress, StateBatch};
 
 const DELAY_MARK: u32 = 10_000;

@@ -8,20 +8,20 @@
 //! | file | what it is |
 //! |---|---|
 //! | `shard` | one partition's states: fencing, snapshots, tombstones |
-//! | `exchange` | requests, answers, what a step may look at |
+//! | `api` | requests, answers, what a step may look at |
 //! | `combining` | what a write makes of the batches that are there |
 //! | `records` | what stands in the log |
 //! | `wire` | the five APIs between brokers, in both directions |
 //! | `fields` | what records and messages share: batches, and klamm's tagged fields |
 
+mod api;
 mod combining;
-mod exchange;
 mod fields;
 mod records;
 mod shard;
 mod wire;
 
-pub use exchange::{Answer, Operation, Refusal, Request, State, Surroundings};
+pub use api::{Answer, Operation, Refusal, Request, State, Surroundings};
 pub use records::{Change, StateRecord, batches_of, replay};
 pub use shard::Shard;
 pub use wire::{Place, StateApi};

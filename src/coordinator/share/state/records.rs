@@ -12,11 +12,11 @@ use klamm_types::Offset;
 use thiserror::Error;
 use tracing::warn;
 
-use super::exchange::{Refusal, State};
+use super::api::{Refusal, State};
 use super::fields::WireBatch;
 use super::shard::Shard;
 use crate::log::{LogError, build_batches, read_batches};
-use crate::records::{lead, read, write};
+use crate::records::{prefix, read, write};
 use crate::share::{Progress, ShareKey};
 
 const SNAPSHOT: i16 = <ShareSnapshotKey as Message>::TYPE;
@@ -63,11 +63,11 @@ impl StateRecord {
     }
 
     fn decode(key: &Bytes, value: Option<&Bytes>) -> Result<Self, RecordError> {
-        let lead = |bytes| lead(bytes).ok_or(RecordError::Truncated);
-        let change = match (lead(key)?, value) {
+        let prefix = |bytes| prefix(bytes).ok_or(RecordError::Truncated);
+        let change = match (prefix(key)?, value) {
             (SNAPSHOT, None) => Change::Tombstone,
-            (SNAPSHOT, Some(value)) => snapshot_of(&read(value, lead(value)?)?)?,
-            (UPDATE, Some(value)) => update_of(&read(value, lead(value)?)?)?,
+            (SNAPSHOT, Some(value)) => snapshot_of(&read(value, prefix(value)?)?)?,
+            (UPDATE, Some(value)) => update_of(&read(value, prefix(value)?)?)?,
             (UPDATE, None) => return Err(RecordError::Truncated),
             (other, _) => return Err(RecordError::Type(other)),
         };

@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 use klamm_protocol::ErrorCode;
 use klamm_types::Offset;
 
+use super::api::{Answer, Operation, Refusal, Request, State, Surroundings};
 use super::combining::combine;
-use super::exchange::{Answer, Operation, Refusal, Request, State, Surroundings};
 use super::records::{Change, StateRecord};
 use crate::share::{NO_OFFSET, Progress, ShareKey};
 
@@ -52,9 +52,9 @@ impl Shard {
     }
 
     /// Its log has been replayed.
-    pub fn loaded(&mut self, around: &Surroundings<'_>) {
-        self.next_tick_ms = Some(around.now.timer_ms + around.settings.cold_snapshot_interval_ms);
-        self.cold_below = around.log_end;
+    pub fn loaded(&mut self, context: &Surroundings<'_>) {
+        self.next_tick_ms = Some(context.now.timer_ms + context.settings.cold_snapshot_interval_ms);
+        self.cold_below = context.log_end;
     }
 
     /// When [`Shard::tick`] is due.
@@ -71,39 +71,39 @@ impl Shard {
 
     /// Repeats the snapshots of cold share partitions, which would keep the log from being pruned. A log that has
     /// nothing but the newest snapshots is left in peace.
-    pub fn tick(&mut self, around: &Surroundings<'_>) -> Vec<StateRecord> {
-        let has_waste = around.log_end.0 - self.needed_from(around.log_end).0 > self.entries.len() as i64;
+    pub fn tick(&mut self, context: &Surroundings<'_>) -> Vec<StateRecord> {
+        let has_waste = context.log_end.0 - self.needed_from(context.log_end).0 > self.entries.len() as i64;
         let cold = self.entries.iter().filter(|(key, entry)| {
-            has_waste && entry.snapshot_offset < self.cold_below && fits(around, key, &entry.state)
+            has_waste && entry.snapshot_offset < self.cold_below && fits(context, key, &entry.state)
         });
         let repeat = |(key, entry): (&ShareKey, &Entry)| StateRecord {
             key: key.clone(),
-            change: entry.next_snapshot(around, entry.created_ms, entry.state.clone()),
+            change: entry.next_snapshot(context, entry.created_ms, entry.state.clone()),
         };
         let records: Vec<_> = cold.map(repeat).collect();
-        let log_end = self.apply_all(around, &records);
-        self.loaded(&Surroundings { log_end, ..*around });
+        let log_end = self.apply_all(context, &records);
+        self.loaded(&Surroundings { log_end, ..*context });
         records
     }
 
     /// Forgets the share partitions of topics that are gone.
-    pub fn forget_deleted(&mut self, around: &Surroundings<'_>) -> Vec<StateRecord> {
-        let gone = self.entries.keys().filter(|key| around.image.topic_by_id(key.topic_id).is_none());
+    pub fn forget_deleted(&mut self, context: &Surroundings<'_>) -> Vec<StateRecord> {
+        let gone = self.entries.keys().filter(|key| context.image.topic_by_id(key.topic_id).is_none());
         let records: Vec<_> =
             gone.map(|key| StateRecord { key: key.clone(), change: Change::Tombstone }).collect();
-        self.apply_all(around, &records);
+        self.apply_all(context, &records);
         records
     }
 
     /// Decides on a request.
-    pub fn handle(&mut self, around: &Surroundings<'_>, request: Request) -> (Option<StateRecord>, Answer) {
+    pub fn handle(&mut self, context: &Surroundings<'_>, request: Request) -> (Option<StateRecord>, Answer) {
         let Request { operation, key, state: asked } = request;
         let (sequence, start_offset) = (asked.sequence, asked.progress.start_offset);
-        let record = match self.decide(around, operation, &key, asked) {
+        let record = match self.decide(context, operation, &key, asked) {
             Ok(change) => change.map(|change| StateRecord { key: key.clone(), change }),
             Err(refusal) => return (None, Err(refusal)),
         };
-        self.apply_all(around, record.as_slice());
+        self.apply_all(context, record.as_slice());
         let Some(entry) = self.entries.get_mut(&key) else { return (record, Ok(State::default())) };
         entry.sequence = entry.sequence.max(sequence);
         if operation == Operation::Initialize && record.is_some() {
@@ -119,20 +119,20 @@ impl Shard {
 
     fn decide(
         &self,
-        around: &Surroundings<'_>,
+        context: &Surroundings<'_>,
         operation: Operation,
         key: &ShareKey,
         asked: State,
     ) -> Result<Option<Change>, Refusal> {
-        check(around, key, &asked)?;
+        check(context, key, &asked)?;
         match (operation, self.entries.get(key)) {
             (Operation::Read | Operation::Write, None) => Err(Refusal::Uninitialized),
-            _ if !key.is_in(around.image) => Err(Refusal::Code(ErrorCode::UnknownTopicOrPartition)),
+            _ if !key.is_in(context.image) => Err(Refusal::Code(ErrorCode::UnknownTopicOrPartition)),
             (Operation::Summarize, _) | (Operation::Delete, None) => Ok(None),
             (Operation::Delete, Some(_)) => Ok(Some(Change::Tombstone)),
-            (Operation::Initialize, Some(entry)) => entry.initialize(around, &asked.progress),
+            (Operation::Initialize, Some(entry)) => entry.initialize(context, &asked.progress),
             (Operation::Initialize, None) => {
-                Ok(Some(Entry { snapshot_epoch: -1, ..Entry::default() }.begin(around, &asked.progress)))
+                Ok(Some(Entry { snapshot_epoch: -1, ..Entry::default() }.begin(context, &asked.progress)))
             }
             (Operation::Read | Operation::Write, Some(entry))
                 if asked.leader_epoch < entry.state.leader_epoch =>
@@ -140,15 +140,15 @@ impl Shard {
                 Err(Refusal::LeaderEpoch { asked: asked.leader_epoch, current: entry.state.leader_epoch })
             }
             (Operation::Read, Some(entry)) => {
-                Ok(entry.read(&asked).map(|update| entry.change(around, key, update)))
+                Ok(entry.read(&asked).map(|update| entry.change(context, key, update)))
             }
-            (Operation::Write, Some(entry)) => Ok(Some(entry.change(around, key, entry.write(asked)?))),
+            (Operation::Write, Some(entry)) => Ok(Some(entry.change(context, key, entry.write(asked)?))),
         }
     }
 
     /// Returns the offset behind the records.
-    fn apply_all(&mut self, around: &Surroundings<'_>, records: &[StateRecord]) -> Offset {
-        records.iter().fold(around.log_end, |offset, record| {
+    fn apply_all(&mut self, context: &Surroundings<'_>, records: &[StateRecord]) -> Offset {
+        records.iter().fold(context.log_end, |offset, record| {
             self.apply(offset, record);
             Offset(offset.0 + 1)
         })
@@ -182,7 +182,7 @@ impl Entry {
         self.sequence = self.sequence.max(update.sequence);
     }
 
-    fn initialize(&self, around: &Surroundings<'_>, asked: &Progress) -> Result<Option<Change>, Refusal> {
+    fn initialize(&self, context: &Surroundings<'_>, asked: &Progress) -> Result<Option<Change>, Refusal> {
         let current = self.state.progress.state_epoch;
         match asked.state_epoch.cmp(&current) {
             Ordering::Less => Err(Refusal::StateEpoch { asked: asked.state_epoch, current }),
@@ -190,23 +190,27 @@ impl Entry {
             Ordering::Equal if self.initial_offset.is_none_or(|offset| offset == asked.start_offset) => {
                 Ok(None)
             }
-            Ordering::Equal | Ordering::Greater => Ok(Some(self.begin(around, asked))),
+            Ordering::Equal | Ordering::Greater => Ok(Some(self.begin(context, asked))),
         }
     }
 
-    fn begin(&self, around: &Surroundings<'_>, asked: &Progress) -> Change {
+    fn begin(&self, context: &Surroundings<'_>, asked: &Progress) -> Change {
         let Progress { state_epoch, start_offset, .. } = *asked;
         let complete_count = if start_offset == NO_OFFSET { -1 } else { 0 };
         let progress = Progress { state_epoch, start_offset, complete_count, ..Progress::default() };
         let state = State { leader_epoch: self.state.leader_epoch, sequence: None, progress };
-        self.next_snapshot(around, around.now.wall_ms, state)
+        self.next_snapshot(context, context.now.wall_ms, state)
     }
 
     /// The update that fences what was written before this read, where one is needed.
     fn read(&self, asked: &State) -> Option<State> {
         let sequence = self.state.sequence.and(self.sequence.max(asked.sequence));
-        let is_news = (asked.leader_epoch, sequence) != (self.state.leader_epoch, self.state.sequence);
-        is_news.then(|| State { leader_epoch: asked.leader_epoch, sequence, ..self.state.without_batches() })
+        let has_changed = (asked.leader_epoch, sequence) != (self.state.leader_epoch, self.state.sequence);
+        has_changed.then(|| State {
+            leader_epoch: asked.leader_epoch,
+            sequence,
+            ..self.state.without_batches()
+        })
     }
 
     /// The update that a write comes to.
@@ -235,20 +239,20 @@ impl Entry {
     }
 
     /// An update as a record: a snapshot where one is due. A state too large for a record goes on with updates.
-    fn change(&self, around: &Surroundings<'_>, key: &ShareKey, update: State) -> Change {
-        if self.updates >= around.settings.updates_per_snapshot {
+    fn change(&self, context: &Surroundings<'_>, key: &ShareKey, update: State) -> Change {
+        if self.updates >= context.settings.updates_per_snapshot {
             let mut state = self.state.clone();
             merge(&mut state, &update);
-            if fits(around, key, &state) {
-                return self.next_snapshot(around, around.now.wall_ms, state);
+            if fits(context, key, &state) {
+                return self.next_snapshot(context, context.now.wall_ms, state);
             }
         }
         Change::Update { snapshot_epoch: self.snapshot_epoch, state: update }
     }
 
-    fn next_snapshot(&self, around: &Surroundings<'_>, created_ms: i64, state: State) -> Change {
+    fn next_snapshot(&self, context: &Surroundings<'_>, created_ms: i64, state: State) -> Change {
         let snapshot_epoch = self.snapshot_epoch.wrapping_add(1);
-        Change::Snapshot { snapshot_epoch, created_ms, written_ms: around.now.wall_ms, state }
+        Change::Snapshot { snapshot_epoch, created_ms, written_ms: context.now.wall_ms, state }
     }
 }
 
@@ -264,12 +268,12 @@ fn merge(state: &mut State, update: &State) {
     combine(progress, &update.batches);
 }
 
-fn fits(around: &Surroundings<'_>, key: &ShareKey, state: &State) -> bool {
-    StateRecord::bytes_max(key, state.progress.batches.len()) <= around.record_bytes_max
+fn fits(context: &Surroundings<'_>, key: &ShareKey, state: &State) -> bool {
+    StateRecord::bytes_max(key, state.progress.batches.len()) <= context.record_bytes_max
 }
 
 /// Refuses what is wrong whatever the shard knows.
-fn check(around: &Surroundings<'_>, key: &ShareKey, asked: &State) -> Result<(), Refusal> {
+fn check(context: &Surroundings<'_>, key: &ShareKey, asked: &State) -> Result<(), Refusal> {
     let numbers = [
         ("partition", key.partition),
         ("leader epoch", asked.leader_epoch),
@@ -278,7 +282,7 @@ fn check(around: &Surroundings<'_>, key: &ShareKey, asked: &State) -> Result<(),
     match numbers.into_iter().find(|(_, number)| *number < 0) {
         Some((name, _)) => Err(Refusal::Negative(name)),
         // A failed append would cost all share partitions of the shard a load.
-        None if !fits(around, key, asked) => Err(Refusal::Code(ErrorCode::MessageTooLarge)),
+        None if !fits(context, key, asked) => Err(Refusal::Code(ErrorCode::MessageTooLarge)),
         None => Ok(()),
     }
 }

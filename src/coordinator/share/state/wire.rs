@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use klamm_protocol::{ErrorCode, Request, Str, messages};
 use klamm_types::Uuid;
 
-use super::exchange::{Answer, Operation, Refusal, State};
+use super::api::{Answer, Operation, Refusal, State};
 use super::fields::WireBatch;
 use crate::share::Progress;
 

@@ -2,16 +2,16 @@
 
 use klamm_protocol::ErrorCode;
 
-use super::world::{BY_BROKER, BY_CLIENT, FIRST, SECOND, World};
+use super::fixture::{BY_BROKER, BY_CLIENT, END_TXN_V1, END_TXN_V2, Fixture};
 use crate::transactions::{Marked, MarkerResult, Status, append_error};
 
 #[test]
-fn a_transaction_is_over_when_every_partition_has_its_marker() {
-    let mut world = World::new(2);
-    let producer = world.init(None).unwrap();
-    world.add(BY_BROKER, producer, &[("a", 0), ("a", 1), ("b", 0)]);
-    world.end(SECOND, producer, true).unwrap();
-    let marker = world.markers.pop().unwrap();
+fn a_transaction_completes_when_every_partition_has_its_marker() {
+    let mut fixture = Fixture::new(2);
+    let producer = fixture.init(None).unwrap();
+    fixture.add(BY_BROKER, producer, &[("a", 0), ("a", 1), ("b", 0)]);
+    fixture.end(END_TXN_V2, producer, true).unwrap();
+    let marker = fixture.markers.pop().unwrap();
     assert!(marker.commits);
     assert_eq!((marker.coordinator_epoch, marker.transaction_version), (7, 2));
     assert_eq!(marker.producer_epoch.0, producer.1 + 1);
@@ -21,34 +21,34 @@ fn a_transaction_is_over_when_every_partition_has_its_marker() {
         let results = vec![(partition.clone(), MarkerResult::Written)];
         let marked = Marked { id: marker.id, transactional_id: marker.transactional_id.clone(), results };
         for _ in 0..2 {
-            world.call(|shard, around| shard.marked(around, std::slice::from_ref(&marked)));
+            fixture.call(|shard, context| shard.marked(context, std::slice::from_ref(&marked)));
         }
-        assert_eq!(world.known().status, status);
+        assert_eq!(fixture.known().status, status);
     }
 }
 
 #[test]
-fn markers_are_tried_again_until_the_partition_takes_them_or_is_gone() {
-    let mut world = World::new(2);
-    let producer = world.init(None).unwrap();
-    world.add(BY_BROKER, producer, &[("a", 0), ("b", 0), ("b", 1)]);
-    world.end(SECOND, producer, false).unwrap();
-    let first = world.markers[0].clone();
+fn markers_are_retried_until_written_or_the_partition_is_deleted() {
+    let mut fixture = Fixture::new(2);
+    let producer = fixture.init(None).unwrap();
+    fixture.add(BY_BROKER, producer, &[("a", 0), ("b", 0), ("b", 1)]);
+    fixture.end(END_TXN_V2, producer, false).unwrap();
+    let first = fixture.markers[0].clone();
     for _ in 0..3 {
-        world.mark(MarkerResult::Retry);
-        assert!(world.markers.is_empty(), "after a pause");
-        world.pass(100);
-        assert_eq!(world.markers, std::slice::from_ref(&first));
+        fixture.mark(MarkerResult::Retry);
+        assert!(fixture.markers.is_empty(), "after a pause");
+        fixture.pass(100);
+        assert_eq!(fixture.markers, std::slice::from_ref(&first));
     }
-    world.delete_topic("b");
-    assert_eq!(world.known().status, Status::PrepareAbort);
-    world.mark(MarkerResult::Over);
-    assert_eq!(world.known().status, Status::CompleteAbort);
-    assert_eq!(world.shard.next_deadline_ms(), None);
+    fixture.delete_topic("b");
+    assert_eq!(fixture.known().status, Status::PrepareAbort);
+    fixture.mark(MarkerResult::Over);
+    assert_eq!(fixture.known().status, Status::CompleteAbort);
+    assert_eq!(fixture.shard.next_deadline_ms(), None);
 }
 
 #[test]
-fn what_the_leader_of_a_partition_says_decides_about_its_marker() {
+fn the_leaders_error_code_determines_the_marker_result() {
     use ErrorCode::{
         InvalidProducerEpoch, KafkaStorageError, NotEnoughReplicas, NotEnoughReplicasAfterAppend,
         NotLeaderOrFollower, RequestTimedOut, TransactionCoordinatorFenced, UnknownTopicOrPartition,
@@ -71,70 +71,70 @@ fn what_the_leader_of_a_partition_says_decides_about_its_marker() {
 
 #[test]
 fn kafka_9777_a_late_result_does_not_count_for_the_next_transaction() {
-    let mut world = World::new(1);
-    let producer = world.init(None).unwrap();
+    let mut fixture = Fixture::new(1);
+    let producer = fixture.init(None).unwrap();
     let mut late = None;
     for _ in 0..2 {
-        world.add(BY_CLIENT, producer, &[("a", 0)]);
-        world.end(FIRST, producer, true).unwrap();
-        let marker = world.markers[0].clone();
+        fixture.add(BY_CLIENT, producer, &[("a", 0)]);
+        fixture.end(END_TXN_V1, producer, true).unwrap();
+        let marker = fixture.markers[0].clone();
         let results = vec![(("a".into(), 0), MarkerResult::Written)];
         let marked = Marked { id: marker.id, transactional_id: marker.transactional_id, results };
         if let Some(late) = late.replace(marked) {
-            world.call(|shard, around| shard.marked(around, &[late]));
-            assert_eq!(world.known().status, Status::PrepareCommit);
+            fixture.call(|shard, context| shard.marked(context, &[late]));
+            assert_eq!(fixture.known().status, Status::PrepareCommit);
         }
-        world.mark(MarkerResult::Written);
-        assert_eq!(world.known().status, Status::CompleteCommit);
+        fixture.mark(MarkerResult::Written);
+        assert_eq!(fixture.known().status, Status::CompleteCommit);
     }
 }
 
 #[test]
 fn redpanda_6018_an_open_transaction_survives_an_election() {
     for version in [1, 2] {
-        let mut world = World::new(version);
-        let producer = world.init(None).unwrap();
-        world.add(BY_CLIENT, producer, &[("a", 0)]);
-        world.elect();
-        assert!(world.markers.is_empty(), "nothing is decided");
-        assert_eq!(world.add(BY_CLIENT, producer, &[("b", 0)]), [ErrorCode::None]);
-        world.end(FIRST, producer, true).unwrap();
-        assert_eq!(world.markers[0].partitions.len(), 2);
+        let mut fixture = Fixture::new(version);
+        let producer = fixture.init(None).unwrap();
+        fixture.add(BY_CLIENT, producer, &[("a", 0)]);
+        fixture.elect();
+        assert!(fixture.markers.is_empty(), "nothing is decided");
+        assert_eq!(fixture.add(BY_CLIENT, producer, &[("b", 0)]), [ErrorCode::None]);
+        fixture.end(END_TXN_V1, producer, true).unwrap();
+        assert_eq!(fixture.markers[0].partitions.len(), 2);
     }
 }
 
 #[test]
 fn the_next_coordinator_completes_what_was_prepared() {
     for commits in [true, false] {
-        let mut world = World::new(2);
-        let producer = world.init(None).unwrap();
-        world.add(BY_BROKER, producer, &[("a", 0), ("b", 0)]);
-        let next = world.end(SECOND, producer, commits).unwrap();
-        let before = world.markers[0].clone();
-        world.elect();
-        let after = world.markers[0].clone();
+        let mut fixture = Fixture::new(2);
+        let producer = fixture.init(None).unwrap();
+        fixture.add(BY_BROKER, producer, &[("a", 0), ("b", 0)]);
+        let next = fixture.end(END_TXN_V2, producer, commits).unwrap();
+        let before = fixture.markers[0].clone();
+        fixture.elect();
+        let after = fixture.markers[0].clone();
         assert_eq!((after.commits, after.coordinator_epoch), (commits, before.coordinator_epoch + 1));
         assert_eq!((after.producer_epoch, &after.partitions), (before.producer_epoch, &before.partitions));
         assert_ne!(after.id, before.id);
-        world.mark(MarkerResult::Written);
-        assert_eq!(world.end(SECOND, producer, commits), Ok(next), "asked again");
-        world.transact(next, true);
+        fixture.mark(MarkerResult::Written);
+        assert_eq!(fixture.end(END_TXN_V2, producer, commits), Ok(next), "asked again");
+        fixture.transact(next, true);
     }
 }
 
 #[test]
-fn a_transaction_whose_topics_are_gone_is_over_at_once() {
-    let mut world = World::new(2);
-    let producer = world.init(None).unwrap();
-    world.add(BY_BROKER, producer, &[("a", 0)]);
-    world.delete_topic("a");
-    assert_eq!(world.known().status, Status::Ongoing);
-    world.end(SECOND, producer, true).unwrap();
-    assert_eq!((world.known().status, world.markers.len()), (Status::CompleteCommit, 0));
+fn a_transaction_whose_topics_are_deleted_completes_immediately() {
+    let mut fixture = Fixture::new(2);
+    let producer = fixture.init(None).unwrap();
+    fixture.add(BY_BROKER, producer, &[("a", 0)]);
+    fixture.delete_topic("a");
+    assert_eq!(fixture.known().status, Status::Ongoing);
+    fixture.end(END_TXN_V2, producer, true).unwrap();
+    assert_eq!((fixture.known().status, fixture.markers.len()), (Status::CompleteCommit, 0));
 }
 
 #[test]
-fn a_failed_append_is_told_in_the_words_of_coordinators() {
+fn append_errors_map_to_coordinator_errors() {
     use ErrorCode::{CoordinatorNotAvailable, NotCoordinator, UnknownServerError};
     for (code, told) in [
         (ErrorCode::UnknownTopicOrPartition, CoordinatorNotAvailable),

@@ -2,8 +2,8 @@
 //! that the shard knows.
 
 mod epochs;
+mod fixture;
 mod lifetimes;
 mod markers;
 mod partitions;
 mod records;
-mod world;

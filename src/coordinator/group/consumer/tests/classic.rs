@@ -12,7 +12,7 @@ use klamm_protocol::messages::sync_group_response::SyncGroupResponse;
 use klamm_protocol::{Decoder, ErrorCode, Message, Str};
 
 use super::consumers::{Partition, assignment_bytes, assignment_of, join_request};
-use super::world::{GROUP, World};
+use super::fixture::{Fixture, GROUP};
 use crate::{Answer, Request, Token};
 
 #[derive(Debug, Clone)]
@@ -50,28 +50,28 @@ impl Classic {
     }
 
     /// Goes on: asks, or looks for the answer. `loses` is whether an answer is lost.
-    pub(super) fn beat(&mut self, world: &mut World, loses: bool) {
+    pub(super) fn beat(&mut self, fixture: &mut Fixture, loses: bool) {
         match &self.phase {
-            Phase::Joins => self.join(world, loses),
+            Phase::Joins => self.join(fixture, loses),
             Phase::WaitsToJoin(token) => {
-                if let Some(Answer::JoinGroup(response)) = late_answer(world, *token) {
-                    self.hear_join(world, &response);
+                if let Some(Answer::JoinGroup(response)) = late_response(fixture, *token) {
+                    self.on_join_response(fixture, &response);
                 }
             }
             Phase::Syncs(given) => {
                 let given = given.clone();
-                self.sync(world, given, loses);
+                self.sync(fixture, given, loses);
             }
             Phase::WaitsToSync(token) => {
-                if let Some(Answer::SyncGroup(response)) = late_answer(world, *token) {
-                    self.hear_sync(world, &response);
+                if let Some(Answer::SyncGroup(response)) = late_response(fixture, *token) {
+                    self.on_sync_response(fixture, &response);
                 }
             }
-            Phase::Member if self.seen != self.partitions(world) => {
+            Phase::Member if self.seen != self.partitions(fixture) => {
                 self.phase = Phase::Joins;
-                self.join(world, loses);
+                self.join(fixture, loses);
             }
-            Phase::Member => self.heartbeat(world, loses),
+            Phase::Member => self.heartbeat(fixture, loses),
             Phase::Fenced => {}
         }
     }
@@ -91,7 +91,7 @@ impl Classic {
         }
     }
 
-    pub(super) fn leave(&mut self, world: &mut World) {
+    pub(super) fn leave(&mut self, fixture: &mut Fixture) {
         self.owned.clear();
         let identity = MemberIdentity {
             member_id: self.id.as_str().into(),
@@ -100,27 +100,27 @@ impl Classic {
         };
         let request =
             LeaveGroupRequest { group_id: GROUP, members: vec![identity], ..LeaveGroupRequest::default() };
-        world.ask(5, Request::LeaveGroup(request));
+        fixture.send(5, Request::LeaveGroup(request));
     }
 
-    fn partitions(&self, world: &World) -> Vec<(String, usize)> {
-        let known = self.watched.iter().filter_map(|name| Some((name.clone(), world.image.topic(name)?)));
+    fn partitions(&self, fixture: &Fixture) -> Vec<(String, usize)> {
+        let known = self.watched.iter().filter_map(|name| Some((name.clone(), fixture.image.topic(name)?)));
         known.map(|(name, topic)| (name, topic.partitions.len())).collect()
     }
 
-    fn join(&mut self, world: &mut World, loses: bool) {
+    fn join(&mut self, fixture: &mut Fixture, loses: bool) {
         self.owned.clear();
         let topics: Vec<&str> = self.topics.iter().map(String::as_str).collect();
         let request = join_request(&self.id, self.instance.as_deref(), &topics, &[]);
-        let (token, answer) = world.ask(9, Request::JoinGroup(request));
+        let (token, answer) = fixture.send(9, Request::JoinGroup(request));
         match answer {
             _ if loses => {}
-            Some(Answer::JoinGroup(response)) => self.hear_join(world, &response),
+            Some(Answer::JoinGroup(response)) => self.on_join_response(fixture, &response),
             _ => self.phase = Phase::WaitsToJoin(token),
         }
     }
 
-    fn hear_join(&mut self, world: &World, response: &JoinGroupResponse) {
+    fn on_join_response(&mut self, fixture: &Fixture, response: &JoinGroupResponse) {
         self.phase = Phase::Joins;
         match ErrorCode::from_code(response.error_code).unwrap() {
             ErrorCode::None => {
@@ -128,8 +128,8 @@ impl Classic {
                 self.generation = response.generation_id;
                 self.watched =
                     response.members.iter().flat_map(|member| topics_of(&member.metadata)).collect();
-                self.seen = self.partitions(world);
-                self.phase = Phase::Syncs(self.give(world, response));
+                self.seen = self.partitions(fixture);
+                self.phase = Phase::Syncs(self.give(fixture, response));
             }
             ErrorCode::MemberIdRequired => self.id = response.member_id.to_string(),
             ErrorCode::UnknownMemberId => self.id.clear(),
@@ -140,18 +140,18 @@ impl Classic {
     }
 
     /// What a leader gives: each topic's partitions in turn to those who read it.
-    fn give(&self, world: &World, response: &JoinGroupResponse) -> Vec<(Str, Bytes)> {
+    fn give(&self, fixture: &Fixture, response: &JoinGroupResponse) -> Vec<(Str, Bytes)> {
         let mut given: BTreeMap<&Str, BTreeMap<String, Vec<i32>>> =
             response.members.iter().map(|member| (&member.member_id, BTreeMap::new())).collect();
-        for topic in world.image.topics().iter() {
+        for topic in fixture.image.topics().iter() {
             let name = topic.name.as_str();
-            let readers: Vec<&Str> = response
+            let subscribers: Vec<&Str> = response
                 .members
                 .iter()
                 .filter(|member| topics_of(&member.metadata).iter().any(|read| read == name))
                 .map(|member| &member.member_id)
                 .collect();
-            for (partition, reader) in topic.partitions.keys().zip(readers.iter().cycle()) {
+            for (partition, reader) in topic.partitions.keys().zip(subscribers.iter().cycle()) {
                 given.get_mut(reader).unwrap().entry(name.to_owned()).or_default().push(*partition);
             }
         }
@@ -163,7 +163,7 @@ impl Classic {
         given.iter().map(|(member, topics)| ((*member).clone(), bytes(topics))).collect()
     }
 
-    fn sync(&mut self, world: &mut World, given: Vec<(Str, Bytes)>, loses: bool) {
+    fn sync(&mut self, fixture: &mut Fixture, given: Vec<(Str, Bytes)>, loses: bool) {
         let assignments = given.into_iter().map(|(member_id, assignment)| SyncGroupRequestAssignment {
             member_id,
             assignment,
@@ -179,26 +179,26 @@ impl Classic {
             assignments: assignments.collect(),
             ..SyncGroupRequest::default()
         };
-        let (token, answer) = world.ask(5, Request::SyncGroup(request));
+        let (token, answer) = fixture.send(5, Request::SyncGroup(request));
         match answer {
             _ if loses => {}
-            Some(Answer::SyncGroup(response)) => self.hear_sync(world, &response),
+            Some(Answer::SyncGroup(response)) => self.on_sync_response(fixture, &response),
             _ => self.phase = Phase::WaitsToSync(token),
         }
     }
 
-    fn hear_sync(&mut self, world: &World, response: &SyncGroupResponse) {
+    fn on_sync_response(&mut self, fixture: &Fixture, response: &SyncGroupResponse) {
         if response.error_code != 0 {
-            return self.hear_error(response.error_code);
+            return self.on_error(response.error_code);
         }
         let given = assignment_of(&response.assignment);
-        let known = given.iter().filter_map(|(name, list)| Some((world.image.topic(name)?.id, list)));
+        let known = given.iter().filter_map(|(name, list)| Some((fixture.image.topic(name)?.id, list)));
         self.owned =
             known.flat_map(|(topic, list)| list.iter().map(move |partition| (topic, *partition))).collect();
         self.phase = Phase::Member;
     }
 
-    fn heartbeat(&mut self, world: &mut World, loses: bool) {
+    fn heartbeat(&mut self, fixture: &mut Fixture, loses: bool) {
         let request = HeartbeatRequest {
             group_id: GROUP,
             generation_id: self.generation,
@@ -206,17 +206,17 @@ impl Classic {
             group_instance_id: self.instance.as_deref().map(Str::from),
             ..HeartbeatRequest::default()
         };
-        match world.ask(4, Request::Heartbeat(request)).1 {
+        match fixture.send(4, Request::Heartbeat(request)).1 {
             _ if loses => {}
             Some(Answer::Heartbeat(response)) if response.error_code != 0 => {
-                self.hear_error(response.error_code);
+                self.on_error(response.error_code);
             }
             Some(Answer::Heartbeat(_)) => {}
             other => panic!("{other:?}"),
         }
     }
 
-    fn hear_error(&mut self, code: i16) {
+    fn on_error(&mut self, code: i16) {
         self.phase = Phase::Joins;
         match ErrorCode::from_code(code).unwrap() {
             ErrorCode::RebalanceInProgress => {}
@@ -234,9 +234,9 @@ impl Classic {
     }
 }
 
-fn late_answer(world: &mut World, token: Token) -> Option<Answer> {
-    let at = world.late_answers.iter().position(|(of, _)| *of == token)?;
-    Some(world.late_answers.swap_remove(at).1)
+fn late_response(fixture: &mut Fixture, token: Token) -> Option<Answer> {
+    let at = fixture.late_responses.iter().position(|(of, _)| *of == token)?;
+    Some(fixture.late_responses.swap_remove(at).1)
 }
 
 fn topics_of(metadata: &Bytes) -> Vec<String> {

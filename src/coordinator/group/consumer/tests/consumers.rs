@@ -17,21 +17,21 @@ use klamm_protocol::messages::join_group_request::{JoinGroupRequest, JoinGroupRe
 use klamm_protocol::{Decoder, Encoder, ErrorCode, Message, Str};
 use klamm_types::Uuid;
 
-use super::world::{GROUP, World};
+use super::fixture::{Fixture, GROUP};
 
 /// Topic and partition.
 pub(super) type Partition = (Uuid, i32);
 
 /// xorshift: the same seed, the same run.
-pub(super) struct Dice(u64);
+pub(super) struct Random(u64);
 
-impl Dice {
+impl Random {
     pub(super) fn new(seed: u64) -> Self {
-        let mut dice = Self(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
+        let mut random = Self(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
         for _ in 0..8 {
-            dice.below(2);
+            random.below(2);
         }
-        dice
+        random
     }
 
     pub(super) fn below(&mut self, bound: usize) -> usize {
@@ -64,7 +64,7 @@ pub(super) struct Consumer {
     pub(super) told: Option<BTreeSet<Partition>>,
     pub(super) subscription: Subscription,
     /// The next heartbeat says everything.
-    pub(super) says_all: bool,
+    pub(super) sends_full_request: bool,
     /// What it owns has changed since it last said so.
     pub(super) owned_changed: bool,
 }
@@ -78,7 +78,7 @@ impl Consumer {
             owned: BTreeSet::new(),
             told: None,
             subscription,
-            says_all: true,
+            sends_full_request: true,
             owned_changed: false,
         }
     }
@@ -92,15 +92,15 @@ impl Consumer {
             instance_id: self.instance.as_deref().map(Str::from),
             ..ConsumerGroupHeartbeatRequest::default()
         };
-        if self.says_all || self.epoch == 0 {
+        if self.sends_full_request || self.epoch == 0 {
             request.rebalance_timeout_ms = 60_000;
             request.subscribed_topic_names = Some(self.subscription.names.iter().map(Str::from).collect());
             request.subscribed_topic_regex = Some(self.subscription.pattern.as_deref().unwrap_or("").into());
         }
-        if self.says_all || self.owned_changed || self.epoch == 0 {
+        if self.sends_full_request || self.owned_changed || self.epoch == 0 {
             request.topic_partitions = Some(wire(&self.owned));
         }
-        (self.says_all, self.owned_changed) = (false, false);
+        (self.sends_full_request, self.owned_changed) = (false, false);
         request
     }
 
@@ -116,8 +116,8 @@ impl Consumer {
         }
     }
 
-    /// Does what the answer says; assignments are taken up by [`Consumer::take_up`].
-    pub(super) fn hear(&mut self, response: &ConsumerGroupHeartbeatResponse) {
+    /// Does what the answer says; assignments are taken up by [`Consumer::apply_assignment`].
+    pub(super) fn on_response(&mut self, response: &ConsumerGroupHeartbeatResponse) {
         match ErrorCode::from_code(response.error_code).unwrap() {
             ErrorCode::None => {
                 self.epoch = response.member_epoch;
@@ -130,11 +130,11 @@ impl Consumer {
                 }
             }
             ErrorCode::FencedMemberEpoch | ErrorCode::UnknownMemberId | ErrorCode::GroupIdNotFound => {
-                self.begin_anew();
+                self.reset();
             }
             ErrorCode::UnreleasedInstanceId => {
                 assert_eq!(self.epoch, 0);
-                self.says_all = true;
+                self.sends_full_request = true;
             }
             other => panic!("{other:?}: {response:?} for {self:?}"),
         }
@@ -143,21 +143,21 @@ impl Consumer {
     /// No answer came: whether the request did, nobody knows. Where it said what is owned, what was told before and is
     /// not taken up yet may have been given to others on the strength of that: it is not taken up any more. (A client
     /// that does so all the same reads until its next heartbeat what another one has; its commits are refused.)
-    pub(super) fn hear_nothing(&mut self, said_what_it_owns: bool) {
-        self.says_all = true;
-        if said_what_it_owns {
+    pub(super) fn on_timeout(&mut self, reported_owned: bool) {
+        self.sends_full_request = true;
+        if reported_owned {
             self.told = None;
         }
     }
 
-    pub(super) fn begin_anew(&mut self) {
+    pub(super) fn reset(&mut self) {
         self.epoch = 0;
         self.owned.clear();
         self.told = None;
-        self.says_all = true;
+        self.sends_full_request = true;
     }
 
-    pub(super) fn take_up(&mut self) {
+    pub(super) fn apply_assignment(&mut self) {
         if let Some(told) = self.told.take() {
             self.owned_changed |= told != self.owned;
             self.owned = told;
@@ -242,8 +242,8 @@ pub(super) fn assignment_of(bytes: &Bytes) -> Vec<(String, Vec<i32>)> {
 }
 
 /// The topics that a subscription stands for now.
-pub(super) fn reads(subscription: &Subscription, world: &World) -> BTreeSet<Uuid> {
-    let topics = world.image.topics().iter().filter(|topic| {
+pub(super) fn reads(subscription: &Subscription, fixture: &Fixture) -> BTreeSet<Uuid> {
+    let topics = fixture.image.topics().iter().filter(|topic| {
         let name = topic.name.as_str();
         subscription.names.iter().any(|other| other == name)
             || subscription.pattern.as_deref().is_some_and(|pattern| matches(pattern, name))

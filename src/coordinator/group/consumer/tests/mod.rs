@@ -4,7 +4,7 @@
 mod classic;
 mod consumers;
 mod conversions;
-mod mistakes;
+pub(in crate::group) mod fixture;
+mod planted_bugs;
 mod protocol;
 mod simulation;
-pub(in crate::group) mod world;

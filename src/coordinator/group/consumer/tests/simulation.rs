@@ -15,9 +15,9 @@ use klamm_protocol::messages::offset_commit_request::{
 };
 
 use super::classic::Classic;
-use super::consumers::{Consumer, Dice, PATTERNS, Partition, Subscription, reads};
-use super::mistakes::Mistake;
-use super::world::{GROUP, World, recorded};
+use super::consumers::{Consumer, PATTERNS, Partition, Random, Subscription, reads};
+use super::fixture::{Fixture, GROUP, recorded};
+use super::planted_bugs::PlantedBug;
 use crate::group::Group;
 use crate::{Answer, Request};
 
@@ -27,8 +27,8 @@ const STEPS: usize = 120;
 const TOPICS: [&str; 4] = ["a-1", "a-2", "b-1", "c"];
 
 pub(super) struct Run {
-    world: World,
-    dice: Dice,
+    fixture: Fixture,
+    random: Random,
     members: Vec<Consumer>,
     /// Members of the classic protocol, in half of the runs.
     classic: Vec<Classic>,
@@ -52,20 +52,28 @@ fn members_converge_and_no_partition_has_two_owners() {
 }
 
 impl Run {
-    pub(super) fn new(seed: u64, mistake: Option<Mistake>) -> Self {
-        let mut dice = Dice::new(seed);
-        let mut world = World::new();
-        world.mistake = mistake;
-        if dice.one_in(2) {
-            world.settings.consumer_assignors.reverse();
+    pub(super) fn new(seed: u64, bug: Option<PlantedBug>) -> Self {
+        let mut random = Random::new(seed);
+        let mut fixture = Fixture::new();
+        fixture.bug = bug;
+        if random.one_in(2) {
+            fixture.settings.consumer_assignors.reverse();
         }
         for topic in TOPICS {
-            if dice.one_in(2) {
-                world.create_topic(topic, i32::try_from(1 + dice.below(5)).unwrap());
+            if random.one_in(2) {
+                fixture.create_topic(topic, i32::try_from(1 + random.below(5)).unwrap());
             }
         }
-        let is_mixed = dice.one_in(2);
-        Self { world, dice, members: Vec::new(), classic: Vec::new(), is_mixed, away: Vec::new(), next_id: 0 }
+        let is_mixed = random.one_in(2);
+        Self {
+            fixture,
+            random,
+            members: Vec::new(),
+            classic: Vec::new(),
+            is_mixed,
+            away: Vec::new(),
+            next_id: 0,
+        }
     }
 
     pub(super) fn run(mut self) {
@@ -73,13 +81,13 @@ impl Run {
             self.step();
             self.check();
         }
-        self.come_to_rest();
-        self.check_rest();
-        self.change_at_rest();
+        self.converge();
+        self.check_converged();
+        self.change_after_convergence();
     }
 
     fn step(&mut self) {
-        match self.dice.below(24) {
+        match self.random.below(24) {
             0 | 1 if self.members.len() < 6 => self.join(),
             2 => self.leave(),
             3 => self.crash(),
@@ -89,22 +97,22 @@ impl Run {
             7 | 8 => self.commit(),
             9 => self.return_static(),
             10 if self.is_mixed => self.join_classic(),
-            11 if self.is_mixed && self.dice.one_in(3) => self.leave_classic(),
+            11 if self.is_mixed && self.random.one_in(3) => self.leave_classic(),
             11..=15 if self.is_mixed => self.beat_classic(),
             _ => self.beat(true),
         }
-        let ms = [0, 100, 900, 3_000, 3_000, 12_000][self.dice.below(6)];
-        self.world.pass(ms);
+        let ms = [0, 100, 900, 3_000, 3_000, 12_000][self.random.below(6)];
+        self.fixture.pass(ms);
     }
 
     fn subscription(&mut self) -> Subscription {
-        if self.dice.one_in(4) {
-            let pattern = PATTERNS[self.dice.below(PATTERNS.len())].to_owned();
-            let names = if self.dice.one_in(3) { vec!["c".to_owned()] } else { Vec::new() };
+        if self.random.one_in(4) {
+            let pattern = PATTERNS[self.random.below(PATTERNS.len())].to_owned();
+            let names = if self.random.one_in(3) { vec!["c".to_owned()] } else { Vec::new() };
             return Subscription { names, pattern: Some(pattern) };
         }
-        let all = self.dice.one_in(2);
-        let names = TOPICS.iter().filter(|_| all || self.dice.one_in(2)).map(ToString::to_string);
+        let all = self.random.one_in(2);
+        let names = TOPICS.iter().filter(|_| all || self.random.one_in(2)).map(ToString::to_string);
         Subscription { names: names.collect(), pattern: None }
     }
 
@@ -115,7 +123,7 @@ impl Run {
 
     fn join(&mut self) {
         let id = self.fresh_id();
-        let instance = self.dice.one_in(3).then(|| format!("i{}", self.dice.below(4)));
+        let instance = self.random.one_in(3).then(|| format!("i{}", self.random.below(4)));
         let subscription = self.subscription();
         let instance = instance.filter(|instance| !self.is_taken(instance));
         self.members.push(Consumer::new(id, instance, subscription));
@@ -129,13 +137,13 @@ impl Run {
 
     /// A classic consumer starts; or one that was away comes back as a classic one.
     fn join_classic(&mut self) {
-        if self.dice.one_in(3)
+        if self.random.one_in(3)
             && let Some(gone) = self.away.pop()
         {
             self.classic.push(Classic::new(gone.instance, gone.subscription.names));
         } else if self.classic.len() < 4 {
-            let topics = TOPICS.iter().filter(|_| self.dice.one_in(2)).map(ToString::to_string).collect();
-            let instance = self.dice.one_in(4).then(|| format!("i{}", self.dice.below(4)));
+            let topics = TOPICS.iter().filter(|_| self.random.one_in(2)).map(ToString::to_string).collect();
+            let instance = self.random.one_in(4).then(|| format!("i{}", self.random.below(4)));
             let instance = instance.filter(|instance| !self.is_taken(instance));
             self.classic.push(Classic::new(instance, topics));
         }
@@ -143,19 +151,19 @@ impl Run {
 
     fn beat_classic(&mut self) {
         if !self.classic.is_empty() {
-            let at = self.dice.below(self.classic.len());
-            let loses = self.dice.one_in(12);
-            self.classic[at].beat(&mut self.world, loses);
+            let at = self.random.below(self.classic.len());
+            let loses = self.random.one_in(12);
+            self.classic[at].beat(&mut self.fixture, loses);
             self.classic.retain(|member| !member.is_fenced());
         }
     }
 
     fn leave_classic(&mut self) {
         if !self.classic.is_empty() {
-            let at = self.dice.below(self.classic.len());
+            let at = self.random.below(self.classic.len());
             let mut member = self.classic.swap_remove(at);
-            if self.dice.one_in(2) {
-                member.leave(&mut self.world);
+            if self.random.one_in(2) {
+                member.leave(&mut self.fixture);
             } else if member.instance.is_some() {
                 // It comes back as a consumer of either protocol.
                 let subscription = Subscription { names: member.topics, pattern: None };
@@ -169,40 +177,40 @@ impl Run {
         if self.members.is_empty() {
             return;
         }
-        let at = self.dice.below(self.members.len());
+        let at = self.random.below(self.members.len());
         self.beat_of(at, with_faults);
     }
 
     fn beat_of(&mut self, at: usize, with_faults: bool) {
         let member = &mut self.members[at];
-        let is_slow = with_faults && self.dice.one_in(4);
+        let is_slow = with_faults && self.random.one_in(4);
         if !is_slow {
-            member.take_up();
+            member.apply_assignment();
         }
         let request = member.request();
-        let says_what_it_owns = request.topic_partitions.is_some();
-        if with_faults && self.dice.one_in(12) {
-            member.hear_nothing(says_what_it_owns);
+        let reports_owned = request.topic_partitions.is_some();
+        if with_faults && self.random.one_in(12) {
+            member.on_timeout(reports_owned);
             return;
         }
-        let response = self.world.heartbeat(request);
-        if with_faults && self.dice.one_in(10) {
-            member.hear_nothing(says_what_it_owns);
+        let response = self.fixture.heartbeat(request);
+        if with_faults && self.random.one_in(10) {
+            member.on_timeout(reports_owned);
             return;
         }
-        member.hear(&response);
+        member.on_response(&response);
     }
 
     fn leave(&mut self) {
         if self.members.is_empty() {
             return;
         }
-        let at = self.dice.below(self.members.len());
+        let at = self.random.below(self.members.len());
         let mut member = self.members.swap_remove(at);
-        let for_a_while = member.instance.is_some() && self.dice.one_in(2);
+        let for_a_while = member.instance.is_some() && self.random.one_in(2);
         if member.epoch > 0 {
             let request = member.leave(if for_a_while { -2 } else { -1 });
-            self.world.heartbeat(request);
+            self.fixture.heartbeat(request);
         }
         if for_a_while {
             self.away.push(member);
@@ -210,8 +218,8 @@ impl Run {
     }
 
     fn crash(&mut self) {
-        if !self.members.is_empty() && self.dice.one_in(2) {
-            let at = self.dice.below(self.members.len());
+        if !self.members.is_empty() && self.random.one_in(2) {
+            let at = self.random.below(self.members.len());
             let member = self.members.swap_remove(at);
             if member.instance.is_some() {
                 self.away.push(member);
@@ -228,17 +236,17 @@ impl Run {
     }
 
     fn change_topics(&mut self) {
-        let topic = TOPICS[self.dice.below(TOPICS.len())];
+        let topic = TOPICS[self.random.below(TOPICS.len())];
         self.change_topic(topic);
     }
 
     fn change_topic(&mut self, topic: &str) {
-        if self.world.image.topic(topic).is_none() {
-            self.world.create_topic(topic, i32::try_from(1 + self.dice.below(5)).unwrap());
-        } else if self.dice.one_in(3) {
-            self.world.delete_topic(topic);
+        if self.fixture.image.topic(topic).is_none() {
+            self.fixture.create_topic(topic, i32::try_from(1 + self.random.below(5)).unwrap());
+        } else if self.random.one_in(3) {
+            self.fixture.delete_topic(topic);
         } else {
-            self.world.add_partitions(topic, i32::try_from(1 + self.dice.below(3)).unwrap());
+            self.fixture.add_partitions(topic, i32::try_from(1 + self.random.below(3)).unwrap());
         }
     }
 
@@ -246,24 +254,24 @@ impl Run {
         if self.members.is_empty() {
             return;
         }
-        let at = self.dice.below(self.members.len());
+        let at = self.random.below(self.members.len());
         let subscription = self.subscription();
         self.members[at].subscription = subscription;
-        self.members[at].says_all = true;
+        self.members[at].sends_full_request = true;
     }
 
     /// What is loaded from the log, whole or compacted, is what was there.
     fn reload(&mut self) {
-        let live = recorded(self.world.group());
-        if self.dice.one_in(2) {
-            self.world.log = self.world.compacted();
+        let live = recorded(self.fixture.group());
+        if self.random.one_in(2) {
+            self.fixture.log = self.fixture.compacted();
         }
-        let is_consumer_group = self.world.consumer_group().is_some();
-        self.world.reload();
+        let is_consumer_group = self.fixture.consumer_group().is_some();
+        self.fixture.reload();
         self.classic.iter_mut().for_each(Classic::lose_coordinator);
         // Of a classic group, who joins is in memory only.
-        if is_consumer_group || self.world.consumer_group().is_some() {
-            assert_eq!(recorded(self.world.group()), live, "replayed state differs");
+        if is_consumer_group || self.fixture.consumer_group().is_some() {
+            assert_eq!(recorded(self.fixture.group()), live, "replayed state differs");
         }
     }
 
@@ -275,13 +283,13 @@ impl Run {
         if owned.is_empty() {
             return;
         }
-        let (at, partition) = owned[self.dice.below(owned.len())];
+        let (at, partition) = owned[self.random.below(owned.len())];
         let member = &self.members[at];
-        let epoch = if self.dice.one_in(3) { member.epoch - 1 } else { member.epoch };
-        if !self.commit_is_taken(&member.id.clone(), epoch, partition) {
+        let epoch = if self.random.one_in(3) { member.epoch - 1 } else { member.epoch };
+        if !self.commit_is_accepted(&member.id.clone(), epoch, partition) {
             return;
         }
-        let Some(group) = self.world.consumer_group() else {
+        let Some(group) = self.fixture.consumer_group() else {
             panic!("{} is of no classic group", self.members[at].id)
         };
         let member = &self.members[at];
@@ -292,7 +300,7 @@ impl Run {
         }
     }
 
-    fn commit_is_taken(&mut self, member: &str, epoch: i32, (topic_id, partition): Partition) -> bool {
+    fn commit_is_accepted(&mut self, member: &str, epoch: i32, (topic_id, partition): Partition) -> bool {
         let partition = OffsetCommitRequestPartition {
             partition_index: partition,
             committed_offset: 1,
@@ -311,7 +319,7 @@ impl Run {
             topics: vec![topic],
             ..OffsetCommitRequest::default()
         };
-        match self.world.ask(10, Request::OffsetCommit(request)).1 {
+        match self.fixture.send(10, Request::OffsetCommit(request)).1 {
             Some(Answer::OffsetCommit(response)) => response.topics[0].partitions[0].error_code == 0,
             other => panic!("{other:?}"),
         }
@@ -322,7 +330,7 @@ impl Run {
     fn check(&self) {
         // Commits of a classic member are taken at the generation that the coordinator knows it by: a static one
         // that slept through a rebalance is still a member, and fenced by that.
-        let epoch = |id: &str| match self.world.group() {
+        let epoch = |id: &str| match self.fixture.group() {
             Some(Group::Consumer(group)) => group.members.get(id).map(|member| member.epoch),
             Some(Group::Classic(group)) => group.members.get(id).map(|_| group.generation),
             _ => None,
@@ -338,7 +346,7 @@ impl Run {
                 assert_eq!(other, None, "{partition:?} is owned by {id} as well");
             }
         }
-        let Some(group) = self.world.consumer_group() else { return };
+        let Some(group) = self.fixture.consumer_group() else { return };
         for (member_id, member) in &group.members {
             for (topic, partition, _) in member.assigned.iter().chain(member.pending_revocation.iter()) {
                 let epoch = group.partition_epochs.get(&(topic, partition));
@@ -347,32 +355,32 @@ impl Run {
         }
     }
 
-    fn come_to_rest(&mut self) {
+    fn converge(&mut self) {
         for _ in 0..60 {
             for at in 0..self.members.len() {
                 self.beat_of(at, false);
                 self.check();
             }
             for at in 0..self.classic.len() {
-                self.classic[at].beat(&mut self.world, false);
+                self.classic[at].beat(&mut self.fixture, false);
                 self.check();
             }
             self.classic.retain(|member| !member.is_fenced());
-            self.world.pass(3_000);
+            self.fixture.pass(3_000);
         }
         for member in &mut self.members {
-            member.take_up();
+            member.apply_assignment();
         }
     }
 
     /// A change of a topic makes the group rebalance if somebody reads it, and not otherwise.
-    fn change_at_rest(&mut self) {
-        let topic = TOPICS[self.dice.below(TOPICS.len())];
+    fn change_after_convergence(&mut self) {
+        let topic = TOPICS[self.random.below(TOPICS.len())];
         let before = self.epoch_and_whether_it_is_read(topic);
         self.change_topic(topic);
         let after = self.epoch_and_whether_it_is_read(topic);
-        self.come_to_rest();
-        self.check_rest();
+        self.converge();
+        self.check_converged();
         // Read before or now: a pattern may take up what has come.
         let (Some((epoch, read)), Some((_, reads))) = (before, after) else { return };
         let now = self.epoch_and_whether_it_is_read(topic).map(|(epoch, _)| epoch);
@@ -381,34 +389,34 @@ impl Run {
 
     /// The group's epoch or generation.
     fn epoch_and_whether_it_is_read(&self, topic: &str) -> Option<(i32, bool)> {
-        let epoch = match self.world.group()? {
+        let epoch = match self.fixture.group()? {
             Group::Consumer(group) => group.group_epoch,
             Group::Classic(group) => group.generation,
             Group::Share(_) | Group::Foreign(_) => return None,
         };
         let named = self.classic.iter().any(|member| member.topics.iter().any(|name| name == topic));
-        let topic_id = self.world.image.topic(topic).map(|topic| topic.id);
+        let topic_id = self.fixture.image.topic(topic).map(|topic| topic.id);
         let consumers = self.members.iter().map(|member| &member.subscription);
         let mut consumers = consumers.map(|subscription| {
             subscription.names.iter().any(|name| name == topic)
-                || topic_id.is_some_and(|topic_id| reads(subscription, &self.world).contains(&topic_id))
+                || topic_id.is_some_and(|topic_id| reads(subscription, &self.fixture).contains(&topic_id))
         });
         Some((epoch, named || consumers.any(|reads| reads)))
     }
 
-    fn check_rest(&self) {
+    fn check_converged(&self) {
         let classic = self.classic.iter().map(|member| {
             assert!(member.is_settled(), "{member:?}");
             let subscription = Subscription { names: member.topics.clone(), pattern: None };
-            (member.id.as_str(), reads(&subscription, &self.world), &member.owned)
+            (member.id.as_str(), reads(&subscription, &self.fixture), &member.owned)
         });
         let consumers = self
             .members
             .iter()
-            .map(|member| (member.id.as_str(), reads(&member.subscription, &self.world), &member.owned));
+            .map(|member| (member.id.as_str(), reads(&member.subscription, &self.fixture), &member.owned));
         let all: Vec<_> = consumers.chain(classic).collect();
         let ids: BTreeSet<&str> = all.iter().map(|(id, _, _)| *id).collect();
-        let known: BTreeSet<&str> = match self.world.group() {
+        let known: BTreeSet<&str> = match self.fixture.group() {
             Some(Group::Consumer(group)) => group.members.keys().map(|id| id.as_str()).collect(),
             Some(Group::Classic(group)) => group.members.keys().map(|id| id.as_str()).collect(),
             _ => BTreeSet::new(),
@@ -417,7 +425,7 @@ impl Run {
         if ids.is_empty() {
             return;
         }
-        assert_eq!(self.world.group().map(Group::state_name), Some("Stable"));
+        assert_eq!(self.fixture.group().map(Group::state_name), Some("Stable"));
         let mut read = BTreeSet::new();
         let mut owned = BTreeSet::new();
         for (id, topics, partitions) in all {
@@ -427,7 +435,7 @@ impl Run {
             }
             read.extend(topics);
         }
-        let topics = read.iter().filter_map(|topic| self.world.image.topic_by_id(*topic));
+        let topics = read.iter().filter_map(|topic| self.fixture.image.topic_by_id(*topic));
         let all: BTreeSet<Partition> = topics
             .flat_map(|topic| topic.partitions.keys().map(|partition| (topic.id, *partition)))
             .collect();

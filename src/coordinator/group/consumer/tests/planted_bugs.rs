@@ -2,8 +2,8 @@
 
 use std::collections::HashMap;
 
+use super::fixture::{Fixture, GROUP};
 use super::simulation::Run;
-use super::world::{GROUP, World};
 use crate::Request;
 use crate::group::Group;
 use crate::group::consumer::ConsumerGroup;
@@ -13,31 +13,31 @@ const SEEDS_TO_FIND: u64 = 100;
 
 /// A mistake that is put back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Mistake {
+pub(super) enum PlantedBug {
     /// A partition is handed out while its owner has yet to give it back.
-    HandsOutTooSoon,
+    AssignsBeforeRevocation,
     /// A member that says nothing of what it owns counts as having given everything back.
-    BelievesInReturns,
+    AssumesRevocation,
     /// A target misses a partition.
-    LeavesOneOut,
+    OmitsPartition,
     /// Groups do not hear of topics.
-    OverlooksTopics,
+    IgnoresTopicChanges,
     /// A commit of somebody who is no member is taken for that of one who is.
-    TakesCommitsOfStrangers,
+    AcceptsNonMemberCommits,
     LosesRecords,
     ReplaysOutOfOrder,
 }
 
-impl World {
+impl Fixture {
     /// What a coordinator that does not look closely takes a request for.
-    pub(super) fn mistaken(&self, mut request: Request) -> Request {
-        match (self.mistake, &mut request, self.consumer_group()) {
-            (Some(Mistake::BelievesInReturns), Request::ConsumerGroupHeartbeat(beat), _)
+    pub(super) fn with_planted_bug(&self, mut request: Request) -> Request {
+        match (self.bug, &mut request, self.consumer_group()) {
+            (Some(PlantedBug::AssumesRevocation), Request::ConsumerGroupHeartbeat(beat), _)
                 if beat.member_epoch > 0 =>
             {
                 beat.topic_partitions = Some(Vec::new());
             }
-            (Some(Mistake::TakesCommitsOfStrangers), Request::OffsetCommit(commit), Some(group)) => {
+            (Some(PlantedBug::AcceptsNonMemberCommits), Request::OffsetCommit(commit), Some(group)) => {
                 let knows = group.members.contains_key(&commit.member_id);
                 if let Some(member) = group.members.values().next().filter(|_| !knows) {
                     commit.member_id = member.id.clone();
@@ -57,7 +57,7 @@ impl World {
     }
 
     pub(super) fn overlook_owners(&mut self) {
-        if self.mistake == Some(Mistake::HandsOutTooSoon)
+        if self.bug == Some(PlantedBug::AssignsBeforeRevocation)
             && let Some(group) = self.group_mut()
         {
             group.partition_epochs.clear();
@@ -65,10 +65,10 @@ impl World {
     }
 
     pub(super) fn remember_owners(&mut self) {
-        let mistake = self.mistake;
+        let bug = self.bug;
         let Some(group) = self.group_mut() else { return };
-        match mistake {
-            Some(Mistake::HandsOutTooSoon) => {
+        match bug {
+            Some(PlantedBug::AssignsBeforeRevocation) => {
                 let mut epochs = HashMap::new();
                 for member in group.members.values() {
                     let held = member.assigned.iter().chain(member.pending_revocation.iter());
@@ -76,7 +76,7 @@ impl World {
                 }
                 group.partition_epochs = epochs;
             }
-            Some(Mistake::LeavesOneOut) => {
+            Some(PlantedBug::OmitsPartition) => {
                 if let Some(target) = group.targets.values_mut().find(|target| !target.is_empty()) {
                     *target = target.flat().skip(1).collect();
                 }
@@ -87,26 +87,26 @@ impl World {
 }
 
 #[test]
-fn mistakes_of_a_coordinator_of_consumer_groups_are_found() {
+fn the_simulation_finds_every_planted_bug() {
     // With each bug, the assertion messages of the invariants that it breaks. Any other panic does not count.
-    let mistakes: [(Mistake, &[&str]); 7] = [
-        (Mistake::HandsOutTooSoon, &["is owned by"]),
-        (Mistake::BelievesInReturns, &["is owned by"]),
-        (Mistake::LeavesOneOut, &["partitions without an owner", "replayed state differs"]),
-        (Mistake::OverlooksTopics, &["partitions without an owner", "was changed at epoch"]),
-        (Mistake::TakesCommitsOfStrangers, &["a commit of"]),
-        (Mistake::LosesRecords, &["replayed state differs"]),
-        (Mistake::ReplaysOutOfOrder, &["replayed state differs"]),
+    let planted_bugs: [(PlantedBug, &[&str]); 7] = [
+        (PlantedBug::AssignsBeforeRevocation, &["is owned by"]),
+        (PlantedBug::AssumesRevocation, &["is owned by"]),
+        (PlantedBug::OmitsPartition, &["partitions without an owner", "replayed state differs"]),
+        (PlantedBug::IgnoresTopicChanges, &["partitions without an owner", "was changed at epoch"]),
+        (PlantedBug::AcceptsNonMemberCommits, &["a commit of"]),
+        (PlantedBug::LosesRecords, &["replayed state differs"]),
+        (PlantedBug::ReplaysOutOfOrder, &["replayed state differs"]),
     ];
-    for (mistake, invariants) in mistakes {
+    for (bug, invariants) in planted_bugs {
         let is_found = |seed: &u64| {
-            let panic = std::panic::catch_unwind(|| Run::new(*seed, Some(mistake)).run()).err();
+            let panic = std::panic::catch_unwind(|| Run::new(*seed, Some(bug)).run()).err();
             let message = panic.and_then(|panic| panic.downcast::<String>().ok());
             message.is_some_and(|message| invariants.iter().any(|invariant| message.contains(invariant)))
         };
         let found = (0..SEEDS_TO_FIND).find(is_found);
-        let seed = found
-            .unwrap_or_else(|| panic!("{mistake:?} broke none of {invariants:?} in {SEEDS_TO_FIND} seeds"));
-        println!("{mistake:?} was found by seed {seed}");
+        let seed =
+            found.unwrap_or_else(|| panic!("{bug:?} broke none of {invariants:?} in {SEEDS_TO_FIND} seeds"));
+        println!("{bug:?} was found by seed {seed}");
     }
 }

@@ -9,17 +9,17 @@ use tracing::info;
 
 use super::state::{NoProducerId, State, Step};
 use super::transaction::{NO_ID, Status, Transaction};
-use crate::exchange::Client;
+use crate::api::Client;
 
 /// How a producer's id and epoch go on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Next {
+enum InitKind {
     /// It has not heard what it was given.
-    Repeat,
+    Retry,
     /// It goes on from its own last epoch.
-    Continue,
+    EpochBump,
     /// It is new, and whoever was there before is fenced.
-    Begin,
+    NewProducer,
 }
 
 impl State {
@@ -34,11 +34,11 @@ impl State {
             Err(code) => return Ok(Err(code)),
         };
         let Some(id) = &request.transactional_id else {
-            return Ok(Ok(response(step.draw_producer_id()?, 0)));
+            return Ok(Ok(response(step.allocate_producer_id()?, 0)));
         };
         let Some(known) = self.transactions.get(id) else {
             let transaction = Transaction {
-                producer_id: step.draw_producer_id()?,
+                producer_id: step.allocate_producer_id()?,
                 producer_epoch: 0,
                 previous_producer_id: NO_ID,
                 next_producer_id: NO_ID,
@@ -50,14 +50,14 @@ impl State {
                 client_version: 0,
                 is_continued: false,
             };
-            return Ok(Ok(self.hand_out(step, id, transaction)));
+            return Ok(Ok(self.assign_producer(step, id, transaction)));
         };
         if known.status.is_prepared() {
             return Ok(Err(ErrorCode::ConcurrentTransactions));
         }
         // Unlike Kafka, which checks only the producer id while a transaction is ongoing, the epoch is checked first: a
         // fenced producer must not abort the transaction of its successor.
-        let next = match next_of(known, (request.producer_id, request.producer_epoch)) {
+        let next = match init_kind(known, (request.producer_id, request.producer_epoch)) {
             Ok(next) => next,
             Err(code) => {
                 let epoch = request.producer_epoch;
@@ -69,20 +69,20 @@ impl State {
         if known.status == Status::Ongoing {
             // The retry finds the transaction aborted. The bumped epoch is used only by the abort markers.
             let (producer_id, epoch) = (known.producer_id, known.producer_epoch);
-            self.fence(step, id)?;
+            self.abort_and_fence(step, id)?;
             info!(%id, producer_id, epoch, client = %client.id, host = %client.host,
                 "transaction aborted: a new InitProducerId fenced its producer");
             return Ok(Err(ErrorCode::ConcurrentTransactions));
         }
         let transaction = Transaction { timeout_ms, ..initialized(step, known, next)? };
-        if next == Next::Begin {
+        if next == InitKind::NewProducer {
             info!(%id, producer_id = transaction.producer_id, epoch = transaction.producer_epoch,
                 client = %client.id, host = %client.host, "a new producer took over the transactional id; earlier epochs are fenced");
         }
-        Ok(Ok(self.hand_out(step, id, transaction)))
+        Ok(Ok(self.assign_producer(step, id, transaction)))
     }
 
-    fn hand_out(
+    fn assign_producer(
         &mut self,
         step: &mut Step<'_>,
         id: &Str,
@@ -96,7 +96,7 @@ impl State {
 
 /// What can be said without knowing the id. Gives the timeout that holds.
 fn check(step: &Step<'_>, request: &InitProducerIdRequest) -> Result<i32, ErrorCode> {
-    let settings = step.around.settings;
+    let settings = step.context.settings;
     if (request.producer_id == NO_ID) != (request.producer_epoch == -1) {
         return Err(ErrorCode::InvalidRequest);
     }
@@ -116,35 +116,39 @@ fn check(step: &Step<'_>, request: &InitProducerIdRequest) -> Result<i32, ErrorC
     }
 }
 
-/// Who asks: `asker` is the producer id and epoch that it had, if it had any.
-fn next_of(known: &Transaction, asker: (i64, i16)) -> Result<Next, ErrorCode> {
-    if asker.0 == NO_ID {
-        Ok(Next::Begin)
-    } else if asker == (known.producer_id, known.producer_epoch) {
-        Ok(Next::Continue)
-    } else if known.producer_before() == Some(asker) {
-        Ok(Next::Repeat)
+/// Who asks: `requester` is the producer id and epoch that it had, if it had any.
+fn init_kind(known: &Transaction, requester: (i64, i16)) -> Result<InitKind, ErrorCode> {
+    if requester.0 == NO_ID {
+        Ok(InitKind::NewProducer)
+    } else if requester == (known.producer_id, known.producer_epoch) {
+        Ok(InitKind::EpochBump)
+    } else if known.retry_identity() == Some(requester) {
+        Ok(InitKind::Retry)
     } else {
         Err(ErrorCode::ProducerFenced)
     }
 }
 
 /// The id without a transaction, for the producer that asked.
-fn initialized(step: &mut Step<'_>, known: &Transaction, next: Next) -> Result<Transaction, NoProducerId> {
+fn initialized(
+    step: &mut Step<'_>,
+    known: &Transaction,
+    next: InitKind,
+) -> Result<Transaction, NoProducerId> {
     let mut transaction = Transaction {
         status: Status::Empty,
         partitions: BTreeSet::new(),
         start_ms: -1,
         last_update_ms: step.now_ms(),
-        is_continued: next != Next::Begin,
+        is_continued: next != InitKind::NewProducer,
         ..known.clone()
     };
-    if next == Next::Repeat {
+    if next == InitKind::Retry {
         return Ok(transaction);
     }
     transaction.previous_producer_id = known.producer_id;
     if known.is_exhausted() {
-        (transaction.producer_id, transaction.producer_epoch) = (step.draw_producer_id()?, 0);
+        (transaction.producer_id, transaction.producer_epoch) = (step.allocate_producer_id()?, 0);
     } else {
         transaction.producer_epoch += 1;
     }

@@ -13,7 +13,7 @@ use super::sasl::INTER_BROKER_MECHANISM;
 pub const NODES: &str = "klamm-node";
 
 /// How brokers log in to each other.
-const MECHANISM_OF_NODES: &str = "SCRAM-SHA-512";
+const NODE_MECHANISM: &str = "SCRAM-SHA-512";
 
 /// Certificates that klamm makes itself, as PEM.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,16 +41,20 @@ pub(super) fn add_certificates(fixed: &mut BTreeMap<String, String>, own: &OwnCe
 
 /// Clients log in by SCRAM, and these users may do everything. So may the nodes, where they know each other by certificates
 /// of their own.
-pub(super) fn add_users(fixed: &mut BTreeMap<String, String>, users: &[String], has_own_certificates: bool) {
+pub(super) fn add_users(
+    fixed: &mut BTreeMap<String, String>,
+    users: &[String],
+    has_bootstrap_certificates: bool,
+) {
     let mut add = |name: &str, value: &str| {
         fixed.entry(name.to_owned()).or_insert_with(|| value.to_owned());
     };
     add("sasl.enabled.mechanisms", "SCRAM-SHA-256,SCRAM-SHA-512");
-    add(INTER_BROKER_MECHANISM, MECHANISM_OF_NODES);
+    add(INTER_BROKER_MECHANISM, NODE_MECHANISM);
     add(CLASS, STANDARD_AUTHORIZER);
     let users: Vec<String> = users.iter().map(|user| format!("User:{user}")).collect();
     add(SUPER_USERS, &users.join(";"));
-    if has_own_certificates && let Some(all) = fixed.get_mut(SUPER_USERS) {
+    if has_bootstrap_certificates && let Some(all) = fixed.get_mut(SUPER_USERS) {
         // By their login at brokers, and by their certificate at controllers.
         *all = format!("{all};User:{NODES};User:CN={NODES}");
     }
@@ -60,15 +64,15 @@ impl BrokerConfig {
     /// Whether this node has to log in to other brokers, and nothing says as whom.
     #[must_use]
     pub fn lacks_login_of_nodes(&self) -> bool {
-        self.login_of_nodes().is_some_and(|(_, has_line)| !has_line)
+        self.inter_broker_credentials().is_some_and(|(_, has_line)| !has_line)
     }
 
     /// The same node, which logs in to other brokers as [`NODES`] where nothing else is said. The password needs no
     /// quoting.
     #[must_use]
     pub fn with_login_of_nodes(self, password: &str) -> Self {
-        let Some((listener, false)) = self.login_of_nodes() else { return self };
-        let (listener, mechanism) = (listener.to_ascii_lowercase(), MECHANISM_OF_NODES.to_ascii_lowercase());
+        let Some((listener, false)) = self.inter_broker_credentials() else { return self };
+        let (listener, mechanism) = (listener.to_ascii_lowercase(), NODE_MECHANISM.to_ascii_lowercase());
         let mut layers = self.layers().clone();
         layers.fixed.insert(
             format!("listener.name.{listener}.{mechanism}.sasl.jaas.config"),
@@ -81,7 +85,7 @@ impl BrokerConfig {
     }
 
     /// The listener that brokers log in at to each other, and whether there is a line that says how.
-    fn login_of_nodes(&self) -> Option<(&str, bool)> {
+    fn inter_broker_credentials(&self) -> Option<(&str, bool)> {
         let listener = self.replication.inter_broker_listener.as_deref()?;
         let login = self.sasl_calls.get(listener)?;
         Some((listener, login.jaas.is_some()))
@@ -103,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn own_certificates_serve_listeners_that_have_no_others() {
+    fn bootstrap_certificates_apply_to_listeners_without_certificates() {
         let with = |layers: Layers| load(Layers { tls: Some(own()), ..layers });
         let config = with(Layers::default());
         let listener = &config.listeners[0];
@@ -124,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn users_of_the_start_log_in_at_every_listener_and_may_do_everything() {
+    fn bootstrap_users_are_super_users_on_every_listener() {
         let users = vec!["anna".to_owned(), "bert".to_owned()];
         let listen = vec!["127.0.0.1:0".to_owned(), "unix:/run/k".to_owned()];
         let config = load(Layers { users: users.clone(), listen, ..Layers::default() });
@@ -137,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_log_in_to_each_other_by_a_password_that_nothing_shows() {
+    fn the_inter_broker_password_is_set_and_hidden() {
         let quorum = Some("1@a:1,2@b:2,3@c:3".to_owned());
         let users = vec!["anna".to_owned()];
         let layers = Layers { tls: Some(own()), users, quorum, node: Some(1), ..Layers::default() };

@@ -8,10 +8,10 @@ use klamm_protocol::{ErrorCode, Str};
 use tracing::{info, warn};
 
 use super::state::{NoProducerId, State, Step};
-use super::transaction::{EPOCH_BUMPS, LAST_EPOCH, NO_ID, Status, Transaction};
+use super::transaction::{LAST_EPOCH, NO_ID, Status, TRANSACTION_V2, Transaction};
 
 /// From this version of EndTxn on each transaction has its own epoch.
-const BUMPS_EPOCHS: i16 = 5;
+const END_TXN_V2_FROM: i16 = 5;
 /// As many transactions that took too long are aborted in one batch.
 const ABORTS_MAX: usize = 500;
 
@@ -19,20 +19,20 @@ const ABORTS_MAX: usize = 500;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Outcome {
     /// The transaction ends now.
-    Ends,
+    Prepare,
     /// It had ended, and so.
-    HasEnded,
+    AlreadyCompleted,
 }
 
 /// Who ends a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum By {
+enum Initiator {
     Producer,
     Coordinator,
 }
 
 impl State {
-    pub(super) fn end(
+    pub(super) fn end_txn(
         &mut self,
         step: &mut Step<'_>,
         version: i16,
@@ -46,58 +46,67 @@ impl State {
             return Ok(Err(ErrorCode::InvalidProducerIdMapping));
         };
         let producer = (request.producer_id, request.producer_epoch);
-        if version < BUMPS_EPOCHS {
-            return Ok(match outcome(known, producer, request.committed) {
-                Ok(Outcome::Ends) => {
-                    self.prepare(step, id, request.committed, 0, By::Producer)?;
+        if version < END_TXN_V2_FROM {
+            return Ok(match check_end_txn_v1(known, producer, request.committed) {
+                Ok(Outcome::Prepare) => {
+                    self.prepare_commit_or_abort(step, id, request.committed, 0, Initiator::Producer)?;
                     Ok(response(NO_ID, -1))
                 }
-                Ok(Outcome::HasEnded) => Ok(response(NO_ID, -1)),
+                Ok(Outcome::AlreadyCompleted) => Ok(response(NO_ID, -1)),
                 Err(code) => Err(code),
             });
         }
-        Ok(match outcome_with_epochs(known, producer, request.committed) {
-            Ok(Outcome::Ends) => {
-                let (producer_id, epoch) =
-                    self.prepare(step, id, request.committed, EPOCH_BUMPS, By::Producer)?;
+        Ok(match check_end_txn_v2(known, producer, request.committed) {
+            Ok(Outcome::Prepare) => {
+                let (producer_id, epoch) = self.prepare_commit_or_abort(
+                    step,
+                    id,
+                    request.committed,
+                    TRANSACTION_V2,
+                    Initiator::Producer,
+                )?;
                 Ok(response(producer_id, epoch))
             }
-            Ok(Outcome::HasEnded) => Ok(response(known.producer_id, known.producer_epoch)),
+            Ok(Outcome::AlreadyCompleted) => Ok(response(known.producer_id, known.producer_epoch)),
             Err(code) => Err(code),
         })
     }
 
     /// Aborts an open transaction for its producer, whose epoch is over with it.
-    pub(super) fn fence(&mut self, step: &mut Step<'_>, id: &Str) -> Result<(), NoProducerId> {
+    pub(super) fn abort_and_fence(&mut self, step: &mut Step<'_>, id: &Str) -> Result<(), NoProducerId> {
         let version = step.transaction_version();
-        self.prepare(step, id, false, version, By::Coordinator).map(|_| ())
+        self.prepare_commit_or_abort(step, id, false, version, Initiator::Coordinator).map(|_| ())
     }
 
     /// Decides how a transaction ends. Gives the producer id and epoch that are in force behind it.
-    fn prepare(
+    fn prepare_commit_or_abort(
         &mut self,
         step: &mut Step<'_>,
         id: &Str,
         commits: bool,
         version: i16,
-        by: By,
+        initiator: Initiator,
     ) -> Result<(i64, i16), NoProducerId> {
         let Some(known) = self.transactions.get(id) else { return Ok((NO_ID, -1)) };
         let now_ms = step.now_ms();
-        let bumps = version >= EPOCH_BUMPS;
+        let bumps = version >= TRANSACTION_V2;
         // The first version of records has no room for the next id: the epochs then end with InitProducerId.
         let rotates = bumps && known.is_exhausted() && step.transaction_version() > 0;
-        let next_producer_id = if rotates { step.draw_producer_id()? } else { NO_ID };
-        let is_open = known.status == Status::Ongoing;
+        let next_producer_id = if rotates { step.allocate_producer_id()? } else { NO_ID };
+        let is_ongoing = known.status == Status::Ongoing;
         let epoch = known.producer_epoch;
         let prepared = Transaction {
-            producer_epoch: if bumps || by == By::Coordinator { epoch.saturating_add(1) } else { epoch },
+            producer_epoch: if bumps || initiator == Initiator::Coordinator {
+                epoch.saturating_add(1)
+            } else {
+                epoch
+            },
             previous_producer_id: known.producer_id,
             next_producer_id,
             status: if commits { Status::PrepareCommit } else { Status::PrepareAbort },
-            start_ms: if is_open { known.start_ms } else { now_ms },
+            start_ms: if is_ongoing { known.start_ms } else { now_ms },
             last_update_ms: now_ms,
-            client_version: if bumps { EPOCH_BUMPS } else { 0 },
+            client_version: if bumps { TRANSACTION_V2 } else { 0 },
             is_continued: false,
             ..known.clone()
         };
@@ -109,21 +118,21 @@ impl State {
             self.write(step, id, Some(completed));
         } else {
             self.write(step, id, Some(prepared));
-            self.begin_marking(step, id, marked);
+            self.send_markers(step, id, marked);
         }
         Ok(next)
     }
 
     /// Aborts the transactions that took too long, the oldest first.
-    pub(super) fn abort_overdue(&mut self, step: &mut Step<'_>) -> Result<(), NoProducerId> {
+    pub(super) fn abort_timed_out(&mut self, step: &mut Step<'_>) -> Result<(), NoProducerId> {
         let now_ms = step.now_ms();
-        let overdue = self.due.iter().take_while(|(due_ms, _)| *due_ms <= now_ms).take(ABORTS_MAX);
-        let overdue: Vec<Str> = overdue.map(|(_, id)| id.clone()).collect();
-        for id in overdue {
+        let timed_out = self.due.iter().take_while(|(due_ms, _)| *due_ms <= now_ms).take(ABORTS_MAX);
+        let timed_out: Vec<Str> = timed_out.map(|(_, id)| id.clone()).collect();
+        for id in timed_out {
             let Some(known) = self.transactions.get(&id) else { continue };
             let (producer_id, epoch, timeout_ms) =
                 (known.producer_id, known.producer_epoch, known.timeout_ms);
-            self.fence(step, &id)?;
+            self.abort_and_fence(step, &id)?;
             warn!(%id, producer_id, epoch, timeout_ms, "transaction aborted: it exceeded its timeout");
         }
         Ok(())
@@ -131,10 +140,10 @@ impl State {
 
     /// Forgets ids without a transaction that nobody has used for long.
     pub(super) fn expire(&mut self, step: &mut Step<'_>) {
-        let used_before_ms = step.now_ms().saturating_sub(step.around.settings.id_expiration_ms);
+        let used_before_ms = step.now_ms().saturating_sub(step.context.settings.id_expiration_ms);
         let is_expired = |transaction: &Transaction| {
-            let is_at_rest = transaction.status != Status::Ongoing && !transaction.status.is_prepared();
-            is_at_rest && transaction.last_update_ms <= used_before_ms
+            let is_idle = transaction.status != Status::Ongoing && !transaction.status.is_prepared();
+            is_idle && transaction.last_update_ms <= used_before_ms
         };
         let expired = self.transactions.iter().filter(|(_, transaction)| is_expired(transaction));
         let expired: BTreeSet<Str> = expired.map(|(id, _)| id.clone()).collect();
@@ -148,7 +157,7 @@ impl State {
 }
 
 /// An EndTxn of the first protocol: a transaction is told from the next one by nothing but its state.
-fn outcome(
+fn check_end_txn_v1(
     known: &Transaction,
     (producer_id, epoch): (i64, i16),
     commits: bool,
@@ -160,26 +169,22 @@ fn outcome(
         return Err(ErrorCode::ProducerFenced);
     }
     match known.status {
-        Status::Ongoing => Ok(Outcome::Ends),
+        Status::Ongoing => Ok(Outcome::Prepare),
         Status::PrepareCommit | Status::PrepareAbort => Err(ErrorCode::ConcurrentTransactions),
-        Status::CompleteCommit if commits => Ok(Outcome::HasEnded),
-        Status::CompleteAbort if !commits => Ok(Outcome::HasEnded),
+        Status::CompleteCommit if commits => Ok(Outcome::AlreadyCompleted),
+        Status::CompleteAbort if !commits => Ok(Outcome::AlreadyCompleted),
         Status::Empty | Status::CompleteCommit | Status::CompleteAbort => Err(ErrorCode::InvalidTxnState),
     }
 }
 
 /// An EndTxn of the second protocol: one that is sent again has the epoch before.
-fn outcome_with_epochs(
-    known: &Transaction,
-    producer: (i64, i16),
-    commits: bool,
-) -> Result<Outcome, ErrorCode> {
+fn check_end_txn_v2(known: &Transaction, producer: (i64, i16), commits: bool) -> Result<Outcome, ErrorCode> {
     // Before anything else: the producer may already go by the id that it has from the end of this transaction on.
     if known.status.is_prepared() {
         return Err(ErrorCode::ConcurrentTransactions);
     }
-    let is_repeat = known.status != Status::Empty && known.producer_before() == Some(producer);
-    if !is_repeat {
+    let is_retry = known.status != Status::Empty && known.retry_identity() == Some(producer);
+    if !is_retry {
         let has_rotated = known.producer_epoch == 0 && producer == (known.previous_producer_id, LAST_EPOCH);
         if known.producer_id != producer.0 && !has_rotated {
             return Err(ErrorCode::InvalidProducerIdMapping);
@@ -189,11 +194,11 @@ fn outcome_with_epochs(
         }
     }
     match known.status {
-        Status::Ongoing => Ok(Outcome::Ends),
-        Status::CompleteCommit if is_repeat && commits => Ok(Outcome::HasEnded),
-        Status::CompleteAbort if is_repeat && !commits => Ok(Outcome::HasEnded),
+        Status::Ongoing => Ok(Outcome::Prepare),
+        Status::CompleteCommit if is_retry && commits => Ok(Outcome::AlreadyCompleted),
+        Status::CompleteAbort if is_retry && !commits => Ok(Outcome::AlreadyCompleted),
         // Nothing was written, or nobody here knows of it: aborted, it is over in any case.
-        _ if !is_repeat && !commits => Ok(Outcome::Ends),
+        _ if !is_retry && !commits => Ok(Outcome::Prepare),
         _ => Err(ErrorCode::InvalidTxnState),
     }
 }

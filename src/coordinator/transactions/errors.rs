@@ -7,12 +7,12 @@ use klamm_protocol::messages::end_txn_response::EndTxnResponse;
 use klamm_protocol::messages::init_producer_id_response::InitProducerIdResponse;
 use klamm_protocol::messages::list_transactions_response::ListTransactionsResponse;
 
-use super::exchange::{Answer, Request};
-use super::partitions::result_of;
+use super::add_partitions::result_of;
+use super::api::{Answer, Request};
 
 /// From which version on a client knows PRODUCER_FENCED.
-const INIT_KNOWS_FENCED: i16 = 4;
-const OTHERS_KNOW_FENCED: i16 = 2;
+const INIT_FENCED_ERROR_FROM: i16 = 4;
+const FENCED_ERROR_FROM: i16 = 2;
 
 impl Request {
     /// The answer to this request, in `version`, that refuses it with `code`.
@@ -24,32 +24,32 @@ impl Request {
         };
         match self {
             Self::InitProducerId(_) => Answer::InitProducerId(InitProducerIdResponse {
-                error_code: known(INIT_KNOWS_FENCED).code(),
+                error_code: known(INIT_FENCED_ERROR_FROM).code(),
                 producer_id: -1,
                 producer_epoch: -1,
                 ..InitProducerIdResponse::default()
             }),
             Self::AddPartitions { transaction, .. } => {
-                let code = known(OTHERS_KNOW_FENCED);
+                let code = known(FENCED_ERROR_FROM);
                 Answer::AddPartitions(result_of(transaction, |_, _| code))
             }
             Self::AddOffsets { .. } => Answer::AddOffsets(AddOffsetsToTxnResponse {
-                error_code: known(OTHERS_KNOW_FENCED).code(),
+                error_code: known(FENCED_ERROR_FROM).code(),
                 ..AddOffsetsToTxnResponse::default()
             }),
             Self::EndTxn(_) => Answer::EndTxn(EndTxnResponse {
-                error_code: known(OTHERS_KNOW_FENCED).code(),
+                error_code: known(FENCED_ERROR_FROM).code(),
                 producer_id: -1,
                 producer_epoch: -1,
                 ..EndTxnResponse::default()
             }),
             Self::DescribeTransactions(ids) => {
-                let refused = ids.iter().map(|id| TransactionState {
+                let rejected = ids.iter().map(|id| TransactionState {
                     error_code: code.code(),
                     transactional_id: id.clone(),
                     ..TransactionState::default()
                 });
-                Answer::DescribeTransactions(refused.collect())
+                Answer::DescribeTransactions(rejected.collect())
             }
             Self::ListTransactions(_) => Answer::ListTransactions(ListTransactionsResponse {
                 error_code: code.code(),

@@ -15,15 +15,15 @@ use klamm_protocol::messages::share_group_state_partition_metadata_value::{
 use klamm_protocol::{ErrorCode, Str};
 use klamm_types::Uuid;
 
+use crate::api::ApiError;
 use crate::assignor::Partitions;
-use crate::exchange::Refusal;
 use crate::step::Step;
 
 /// The most that a topic takes in the record beside its name and its partitions.
 const TOPIC_BYTES_MAX: usize = 24;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Inventory(BTreeMap<Uuid, Entry>);
+pub(super) struct PartitionMetadata(BTreeMap<Uuid, Entry>);
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Entry {
@@ -33,19 +33,22 @@ struct Entry {
     is_deleting: bool,
 }
 
-impl Inventory {
+impl PartitionMetadata {
     pub(super) fn from_value(value: &ShareGroupStatePartitionMetadataValue) -> Self {
-        let mut inventory = Self::default();
+        let mut partition_metadata = Self::default();
         for topic in &value.initializing_topics {
-            inventory.entry(topic.topic_id, &topic.topic_name).initializing.extend(&topic.partitions);
+            partition_metadata
+                .entry(topic.topic_id, &topic.topic_name)
+                .initializing
+                .extend(&topic.partitions);
         }
         for topic in &value.initialized_topics {
-            inventory.entry(topic.topic_id, &topic.topic_name).initialized.extend(&topic.partitions);
+            partition_metadata.entry(topic.topic_id, &topic.topic_name).initialized.extend(&topic.partitions);
         }
         for topic in &value.deleting_topics {
-            inventory.entry(topic.topic_id, &topic.topic_name).is_deleting = true;
+            partition_metadata.entry(topic.topic_id, &topic.topic_name).is_deleting = true;
         }
-        inventory
+        partition_metadata
     }
 
     pub(super) fn to_value(&self) -> ShareGroupStatePartitionMetadataValue {
@@ -128,11 +131,11 @@ impl Inventory {
 
     /// Whether the log takes the record with these topics added. One that it refused would cost all groups of its
     /// partition their coordinator for a while.
-    pub(super) fn check_room<'a>(
+    pub(super) fn check_record_size<'a>(
         &self,
         step: &Step<'_>,
         added: impl Iterator<Item = &'a Str>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ApiError> {
         let added = added.filter_map(|name| step.image.topic(name));
         let ids: BTreeSet<Uuid> = self.topics().chain(added.map(|topic| topic.id)).collect();
         let topics = ids.iter().filter_map(|id| step.image.topic_by_id(*id));
@@ -142,14 +145,14 @@ impl Inventory {
             })
             .sum();
         // The rest is for topics that grow.
-        let room = step.record_bytes_max / 4 * 3;
-        if bytes <= room || ids.len() == self.0.len() {
+        let limit = step.record_bytes_max / 4 * 3;
+        if bytes <= limit || ids.len() == self.0.len() {
             return Ok(());
         }
         let message = format!(
-            "the group's partition metadata record would be too large: {bytes} bytes, the limit is {room}; \
+            "the group's partition metadata record would be too large: {bytes} bytes, the limit is {limit}; \
              raise max.message.bytes of __consumer_offsets"
         );
-        Err(Refusal::new(ErrorCode::UnknownServerError, message))
+        Err(ApiError::new(ErrorCode::UnknownServerError, message))
     }
 }

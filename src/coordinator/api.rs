@@ -145,21 +145,21 @@ pub struct Effects {
 
 impl Effects {
     /// Answers the request of `token`.
-    pub fn answer(&mut self, token: Token, answer: Answer) {
-        self.answers.push((token, answer));
+    pub fn answer(&mut self, token: Token, response: Answer) {
+        self.answers.push((token, response));
     }
 }
 
 /// A request, or one item of it, that is refused.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Refusal {
+pub struct ApiError {
     /// Kafka's code.
     pub code: ErrorCode,
     /// For the user, where the answer has room for it.
     pub message: Option<Str>,
 }
 
-impl Refusal {
+impl ApiError {
     /// `code` with a message.
     #[must_use]
     pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
@@ -173,7 +173,7 @@ impl Refusal {
     }
 }
 
-impl From<ErrorCode> for Refusal {
+impl From<ErrorCode> for ApiError {
     fn from(code: ErrorCode) -> Self {
         Self { code, message: None }
     }

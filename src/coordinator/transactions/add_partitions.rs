@@ -14,19 +14,19 @@ use klamm_protocol::messages::add_partitions_to_txn_response::{
 };
 use klamm_protocol::{ErrorCode, Str};
 
-use super::exchange::Partition;
+use super::api::Partition;
 use super::state::{State, Step};
-use super::transaction::{EPOCH_BUMPS, Status, Transaction};
+use super::transaction::{Status, TRANSACTION_V2, Transaction};
 
 /// From this version on brokers ask, for several transactions at once.
-const OF_BROKERS: i16 = 4;
+const BROKER_REQUESTS_FROM: i16 = 4;
 /// Where a group's offsets are.
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 /// The transactions of a request, in any version.
 #[must_use]
 pub fn split_request(request: AddPartitionsToTxnRequest, version: i16) -> Vec<AddPartitionsToTxnTransaction> {
-    if version >= OF_BROKERS {
+    if version >= BROKER_REQUESTS_FROM {
         return request.transactions;
     }
     vec![AddPartitionsToTxnTransaction {
@@ -43,7 +43,7 @@ pub fn split_request(request: AddPartitionsToTxnRequest, version: i16) -> Vec<Ad
 #[must_use]
 pub fn join_results(results: Vec<AddPartitionsToTxnResult>, version: i16) -> AddPartitionsToTxnResponse {
     let mut response = AddPartitionsToTxnResponse::default();
-    if version >= OF_BROKERS {
+    if version >= BROKER_REQUESTS_FROM {
         response.results_by_transaction = results;
     } else {
         response.results_by_topic_v3_and_below =
@@ -84,8 +84,8 @@ impl State {
         request: &AddPartitionsToTxnTransaction,
         unauthorized: &[Str],
     ) -> Result<AddPartitionsToTxnResult, ErrorCode> {
-        let image = step.around.image;
-        let refused = |topic: &Str, partition: i32| {
+        let image = step.context.image;
+        let rejected = |topic: &Str, partition: i32| {
             if unauthorized.contains(topic) {
                 Some(ErrorCode::TopicAuthorizationFailed)
             } else if image.partition(topic, partition).is_none() {
@@ -98,9 +98,9 @@ impl State {
             topic.partitions.iter().map(|partition| (topic.name.clone(), *partition)).collect::<Vec<_>>()
         });
         // All or none: a transaction that lacks a partition would be torn.
-        if asked.clone().any(|(topic, partition)| refused(&topic, partition).is_some()) {
+        if asked.clone().any(|(topic, partition)| rejected(&topic, partition).is_some()) {
             return Ok(result_of(request, |topic, partition| {
-                refused(topic, partition).unwrap_or(ErrorCode::OperationNotAttempted)
+                rejected(topic, partition).unwrap_or(ErrorCode::OperationNotAttempted)
             }));
         }
         if request.verify_only {
@@ -111,7 +111,7 @@ impl State {
                 if is_there { ErrorCode::None } else { ErrorCode::TransactionAbortable }
             }));
         }
-        let client_version = if version >= OF_BROKERS { EPOCH_BUMPS } else { 0 };
+        let client_version = if version >= BROKER_REQUESTS_FROM { TRANSACTION_V2 } else { 0 };
         let producer = (request.producer_id, request.producer_epoch);
         self.add(step, &request.transactional_id, producer, client_version, &mut asked)?;
         Ok(result_of(request, |_, _| ErrorCode::None))
@@ -169,16 +169,16 @@ impl State {
         if known.producer_epoch != producer_epoch {
             return Err(ErrorCode::ProducerFenced);
         }
-        let is_open = known.status == Status::Ongoing;
+        let is_ongoing = known.status == Status::Ongoing;
         let new: BTreeSet<Partition> =
-            asked.filter(|partition| !is_open || !known.partitions.contains(partition)).collect();
-        if is_open && new.is_empty() {
+            asked.filter(|partition| !is_ongoing || !known.partitions.contains(partition)).collect();
+        if is_ongoing && new.is_empty() {
             return Ok(());
         }
         let now_ms = step.now_ms();
         let mut transaction = Transaction {
             status: Status::Ongoing,
-            start_ms: if is_open { known.start_ms } else { now_ms },
+            start_ms: if is_ongoing { known.start_ms } else { now_ms },
             last_update_ms: now_ms,
             previous_producer_id: known.producer_id,
             client_version,

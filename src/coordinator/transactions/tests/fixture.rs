@@ -29,12 +29,12 @@ pub(super) const TIMEOUT_MS: i32 = 60_000;
 pub(super) const BY_CLIENT: i16 = 3;
 pub(super) const BY_BROKER: i16 = 5;
 /// EndTxn of the two protocols.
-pub(super) const FIRST: i16 = 4;
-pub(super) const SECOND: i16 = 5;
+pub(super) const END_TXN_V1: i16 = 4;
+pub(super) const END_TXN_V2: i16 = 5;
 
 pub(super) type Producer = (i64, i16);
 
-pub(super) struct World {
+pub(super) struct Fixture {
     pub(super) shard: Shard,
     pub(super) image: Arc<Image>,
     pub(super) settings: TransactionSettings,
@@ -52,10 +52,10 @@ pub(super) struct World {
     pub(super) again: Vec<Asked>,
 }
 
-impl World {
+impl Fixture {
     /// A cluster with `transaction.version` at this level.
     pub(super) fn new(transaction_version: i16) -> Self {
-        let mut world = Self {
+        let mut fixture = Self {
             shard: Shard::new(),
             image: Arc::new(Image::default()),
             settings: TransactionSettings::default(),
@@ -68,7 +68,7 @@ impl World {
             markers: Vec::new(),
             again: Vec::new(),
         };
-        world.set_version(transaction_version);
+        fixture.set_version(transaction_version);
         for (number, name) in ["a", "b", "__consumer_offsets"].into_iter().enumerate() {
             let topic_id = Uuid((number as u128 + 1).to_be_bytes());
             let mut records: Vec<MetadataRecord> =
@@ -82,9 +82,9 @@ impl World {
                 ..PartitionRecord::default()
             };
             records.extend((0..3).map(|index| partition(index).into()));
-            world.change(records);
+            fixture.change(records);
         }
-        world
+        fixture
     }
 
     pub(super) fn change(&mut self, records: Vec<MetadataRecord>) {
@@ -95,7 +95,7 @@ impl World {
         }
         self.image = Arc::new(builder.finish(before.end_offset().next(), LeaderEpoch(1)));
         let changes = TopicChanges::between(&before, &self.image);
-        self.call(|shard, around| shard.follow(around, &changes));
+        self.call(|shard, context| shard.follow(context, &changes));
     }
 
     pub(super) fn delete_topic(&mut self, name: &str) {
@@ -109,14 +109,14 @@ impl World {
         act: impl FnOnce(&mut Shard, Surroundings<'_>) -> Effects,
     ) -> Vec<(Token, Answer)> {
         let pool = &mut self.pool;
-        let around = Surroundings {
+        let context = Surroundings {
             now: self.now,
             image: &self.image,
             settings: &self.settings,
             coordinator_epoch: self.coordinator_epoch,
             producer_ids: &mut || pool.next().map(ProducerId),
         };
-        let effects = act(&mut self.shard, around);
+        let effects = act(&mut self.shard, context);
         self.written = effects.records.len();
         self.append(&effects.records);
         self.markers.extend(effects.markers);
@@ -180,10 +180,10 @@ impl World {
         self.call(Shard::loaded);
     }
 
-    pub(super) fn ask(&mut self, version: i16, request: Request) -> Option<Answer> {
+    pub(super) fn send(&mut self, version: i16, request: Request) -> Option<Answer> {
         let asked = Asked { token: Token(1), client: Client::default(), version, request };
-        let answers = self.call(|shard, around| shard.handle(around, asked));
-        answers.into_iter().next().map(|(_, answer)| answer)
+        let answers = self.call(|shard, context| shard.handle(context, asked));
+        answers.into_iter().next().map(|(_, response)| response)
     }
 
     pub(super) fn known(&self) -> &Transaction {
@@ -194,12 +194,12 @@ impl World {
         self.now.wall_ms += ms;
         self.now.timer_ms += ms;
         while self.shard.next_deadline_ms().is_some_and(|at| at <= self.now.timer_ms) {
-            self.call(|shard, around| shard.tick(around).unwrap_or_default());
+            self.call(|shard, context| shard.tick(context).unwrap_or_default());
         }
     }
 
     /// InitProducerId of a new producer, as it comes out: perhaps not at all.
-    pub(super) fn ask_init(&mut self) -> Option<Answer> {
+    pub(super) fn send_init(&mut self) -> Option<Answer> {
         let request = InitProducerIdRequest {
             transactional_id: Some(ID.into()),
             transaction_timeout_ms: TIMEOUT_MS,
@@ -207,7 +207,7 @@ impl World {
             producer_epoch: -1,
             ..InitProducerIdRequest::default()
         };
-        self.ask(5, Request::InitProducerId(request))
+        self.send(5, Request::InitProducerId(request))
     }
 
     /// InitProducerId in its newest version, from whoever was `before`.
@@ -231,11 +231,12 @@ impl World {
             producer_epoch,
             ..request
         };
-        let Some(Answer::InitProducerId(answer)) = self.ask(version, Request::InitProducerId(request)) else {
+        let Some(Answer::InitProducerId(response)) = self.send(version, Request::InitProducerId(request))
+        else {
             panic!("no answer")
         };
-        let producer = (answer.producer_id, answer.producer_epoch);
-        code(answer.error_code).map_or(Ok(producer), Err)
+        let producer = (response.producer_id, response.producer_epoch);
+        code(response.error_code).map_or(Ok(producer), Err)
     }
 
     /// AddPartitionsToTxn, with the error of each partition.
@@ -274,7 +275,7 @@ impl World {
         };
         let unauthorized = vec![Str::from("secret")];
         let request = Request::AddPartitions { transaction, unauthorized };
-        let Some(Answer::AddPartitions(result)) = self.ask(version, request) else { panic!("no answer") };
+        let Some(Answer::AddPartitions(result)) = self.send(version, request) else { panic!("no answer") };
         let partitions = result.topic_results.iter().flat_map(|topic| &topic.results_by_partition);
         partitions.map(|result| ErrorCode::from_wire(result.partition_error_code)).collect()
     }
@@ -293,10 +294,10 @@ impl World {
             committed,
             ..EndTxnRequest::default()
         };
-        let Some(Answer::EndTxn(answer)) = self.ask(version, Request::EndTxn(request)) else {
+        let Some(Answer::EndTxn(response)) = self.send(version, Request::EndTxn(request)) else {
             panic!("no answer")
         };
-        code(answer.error_code).map_or(Ok((answer.producer_id, answer.producer_epoch)), Err)
+        code(response.error_code).map_or(Ok((response.producer_id, response.producer_epoch)), Err)
     }
 
     /// Tells the shard what became of all markers that were to be sent.
@@ -309,13 +310,13 @@ impl World {
                 results: marker.partitions.into_iter().map(|partition| (partition, result)).collect(),
             })
             .collect();
-        self.call(|shard, around| shard.marked(around, &results));
+        self.call(|shard, context| shard.marked(context, &results));
     }
 
     /// A whole transaction of the second protocol.
     pub(super) fn transact(&mut self, producer: Producer, commits: bool) -> Producer {
         assert_eq!(self.add(BY_BROKER, producer, &[("a", 0)]), [ErrorCode::None]);
-        let next = self.end(SECOND, producer, commits).unwrap();
+        let next = self.end(END_TXN_V2, producer, commits).unwrap();
         self.mark(MarkerResult::Written);
         next
     }

@@ -11,8 +11,8 @@ use klamm_types::Uuid;
 use tracing::warn;
 
 use super::ShareGroup;
-use super::offsets::Draft;
-use crate::exchange::{Refusal, Token};
+use super::offsets::PendingResponse;
+use crate::api::{ApiError, Token};
 use crate::state::State;
 use crate::step::Step;
 use crate::timers::Timer;
@@ -20,7 +20,7 @@ use crate::timers::Timer;
 /// The start offset that leaves it to `share.auto.offset.reset`.
 const BY_OFFSET_RESET: i64 = -1;
 /// The pause after the first failure; it doubles up to `group.share.initialize.retry.interval.ms`.
-const FIRST_PAUSE_MS: i64 = 100;
+const INITIAL_BACKOFF_MS: i64 = 100;
 /// How long after an errand's deadline its report is still waited for.
 const REPORT_GRACE_MS: i64 = 1000;
 
@@ -50,7 +50,7 @@ pub struct StateErrand {
 /// What came of an errand.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StateReport {
-    errand_id: Uuid,
+    task_id: Uuid,
     group_id: Str,
     /// By topic id and partition. The other changes were made.
     pub failures: BTreeMap<(Uuid, i32), ErrorCode>,
@@ -64,7 +64,7 @@ impl StateErrand {
     pub fn report(&self) -> StateReport {
         let failures = self.changes.keys().map(|partition| (*partition, ErrorCode::CoordinatorNotAvailable));
         StateReport {
-            errand_id: self.id,
+            task_id: self.id,
             group_id: self.group_id.clone(),
             failures: failures.collect(),
             fencing_epoch: 0,
@@ -74,30 +74,32 @@ impl StateErrand {
 
 /// An errand whose report has yet to come.
 #[derive(Debug)]
-pub(super) struct Underway {
-    errand: StateErrand,
+pub(super) struct PendingTask {
+    task: StateErrand,
     since_ms: i64,
     /// An administrator's request that waits for it.
-    waiting: Option<(Token, Draft)>,
+    waiting: Option<(Token, PendingResponse)>,
 }
 
 /// When state is initialised again after a failure.
 #[derive(Debug, Default)]
 pub(super) struct Retry {
     at_ms: i64,
-    pause_ms: i64,
+    backoff_ms: i64,
 }
 
 impl State {
     /// An errand has ended. The report of one that was given up counts for nothing.
     pub(crate) fn hear(&mut self, step: &mut Step<'_>, report: &StateReport) {
         let Ok(group) = self.share_group(&report.group_id) else { return };
-        let Some(underway) = group.underway.take_if(|it| it.errand.id == report.errand_id) else { return };
+        let Some(pending_task) = group.pending_task.take_if(|it| it.task.id == report.task_id) else {
+            return;
+        };
         step.timers.cancel(&group.id, Timer::Errand);
         group.used_epoch = group.used_epoch.max(report.fencing_epoch);
-        let has_changed = group.take_stock(step, &underway, report);
-        if let Some((token, draft)) = underway.waiting {
-            return self.answer_draft(step, token, draft, &report.failures);
+        let has_changed = group.record_changes(step, &pending_task, report);
+        if let Some((token, pending_response)) = pending_task.waiting {
+            return self.respond_with_failures(step, token, pending_response, &report.failures);
         }
         group.plan_retry(step, report);
         if has_changed && !group.members.is_empty() {
@@ -110,18 +112,18 @@ impl State {
 
 impl ShareGroup {
     /// Whether no errand is under way.
-    pub(super) fn check_idle(&self) -> Result<(), Refusal> {
-        if self.underway.is_none() {
+    pub(super) fn check_idle(&self) -> Result<(), ApiError> {
+        if self.pending_task.is_none() {
             return Ok(());
         }
         let message = format!("the offsets of share group {} are being changed; try again", self.id);
-        Err(Refusal::new(ErrorCode::CoordinatorLoadInProgress, message))
+        Err(ApiError::new(ErrorCode::CoordinatorLoadInProgress, message))
     }
 
     /// Whether members may join: an administrator's change needs the group empty to its end.
-    pub(super) fn check_open(&self) -> Result<(), Refusal> {
-        match &self.underway {
-            Some(Underway { waiting: Some(_), .. }) => self.check_idle(),
+    pub(super) fn check_open(&self) -> Result<(), ApiError> {
+        match &self.pending_task {
+            Some(PendingTask { waiting: Some(_), .. }) => self.check_idle(),
             _ => Ok(()),
         }
     }
@@ -129,18 +131,20 @@ impl ShareGroup {
     /// The partitions that members subscribe to and that have no state, if it is time to ask for it.
     pub(super) fn due_initializations(&self, step: &Step<'_>) -> Changes {
         let mut changes = Changes::new();
-        if self.underway.is_some() || step.now.timer_ms < self.retry.at_ms {
+        if self.pending_task.is_some() || step.now.timer_ms < self.retry.at_ms {
             return changes;
         }
         for topic in self.topic_names().filter_map(|name| step.image.topic(name)) {
-            let start_offset = match self.inventory.initialized_count(topic.id) {
+            let start_offset = match self.partition_metadata.initialized_count(topic.id) {
                 0 => BY_OFFSET_RESET,
                 // The group reads the topic already: it must not miss what a new partition has got meanwhile.
                 count if count < topic.partitions.len() => 0,
                 _ => continue,
             };
-            let missing =
-                topic.partitions.keys().filter(|index| !self.inventory.is_initialized(topic.id, **index));
+            let missing = topic
+                .partitions
+                .keys()
+                .filter(|index| !self.partition_metadata.is_initialized(topic.id, **index));
             changes.extend(missing.map(|index| ((topic.id, *index), StateChange::Initialize(start_offset))));
         }
         changes
@@ -154,62 +158,72 @@ impl ShareGroup {
     }
 
     /// Writes down what is about to change, and sends the errand.
-    pub(super) fn send(&mut self, step: &mut Step<'_>, changes: Changes, waiting: Option<(Token, Draft)>) {
+    pub(super) fn send(
+        &mut self,
+        step: &mut Step<'_>,
+        changes: Changes,
+        waiting: Option<(Token, PendingResponse)>,
+    ) {
         let image = step.image;
-        self.change_inventory(step, |inventory| {
+        self.update_partition_metadata(step, |partition_metadata| {
             for (&(topic_id, partition), change) in &changes {
                 match (change, image.topic_by_id(topic_id)) {
                     (StateChange::Initialize(_), Some(topic)) => {
-                        inventory.begin_initializing(topic, partition);
+                        partition_metadata.begin_initializing(topic, partition);
                     }
                     (StateChange::Initialize(_), None) => {}
-                    (StateChange::Delete, _) => inventory.begin_deleting(topic_id),
+                    (StateChange::Delete, _) => partition_metadata.begin_deleting(topic_id),
                 }
             }
         });
-        let patience_ms =
+        let timeout_ms =
             step.settings.share.initialize_retry_interval_ms.max(step.settings.offsets_commit_timeout_ms);
-        let errand = StateErrand {
+        let task = StateErrand {
             id: (step.draw_id)(),
             group_id: self.id.clone(),
             state_epoch: self.group_epoch,
             changes,
-            deadline_ms: step.now.timer_ms + patience_ms,
+            deadline_ms: step.now.timer_ms + timeout_ms,
         };
-        step.timers.set(&self.id, Timer::Errand, errand.deadline_ms + REPORT_GRACE_MS);
-        step.effects.errands.push(errand.clone());
-        self.underway = Some(Underway { errand, since_ms: step.now.timer_ms, waiting });
+        step.timers.set(&self.id, Timer::Errand, task.deadline_ms + REPORT_GRACE_MS);
+        step.effects.errands.push(task.clone());
+        self.pending_task = Some(PendingTask { task, since_ms: step.now.timer_ms, waiting });
     }
 
     /// The report of an errand that nobody has run, because its records were not committed in time.
-    pub(super) fn report_of_silence(&self) -> Option<StateReport> {
-        self.underway.as_ref().map(|underway| underway.errand.report())
+    pub(super) fn timeout_report(&self) -> Option<StateReport> {
+        self.pending_task.as_ref().map(|pending_task| pending_task.task.report())
     }
 
     /// When it is worth looking again whether partitions have got their state; `None` where none waits for it.
     pub(super) fn until_state_ms(&self, step: &Step<'_>) -> Option<i64> {
-        match &self.underway {
+        match &self.pending_task {
             // The longer it takes, the less often members ask.
-            Some(underway) => Some((step.now.timer_ms - underway.since_ms) / 2),
+            Some(pending_task) => Some((step.now.timer_ms - pending_task.since_ms) / 2),
             None => Some(self.retry.at_ms - step.now.timer_ms).filter(|left_ms| *left_ms > 0),
         }
     }
 
     /// Writes down the changes that were made. Says whether there are any.
-    fn take_stock(&mut self, step: &mut Step<'_>, underway: &Underway, report: &StateReport) -> bool {
+    fn record_changes(
+        &mut self,
+        step: &mut Step<'_>,
+        pending_task: &PendingTask,
+        report: &StateReport,
+    ) -> bool {
         let failed_topics: BTreeSet<Uuid> = report.failures.keys().map(|(topic_id, _)| *topic_id).collect();
         let mut has_changed = false;
-        self.change_inventory(step, |inventory| {
-            for (&(topic_id, partition), change) in &underway.errand.changes {
+        self.update_partition_metadata(step, |partition_metadata| {
+            for (&(topic_id, partition), change) in &pending_task.task.changes {
                 // The members' topics count as a whole: else the rest of one would be taken for new partitions.
                 let counts_alone =
-                    underway.waiting.is_some() && !report.failures.contains_key(&(topic_id, partition));
+                    pending_task.waiting.is_some() && !report.failures.contains_key(&(topic_id, partition));
                 let is_whole = !failed_topics.contains(&topic_id);
                 match change {
                     StateChange::Initialize(_) if is_whole || counts_alone => {
-                        inventory.end_initializing(topic_id, partition);
+                        partition_metadata.end_initializing(topic_id, partition);
                     }
-                    StateChange::Delete if is_whole => inventory.forget(topic_id),
+                    StateChange::Delete if is_whole => partition_metadata.forget(topic_id),
                     _ => continue,
                 }
                 has_changed = true;
@@ -223,17 +237,17 @@ impl ShareGroup {
             self.retry = Retry::default();
             return;
         };
-        let pause_ms = (self.retry.pause_ms * 2)
-            .max(FIRST_PAUSE_MS)
+        let backoff_ms = (self.retry.backoff_ms * 2)
+            .max(INITIAL_BACKOFF_MS)
             .min(step.settings.share.initialize_retry_interval_ms);
-        self.retry = Retry { at_ms: step.now.timer_ms + pause_ms, pause_ms };
+        self.retry = Retry { at_ms: step.now.timer_ms + backoff_ms, backoff_ms };
         if let Some(topic) = step.image.topic_by_id(*topic_id) {
             warn!(
                 group = self.id.as_str(),
                 topic = topic.name.as_str(),
                 partition,
                 code = code.name(),
-                "cannot initialize a share group's state in __share_group_state; retrying in {pause_ms} ms"
+                "cannot initialize a share group's state in __share_group_state; retrying in {backoff_ms} ms"
             );
         }
     }

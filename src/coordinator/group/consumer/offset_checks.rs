@@ -34,9 +34,16 @@ impl ConsumerGroup {
         }
         let had = |topic: &OffsetCommitRequestTopic| {
             let id = topic_id(topic, image);
-            topic.partitions.iter().all(|partition| member.has_had(id, partition.partition_index, epoch))
+            topic
+                .partitions
+                .iter()
+                .all(|partition| member.has_owned_since(id, partition.partition_index, epoch))
         };
-        if epoch < member.epoch && request.topics.iter().all(had) { Ok(()) } else { Err(member.stale()) }
+        if epoch < member.epoch && request.topics.iter().all(had) {
+            Ok(())
+        } else {
+            Err(member.stale_epoch_error())
+        }
     }
 
     /// Whether offsets may be fetched.
@@ -46,20 +53,20 @@ impl ConsumerGroup {
         }
         let member = member_id.and_then(|member_id| self.members.get(member_id));
         let member = member.ok_or(ErrorCode::UnknownMemberId)?;
-        if member.epoch == member_epoch { Ok(()) } else { Err(member.stale()) }
+        if member.epoch == member_epoch { Ok(()) } else { Err(member.stale_epoch_error()) }
     }
 }
 
 impl Member {
     /// Whether it has had this partition since this epoch, and still has it or has yet to give it back.
-    fn has_had(&self, topic: Uuid, partition: i32, epoch: i32) -> bool {
+    fn has_owned_since(&self, topic: Uuid, partition: i32, epoch: i32) -> bool {
         let assigned = self.assigned.epoch_of(topic, partition);
         let since = assigned.or_else(|| self.pending_revocation.epoch_of(topic, partition));
         since.is_some_and(|since| epoch >= since)
     }
 
     /// The code for an epoch that is not its own.
-    fn stale(&self) -> ErrorCode {
+    fn stale_epoch_error(&self) -> ErrorCode {
         if self.classic.is_some() { ErrorCode::IllegalGeneration } else { ErrorCode::StaleMemberEpoch }
     }
 }

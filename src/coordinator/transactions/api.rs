@@ -19,7 +19,7 @@ use klamm_protocol::{ErrorCode, Str};
 use klamm_types::{ProducerEpoch, ProducerId};
 
 use super::records::TransactionRecord;
-use crate::exchange::{Client, Token};
+use crate::api::{Client, Token};
 use crate::step::Now;
 
 /// A partition by its topic's name.

@@ -14,7 +14,7 @@ use klamm_protocol::messages::remove_topic_record::RemoveTopicRecord;
 use klamm_protocol::messages::topic_record::TopicRecord;
 use klamm_types::{LeaderEpoch, Offset, Uuid};
 
-use super::mistakes::Mistake;
+use super::planted_bugs::PlantedBug;
 use crate::group::Group;
 use crate::group::consumer::ConsumerGroup;
 use crate::{
@@ -27,7 +27,7 @@ pub(in crate::group) const GROUP: Str = Str::from_static("group");
 type Key = Bytes;
 type Value = Option<Bytes>;
 
-pub(in crate::group) struct World {
+pub(in crate::group) struct Fixture {
     pub(in crate::group) shard: Shard,
     pub(in crate::group) image: Arc<Image>,
     pub(in crate::group) settings: GroupSettings,
@@ -35,17 +35,17 @@ pub(in crate::group) struct World {
     /// Batches of records, as they stand in the log.
     pub(in crate::group) log: Vec<(Key, Value)>,
     /// Answers that belong to requests of an earlier call.
-    pub(in crate::group) late_answers: Vec<(Token, Answer)>,
+    pub(in crate::group) late_responses: Vec<(Token, Answer)>,
     /// Errands of share groups that have yet to be run.
     pub(in crate::group) errands: Vec<StateErrand>,
     /// What its coordinator does wrong.
-    pub(super) mistake: Option<Mistake>,
+    pub(super) bug: Option<PlantedBug>,
     metadata_offset: i64,
     next_token: u64,
     next_id: u64,
 }
 
-impl World {
+impl Fixture {
     pub(in crate::group) fn new() -> Self {
         Self {
             shard: Shard::new(),
@@ -53,9 +53,9 @@ impl World {
             settings: GroupSettings::default(),
             now: Now { wall_ms: 1_700_000_000_000, timer_ms: 1_000_000 },
             log: Vec::new(),
-            late_answers: Vec::new(),
+            late_responses: Vec::new(),
             errands: Vec::new(),
-            mistake: None,
+            bug: None,
             metadata_offset: 0,
             next_token: 0,
             next_id: 0,
@@ -68,24 +68,24 @@ impl World {
             *next_id += 1;
             Uuid(u128::from(*next_id).to_be_bytes())
         };
-        let around = Surroundings {
+        let context = Surroundings {
             now: self.now,
             image: &self.image,
             settings: &self.settings,
             record_bytes_max: 1 << 20,
             draw_id: &mut draw_id,
         };
-        act(&mut self.shard, around)
+        act(&mut self.shard, context)
     }
 
     fn append(&mut self, effects: Effects) {
         for record in &effects.records {
             self.log.push(record.encode().unwrap());
         }
-        if self.mistake == Some(Mistake::LosesRecords) && self.log.len().is_multiple_of(16) {
+        if self.bug == Some(PlantedBug::LosesRecords) && self.log.len().is_multiple_of(16) {
             self.log.pop();
         }
-        self.late_answers.extend(effects.answers);
+        self.late_responses.extend(effects.answers);
         self.errands.extend(effects.errands);
     }
 
@@ -95,25 +95,25 @@ impl World {
     }
 
     /// Asks, and returns the token with the answer, if it came at once.
-    pub(in crate::group) fn ask(&mut self, version: i16, request: Request) -> (Token, Option<Answer>) {
+    pub(in crate::group) fn send(&mut self, version: i16, request: Request) -> (Token, Option<Answer>) {
         self.next_token += 1;
         let token = Token(self.next_token);
         let client = Client { id: "client".into(), host: "/127.0.0.1".into(), ..Client::default() };
-        let request = self.mistaken(request);
+        let request = self.with_planted_bug(request);
         self.overlook_owners();
         let effects =
-            self.call(|shard, around| shard.handle(around, Asked { token, client, version, request }));
+            self.call(|shard, context| shard.handle(context, Asked { token, client, version, request }));
         self.remember_owners();
         self.append(effects);
-        let at = self.late_answers.iter().position(|(of, _)| *of == token);
-        (token, at.map(|at| self.late_answers.swap_remove(at).1))
+        let at = self.late_responses.iter().position(|(of, _)| *of == token);
+        (token, at.map(|at| self.late_responses.swap_remove(at).1))
     }
 
     pub(in crate::group) fn heartbeat(
         &mut self,
         request: ConsumerGroupHeartbeatRequest,
     ) -> ConsumerGroupHeartbeatResponse {
-        match self.ask(1, Request::ConsumerGroupHeartbeat(request)).1 {
+        match self.send(1, Request::ConsumerGroupHeartbeat(request)).1 {
             Some(Answer::ConsumerGroupHeartbeat(response)) => response,
             other => panic!("{other:?}"),
         }
@@ -144,8 +144,8 @@ impl World {
         }
         self.image = Arc::new(builder.finish(Offset(self.metadata_offset), LeaderEpoch(1)));
         let changes = crate::TopicChanges::between(&before, &self.image);
-        if self.mistake != Some(Mistake::OverlooksTopics) {
-            let effects = self.call(|shard, around| shard.follow(around, &changes));
+        if self.bug != Some(PlantedBug::IgnoresTopicChanges) {
+            let effects = self.call(|shard, context| shard.follow(context, &changes));
             self.append(effects);
         }
     }
@@ -207,7 +207,7 @@ impl World {
 
     /// The shard is loaded from its log, be it a compacted one; requests that waited are lost.
     pub(in crate::group) fn reload(&mut self) {
-        if self.mistake == Some(Mistake::ReplaysOutOfOrder) {
+        if self.bug == Some(PlantedBug::ReplaysOutOfOrder) {
             self.log.chunks_mut(2).for_each(<[_]>::reverse);
         }
         self.shard = Self::loaded_from(self.log.iter().map(|(key, value)| (key, value)));

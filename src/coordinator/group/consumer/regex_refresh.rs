@@ -28,7 +28,7 @@ pub(super) enum PatternChange {
 impl State {
     /// After a member's description was written, `before` it being the group's counts of its patterns: forgets a
     /// pattern that nobody has any more, and has patterns looked up where that is due.
-    pub(super) fn follow_pattern(
+    pub(super) fn on_pattern_change(
         &mut self,
         step: &mut Step<'_>,
         group_id: &Str,
@@ -73,21 +73,21 @@ impl State {
         let Some(group) = self.consumer_group_mut(group_id) else { return };
         group.topics_are_new = false;
         let mut bump = false;
-        let mut found = Vec::new();
+        let mut lookup = Vec::new();
         let rights = group.rights.clone();
-        let is_seen = |name: &str| rights.has(Operation::Describe, (ResourceType::Topic, name));
+        let is_authorized = |name: &str| rights.has(Operation::Describe, (ResourceType::Topic, name));
         for (pattern, _) in group.patterns.iter() {
             let resolved = Resolved {
-                topics: matching(pattern, step.image, is_seen),
+                topics: matching(pattern, step.image, is_authorized),
                 version: step.image.end_offset().0 - 1,
                 timestamp_ms: step.now.wall_ms,
             };
             // Nothing found by a new pattern is a change, too: its member may have read what an older one found.
             let before = group.resolved.get(pattern);
             bump |= before.is_none_or(|before| before.topics != resolved.topics);
-            found.push(records::regex(group_id, pattern, &resolved));
+            lookup.push(records::regex(group_id, pattern, &resolved));
         }
-        for record in found {
+        for record in lookup {
             self.write(step, record);
         }
         self.bump_epoch_if(step, group_id, bump);

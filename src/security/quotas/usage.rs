@@ -28,10 +28,10 @@ impl<T> Shares<T> {
     }
 
     /// Forgets, once in `every_ms`, all that say no more than new ones would, and gives the memory back.
-    pub fn sweep(&mut self, now_ms: i64, every_ms: i64, says_something: impl Fn(&T) -> bool) {
+    pub fn sweep(&mut self, now_ms: i64, every_ms: i64, is_active: impl Fn(&T) -> bool) {
         if now_ms - self.swept_ms >= every_ms {
             self.swept_ms = now_ms;
-            self.found.retain(|_, value| says_something(value));
+            self.found.retain(|_, value| is_active(value));
             self.found.shrink_to_fit();
         }
     }
@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_says_nothing_any_more_is_forgotten_now_and_then() {
+    fn idle_entries_are_swept_periodically() {
         let mut shares = Shares::default();
         for id in 0..1_000_i64 {
             let name = id.to_string();
