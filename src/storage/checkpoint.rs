@@ -1,8 +1,8 @@
-//! Kafka's small text files, as pure functions between bytes and values: offset checkpoints, leader epochs,
-//! `meta.properties`, `partition.metadata`, `.kafka_cleanshutdown`. Files are read and replaced by the callers.
+//! Parsers and writers for Kafka's small text files: offset checkpoints, the leader epoch checkpoint,
+//! `meta.properties`, `partition.metadata` and `.kafka_cleanshutdown`. The callers do the file I/O.
 //!
-//! Parsing refuses what it does not know (a newer version, a wrong count, a line too many), naming the line;
-//! rendering writes what Kafka writes.
+//! Parsing rejects a newer version, a wrong count or an extra line, and names the line. The output is identical to
+//! Kafka's.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -10,35 +10,34 @@ use std::fmt::Write as _;
 use klamm_types::{LeaderEpoch, Offset, TopicName, TopicPartition, Uuid};
 use thiserror::Error;
 
-/// Where each log would be recovered from after a crash.
+/// The offset from which each log is recovered after an unclean shutdown.
 pub const RECOVERY_POINT_FILE: &str = "recovery-point-offset-checkpoint";
-/// The high watermarks.
 pub const HIGH_WATERMARK_FILE: &str = "replication-offset-checkpoint";
-/// Log start offsets that are not the base of the first segment.
+/// Log start offsets that differ from the base offset of the first segment.
 pub const LOG_START_OFFSET_FILE: &str = "log-start-offset-checkpoint";
-/// How far each compacted log is clean.
+/// The first dirty offset of each compacted log.
 pub const CLEANER_OFFSET_FILE: &str = "cleaner-offset-checkpoint";
-/// In each partition: which leader epoch began where.
+/// Per partition: the start offset of each leader epoch.
 pub const LEADER_EPOCH_FILE: &str = "leader-epoch-checkpoint";
-/// In each partition: the id of its topic.
+/// Per partition: the topic id.
 pub const PARTITION_METADATA_FILE: &str = "partition.metadata";
-/// In each log directory: whose it is.
+/// Per log directory: the cluster, node and directory ids.
 pub const META_PROPERTIES_FILE: &str = "meta.properties";
-/// In each log directory, only between a clean stop and the next start.
+/// Per log directory: exists only between a clean shutdown and the next startup.
 pub const CLEAN_SHUTDOWN_FILE: &str = ".kafka_cleanshutdown";
-/// In each log directory: locked while a broker runs on it.
+/// Per log directory: locked while a broker uses it.
 pub const LOCK_FILE: &str = ".lock";
-/// Where the holder of the lock serves other commands; klamm's own.
+/// The socket on which the lock holder serves other klamm commands. Kafka has no such file.
 pub const SOCKET_FILE: &str = ".klamm.sock";
 
-/// The largest checkpoint that is believed: a line of each of a million partitions.
+/// Upper bound on the entry count that a checkpoint may declare.
 const ENTRIES_MAX: usize = 10_000_000;
 
-/// A text file that is not what it must be.
+/// A malformed text file.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("line {line}: {why}")]
 pub struct CheckpointError {
-    /// From 1; 0 where the file as a whole is wrong.
+    /// Starts at 1; 0 if the error concerns the whole file.
     pub line: usize,
     pub why: String,
 }
@@ -47,7 +46,7 @@ fn wrong(line: usize, why: impl Into<String>) -> CheckpointError {
     CheckpointError { line, why: why.into() }
 }
 
-/// As much of a line as is worth showing.
+/// Quotes a line for an error message, shortened if it is long.
 pub(crate) fn shown(line: &str) -> String {
     const CHARS_MAX: usize = 60;
     match line.char_indices().nth(CHARS_MAX) {
@@ -60,8 +59,8 @@ fn text(bytes: &[u8]) -> Result<&str, CheckpointError> {
     std::str::from_utf8(bytes).map_err(|error| wrong(0, format!("not UTF-8: {error}")))
 }
 
-/// `0`, the number of entries, then an entry a line, read by `parse`. A file without a byte has no entries: Kafka
-/// creates its checkpoints so when it starts, long before it first writes them.
+/// Parses the version (`0`), the entry count, and one entry per line. An empty file has no entries: Kafka creates empty
+/// checkpoints at startup, long before it first writes them.
 fn parse_entries<T>(
     bytes: &[u8],
     mut parse: impl FnMut(&mut std::str::SplitAsciiWhitespace<'_>) -> Option<T>,
@@ -87,9 +86,9 @@ fn parse_entries<T>(
     Ok(entries)
 }
 
-/// Reads one of the four offset checkpoints: `topic partition offset` a line.
+/// Parses one of the four offset checkpoints: `topic partition offset` per line.
 pub fn parse_offsets(bytes: &[u8]) -> Result<BTreeMap<TopicPartition, Offset>, CheckpointError> {
-    // The partitions of a topic stand together, and share its name.
+    // A topic's partitions are adjacent, and share one allocation of its name.
     let mut last: Option<TopicName> = None;
     let entries = parse_entries(bytes, |words| {
         let name = words.next()?;
@@ -104,7 +103,6 @@ pub fn parse_offsets(bytes: &[u8]) -> Result<BTreeMap<TopicPartition, Offset>, C
     Ok(entries.into_iter().collect())
 }
 
-/// Writes an offset checkpoint.
 #[must_use]
 pub fn render_offsets<'a>(offsets: impl ExactSizeIterator<Item = (&'a TopicPartition, Offset)>) -> Vec<u8> {
     let mut out = format!("0\n{}\n", offsets.len());
@@ -115,7 +113,7 @@ pub fn render_offsets<'a>(offsets: impl ExactSizeIterator<Item = (&'a TopicParti
     out.into_bytes()
 }
 
-/// Reads a `leader-epoch-checkpoint`: `epoch start_offset` a line, both growing.
+/// Parses a `leader-epoch-checkpoint`: `epoch start_offset` per line, both increasing.
 pub fn parse_epochs(bytes: &[u8]) -> Result<Vec<(LeaderEpoch, Offset)>, CheckpointError> {
     parse_entries(bytes, |words| {
         let epoch = LeaderEpoch(words.next()?.parse().ok().filter(|&epoch| epoch >= 0)?);
@@ -124,7 +122,6 @@ pub fn parse_epochs(bytes: &[u8]) -> Result<Vec<(LeaderEpoch, Offset)>, Checkpoi
     })
 }
 
-/// Writes a `leader-epoch-checkpoint`.
 #[must_use]
 pub fn render_epochs(epochs: impl ExactSizeIterator<Item = (LeaderEpoch, Offset)>) -> Vec<u8> {
     let mut out = format!("0\n{}\n", epochs.len());
@@ -134,24 +131,18 @@ pub fn render_epochs(epochs: impl ExactSizeIterator<Item = (LeaderEpoch, Offset)
     out.into_bytes()
 }
 
-/// What `meta.properties` says: whose directory this is.
+/// The content of `meta.properties`, which identifies a log directory.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct MetaProperties {
-    /// 1. Version 0 was written by brokers before KRaft; it is refused.
+    /// Always 1. Version 0 was written by brokers before KRaft and is rejected.
     pub version: i32,
-    /// The cluster the directory belongs to.
     pub cluster_id: Option<String>,
-    /// The node that writes to it.
     pub node_id: Option<i32>,
-    /// This directory among all of the cluster.
     pub directory_id: Option<Uuid>,
 }
 
 impl MetaProperties {
-    /// Reads `meta.properties`. Keys it does not know are left alone, as Kafka does.
-    ///
-    /// # Errors
-    /// [`CheckpointError`] where a value is not of its kind, or the version is not 1.
+    /// Unknown keys are ignored, as in Kafka.
     pub fn parse(bytes: &[u8]) -> Result<Self, CheckpointError> {
         let mut found = Self { version: -1, cluster_id: None, node_id: None, directory_id: None };
         let mut version_line = 0;
@@ -188,7 +179,7 @@ impl MetaProperties {
         }
     }
 
-    /// The file's text, keys in alphabetical order.
+    /// Keys are written in alphabetical order.
     #[must_use]
     pub fn render(&self) -> Vec<u8> {
         let mut out = String::new();
@@ -205,10 +196,7 @@ impl MetaProperties {
     }
 }
 
-/// Reads `partition.metadata`: the topic id.
-///
-/// # Errors
-/// [`CheckpointError`] where version or id is missing or wrong.
+/// Returns the topic id.
 pub fn parse_partition_metadata(bytes: &[u8]) -> Result<Uuid, CheckpointError> {
     let mut lines = text(bytes)?.lines();
     let mut value = |number: usize, key: &str| {
@@ -229,21 +217,20 @@ pub fn parse_partition_metadata(bytes: &[u8]) -> Result<Uuid, CheckpointError> {
     Ok(id)
 }
 
-/// Writes `partition.metadata`; as Kafka does, with no newline at its end.
+/// Like Kafka, writes no trailing newline.
 #[must_use]
 pub fn render_partition_metadata(topic_id: Uuid) -> Vec<u8> {
     format!("version: 0\ntopic_id: {topic_id}").into_bytes()
 }
 
-/// Reads `.kafka_cleanshutdown`: the broker epoch of the last run, or -1 where it does not say (old brokers
-/// left the file empty; that it is there is what counts).
+/// Returns the broker epoch of the last run, or -1 if the file has none. Old brokers left the file empty; its presence
+/// alone marks a clean shutdown.
 #[must_use]
 pub fn parse_clean_shutdown(bytes: &[u8]) -> i64 {
     let json: Option<serde_json::Value> = serde_json::from_slice(bytes).ok();
     json.and_then(|value| value.get("brokerEpoch")?.as_i64()).unwrap_or(-1)
 }
 
-/// Writes `.kafka_cleanshutdown`.
 #[must_use]
 pub fn render_clean_shutdown(broker_epoch: i64) -> Vec<u8> {
     format!(r#"{{"version":0,"brokerEpoch":{broker_epoch}}}"#).into_bytes()

@@ -1,4 +1,4 @@
-//! Records that a log should have and that cannot be read: which, where, and what to do.
+//! Describes records that are missing from a log or unreadable: their offsets, their location, and the remedy.
 
 use std::fmt;
 use std::ops::Range;
@@ -9,14 +9,13 @@ use klamm_types::Offset;
 use super::disk::{Access, Disk};
 use super::error::StorageError;
 
-/// What is wrong with the files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DamageKind {
-    /// Records are in no file.
+    /// No file has the records.
     Missing,
-    /// A segment that is not the last ends within a batch.
+    /// A segment other than the last ends inside a batch.
     Truncated,
-    /// Bytes are there, and are not those that were written.
+    /// The bytes differ from what was written.
     Corrupt,
     /// A crash or compaction may explain it.
     Possible,
@@ -25,32 +24,29 @@ pub enum DamageKind {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Damage {
     pub kind: DamageKind,
-    /// A file of a partition, or its folder.
+    /// A file of a partition, or the partition's directory.
     pub file: PathBuf,
     pub position: Option<u64>,
-    /// The offsets that it costs; empty where none are known.
+    /// The affected offsets; empty if unknown.
     pub offsets: Range<Offset>,
-    /// What was found.
     pub why: String,
-    /// The log directory, for the remedy.
+    /// The log directory, named in the remedy.
     directory: PathBuf,
 }
 
 impl Damage {
-    /// Damage of the log in `folder`, in no file in particular.
+    /// Damage to a partition's log that is not tied to one file.
     pub fn new(kind: DamageKind, folder: &Path, offsets: Range<Offset>, why: impl Into<String>) -> Self {
         let directory = folder.parent().filter(|parent| !parent.as_os_str().is_empty());
         let directory = directory.unwrap_or(Path::new(".")).to_owned();
         Self { kind, file: folder.to_owned(), position: None, offsets, why: why.into(), directory }
     }
 
-    /// The same, in a file.
     #[must_use]
     pub fn in_file(self, file: PathBuf) -> Self {
         Self { file, ..self }
     }
 
-    /// The same, at a position.
     #[must_use]
     pub fn at(self, position: u64) -> Self {
         Self { position: Some(position), ..self }
@@ -92,7 +88,7 @@ impl From<Damage> for StorageError {
     }
 }
 
-/// Whether the time index at `path` shows that its segment had records. Room for entries to come is zeros.
+/// Whether the time index at `path` shows that its segment had records. Preallocated space is zeros.
 pub(crate) fn has_entries(disk: &dyn Disk, path: &Path) -> bool {
     let mut timestamp = [0; 8];
     let read = disk.open(path, Access::Read).and_then(|file| file.read_at(&mut timestamp, 0));

@@ -1,7 +1,7 @@
-//! Files on their way out: renamed to `.deleted` (or a folder to `-delete`) at once, removed after
-//! `file.delete.delay.ms`, so that readers in flight come to their end.
+//! Delayed deletion. A file is renamed to `.deleted` (a directory to `-delete`) immediately, and removed after
+//! `file.delete.delay.ms` so that reads in progress can finish.
 //!
-//! The queue is in memory: whatever a stop leaves behind is removed at the next start.
+//! The queue is in memory; the next startup removes whatever a shutdown leaves behind.
 
 use std::path::PathBuf;
 
@@ -19,19 +19,19 @@ struct PendingDeletion {
     due_ms: i64,
 }
 
-/// See the module. One queue serves all logs of a log directory.
+/// One queue serves all logs of a log directory.
 #[derive(Debug, Default)]
 pub struct DeletionQueue {
     pending: Mutex<Vec<PendingDeletion>>,
 }
 
 impl DeletionQueue {
-    /// Puts a file in the queue that nobody finds under its name any more.
+    /// Queues a file that was already renamed.
     pub fn add_file(&self, path: PathBuf, due_ms: i64) {
         self.pending.lock().push(PendingDeletion { path, is_folder: false, due_ms });
     }
 
-    /// Renames the files of a segment, its producer snapshot among them, and puts them in the queue.
+    /// Renames and queues all files of a segment, including its producer snapshot.
     pub(super) fn add_segment(
         &self,
         location: &LogLocation,
@@ -41,7 +41,7 @@ impl DeletionQueue {
         self.add_files(location, base, &Suffix::ALL, due_ms)
     }
 
-    /// As [`Self::add_segment`], of the files with these suffixes.
+    /// Like [`Self::add_segment`], for the files with these suffixes.
     pub(super) fn add_files(
         &self,
         location: &LogLocation,
@@ -65,28 +65,24 @@ impl DeletionQueue {
         self.pending.lock().push(PendingDeletion { path, is_folder: true, due_ms });
     }
 
-    /// How many files and folders wait.
     #[must_use]
     pub fn len(&self) -> usize {
         self.pending.lock().len()
     }
 
-    /// Whether none waits.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// When the next one is due.
     #[must_use]
     pub fn next_due_ms(&self) -> Option<i64> {
         self.pending.lock().iter().map(|pending| pending.due_ms).min()
     }
 
-    /// Removes what is due at `now_ms`; returns how many that were. Blocks for as long as removing takes.
+    /// Removes the entries that are due and returns their number. Blocks on the disk.
     ///
-    /// # Errors
-    /// The first failure; the rest of what was due is then left for the next start.
+    /// Stops at the first error, and leaves the other due entries to the next startup.
     pub fn remove_due(&self, disk: &dyn Disk, now_ms: i64) -> Result<usize, StorageError> {
         let due: Vec<PendingDeletion> = {
             let mut pending = self.pending.lock();

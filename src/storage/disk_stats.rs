@@ -1,19 +1,17 @@
-//! What a disk has done so far, by kind of file: the rows that metrics and tests look at.
+//! I/O counters of a disk by kind of file, for metrics and tests.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
-/// What a file is for, by its name: the rows of [`DiskStats`].
+/// The kind of a file, derived from its name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FileKind {
     /// `.log` of a partition.
     Log,
-    /// `.log` of `__cluster_metadata`, which every start replays.
+    /// `.log` of `__cluster_metadata`, which every startup replays.
     MetadataLog,
     OffsetIndex,
-    /// `.timeindex`.
     TimeIndex,
-    /// `.txnindex`.
     TransactionIndex,
     Snapshot,
     /// Everything else: checkpoints, properties.
@@ -21,7 +19,6 @@ pub enum FileKind {
 }
 
 impl FileKind {
-    /// All kinds, in the order of the rows.
     pub const ALL: [Self; 7] = [
         Self::Log,
         Self::MetadataLog,
@@ -32,7 +29,6 @@ impl FileKind {
         Self::Other,
     ];
 
-    /// The kind of the file at `path`.
     #[must_use]
     pub fn of(path: &Path) -> Self {
         match path.extension().and_then(|extension| extension.to_str()) {
@@ -53,7 +49,7 @@ impl FileKind {
     }
 }
 
-/// Counts of one [`FileKind`]. Ranges handed out as [`super::disk::Region::File`] are read by others and not counted.
+/// Counters of one [`FileKind`]. Ranges handed out as [`super::disk::Region::File`] are not counted as reads.
 #[derive(Debug, Default)]
 pub struct KindStats {
     /// Bytes read, mapped files not included.
@@ -64,22 +60,20 @@ pub struct KindStats {
     pub opens: AtomicU64,
 }
 
-/// What a disk did since it was made.
+/// Counters since the disk was created.
 #[derive(Debug, Default)]
 pub struct DiskStats {
     kinds: [KindStats; FileKind::ALL.len()],
-    /// Files that are open now. Ranges of them that are being sent are not counted.
+    /// Files that are open only for a region being sent are not counted.
     pub(super) open_files: AtomicUsize,
 }
 
 impl DiskStats {
-    /// The row of `kind`.
     #[must_use]
     pub fn of(&self, kind: FileKind) -> &KindStats {
         &self.kinds[kind as usize]
     }
 
-    /// How many files are open now.
     #[must_use]
     pub fn open_files(&self) -> usize {
         self.open_files.load(Ordering::Relaxed)

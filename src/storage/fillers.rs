@@ -1,9 +1,9 @@
-//! Empty batches that hold offsets whose records are lost.
+//! Empty batches that cover the offsets of lost records.
 
 use klamm_record::{BATCH_HEADER_SIZE, BatchHeader, LOG_OVERHEAD, NO_SEQUENCE, NO_TIMESTAMP, empty_batch};
 use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
-/// Batches without records, as the cleaner leaves them, for `first` to `last`: one for each epoch.
+/// Empty batches for `first` to `last`, one per leader epoch, in the form that the cleaner leaves.
 pub(crate) fn fillers(
     first: Offset,
     last: Offset,

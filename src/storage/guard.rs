@@ -1,9 +1,9 @@
-//! A disk that stops for good at its first failed write: what a sync that failed has lost is unknown, so
-//! nothing may be acknowledged on that directory afterwards (KAFKA-10778, and PostgreSQL's fsync lesson).
+//! Takes a log directory offline at its first failed write. What a failed sync lost is unknown, so nothing may be
+//! acknowledged on that directory afterward (KAFKA-10778, and PostgreSQL's "fsyncgate").
 //!
-//! Every log of one log directory shares one [`GuardedDisk`]. Once a write, sync, rename or removal has failed,
-//! or a read has met EIO, every call answers [`DirectoryOffline`]; nothing is tried again. Regions that were
-//! handed out stay readable.
+//! All logs of a log directory share one [`GuardedDisk`]. After a failed write, sync, rename or removal, or a read that
+//! returned EIO, every call fails with [`DirectoryOffline`] and nothing is retried. Regions that were already handed
+//! out stay readable.
 
 use std::io;
 use std::io::IoSlice;
@@ -17,7 +17,7 @@ use super::disk::{
 use super::error::DirectoryOffline;
 use super::reserved_space::SpaceBudget;
 
-/// Whether a log directory still works, shared by everything in it.
+/// Whether a log directory is online. Shared by all of its files.
 #[derive(Debug)]
 pub struct DirectoryHealth {
     directory: PathBuf,
@@ -35,7 +35,7 @@ impl DirectoryHealth {
         self.failure.get()
     }
 
-    /// Takes the directory offline. The first reason stays.
+    /// Takes the directory offline. Only the first reason is retained.
     pub fn fail(&self, why: &str) {
         let offline = DirectoryOffline { directory: self.directory.clone(), why: why.to_owned() };
         if self.failure.set(offline).is_ok() {
@@ -50,13 +50,13 @@ impl DirectoryHealth {
         }
     }
 
-    /// Runs what changes the disk; its failure is the directory's.
+    /// Runs a modifying operation. Any error takes the directory offline.
     fn write_op<T>(&self, what: &str, path: &Path, op: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
         self.check()?;
         op().inspect_err(|error| self.fail(&format!("{what} {}: {error}", path.display())))
     }
 
-    /// Runs what only reads; only a device error is the directory's failure.
+    /// Runs a read-only operation. Only EIO takes the directory offline.
     fn read_op<T>(&self, what: &str, path: &Path, op: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
         self.check()?;
         op().inspect_err(|error| {
@@ -75,13 +75,11 @@ pub struct GuardedDisk {
 }
 
 impl GuardedDisk {
-    /// Guards `directory` on `inner`.
     #[must_use]
     pub fn new(inner: Arc<dyn Disk>, directory: &Path) -> Arc<Self> {
         Arc::new(Self { inner, health: DirectoryHealth::new(directory), budget: SpaceBudget::default() })
     }
 
-    /// The state shared with every file opened through this disk.
     #[must_use]
     pub fn health(&self) -> &Arc<DirectoryHealth> {
         &self.health

@@ -1,13 +1,13 @@
-//! What the offset index and the time index share: fixed-size entries in a file that only grows at its end.
+//! The common part of the offset index and the time index: an append-only file of fixed-size entries.
 //!
 //! ```text
 //! active: | entry | entry | … | entry | 0 0 0 … preallocated to segment.index.bytes … 0 |
-//!                      ^ the newest entries are kept in memory, older ones are read a block at a time
-//! sealed: | entry | entry | … | entry |      cut to its entries, and mapped at the first look-up
+//!                      ^ the newest entries are cached in memory, older ones are read a block at a time
+//! sealed: | entry | entry | … | entry |      trimmed to its entries, and mapped at the first lookup
 //! ```
-//! The newest entries of a long index are written several at a time: a write for each would double the system calls of an
-//! append. Another process that reads the file meanwhile begins a few batches earlier. After an unclean stop indexes are
-//! made anew from the log, so that nothing here has to survive a power cut but sealed files, which a flush syncs.
+//! A long index writes its newest entries in groups, because one write per entry would double the system calls of an
+//! append. Another process that reads the file in between starts its scan a few batches earlier. Recovery rebuilds
+//! indexes after an unclean shutdown, so only sealed files must be durable; a flush syncs them.
 
 use std::cell::RefCell;
 use std::io;
@@ -16,13 +16,13 @@ use std::sync::{Arc, OnceLock};
 
 use super::disk::{DiskFile, Mapped};
 
-/// The newest entries that an active index keeps in memory, at most; half of them after a trim.
+/// The most entries that an active index caches; the older half is evicted at this limit.
 const TAIL_ENTRIES_MAX: u32 = 1_024;
 
-/// How many entries of an active index are read at once.
+/// Entries per read of an active index.
 const BLOCK_ENTRIES: u32 = 512;
 
-/// The file lacks at most this part of the entries, and at most so many: they are all in the tail.
+/// At most 1/16 of the entries, and at most 32, are unwritten. All of them are in the tail.
 const UNWRITTEN_PART: u32 = 16;
 const UNWRITTEN_MAX: u32 = 32;
 
@@ -33,29 +33,29 @@ pub(super) struct IndexFile<const N: usize> {
     entries: u32,
     /// How many of the newest entries are not in the file yet.
     unwritten: u32,
-    /// Length of the file as we left it: more than the entries while preallocated.
+    /// The length of the file, including preallocated space.
     file_len: u64,
     /// Entries from `entries - tail.len() / N` on.
     tail: Vec<u8>,
-    /// The first entry of each block, once somebody has looked before the tail: a reader that is behind then finds its
-    /// place with one read.
+    /// The first entry of each block, loaded at the first lookup before the tail. A lagging consumer's lookup then
+    /// takes one read.
     marks: OnceLock<Vec<[u8; N]>>,
-    /// The first slot and the entries of the block that was read last: a reader that is behind stays in it for megabytes.
+    /// The first slot and the entries of the last block read. A lagging consumer stays within it for megabytes.
     block: RefCell<(u32, Vec<[u8; N]>)>,
     map: OnceLock<Mapped>,
     sealed: bool,
 }
 
 impl<const N: usize> IndexFile<N> {
-    /// An empty index on `file`, whatever the file held.
+    /// Truncates `file` and starts an empty index.
     pub(super) fn empty(file: Arc<dyn DiskFile>) -> io::Result<Self> {
         file.set_len(0)?;
         Ok(Self::over(file, 0, 0, false))
     }
 
-    /// Takes over what `file` holds. `None` where its length is no multiple of an entry: not an index.
+    /// Loads an existing index; `None` if its length is not a multiple of the entry size.
     ///
-    /// A file that ends in zeros was preallocated and not cut: only the entries before the zeros count.
+    /// Trailing zeros are preallocated space that was not trimmed, and are ignored.
     pub(super) fn load(file: Arc<dyn DiskFile>, sealed: bool) -> io::Result<Option<Self>> {
         let file_len = file.len()?;
         let Ok(slots) = u32::try_from(file_len / N as u64) else { return Ok(None) };
@@ -88,9 +88,9 @@ impl<const N: usize> IndexFile<N> {
         }
     }
 
-    /// The number of entries in front of the zeros: entries grow, so that zeros stand only at the end.
+    /// The number of entries before the zeros. Entries increase, so zeros occur only at the end.
     fn first_zero(&self) -> io::Result<u32> {
-        // Most often the file was only just made.
+        // Usually the file was just created.
         if self.get(0)? == [0; N] {
             return Ok(0);
         }
@@ -129,7 +129,7 @@ impl<const N: usize> IndexFile<N> {
         self.entries - (self.tail.len() / N) as u32
     }
 
-    /// Entry `slot`, below [`Self::entries`].
+    /// `slot` must be below [`Self::entries`].
     pub(super) fn get(&self, slot: u32) -> io::Result<[u8; N]> {
         assert!(slot < self.entries, "slot {slot} of {}", self.entries);
         let mut entry = [0; N];
@@ -153,7 +153,7 @@ impl<const N: usize> IndexFile<N> {
         entries.get(slot.checked_sub(*first)? as usize).copied()
     }
 
-    /// Whether [`Self::last_slot_where`] would look at the tail alone.
+    /// Whether [`Self::last_slot_where`] needs only the cached tail.
     pub(super) fn is_in_tail(&self, fits: impl Fn(&[u8; N]) -> bool) -> bool {
         self.tail_start() == 0 || self.tail.first_chunk().is_some_and(fits)
     }
@@ -170,10 +170,10 @@ impl<const N: usize> IndexFile<N> {
         self.entries.checked_sub(1).map(|slot| self.get(slot)).transpose()
     }
 
-    /// The last slot whose entry satisfies `fits`, which must hold for a front part and for no other.
+    /// Binary search for the last entry that satisfies `fits`, which must be true for a prefix of the entries.
     pub(super) fn last_slot_where(&self, fits: impl Fn(&[u8; N]) -> bool) -> io::Result<Option<u32>> {
         let (mut low, mut high) = (0, self.entries);
-        // Most look-ups are near the end: when the tail's first entry fits, nothing before it is read.
+        // Most lookups are near the end, and need nothing before the tail.
         let tail_start = self.tail_start();
         if tail_start > 0 && tail_start < self.entries {
             if fits(&self.get(tail_start)?) {
@@ -196,7 +196,7 @@ impl<const N: usize> IndexFile<N> {
         Ok(low.checked_sub(1))
     }
 
-    /// The same of an active index, among the slots below `end`, none of which is in the tail.
+    /// The search of an active index among the slots below `end`, which all precede the tail.
     fn last_slot_in_file(&self, end: u32, fits: impl Fn(&[u8; N]) -> bool) -> io::Result<Option<u32>> {
         let marks = self.marks()?;
         let Some(block) = marks.partition_point(&fits).checked_sub(1) else { return Ok(None) };
@@ -223,7 +223,7 @@ impl<const N: usize> IndexFile<N> {
         Ok(self.marks.get_or_init(|| marks))
     }
 
-    /// Adds an entry; the file is preallocated to `preallocated_len` first where it is shorter.
+    /// Appends an entry, after extending the file to `preallocated_len` if it is shorter.
     pub(super) fn push(&mut self, entry: &[u8; N], preallocated_len: u64) -> io::Result<()> {
         assert!(!self.sealed, "cannot append to a sealed index");
         if self.file_len < preallocated_len {
@@ -245,9 +245,9 @@ impl<const N: usize> IndexFile<N> {
         Ok(())
     }
 
-    /// Gives the file the entries that it lacks.
+    /// Writes the buffered entries.
     pub(super) fn write_out(&mut self) -> io::Result<()> {
-        // A write that failed is not repeated: its directory is offline.
+        // A failed write is not retried: its directory is offline.
         let count = std::mem::take(&mut self.unwritten);
         if count > 0 {
             let bytes = &self.tail[self.tail.len() - count as usize * N..];
@@ -257,7 +257,7 @@ impl<const N: usize> IndexFile<N> {
         Ok(())
     }
 
-    /// Keeps the first `entries` entries; the file stays open for more.
+    /// Retains the first `entries` entries, and makes the index active again.
     pub(super) fn truncate(&mut self, entries: u32) -> io::Result<()> {
         assert!(entries <= self.entries, "truncation cannot grow an index");
         self.write_out()?;
@@ -268,7 +268,7 @@ impl<const N: usize> IndexFile<N> {
         self.fill_tail()
     }
 
-    /// Leaves all entries in the file, and nothing else.
+    /// Writes the buffered entries and removes the preallocated space.
     pub(super) fn trim_to_valid_size(&mut self) -> io::Result<()> {
         self.write_out()?;
         let len = u64::from(self.entries) * N as u64;
@@ -279,7 +279,7 @@ impl<const N: usize> IndexFile<N> {
         Ok(())
     }
 
-    /// Cuts the file to its entries and takes no more of them.
+    /// Trims the file and makes the index read-only.
     pub(super) fn seal(&mut self) -> io::Result<()> {
         self.trim_to_valid_size()?;
         self.sealed = true;

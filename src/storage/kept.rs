@@ -1,4 +1,4 @@
-//! `.kept` files: bytes that are taken out of a log stay beside it, under a name that no broker reads or removes.
+//! `.kept` files: bytes removed from a log are saved next to it, under a name that no broker reads or deletes.
 
 use std::io;
 use std::io::IoSlice;
@@ -7,19 +7,17 @@ use std::path::{Path, PathBuf};
 
 use super::disk::{Access, Disk, DiskFile};
 
-/// Ends the name of such a file.
 pub(crate) const KEPT_SUFFIX: &str = ".kept";
-/// How much is copied at once.
 const PIECE_BYTES: u64 = 1 << 20;
 
-/// `path` with more behind its name.
+/// Appends `suffix` to the file name.
 pub(crate) fn suffixed(path: &Path, suffix: &str) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(suffix);
     name.into()
 }
 
-/// Copies a range of the file at `path` into a `.kept` file, which is on disk when this returns.
+/// Durably copies a range of the file at `path` into a `.kept` file.
 pub(crate) fn save_range(
     disk: &dyn Disk,
     file: &dyn DiskFile,
@@ -34,7 +32,7 @@ pub(crate) fn save_range(
     Ok(kept)
 }
 
-/// Renames a file to a `.kept` name; `None` where there is no file.
+/// Returns the new path, or `None` if the file is missing.
 pub(crate) fn rename_to_kept(disk: &dyn Disk, path: &Path) -> io::Result<Option<PathBuf>> {
     if disk.stat(path)?.is_none() {
         return Ok(None);
@@ -55,7 +53,7 @@ fn unused_name(disk: &dyn Disk, path: &Path) -> io::Result<PathBuf> {
     Ok(kept)
 }
 
-/// Copies a range of one file to position `at` of another; returns the position behind the copy.
+/// Copies a range of one file to position `at` of another, and returns the position after the copy.
 pub(crate) fn copy(
     from: &dyn DiskFile,
     range: Range<u64>,

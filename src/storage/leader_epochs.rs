@@ -1,8 +1,8 @@
-//! Which leader epoch began at which offset: what decides how far a replica's log agrees with its leader's
-//! (KIP-101, KIP-279). Kept in memory; `leader-epoch-checkpoint` is replaced whole, synced before it is renamed
-//! (KAFKA-16541), at every change.
+//! The leader epoch cache (Kafka's `LeaderEpochFileCache`): the start offset of each leader epoch, which determines
+//! where a replica's log diverges from its leader's (KIP-101, KIP-279).
 //!
-//! Both columns grow from entry to entry.
+//! Epochs and offsets both increase. `leader-epoch-checkpoint` is always replaced whole, and synced before the rename
+//! (KAFKA-16541).
 
 use klamm_types::{LeaderEpoch, Offset};
 
@@ -16,24 +16,22 @@ pub struct LeaderEpochs {
     entries: Vec<(LeaderEpoch, Offset)>,
 }
 
-/// What the answer to OffsetForLeaderEpoch says: the largest epoch that is not younger than the one asked
-/// for, and where it ended.
+/// The result of OffsetForLeaderEpoch: the largest epoch at or below the requested one, and its end offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EpochEnd {
-    /// -1 where nothing is known.
+    /// -1 if unknown.
     pub epoch: LeaderEpoch,
-    /// The offset after the epoch's last; -1 where nothing is known.
+    /// The offset after the epoch's last record; -1 if unknown.
     pub end_offset: Offset,
 }
 
 impl EpochEnd {
-    /// Nothing is known.
     pub const UNKNOWN: Self = Self { epoch: LeaderEpoch::UNKNOWN, end_offset: Offset::UNKNOWN };
 }
 
 impl LeaderEpochs {
-    /// Reads the checkpoint. One that is torn or unordered counts as missing, with `false`: its entries stand
-    /// in the batches too, and recovery finds them there.
+    /// Reads the checkpoint. A torn or unordered one yields an empty cache and `false`; recovery then rebuilds it from
+    /// the batches.
     pub(super) fn load(location: &LogLocation) -> Result<(Self, bool), StorageError> {
         let path = location.named(LEADER_EPOCH_FILE);
         let bytes = read_small(&*location.disk, &path).map_err(StorageError::io("read", &path))?;
@@ -52,20 +50,18 @@ impl LeaderEpochs {
         }
     }
 
-    /// Replaces the checkpoint.
     pub(super) fn store(&self, location: &LogLocation) -> Result<(), StorageError> {
         let path = location.named(LEADER_EPOCH_FILE);
         let bytes = render_epochs(self.entries.iter().copied());
         replace_file(&*location.disk, &path, &bytes).map_err(StorageError::io("replace", &path))
     }
 
-    /// The epochs and where they began.
+    /// Each epoch with its start offset.
     #[must_use]
     pub fn entries(&self) -> &[(LeaderEpoch, Offset)] {
         &self.entries
     }
 
-    /// The youngest epoch.
     #[must_use]
     pub fn latest(&self) -> Option<LeaderEpoch> {
         self.entries.last().map(|(epoch, _)| *epoch)
@@ -78,7 +74,7 @@ impl LeaderEpochs {
         after.checked_sub(1).map(|index| self.entries[index].0)
     }
 
-    /// The largest epoch known that is not younger than `requested`, and where it ended (KIP-279).
+    /// The largest known epoch at or below `requested`, and its end offset (KIP-279).
     #[must_use]
     pub fn end_of(&self, requested: LeaderEpoch, log_end_offset: Offset) -> EpochEnd {
         if requested == LeaderEpoch::UNKNOWN {
@@ -95,7 +91,7 @@ impl LeaderEpochs {
         }
     }
 
-    /// Notes that `epoch` begins at `start`; what contradicts it is dropped. `true` where that changed anything.
+    /// Records that `epoch` starts at `start`, and removes conflicting entries. Returns whether anything changed.
     pub(super) fn assign(&mut self, epoch: LeaderEpoch, start: Offset) -> bool {
         if epoch.0 < 0 || start.0 < 0 {
             return false;
@@ -103,7 +99,7 @@ impl LeaderEpochs {
         if self.entries.last().is_some_and(|last| last.0 == epoch && last.1 <= start) {
             return false;
         }
-        // An epoch that wrote nothing gives way to the next one at the same offset: nothing contradicts that.
+        // An epoch without records is replaced by the next one at the same offset, which is not a conflict.
         let contradicts = |entry: &&(LeaderEpoch, Offset)| entry.0 >= epoch || entry.1 > start;
         let dropped = self.entries.iter().filter(contradicts).count();
         if dropped > 0 {
@@ -114,13 +110,12 @@ impl LeaderEpochs {
         true
     }
 
-    /// Notes that `epoch` begins at `start`, unless one as young is known already; what contradicts it is dropped.
-    /// `true` where that changed anything.
+    /// Like `assign`, but does nothing unless `epoch` is newer than the latest one.
     pub fn assign_if_younger(&mut self, epoch: LeaderEpoch, start: Offset) -> bool {
         self.latest().is_none_or(|latest| latest < epoch) && self.assign(epoch, start)
     }
 
-    /// Puts `earlier` in front, which begin before the first of these; the last of them may be the first of these.
+    /// Prepends entries that start before the first entry here. The last of them may have the same epoch as that entry.
     pub(super) fn prepend(&mut self, earlier: Self) {
         let Self { mut entries } = earlier;
         let known = std::mem::take(&mut self.entries);
@@ -129,7 +124,7 @@ impl LeaderEpochs {
         self.entries = entries;
     }
 
-    /// Drops the epochs that begin at `end` or behind it. `true` where there were any.
+    /// Removes the epochs that start at or after `end`. Returns whether there were any.
     pub fn truncate_from_end(&mut self, end: Offset) -> bool {
         let keep = self.entries.partition_point(|(_, start)| *start < end);
         let changed = keep < self.entries.len();
@@ -137,7 +132,7 @@ impl LeaderEpochs {
         changed
     }
 
-    /// Drops what lies before `start`; the epoch that holds `start` then begins there.
+    /// Removes the epochs before `start`, and moves the start of the epoch that contains it to `start`.
     pub(super) fn truncate_from_start(&mut self, start: Offset) -> bool {
         let after = self.entries.partition_point(|(_, begin)| *begin <= start);
         let Some(holder) = after.checked_sub(1) else { return false };
@@ -149,7 +144,6 @@ impl LeaderEpochs {
         true
     }
 
-    /// Drops everything.
     pub(super) fn clear(&mut self) -> bool {
         let changed = !self.entries.is_empty();
         self.entries.clear();

@@ -1,13 +1,13 @@
-//! Partitions on disk, in Kafka's own formats.
+//! Partition logs on disk, in Kafka's file formats.
 //!
-//! [`LogDirectories`] finds, locks and plans; [`Log`] is one partition: batches in segments, with indexes,
-//! producer state and leader epochs beside them. All of it is synchronous and has no threads, no clock and no
-//! lock of its own; system calls are in [`disk`] alone, behind a seam that a hostile disk can take.
+//! [`LogDirectories`] finds and locks the log directories. [`Log`] is one partition: segments, indexes, producer state
+//! and leader epochs. The crate is synchronous, and has no threads, clock or log lock of its own. All system calls go
+//! through [`disk`], which tests replace with a fault-injecting disk.
 //!
-//! What it promises: a batch that `append` has taken survives a killed process, one below
-//! [`Log::flushed_offset`] a power cut; a read never shows half of either. After a failed write nothing more is
-//! taken on that directory. What a crash leaves is mended at the next open, without asking; what no crash
-//! explains is logged, and costs no intact batch.
+//! Guarantees: an appended batch survives a killed process, and a batch below [`Log::flushed_offset`] survives a power
+//! failure. A read never returns a partially written batch. After a failed write, the log directory accepts nothing
+//! more. Recovery repairs the effects of a crash automatically; other damage is logged, and no intact batch is lost to
+//! it.
 
 pub mod checkpoint;
 pub mod cleaner;

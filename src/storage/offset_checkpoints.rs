@@ -1,8 +1,8 @@
-//! The four offset checkpoints of one log directory: what they say of each log in it.
+//! The four offset checkpoints of a log directory.
 //!
-//! They are written from [`LogPoint`]s, which were taken a moment before. A log that is created or cut first takes back
-//! what they say of it: the next recovery would begin above batches that were never synced. From then on no point from
-//! before the cut counts ([`Generation`]).
+//! They are written from [`LogCheckpoint`]s collected shortly before. A log that is created or truncated first removes
+//! or lowers its entries; otherwise the next recovery would start above unsynced batches. Values collected before the
+//! truncation are then ignored ([`Generation`]).
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -20,7 +20,7 @@ use super::disk::{Disk, read_small, replace_file};
 use super::error::StorageError;
 use super::log::Log;
 
-/// The time between two cuts of a log. What was learned of the log in one of them says nothing of it in the next.
+/// The period between two truncations of a log. Offsets observed in one generation are invalid in the next.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Generation {
     latest: Arc<AtomicU64>,
@@ -28,17 +28,17 @@ pub(super) struct Generation {
 }
 
 impl Generation {
-    /// The log is about to be cut: every clone has ended.
+    /// Called before a truncation; ends every clone.
     pub(super) fn advance(&mut self) {
         self.number = self.latest.fetch_add(1, Ordering::AcqRel) + 1;
     }
 
-    /// Whether the log has been cut since.
+    /// Whether the log has been truncated since.
     pub(super) fn has_ended(&self) -> bool {
         self.latest.load(Ordering::Acquire) != self.number
     }
 
-    /// Whether the log was never cut.
+    /// Whether the log was never truncated.
     pub(super) fn is_first(&self) -> bool {
         self.number == 0
     }
@@ -52,24 +52,23 @@ impl PartialEq for Generation {
 
 impl Eq for Generation {}
 
-/// The offsets of one log that checkpoints hold.
+/// The offsets of one log that are checkpointed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogPoint {
     pub partition: TopicPartition,
-    /// In which log directory.
+    /// The log directory.
     pub directory: Arc<PathBuf>,
     pub recovery_point: Offset,
     pub high_watermark: Offset,
-    /// The log start offset, where the first segment's name does not say it, or segments before it may be back
-    /// after a power cut.
+    /// Set if the log starts after its first segment's base offset, or if a power failure could restore earlier
+    /// segments.
     pub log_start_offset: Option<Offset>,
-    /// How far the log is clean, where it was ever cleaned.
+    /// Set if the log was ever cleaned.
     pub cleaner_point: Option<Offset>,
     generation: Generation,
 }
 
 impl Log {
-    /// What the checkpoints should say of this log.
     #[must_use]
     pub fn point(&self) -> LogPoint {
         let start = self.log_start_offset();
@@ -87,23 +86,19 @@ impl Log {
     }
 }
 
-/// One of the four checkpoints that a broker writes from its logs.
+/// The kinds of offset checkpoint.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Checkpoint {
-    /// Where recovery begins after a crash.
     RecoveryPoint,
     HighWatermark,
     LogStartOffset,
-    /// How far compacted logs are clean.
     Cleaner,
 }
 
 impl Checkpoint {
-    /// All four.
     pub const ALL: [Self; 4] =
         [Self::RecoveryPoint, Self::HighWatermark, Self::LogStartOffset, Self::Cleaner];
 
-    /// Its file.
     #[must_use]
     pub fn file_name(self) -> &'static str {
         match self {
@@ -124,14 +119,14 @@ impl Checkpoint {
     }
 }
 
-/// In order.
+/// Sorted by partition.
 type Offsets = Vec<(TopicPartition, Offset)>;
 
-/// See the module. Logs that lie in no log directory have an empty one.
+/// Logs outside any log directory use an empty instance.
 #[derive(Debug, Default)]
 pub struct OffsetCheckpoints {
     directory: Arc<PathBuf>,
-    /// What the files hold; those that are missing or damaged are not among them.
+    /// The content of the files, except missing or malformed ones.
     written: Mutex<BTreeMap<Checkpoint, Offsets>>,
 }
 
@@ -143,7 +138,7 @@ impl OffsetCheckpoints {
             let bytes = read_small(disk, &path).map_err(StorageError::io("read", &path))?;
             match bytes.as_deref().map(parse_offsets) {
                 Some(Ok(offsets)) => drop(written.insert(kind, offsets.into_iter().collect())),
-                // Recovery then begins earlier.
+                // Recovery then starts earlier.
                 Some(Err(error)) => {
                     tracing::warn!(path = %path.display(), %error, "the checkpoint is malformed and ignored");
                 }
@@ -158,18 +153,16 @@ impl OffsetCheckpoints {
         self.written.lock().contains_key(&kind)
     }
 
-    /// The log directory that they speak of.
     pub(super) fn directory(&self) -> &Arc<PathBuf> {
         &self.directory
     }
 
-    /// What a checkpoint says of a log.
     pub(super) fn offset(&self, kind: Checkpoint, partition: &TopicPartition) -> Option<Offset> {
         let written = self.written.lock();
         find(written.get(&kind)?, partition).map(|(_, offset)| offset)
     }
 
-    /// Replaces one checkpoint with what `points` say; those of other directories are passed over.
+    /// Replaces one checkpoint file. Entries of other log directories are ignored.
     pub(super) fn write(
         &self,
         disk: &dyn Disk,
@@ -180,7 +173,7 @@ impl OffsetCheckpoints {
         let before = written.get(&kind);
         let offsets = points.iter().filter(|point| point.directory == self.directory).filter_map(|point| {
             let offset = match point.generation.has_ended() {
-                // What the cut has left of the checkpoint holds.
+                // Keep the value that the truncation wrote.
                 true => find(before?, &point.partition).map(|(_, offset)| offset),
                 false => kind.offset(point),
             };
@@ -191,7 +184,8 @@ impl OffsetCheckpoints {
         self.replace(disk, &mut written, kind, offsets)
     }
 
-    /// Forgets logs that are created or emptied: what was said of them, or of others of their names, is wrong now.
+    /// Removes the entries of logs that are being created or fully truncated. They may be left from a deleted topic of
+    /// the same name.
     pub(super) fn forget(&self, disk: &dyn Disk, partitions: &[TopicPartition]) -> Result<(), StorageError> {
         let mut written = self.written.lock();
         for kind in Checkpoint::ALL {
@@ -209,7 +203,7 @@ impl OffsetCheckpoints {
         Ok(())
     }
 
-    /// Takes over what `source` says of a log that is about to move here from there.
+    /// Copies the entries of a log that is about to move here from `source`.
     pub(super) fn copy_entries(
         &self,
         disk: &dyn Disk,
@@ -227,7 +221,7 @@ impl OffsetCheckpoints {
         Ok(())
     }
 
-    /// Removes the files of a directory that holds no logs any more.
+    /// Removes the checkpoint files, once the directory has no logs.
     pub(super) fn remove(&self, disk: &dyn Disk) -> Result<(), StorageError> {
         for kind in std::mem::take(&mut *self.written.lock()).into_keys() {
             let path = self.directory.join(kind.file_name());
@@ -236,7 +230,7 @@ impl OffsetCheckpoints {
         Ok(())
     }
 
-    /// Takes back what is said of a log beyond `offset`, where its end is about to be cut off.
+    /// Lowers a log's entries to `offset` before it is truncated.
     pub(super) fn lower(
         &self,
         disk: &dyn Disk,
@@ -256,7 +250,7 @@ impl OffsetCheckpoints {
         Ok(())
     }
 
-    /// On disk when this returns. Nothing is written where nothing has changed.
+    /// Durable on return. Skips the write if nothing changed.
     fn replace(
         &self,
         disk: &dyn Disk,
@@ -269,7 +263,7 @@ impl OffsetCheckpoints {
         }
         let path = self.directory.join(kind.file_name());
         if kind == Checkpoint::Cleaner && offsets.is_empty() {
-            // Where nothing was ever cleaned, there is no such file.
+            // The file does not exist until a log is cleaned.
             let there = disk.stat(&path).map_err(StorageError::io("stat", &path))?;
             if there.is_none() {
                 return Ok(());
@@ -282,7 +276,7 @@ impl OffsetCheckpoints {
     }
 }
 
-/// Where a checkpoint has a log, and what it says of it.
+/// The index and offset of a partition's entry.
 fn find(offsets: &Offsets, partition: &TopicPartition) -> Option<(usize, Offset)> {
     let at = offsets.binary_search_by(|(known, _)| known.cmp(partition)).ok()?;
     Some((at, offsets[at].1))

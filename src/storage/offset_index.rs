@@ -1,9 +1,9 @@
-//! `.index`: from an offset to a position in the log that is not behind it.
+//! The offset index (`.index`): maps an offset to a position in the log at or before its batch.
 //!
 //! ```text
-//! entry: | relative offset i32 | position i32 |   relative to the segment's base; both grow
+//! entry: | relative offset i32 | position i32 |   relative to the segment's base offset; both increase
 //! ```
-//! An entry stands for the **last** offset of a batch and points to where that batch begins.
+//! An entry has the **last** offset of a batch and the position where that batch starts.
 
 use std::io;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ pub(super) struct OffsetIndex {
     file: IndexFile<ENTRY_SIZE>,
 }
 
-/// One entry, absolute.
+/// An entry with an absolute offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct OffsetEntry {
     pub(super) offset: Offset,
@@ -33,7 +33,7 @@ impl OffsetIndex {
         Ok(Self { base, file: IndexFile::empty(file)? })
     }
 
-    /// `None` where the file cannot be the index of a log of `log_size` bytes.
+    /// Returns `None` if the file cannot be the index of a log of `log_size` bytes.
     pub(super) fn load(
         base: Offset,
         file: Arc<dyn DiskFile>,
@@ -70,7 +70,7 @@ impl OffsetIndex {
         Ok(self.file.last()?.map(|entry| self.parse(&entry)))
     }
 
-    /// Where to begin reading for `target`: position of the last entry at or below it, else 0.
+    /// The position of the last entry at or below `target`, or 0.
     pub(super) fn lookup(&self, target: Offset) -> io::Result<u64> {
         let Ok(relative) = u32::try_from(target - self.base) else {
             let behind_all = target > self.base;
@@ -80,12 +80,12 @@ impl OffsetIndex {
         slot.map_or(Ok(0), |slot| Ok(split(&self.file.get(slot)?).1.into()))
     }
 
-    /// Whether [`Self::lookup`] finds `target` without the file.
+    /// Whether [`Self::lookup`] needs no I/O for `target`.
     pub(super) fn is_in_memory(&self, target: Offset) -> bool {
         self.file.is_in_tail(|entry| self.parse(entry).offset <= target)
     }
 
-    /// The last entry whose batch begins before `position`, and the first whose batch does not.
+    /// The last entry before `position`, and the first at or after it.
     pub(super) fn around(&self, position: u64) -> io::Result<[Option<OffsetEntry>; 2]> {
         let before = self.file.last_slot_where(|entry| u64::from(split(entry).1) < position)?;
         let after = Some(before.map_or(0, |slot| slot + 1)).filter(|slot| *slot < self.file.entries());
@@ -103,7 +103,7 @@ impl OffsetIndex {
         self.file.push(&entry, index_bytes / ENTRY_SIZE as u64 * ENTRY_SIZE as u64)
     }
 
-    /// Drops the entries for `offset` and what follows it.
+    /// Removes the entries at or after `offset`.
     pub(super) fn truncate_to(&mut self, offset: Offset) -> io::Result<()> {
         let relative = offset - self.base;
         let last = self.file.last_slot_where(|entry| i64::from(split(entry).0) < relative)?;

@@ -1,25 +1,25 @@
-//! The settings a log acts on, in the units it needs them; a topic's configuration is turned into these.
+//! The settings of a log (Kafka's `LogConfig`), derived from its topic's configuration.
 
 use klamm_config::TopicConfig;
 use klamm_types::random;
 
-/// Settings of one log. `set_options` changes all of them on a live log, but `preallocate` and
-/// `segment_index_bytes`, which act from the next segment on.
+/// `Log::set_options` applies changes immediately, except `preallocate` and `segment_index_bytes`, which take effect
+/// with the next segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LogOptions {
-    /// `segment.bytes`: a segment is rolled before it would grow beyond this.
+    /// `segment.bytes`: a segment is rolled before it would exceed this size.
     pub segment_bytes: u64,
-    /// `segment.ms`: and when a batch is this much younger than the segment's first.
+    /// `segment.ms`: a segment is rolled when a batch is this much newer than its first batch.
     pub segment_ms: i64,
-    /// `segment.jitter.ms`: up to this much earlier, drawn for each segment.
+    /// `segment.jitter.ms`: the most that is randomly subtracted from `segment_ms`, per segment.
     pub segment_jitter_ms: i64,
-    /// `segment.index.bytes`: the size an active index is preallocated to, and may not outgrow.
+    /// `segment.index.bytes`: the preallocated and maximum size of an active index.
     pub segment_index_bytes: u64,
-    /// `index.interval.bytes`: an index entry about every so many bytes.
+    /// `index.interval.bytes`: the approximate distance between index entries.
     pub index_interval_bytes: u64,
-    /// `preallocate`: new `.log` files get `segment_bytes` at once.
+    /// `preallocate`: new `.log` files are created with a length of `segment_bytes`.
     pub preallocate: bool,
-    /// `flush.messages`: an append that makes so many offsets unflushed waits for the disk.
+    /// `flush.messages`: the acknowledgement waits for a flush once this many offsets are unflushed.
     pub flush_messages: i64,
     /// `flush.ms`: unflushed batches are flushed after this.
     pub flush_ms: i64,
@@ -27,14 +27,14 @@ pub struct LogOptions {
     pub retention_ms: i64,
     /// `retention.bytes`; -1 sets no limit.
     pub retention_bytes: i64,
-    /// Whether `cleanup.policy` holds `delete`: only then age and size delete. Below the log start offset
-    /// segments are always deleted.
+    /// Whether `cleanup.policy` includes `delete`, which enables retention by time and size. Segments below the log
+    /// start offset are always deleted.
     pub delete_old_segments: bool,
-    /// Whether `cleanup.policy` holds `compact`: the cleaner leaves holes between segments, which recovery
-    /// otherwise takes for losses.
+    /// Whether `cleanup.policy` includes `compact`. The cleaner leaves gaps between segments, which recovery otherwise
+    /// treats as data loss.
     pub compact: bool,
-    /// Whether other brokers have replicas. Recovery then truncates at any damage, for the leader has the rest; an only
-    /// copy keeps every intact batch.
+    /// Whether other brokers have replicas. If so, recovery truncates at any damage, because the leader has the rest.
+    /// An unreplicated log retains every intact batch.
     pub is_replicated: bool,
     /// `file.delete.delay.ms`: how long files stay under their `.deleted` name.
     pub file_delete_delay_ms: i64,
@@ -43,7 +43,6 @@ pub struct LogOptions {
 }
 
 impl LogOptions {
-    /// A topic's settings, and the broker's `producer.id.expiration.ms`.
     #[must_use]
     pub fn new(topic: &TopicConfig, producer_id_expiration_ms: i64) -> Self {
         Self {
@@ -65,14 +64,14 @@ impl LogOptions {
         }
     }
 
-    /// One segment's share of the jitter, so that partitions made together do not roll together.
+    /// A random jitter for one segment, so that partitions created together do not roll together.
     pub(super) fn random_jitter_ms(&self) -> i64 {
         let most = self.segment_jitter_ms.min(self.segment_ms);
         if most <= 0 { 0 } else { (random::seed() % most.unsigned_abs()) as i64 }
     }
 }
 
-/// How old a segment grows: one that is to be compacted in time must come to an end in time.
+/// The active segment is never compacted, so it must roll within `max.compaction.lag.ms`.
 fn segment_ms(topic: &TopicConfig) -> i64 {
     if topic.cleanup_policy.compact && topic.max_compaction_lag_ms > 0 {
         topic.segment_ms.min(topic.max_compaction_lag_ms)

@@ -1,4 +1,4 @@
-//! Where one partition lives: its disk, its folder, how its files are named and its indexes laid out.
+//! The names of a partition's files, and [`LogLocation`]: its disk, directory and index settings.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -13,29 +13,25 @@ use super::options::LogOptions;
 pub const DELETED_SUFFIX: &str = ".deleted";
 /// Marks a segment that the cleaner was writing.
 pub const CLEANED_SUFFIX: &str = ".cleaned";
-/// Marks a cleaned segment that is complete and takes the place of those it covers.
+/// Marks a complete cleaned segment, which replaces the segments that it covers.
 pub const SWAP_SUFFIX: &str = ".swap";
 
 /// What follows the 20 digits of a file name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Suffix {
-    /// `.log`: the batches.
     Log,
     OffsetIndex,
-    /// `.timeindex`.
     TimeIndex,
-    /// `.txnindex`.
     TransactionIndex,
-    /// `.snapshot`: producer state before that offset.
+    /// `.snapshot`: the producer state before that offset.
     Snapshot,
 }
 
 impl Suffix {
-    /// All of them.
     pub const ALL: [Self; 5] =
         [Self::Log, Self::OffsetIndex, Self::TimeIndex, Self::TransactionIndex, Self::Snapshot];
 
-    /// With its dot.
+    /// Includes the dot.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -54,7 +50,7 @@ pub fn file_name(offset: Offset, suffix: Suffix) -> String {
     format!("{:020}{}", offset.0, suffix.as_str())
 }
 
-/// Reads such a name; `None` for every other.
+/// The inverse of [`file_name`]; `None` for any other name.
 #[must_use]
 pub fn parse_file_name(name: &str) -> Option<(Offset, Suffix)> {
     let (digits, _) = name.split_at_checked(20)?;
@@ -69,7 +65,7 @@ pub fn parse_file_name(name: &str) -> Option<(Offset, Suffix)> {
 pub(super) struct LogLocation {
     pub(super) disk: Arc<dyn Disk>,
     pub(super) folder: PathBuf,
-    /// What stands behind the name of every file: nothing, but where files are being written that others stand for yet.
+    /// Appended to every file name: empty, or the suffix of files that do not replace the originals yet.
     ending: &'static str,
     pub(super) index_interval_bytes: u64,
     pub(super) segment_index_bytes: u64,
@@ -92,17 +88,17 @@ impl LogLocation {
         self.folder.join(name)
     }
 
-    /// The same folder, for files that the cleaner is writing.
+    /// The location of the `.cleaned` files.
     pub(super) fn cleaned(&self) -> Self {
         Self { ending: CLEANED_SUFFIX, ..self.clone() }
     }
 
-    /// The same folder, for cleaned files that are complete and take the place of others.
+    /// The location of the `.swap` files.
     pub(super) fn swap(&self) -> Self {
         Self { ending: SWAP_SUFFIX, ..self.clone() }
     }
 
-    /// The same folder, for files that are made again and not yet whole.
+    /// The location of the `.tmp` files of an index rebuild.
     pub(super) fn unfinished(&self) -> Self {
         Self { ending: ".tmp", ..self.clone() }
     }

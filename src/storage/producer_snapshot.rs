@@ -1,4 +1,4 @@
-//! `<offset>.snapshot`: what was known of every producer before that offset. Pure: bytes in, entries out.
+//! The format of `<offset>.snapshot`, which stores the state of every producer before that offset.
 //!
 //! ```text
 //! | version i16 = 1 | crc u32: CRC-32C of what follows | count i32 | entry … |
@@ -13,16 +13,16 @@ const HEADER_SIZE: usize = 10;
 const CRC_FROM: usize = 6;
 const ENTRY_SIZE: usize = 46;
 
-/// One producer in a snapshot: only its last batch is kept.
+/// A snapshot stores only the last batch of each producer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SnapshotEntry {
     pub producer_id: ProducerId,
     pub epoch: ProducerEpoch,
-    /// Of its last batch; -1 where only a marker is known.
+    /// Of its last batch; -1 if only a marker is known.
     pub last_sequence: i32,
-    /// Of its last batch; -1 where only a marker is known.
+    /// Of its last batch; -1 if only a marker is known.
     pub last_offset: Offset,
-    /// Records in its last batch, less one.
+    /// The last offset delta of its last batch.
     pub offset_delta: i32,
     /// Of its last batch or marker.
     pub timestamp_ms: i64,
@@ -32,7 +32,6 @@ pub struct SnapshotEntry {
     pub transaction_first_offset: Option<Offset>,
 }
 
-/// Writes a snapshot, entries in the order given.
 #[must_use]
 pub fn render(entries: impl ExactSizeIterator<Item = SnapshotEntry>) -> Vec<u8> {
     let mut out = Vec::with_capacity(HEADER_SIZE + entries.len() * ENTRY_SIZE);
@@ -54,7 +53,6 @@ pub fn render(entries: impl ExactSizeIterator<Item = SnapshotEntry>) -> Vec<u8> 
     out
 }
 
-/// Reads a snapshot.
 pub fn parse(bytes: &[u8]) -> Result<Vec<SnapshotEntry>, String> {
     let (header, body) = bytes
         .split_first_chunk::<HEADER_SIZE>()

@@ -1,9 +1,8 @@
-//! What a log knows of the producers that write to it: the last five batches of each idempotent one, its epoch,
-//! and its open transaction.
+//! The state of the idempotent and transactional producers of a log: epoch, last five batches and open transaction.
 //!
-//! [`ProducerStateManager::check`] decides before an append, changing nothing; [`ProducerStateManager::update`] takes over
-//! what is in the log, for the leader's own appends, a follower's, and recovery alike. A transaction that ended
-//! stays unstable until its marker is below the high watermark.
+//! [`ProducerStateManager::check`] validates an append without changing anything. [`ProducerStateManager::update`]
+//! applies a batch that is in the log, on a leader, on a follower and during recovery. A completed transaction stays
+//! unstable until its marker is below the high watermark.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,30 +17,30 @@ use super::producer_snapshot::{self, SnapshotEntry};
 use super::transaction_index::AbortedTransaction;
 use super::verifications::{Opening, VerificationGuard, Verifications};
 
-/// Batches of a producer that a repeat is recognised among.
+/// How many recent batches per producer are retained to detect duplicates.
 pub(super) const BATCHES_MAX: usize = 5;
-/// For so long after a stop, a producer may still send a batch again that it sent before: five times `delivery.timeout.ms`.
+/// How long after a shutdown a producer may still retry a batch: five times `delivery.timeout.ms`.
 const RETRY_WINDOW_MS: u64 = 600_000;
 const NO_COORDINATOR_EPOCH: i32 = -1;
 
-/// Who appends, and so how much is checked.
+/// The source of an append, which determines what is validated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AppendOrigin {
-    /// A producer: sequences and epochs are checked, repeats answered.
+    /// A producer: sequence numbers and epochs are checked, and duplicates detected.
     Client,
-    /// A coordinator of this broker: epochs are checked, it keeps no sequences.
+    /// A coordinator on this broker: only epochs are checked.
     Coordinator,
-    /// The transaction coordinator's end marker. From transaction version 2 on its epoch must be larger than
-    /// the producer's last one (KIP-890).
+    /// A transaction marker. From transaction version 2 on, its epoch must be higher than the producer's last one
+    /// (KIP-890).
     TransactionMarker {
         /// 0, 1 or 2.
         transaction_version: i16,
     },
-    /// The quorum's leader: no producer is involved.
+    /// The KRaft leader, which has no producer id.
     Quorum,
 }
 
-/// What an end marker says, read from a control batch.
+/// A commit or abort marker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Marker {
     is_abort: bool,
@@ -50,7 +49,7 @@ pub struct Marker {
 }
 
 impl Marker {
-    /// Reads the marker of a control batch; `None` where it holds none (compacted away, or of the quorum's).
+    /// Returns `None` if the batch has no marker: it was compacted away, or is a KRaft control batch.
     #[must_use]
     pub fn read(batch: &BatchRef<'_>) -> Option<Self> {
         if !batch.header.is_control() {
@@ -69,7 +68,6 @@ impl Marker {
     }
 }
 
-/// The last thing known of one batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct BatchMetadata {
     last_sequence: i32,
@@ -93,7 +91,7 @@ impl BatchMetadata {
     }
 
     fn first_sequence(&self) -> i32 {
-        // Sequences run from 0 to i32::MAX and begin again.
+        // Sequence numbers wrap from i32::MAX to 0.
         advance_sequence(self.last_sequence, -self.offset_delta)
     }
 }
@@ -106,7 +104,7 @@ struct Producer {
     last_timestamp_ms: i64,
     coordinator_epoch: i32,
     transaction_first_offset: Option<Offset>,
-    /// It comes from a snapshot: batches before the one that is known may stand in the log.
+    /// Loaded from a snapshot, so the log may have recent batches that are not in `batches`.
     is_from_snapshot: bool,
 }
 
@@ -150,12 +148,10 @@ impl Producer {
     }
 }
 
-/// A batch that is in the log already, as the repeat of it is answered.
+/// The original of a duplicate batch, for the response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Duplicate {
-    /// Where the first one's records are.
     pub base_offset: Offset,
-    /// Its last record.
     pub last_offset: Offset,
     /// Its max timestamp.
     pub timestamp_ms: i64,
@@ -164,12 +160,11 @@ pub struct Duplicate {
 /// A producer as DescribeProducers lists it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ActiveProducer {
-    /// Who.
     pub producer_id: ProducerId,
     pub epoch: ProducerEpoch,
     /// Of its last batch, or -1.
     pub last_sequence: i32,
-    /// Of its last batch; `None` where only a marker is known.
+    /// Of its last batch; `None` if only a marker is known.
     pub last_data_offset: Option<Offset>,
     /// Of its last batch or marker, or -1.
     pub last_timestamp_ms: i64,
@@ -184,17 +179,17 @@ pub(super) struct ProducerStateManager {
     producers: BTreeMap<ProducerId, Box<Producer>>,
     /// Open transactions by first offset.
     ongoing: BTreeMap<Offset, ProducerId>,
-    /// Ended ones by first offset, with the offset of their marker.
+    /// Completed transactions above the high watermark: first offset to marker offset.
     unreplicated: BTreeMap<Offset, Offset>,
     verifications: Verifications,
     snapshots: BTreeSet<Offset>,
-    /// Everything before this offset is known here.
+    /// The state covers all batches before this offset.
     end_offset: Offset,
     last_snapshot_offset: Offset,
 }
 
 impl ProducerStateManager {
-    /// No producer, but snapshots on the disk.
+    /// An empty state, with the offsets of the snapshots on disk.
     pub(super) fn new(snapshots: BTreeSet<Offset>) -> Self {
         Self { snapshots, ..Self::default() }
     }
@@ -211,7 +206,7 @@ impl ProducerStateManager {
         &self.snapshots
     }
 
-    /// The batch among the producer's last five that `header` repeats.
+    /// Finds `header` among the producer's last five batches.
     pub(super) fn duplicate(&self, header: &BatchHeader) -> Option<Duplicate> {
         let producer = self.producers.get(&header.producer_id)?;
         if producer.epoch != header.producer_epoch {
@@ -227,7 +222,8 @@ impl ProducerStateManager {
         })
     }
 
-    /// Where the batches end that may hold more of this producer's epoch than is known; `None` where all is known.
+    /// The offset before which the log may have unloaded batches of this producer epoch; `None` if its history is
+    /// complete.
     pub(super) fn unloaded_history_end(&self, header: &BatchHeader) -> Option<Offset> {
         let producer = self.producers.get(&header.producer_id)?;
         let is_open = producer.is_from_snapshot && producer.epoch == header.producer_epoch;
@@ -235,7 +231,7 @@ impl ProducerStateManager {
         is_open.then_some(oldest)
     }
 
-    /// Takes over the batches of a producer's epoch that stand in the log before those that are known.
+    /// Adds batches that precede the known ones in the log.
     pub(super) fn restore_batches(
         &mut self,
         producer_id: ProducerId,
@@ -247,7 +243,7 @@ impl ProducerStateManager {
         producer.is_from_snapshot = false;
     }
 
-    /// Whether a leader may append this batch now.
+    /// Validates a batch before a leader appends it.
     pub(super) fn check(
         &self,
         header: &BatchHeader,
@@ -277,7 +273,7 @@ impl ProducerStateManager {
         }
     }
 
-    /// Takes over a batch that is in the log. An aborted transaction that it ended is returned, for the index.
+    /// Applies a batch that is in the log. Returns the transaction that it aborts, for the transaction index.
     pub(super) fn update(
         &mut self,
         header: &BatchHeader,
@@ -320,7 +316,7 @@ impl ProducerStateManager {
         producer.set_epoch(header.producer_epoch);
         producer.coordinator_epoch = marker.coordinator_epoch;
         producer.last_timestamp_ms = marker.timestamp_ms;
-        // A marker with no data before it in this partition ends nothing here.
+        // The transaction wrote nothing to this partition.
         let first_offset = producer.transaction_first_offset.take()?;
         let last_offset = header.base_offset;
         self.ongoing.remove(&first_offset);
@@ -334,7 +330,7 @@ impl ProducerStateManager {
         })
     }
 
-    /// Begins to verify a transaction; `None` where it has records here already.
+    /// Returns `None` if the transaction already has records here.
     pub(super) fn begin_verification(
         &mut self,
         opening: &Opening,
@@ -344,7 +340,7 @@ impl ProducerStateManager {
         Ok((!is_open).then(|| self.verifications.begin(opening, now_ms)))
     }
 
-    /// Whether a batch belongs to a transaction that has records here, or was verified with this guard.
+    /// Checks that the transaction has records here, or was verified with this guard.
     pub(super) fn check_verified(
         &self,
         (producer_id, epoch): (ProducerId, ProducerEpoch),
@@ -365,13 +361,13 @@ impl ProducerStateManager {
         Ok(producer.transaction_first_offset.is_some() && producer.epoch == epoch)
     }
 
-    /// Where the first open transaction begins, and who has one; `None` where nobody has.
+    /// The first offset of the oldest open transaction, and all producers that have one; `None` if none is open.
     pub(super) fn ongoing(&self) -> Option<(Offset, BTreeSet<ProducerId>)> {
         let (first, _) = self.ongoing.first_key_value()?;
         Some((*first, self.ongoing.values().copied().collect()))
     }
 
-    /// Takes the transactions of these producers for ended.
+    /// Treats the transactions of these producers as completed.
     pub(super) fn close_transactions(&mut self, producer_ids: &BTreeSet<ProducerId>) {
         self.ongoing.retain(|_, producer_id| !producer_ids.contains(producer_id));
         for producer_id in producer_ids {
@@ -381,14 +377,14 @@ impl ProducerStateManager {
         }
     }
 
-    /// The first offset that is undecided, or decided above the high watermark.
+    /// The first offset of a transaction that is open, or whose marker is above the high watermark.
     pub(super) fn first_unstable_offset(&self) -> Option<Offset> {
         let open = self.ongoing.keys().next();
         let unreplicated = self.unreplicated.keys().next();
         open.into_iter().chain(unreplicated).min().copied()
     }
 
-    /// Transactions whose marker is below `offset` are stable.
+    /// Transactions whose marker is below `offset` become stable.
     pub(super) fn high_watermark_advanced(&mut self, offset: Offset) {
         self.unreplicated.retain(|_, marker| *marker >= offset);
     }
@@ -399,7 +395,7 @@ impl ProducerStateManager {
         self.last_snapshot_offset = self.snapshots.last().copied().unwrap_or(offset);
     }
 
-    /// Forgets the producers that have been silent for longer than `expiration_ms`.
+    /// Removes the producers that were idle for `expiration_ms`.
     pub(super) fn expire(&mut self, now_ms: i64, expiration_ms: i64) -> usize {
         self.verifications.expire(now_ms, expiration_ms);
         let before = self.producers.len();
@@ -407,8 +403,9 @@ impl ProducerStateManager {
         before - self.producers.len()
     }
 
-    /// Expiry goes by the timestamps of records, so a running producer that copies old records looks expired. It may be
-    /// about to send a batch again whose answer the restart has cost: those that wrote last stay until the next expiry.
+    /// Expiration uses record timestamps, so an active producer that copies old records appears expired. It may be
+    /// about to retry a batch whose response was lost in the restart, so the most recent writers are retained until the
+    /// next expiration check.
     fn expire_all_but_the_latest(&mut self, now_ms: i64, expiration_ms: i64) {
         const KEPT: usize = 256;
         let last_offset = |producer: &Producer| producer.last_batch().map(|batch| batch.last_offset);
@@ -433,8 +430,8 @@ impl ProducerStateManager {
         })
     }
 
-    /// Forgets everything, and takes over the newest snapshot at or before `end` and behind `start`. Snapshots
-    /// outside are removed; a broken one is, too, and the one before it is used.
+    /// Resets the state and loads the latest snapshot after `start` and at or before `end`. Snapshots outside that
+    /// range are deleted. A corrupt one is deleted too, and the previous one is used.
     pub(super) fn reload(
         &mut self,
         location: &LogLocation,
@@ -443,7 +440,8 @@ impl ProducerStateManager {
         expiration_ms: i64,
     ) -> Result<(), StorageError> {
         self.clear();
-        // The one at the very end is kept even where all records are deleted: it confirms where the end is.
+        // The snapshot at the log end offset is retained even if all records are deleted, because it confirms that
+        // offset.
         let is_outside = |offset: Offset| offset > end || (offset <= start && offset != end);
         let outside: Vec<Offset> =
             self.snapshots.iter().copied().filter(|&offset| is_outside(offset)).collect();
@@ -475,7 +473,7 @@ impl ProducerStateManager {
         Ok(())
     }
 
-    /// Takes over all that another log of the same batches knows, but for what lies on its disk.
+    /// Copies the in-memory state from another log with the same batches.
     pub(super) fn adopt(&mut self, other: &Self) {
         self.producers.clone_from(&other.producers);
         self.ongoing.clone_from(&other.ongoing);
@@ -488,7 +486,7 @@ impl ProducerStateManager {
         self.producers.clear();
         self.ongoing.clear();
         self.unreplicated.clear();
-        // What was cut off may have been a marker.
+        // The truncation may have removed a marker.
         self.verifications.clear();
     }
 
@@ -512,8 +510,8 @@ impl ProducerStateManager {
         self.producers.insert(entry.producer_id, Box::new(producer));
     }
 
-    /// Writes a snapshot at the end offset, where there is none newer. Not synced: a torn one is recognised,
-    /// and the next flush syncs it.
+    /// Writes a snapshot at the end offset, unless one exists. It is not synced: the CRC detects a torn one, and the
+    /// next flush syncs it.
     pub(super) fn take_snapshot(&mut self, location: &LogLocation) -> Result<Option<Offset>, StorageError> {
         if self.end_offset <= self.last_snapshot_offset {
             return Ok(None);
@@ -546,7 +544,7 @@ impl ProducerStateManager {
         })
     }
 
-    /// Takes the snapshot at `offset` off the books; its file is the caller's.
+    /// Stops tracking the snapshot at `offset`. The caller deletes the file.
     pub(super) fn release_snapshot(&mut self, offset: Offset) -> bool {
         self.snapshots.remove(&offset)
     }
@@ -557,7 +555,7 @@ impl ProducerStateManager {
         location.disk.remove_file(&path).map_err(StorageError::io("remove", &path))
     }
 
-    /// Forgets everything, snapshots too; the next batch is expected at `offset`.
+    /// Removes all state and snapshots. The next batch is expected at `offset`.
     pub(super) fn reset(&mut self, location: &LogLocation, offset: Offset) -> Result<(), StorageError> {
         self.clear();
         while let Some(&snapshot) = self.snapshots.last() {
@@ -568,8 +566,9 @@ impl ProducerStateManager {
     }
 }
 
-/// A producer's epoch never goes back. From transaction version 2 on a marker's is larger than the producer's last
-/// one; an equal one repeats the marker of a transaction that has ended (KAFKA-19999), or there is none larger.
+/// A producer epoch never decreases. From transaction version 2 on, a marker's epoch must be higher than the
+/// producer's. An equal epoch is accepted only for a retried marker of a completed transaction (KAFKA-19999), or at the
+/// maximum epoch.
 fn check_epoch(header: &BatchHeader, producer: &Producer, origin: AppendOrigin) -> Result<(), AppendError> {
     let (epoch, current) = (header.producer_epoch, producer.epoch);
     let is_strict =
@@ -593,8 +592,7 @@ fn check_coordinator(header: &BatchHeader, marker: &Marker, producer: &Producer)
     Ok(())
 }
 
-/// A new epoch begins at sequence 0; within one, sequences follow each other. Where nothing of the producer's
-/// epoch is left, any sequence is taken up.
+/// A new epoch starts at sequence 0. Within an epoch, sequence numbers are consecutive.
 fn check_sequence(header: &BatchHeader, producer: &Producer) -> Result<(), AppendError> {
     let sequence = header.base_sequence;
     let last = producer.last_batch().map(|batch| batch.last_sequence);

@@ -1,4 +1,4 @@
-//! A range of a log on its way to a reader. [`Region::read`], a system call, is in `disk`.
+//! A byte range of a log, for a fetch response. [`Region::read`] makes a system call and is therefore in `disk`.
 
 use std::sync::Arc;
 
@@ -6,30 +6,24 @@ use bytes::Bytes;
 
 use crate::disk::SharedFile;
 
-/// Bytes of a log that a reader may send or copy, without any lock, for as long as it keeps this.
+/// Stays readable without any lock until it is dropped.
 #[derive(Debug, Clone)]
 pub enum Region {
     /// A range of a file, for `sendfile`.
     File {
-        /// The open file.
         file: SharedFile,
-        /// Where the range begins.
         position: u64,
-        /// Its length.
         len: usize,
     },
-    /// The bytes themselves.
     Bytes(Bytes),
 }
 
 impl Region {
-    /// No bytes.
     #[must_use]
     pub const fn empty() -> Self {
         Self::Bytes(Bytes::new())
     }
 
-    /// How many bytes.
     #[must_use]
     pub fn len(&self) -> usize {
         match self {
@@ -43,7 +37,7 @@ impl Region {
         self.len() == 0
     }
 
-    /// Up to `len` of its bytes from `from` on.
+    /// Up to `len` bytes starting at `from`.
     #[must_use]
     pub fn part(&self, from: usize, len: usize) -> Self {
         let from = from.min(self.len());
@@ -56,7 +50,7 @@ impl Region {
         }
     }
 
-    /// Takes `next` in where it follows in the same file; `false` where it does not.
+    /// Extends this region by `next` if they are adjacent in the same file; otherwise returns `false`.
     pub fn extend(&mut self, next: &Self) -> bool {
         if let (Self::File { file, position, len }, Self::File { file: same, position: behind, .. }) =
             (self, next)

@@ -1,23 +1,23 @@
-//! Room on the disk of a log directory that records do not get. On a disk without any a node could neither start nor
-//! delete a topic, and the first write that failed would have taken the directory offline.
+//! Reserves disk space that records may not use. On a completely full disk, the first failed write would take the log
+//! directory offline, and the node could neither start nor delete a topic.
 //!
 //! ```text
-//! | used                                             | free: records go here | kept for the node's own files |
+//! | used                                             | free: for records | reserved for the node's own files |
 //! ```
-//! Others fill disks as well. So a part of what is kept is taken in advance, in the lock's own file and beyond its end,
-//! where whoever reads it finds it empty; a start that finds no room gives it back first.
+//! Other programs can fill the disk too. Part of the reserve is therefore preallocated beyond the end of the lock file,
+//! which still reads as empty. A startup that finds the disk full releases it first.
 
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use super::disk::{DiskLock, DiskSpace};
 
-/// Of a large disk so much is kept.
+/// The reserve of a large disk.
 const RESERVED_BYTES_MAX: u64 = 64 << 20;
-/// Of a small one this part.
+/// A small disk reserves 1/16 of its size.
 const RESERVED_DIVISOR: u64 = 16;
-/// Half of it is taken in advance, up to this.
+/// Half of the reserve is preallocated, up to this limit.
 const PREALLOCATED_BYTES_MAX: u64 = 8 << 20;
-/// So much is written between two looks at the disk, at most.
+/// The most that is written between two checks of the free space.
 const CHECK_INTERVAL_BYTES: i64 = 16 << 20;
 
 const LOG_TARGET: &str = "klamm_storage::room";
@@ -27,43 +27,43 @@ fn reserved_bytes(space: DiskSpace) -> u64 {
 }
 
 impl DiskSpace {
-    /// Whether only what is kept for the node's own files is left, so that no record is taken.
+    /// Whether only the reserve is left, so that records are rejected.
     #[must_use]
     pub fn is_full(self) -> bool {
-        // Less than a page would do for one small record at best.
+        // Less than a page would fit one small record at best.
         self.usable_bytes < reserved_bytes(self) + 4_096
     }
 }
 
-/// Takes room in advance; `false` where there is so little that what was taken is given back for the start.
+/// Preallocates part of the reserve. If space is too short, releases it for the startup instead, and returns `false`.
 pub(super) fn preallocate(lock: &dyn DiskLock, space: DiskSpace) -> bool {
     let bytes = (reserved_bytes(space) / 2).min(PREALLOCATED_BYTES_MAX);
-    // As much again is left for what the start itself writes.
+    // Leave the same amount again for what the startup writes.
     let has_space = space.usable_bytes > 2 * bytes;
     let wanted = if has_space { bytes } else { 0 };
     if let Err(error) = lock.reserve_space(wanted) {
-        // A file system that cannot do it has no room in advance.
+        // Not every file system supports fallocate.
         tracing::debug!(target: LOG_TARGET, %error, wanted, "cannot preallocate reserved space in the lock file");
     }
     has_space
 }
 
-/// How much of its disk a log directory may still write.
+/// Tracks how much a log directory may still write.
 #[derive(Debug, Default)]
 pub(super) struct SpaceBudget {
-    /// Bytes that may be written before the next look.
+    /// Bytes that may be written before the next check.
     left: AtomicI64,
     is_exhausted: AtomicBool,
 }
 
 impl SpaceBudget {
-    /// Whether records of so many bytes may be written. `query_space` asks the disk, which is done now and then.
+    /// Whether `bytes` of records may be written. Calls `query_space` only occasionally.
     pub(super) fn has(&self, bytes: u64, query_space: impl FnOnce() -> Option<DiskSpace>) -> bool {
         let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
         if self.left.fetch_sub(bytes, Ordering::Relaxed) > bytes {
             return true;
         }
-        // A disk that does not answer says so when it is written to.
+        // If statvfs fails, let the write report the error.
         let Some(space) = query_space() else { return true };
         let free = space.usable_bytes.saturating_sub(reserved_bytes(space));
         let free = i64::try_from(free).unwrap_or(i64::MAX);

@@ -1,4 +1,4 @@
-//! Walks the batches of a log file by their headers, reading no more than it needs.
+//! Scans the batch headers of a log file, reading as little as possible.
 
 use std::io;
 use std::ops::Range;
@@ -14,12 +14,12 @@ use super::disk::DiskFile;
 use super::error::StorageError;
 use super::verify::next_intact;
 
-/// A look-up scans about one index interval: a window of this size rarely has to be filled twice.
+/// A lookup scans about one index interval, so this window is rarely filled twice.
 pub(super) const LOOKUP_WINDOW: usize = 4_096;
-/// For walks over whole segments.
+/// For scans of whole segments.
 pub(super) const SCAN_WINDOW: usize = 256 * 1_024;
 
-/// One entry of a log, and where it stands.
+/// A batch and its position in the file.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ScannedBatch {
     pub(super) position: u64,
@@ -32,7 +32,7 @@ pub(super) struct ScannedBatch {
 }
 
 impl ScannedBatch {
-    /// The entry that `bytes` begin with, `left` bytes before the end of its file; else why there is no whole one.
+    /// Parses the batch at the start of `bytes`, which is `left` bytes before the end of its file.
     pub(super) fn parse(bytes: &[u8], position: u64, left: u64) -> Result<Self, String> {
         if bytes.len() < FRAME_SIZE {
             return Err(format!("{} bytes are left, too few for a batch header", bytes.len()));
@@ -62,7 +62,7 @@ impl ScannedBatch {
         Ok(Self { position, size, base_offset, last_offset, max_timestamp_ms, header: Some(header) })
     }
 
-    /// The whole entries at the front of `bytes`, each with its own.
+    /// The complete batches at the start of `bytes`, each with its bytes.
     pub(super) fn all_in(mut bytes: &[u8]) -> impl Iterator<Item = (Self, &[u8])> {
         std::iter::from_fn(move || {
             let scanned = Self::parse(bytes, 0, bytes.len() as u64).ok()?;
@@ -70,12 +70,11 @@ impl ScannedBatch {
         })
     }
 
-    /// Holds the entry's `bytes` against its checksum.
     pub(super) fn check_crc(&self, bytes: &[u8]) -> Result<(), String> {
         match self.header {
             Some(header) => BatchRef { header, bytes }.check_crc().map_err(|error| error.to_string()),
             None if LegacyMessage::first(bytes).is_ok_and(|message| message.is_valid()) => Ok(()),
-            // What a torn write has left may look like a message of an old magic: zeros are magic 0.
+            // A torn write may resemble an old message format: zeros parse as magic 0.
             None => Err("neither a record batch nor a valid message of format v0 or v1".to_owned()),
         }
     }
@@ -84,7 +83,6 @@ impl ScannedBatch {
         self.position + self.size
     }
 
-    /// The same entry with another base offset.
     pub(super) fn at(self, base_offset: Offset) -> Self {
         let header = self.header.map(|header| BatchHeader { base_offset, ..header });
         let last_offset = header.map_or(base_offset, |header| header.last_offset());
@@ -92,11 +90,10 @@ impl ScannedBatch {
     }
 }
 
-/// Why a scan stopped.
 #[derive(Debug)]
 pub(super) enum ScanError {
     Io(io::Error),
-    /// What stands at `position` is no whole batch.
+    /// There is no complete batch at `position`.
     Broken {
         position: u64,
         why: String,
@@ -120,7 +117,7 @@ impl ScanError {
     }
 }
 
-/// See the module. Positions at or behind `end` do not exist for it.
+/// Never reads at or after `end`.
 pub(super) struct Scanner<'a> {
     file: &'a dyn DiskFile,
     position: u64,
@@ -137,17 +134,16 @@ impl<'a> Scanner<'a> {
         Self { file, position, end, window, window_start: 0, window_len: 0, waits_for_disk: true }
     }
 
-    /// The same, but a header that is not in the page cache is the error `WouldBlock`.
+    /// Makes the scanner fail with `WouldBlock` if a header is not in the page cache.
     pub(super) fn cached_only(self) -> Self {
         Self { waits_for_disk: false, ..self }
     }
 
-    /// Goes on at `position`.
     pub(super) fn jump(&mut self, position: u64) {
         self.position = position;
     }
 
-    /// The first entry from here on that ends at or behind `offset`.
+    /// Advances to the first batch that ends at or after `offset`.
     pub(super) fn seek(&mut self, offset: Offset) -> Result<Option<ScannedBatch>, ScanError> {
         loop {
             match self.next()? {
@@ -157,7 +153,7 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// Up to `len` bytes from the current position on; fewer only where the file ends.
+    /// Up to `len` bytes at the current position; fewer only at the end of the file.
     fn peek(&mut self, len: usize) -> io::Result<&[u8]> {
         let inside = self.position.checked_sub(self.window_start).map(|at| at as usize);
         let wanted = len.min(usize::try_from(self.end - self.position).unwrap_or(usize::MAX));
@@ -181,7 +177,7 @@ impl<'a> Scanner<'a> {
         Ok(&self.window[at..(at + wanted).min(self.window_len)])
     }
 
-    /// The entry at the current position; moves behind it. `None` at the end.
+    /// Returns the batch at the current position and advances past it.
     pub(super) fn next(&mut self) -> Result<Option<ScannedBatch>, ScanError> {
         if self.position >= self.end {
             return Ok(None);
@@ -194,7 +190,7 @@ impl<'a> Scanner<'a> {
         Ok(Some(scanned))
     }
 
-    /// The base offset of what stands at the current position; `None` where nothing does that has one.
+    /// The base offset at the current position, if a batch frame can be parsed there.
     pub(super) fn next_base_offset(&mut self) -> io::Result<Option<Offset>> {
         if self.position >= self.end {
             return Ok(None);
@@ -202,7 +198,7 @@ impl<'a> Scanner<'a> {
         Ok(BatchFrame::parse(self.peek(BATCH_HEADER_SIZE)?).ok().map(|frame| frame.base_offset))
     }
 
-    /// All bytes of an entry that [`Self::next`] gave last: from the window, else read into `spill`.
+    /// The bytes of the batch that [`Self::next`] returned last, from the window or read into `spill`.
     pub(super) fn bytes<'b>(
         &'b mut self,
         scanned: &ScannedBatch,
@@ -232,8 +228,8 @@ impl<'a> Scanner<'a> {
     }
 }
 
-/// The position and base offset of the first intact batch behind the bad bytes that `range` begins with, among those
-/// that have offsets from `expected` on and below `limit`.
+/// The position and base offset of the first intact batch after the invalid bytes at the start of `range`, with offsets
+/// from `expected` on and below `limit`.
 pub(super) fn next_intact_batch(
     file: &Arc<dyn DiskFile>,
     range: Range<u64>,
@@ -249,7 +245,7 @@ pub(super) fn next_intact_batch(
     Ok(Some((position, Offset(i64::from_be_bytes(base_offset)))))
 }
 
-/// A magic 1 message keeps its timestamp behind CRC, magic and attributes; magic 0 has none.
+/// Magic 1 has the timestamp after CRC, magic and attributes. Magic 0 has none.
 fn old_timestamp(magic: i8, bytes: &[u8]) -> i64 {
     match bytes.get(18..26).and_then(|field| field.first_chunk::<8>()) {
         Some(field) if magic == 1 => i64::from_be_bytes(*field),

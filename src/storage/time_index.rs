@@ -1,11 +1,11 @@
-//! `.timeindex`: from a timestamp to an offset before which no record is as young.
+//! The time index (`.timeindex`): maps a timestamp to an offset before which all records are older.
 //!
 //! ```text
-//! entry: | timestamp i64 | relative offset i32 |   both grow
+//! entry: | timestamp i64 | relative offset i32 |   both increase
 //! ```
-//! An entry says: the largest timestamp up to here is `timestamp`, and the batch that ends with that offset
-//! holds it. One is added beside every offset index entry if the timestamp has grown, and one for the maximum
-//! when the segment is rolled or closed, which is why the last slot is kept free for it.
+//! An entry has the largest timestamp so far, and the last offset of the batch with that timestamp. One is added with
+//! each offset index entry if the timestamp has increased, and a final one when the segment is rolled or closed. The
+//! last slot is reserved for that.
 
 use std::io;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use super::index_file::IndexFile;
 
 pub(super) const ENTRY_SIZE: usize = 12;
 
-/// A timestamp, and the last offset of the batch that holds it.
+/// A timestamp, and the last offset of its batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct TimeEntry {
     pub(super) timestamp_ms: i64,
@@ -36,7 +36,7 @@ impl TimeIndex {
         Ok(Self { base, file: IndexFile::empty(file)? })
     }
 
-    /// `None` where the file cannot be the time index of a segment with that base.
+    /// Returns `None` if the file cannot be the time index of a segment with this base offset.
     pub(super) fn load(base: Offset, file: Arc<dyn DiskFile>, sealed: bool) -> io::Result<Option<Self>> {
         let Some(file) = IndexFile::load(file, sealed)? else { return Ok(None) };
         let index = Self { base, file };
@@ -46,8 +46,8 @@ impl TimeIndex {
         Ok(fits.then_some(index))
     }
 
-    /// The last entry of a file that is read once and not kept open. `None` where only [`Self::load`] can tell:
-    /// the file is no index, or was not cut to its entries.
+    /// Reads only the last entry. Returns `None` if the file is corrupt or not trimmed, in which case [`Self::load`] is
+    /// needed.
     pub(super) fn last_in(base: Offset, file: &dyn DiskFile) -> io::Result<Option<TimeEntry>> {
         let len = file.len()?;
         let mut entry = [0; ENTRY_SIZE];
@@ -75,12 +75,12 @@ impl TimeIndex {
         self.file.file()
     }
 
-    /// Full but for the slot of the closing entry.
+    /// The last slot is reserved for the final entry.
     pub(super) fn is_full(&self, index_bytes: u64) -> bool {
         u64::from(self.file.entries()) + 1 >= index_bytes / ENTRY_SIZE as u64
     }
 
-    /// The last entry; without one, "no timestamp" at the base.
+    /// The last entry, or `NO_TIMESTAMP` at the base offset if the index is empty.
     pub(super) fn last(&self) -> io::Result<TimeEntry> {
         match self.file.entries().checked_sub(1) {
             Some(slot) => self.entry(slot),
@@ -88,7 +88,7 @@ impl TimeIndex {
         }
     }
 
-    /// From which offset on to look for records at or after `timestamp_ms`.
+    /// The offset at which to start the search for `timestamp_ms`.
     pub(super) fn lookup(&self, timestamp_ms: i64) -> io::Result<Offset> {
         match self.file.last_slot_where(|entry| split(entry).0 <= timestamp_ms)? {
             Some(slot) => Ok(self.entry(slot)?.offset),
@@ -96,7 +96,7 @@ impl TimeIndex {
         }
     }
 
-    /// Adds `largest` where it is younger than the last entry.
+    /// Appends `largest` if its timestamp is above that of the last entry.
     pub(super) fn push_if_newer(&mut self, largest: TimeEntry, index_bytes: u64) -> io::Result<()> {
         let last = self.last()?;
         if largest.timestamp_ms <= last.timestamp_ms {
@@ -109,7 +109,7 @@ impl TimeIndex {
         self.file.push(&entry, index_bytes / ENTRY_SIZE as u64 * ENTRY_SIZE as u64)
     }
 
-    /// Drops the entries for `offset` and what follows it.
+    /// Removes the entries at or after `offset`.
     pub(super) fn truncate_to(&mut self, offset: Offset) -> io::Result<()> {
         let relative = offset - self.base;
         let last = self.file.last_slot_where(|entry| i64::from(split(entry).1) < relative)?;

@@ -1,10 +1,11 @@
-//! `.txnindex`: the aborted transactions whose markers are in this segment. Made only where there is one.
+//! The transaction index (`.txnindex`): the aborted transactions whose markers are in a segment. The file exists only
+//! if there are any.
 //!
 //! ```text
 //! entry: | version i16 = 0 | producer id i64 | first offset i64 | last offset i64 | last stable offset i64 |
 //! ```
-//! `last offset` is the marker's and grows from entry to entry. A segment's entries are read once, at the first
-//! question, and kept: readers of committed records ask at every fetch.
+//! `last offset` is the marker's offset, and increases. The entries are loaded once and cached, because every
+//! read_committed fetch needs them.
 
 use std::io;
 use std::io::IoSlice;
@@ -17,7 +18,7 @@ use super::place::{LogLocation, Suffix};
 pub(super) const ENTRY_SIZE: usize = 34;
 const VERSION: i16 = 0;
 
-/// A transaction that was aborted, as Fetch lists it.
+/// An aborted transaction, as listed in a Fetch response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AbortedTransaction {
     pub producer_id: ProducerId,
@@ -29,7 +30,6 @@ pub struct AbortedTransaction {
 }
 
 impl AbortedTransaction {
-    /// The entry's bytes.
     #[must_use]
     pub fn to_bytes(&self) -> [u8; ENTRY_SIZE] {
         let mut out = [0; ENTRY_SIZE];
@@ -41,7 +41,7 @@ impl AbortedTransaction {
         out
     }
 
-    /// Reads an entry; `None` for a version that is not known.
+    /// Returns `None` for an unknown version.
     #[must_use]
     pub fn from_bytes(entry: &[u8; ENTRY_SIZE]) -> Option<Self> {
         let field = |index: usize| {
@@ -58,8 +58,8 @@ impl AbortedTransaction {
     }
 }
 
-/// Reads a whole `.txnindex`; `None` where it is not one: a torn or unknown entry, markers that go back, or
-/// one before `base`.
+/// Parses a whole `.txnindex`. Returns `None` for a torn or unknown entry, or for markers that are out of order or
+/// before `base`.
 #[must_use]
 pub fn parse(bytes: &[u8], base: Offset) -> Option<Vec<AbortedTransaction>> {
     let (entries, rest) = bytes.as_chunks::<ENTRY_SIZE>();
@@ -82,7 +82,7 @@ pub(super) struct TransactionIndex {
 }
 
 impl TransactionIndex {
-    /// `None` where the file is there and is no transaction index.
+    /// Returns `None` if the file is corrupt. A missing file is an empty index.
     pub(super) fn load(location: &LogLocation, base: Offset) -> io::Result<Option<Self>> {
         let bytes =
             read_small(&*location.disk, &location.file(base, Suffix::TransactionIndex))?.unwrap_or_default();
@@ -108,7 +108,7 @@ impl TransactionIndex {
         Ok(())
     }
 
-    /// Drops the transactions whose marker is at `offset` or behind it.
+    /// Removes the transactions whose marker is at or after `offset`.
     pub(super) fn truncate_to(
         &mut self,
         location: &LogLocation,

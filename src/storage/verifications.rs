@@ -1,9 +1,9 @@
-//! Transactions whose first batch for this partition has come and is not in the log yet: their coordinator is
-//! asked whether they are open (KIP-890).
+//! Tracks transactions whose first batch for this partition is being verified with the transaction coordinator
+//! (KIP-890).
 //!
-//! Between its answer and the append a marker may end the transaction, and the producer begin the next one. So
-//! each question has a guard of its own, which the first append and any marker take away: a batch counts as
-//! verified only by the guard that is still there.
+//! Between the coordinator's response and the append, a marker may end the transaction and the producer may start the
+//! next. Each verification therefore has its own guard, which the first append or any marker removes. A batch is
+//! verified only while its guard is still present.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,22 +11,21 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use klamm_record::BatchHeader;
 use klamm_types::{ProducerEpoch, ProducerId};
 
-/// Drawn once in a process, so that a guard outlives no log that it was not made for.
+/// Unique within the process, so that a guard never matches in another log.
 static NEXT_GUARD: AtomicU64 = AtomicU64::new(0);
 
-/// Stands for one question to a transaction's coordinator.
+/// Identifies one verification with the transaction coordinator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct VerificationGuard(u64);
 
-/// The first batch of a transaction, as far as its verification goes.
+/// The first batch of a transaction, as far as verification needs it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Opening {
-    /// Who writes.
     pub producer_id: ProducerId,
     pub epoch: ProducerEpoch,
-    /// The sequence of the batch, or -1 from a coordinator.
+    /// The batch's base sequence, or -1 for a coordinator's write.
     pub sequence: i32,
-    /// The producer has an epoch for each transaction (transaction version 2).
+    /// The producer's epoch is bumped for each transaction (transaction version 2).
     pub bumps_epoch: bool,
 }
 
@@ -35,17 +34,17 @@ struct Verification {
     guard: VerificationGuard,
     since_ms: i64,
     epoch: ProducerEpoch,
-    /// Of the batches that have come so far: none behind it is written before it.
+    /// The lowest sequence received so far. No later batch may be appended before it.
     lowest_sequence: i32,
     bumps_epoch: bool,
 }
 
-/// The open questions of one log, by producer.
+/// The pending verifications of one log.
 #[derive(Debug, Default, Clone)]
 pub(super) struct Verifications(BTreeMap<ProducerId, Verification>);
 
 impl Verifications {
-    /// The guard for the producer's transaction. A batch that comes while another is being verified shares its guard.
+    /// Returns the guard of the producer's transaction. Concurrent batches share one guard.
     pub(super) fn begin(&mut self, opening: &Opening, now_ms: i64) -> VerificationGuard {
         let verification = self.0.entry(opening.producer_id).or_insert_with(|| Verification {
             guard: VerificationGuard(NEXT_GUARD.fetch_add(1, Ordering::Relaxed)),
@@ -56,7 +55,7 @@ impl Verifications {
         });
         if opening.epoch > verification.epoch {
             (verification.epoch, verification.lowest_sequence) = (opening.epoch, opening.sequence);
-            // Another process of the producer may speak another version of the protocol.
+            // A new instance of the producer may use another protocol version.
             verification.bumps_epoch = opening.bumps_epoch;
         } else if opening.epoch == verification.epoch {
             verification.lowest_sequence = verification.lowest_sequence.min(opening.sequence);
@@ -68,8 +67,8 @@ impl Verifications {
         guard.is_some() && self.0.get(&producer_id).map(|verification| verification.guard) == guard
     }
 
-    /// Whether a batch has to wait for an earlier one that came and is not written. Where nothing is known of a
-    /// producer with an epoch for each transaction, its first batch is the one with sequence 0.
+    /// Whether a batch must wait for an earlier one that was received but not appended. With transaction version 2, an
+    /// unknown producer must start at sequence 0.
     pub(super) fn is_ahead(&self, header: &BatchHeader, is_known: bool) -> bool {
         let sequence = header.base_sequence;
         self.0.get(&header.producer_id).is_some_and(|verification| {
@@ -78,8 +77,8 @@ impl Verifications {
         })
     }
 
-    /// A transactional batch is in the log. Its guard goes, unless the batch is the marker of the transaction before:
-    /// a producer with an epoch for each transaction may begin the next one before that has come here.
+    /// Removes the guard when a transactional batch is appended, unless the batch is the previous transaction's marker.
+    /// With transaction version 2, a producer may start its next transaction before that marker arrives.
     pub(super) fn update(&mut self, header: &BatchHeader) {
         if self.0.is_empty() || !header.is_transactional() {
             return;
@@ -92,7 +91,7 @@ impl Verifications {
         }
     }
 
-    /// Forgets the questions whose batches never came back.
+    /// Removes verifications whose batches were never appended.
     pub(super) fn expire(&mut self, now_ms: i64, expiration_ms: i64) {
         self.0.retain(|_, verification| now_ms.saturating_sub(verification.since_ms) < expiration_ms);
     }

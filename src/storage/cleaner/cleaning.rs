@@ -1,5 +1,5 @@
-//! One round of cleaning, as a machine that its owner drives: [`Cleaning::work`] without the log's lock until it
-//! asks for it, [`Cleaning::settle`] under the lock, and so on to the end.
+//! One round of log cleaning, as a state machine. The owner calls [`Cleaning::work`] without the log's lock until it
+//! returns [`Progress::NeedsLog`], then [`Cleaning::work_locked`] under the lock, and repeats until the round ends.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -22,34 +22,32 @@ use crate::scan::{ScannedBatch, Scanner};
 use crate::segment::{BatchIndexInfo, Segment};
 use crate::transaction_index::AbortedTransaction;
 
-/// The smallest window that a scan works with.
+/// The smallest scan buffer.
 const BUFFER_BYTES_MIN: usize = 4_096;
-/// Positions in a log are 32 bits wide in its index, and signed in Kafka.
+/// Index entries store positions in 32 bits, and Kafka reads them as signed.
 const SEGMENT_BYTES_MAX: u64 = i32::MAX as u64;
 
-/// What a step has done.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Progress {
     /// This many bytes were read and written.
     Worked(u64),
-    /// The next step is [`Cleaning::settle`].
+    /// The next step is [`Cleaning::work_locked`].
     NeedsLog,
 }
 
-/// What a finished round has done.
+/// Statistics of a finished round.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Cleaned {
-    /// Where the round began.
     pub first_dirty_offset: Offset,
-    /// Everything below is clean now.
+    /// The first dirty offset of the next round.
     pub cleaner_point: Offset,
-    /// Bytes read for the map of keys.
+    /// Bytes read to build the offset map.
     pub indexed_bytes: u64,
-    /// Different keys in it.
+    /// Distinct keys in the offset map.
     pub keys: usize,
     /// Bytes in the segments that were cleaned.
     pub bytes_before: u64,
-    /// Bytes in those that took their place.
+    /// Bytes in the segments that replaced them.
     pub bytes_after: u64,
     pub records_before: u64,
     pub records_after: u64,
@@ -59,7 +57,7 @@ pub struct Cleaned {
     pub segments_after: usize,
 }
 
-/// A place among the source segments.
+/// A position in the source segments.
 #[derive(Debug, Clone, Copy)]
 struct Cursor {
     slot: usize,
@@ -69,7 +67,7 @@ struct Cursor {
 #[derive(Debug, Clone, Copy)]
 enum Phase {
     BuildOffsetMap(Cursor),
-    /// A `.cleaned` segment with this base is to be made, then copying goes on.
+    /// Create a `.cleaned` segment with this base offset, then continue copying.
     Open(Offset, Cursor),
     Copy(Cursor),
     Swap,
@@ -100,7 +98,7 @@ pub struct Cleaning {
     source: Option<(usize, Arc<dyn DiskFile>)>,
     window: Vec<u8>,
     spill: Vec<u8>,
-    /// What stays and is not written yet.
+    /// Retained batches that are not written yet.
     retained: Vec<u8>,
     marks: Vec<BatchIndexInfo>,
     groups: VecDeque<Range<usize>>,
@@ -110,8 +108,8 @@ pub struct Cleaning {
 }
 
 impl Cleaning {
-    /// Begins a round over what is dirty in `log` at `now_ms`, and claims it. `None` where nothing may be cleaned,
-    /// or another round is under way. `secret` is for the map of keys.
+    /// Starts a round over the dirty part of `log`, and marks the log as being cleaned. Returns `None` if nothing is
+    /// cleanable or another round is in progress. `secret` keys the hash of the offset map.
     pub fn begin(
         log: &mut Log,
         rules: &CompactionRules,
@@ -153,19 +151,18 @@ impl Cleaning {
         }))
     }
 
-    /// Whose log is cleaned.
     #[must_use]
     pub fn partition(&self) -> &TopicPartition {
         &self.partition
     }
 
-    /// Bytes of memory that the map of keys takes.
+    /// The memory used by the offset map.
     #[must_use]
     pub fn key_map_bytes(&self) -> u64 {
         self.map.bytes()
     }
 
-    /// Does a bounded piece of work, without the log.
+    /// Does a bounded amount of work without the log's lock.
     pub fn work(&mut self) -> Result<Progress, CleanError> {
         if self.abort.load(Ordering::Acquire) {
             return Err(CleanError::Aborted);
@@ -176,14 +173,14 @@ impl Cleaning {
             Phase::Open(..) | Phase::Swap | Phase::Finish => return Ok(Progress::NeedsLog),
         };
         match done {
-            // Files that are gone are those of a log that is gone.
+            // Files disappear when their log is deleted, which is not an I/O error.
             Err(_) if self.abort.load(Ordering::Acquire) => Err(CleanError::Aborted),
             done => Ok(Progress::Worked(done?)),
         }
     }
 
-    /// Takes the step that needs the log, under its lock and while its folder keeps its name. At the end of the
-    /// round: what it has done.
+    /// Runs the step that needs the log. The caller holds the log's lock and prevents renames of its directory. Returns
+    /// the statistics when the round ends.
     pub fn settle(&mut self, log: &mut Log) -> Result<Option<Cleaned>, CleanError> {
         if self.abort.load(Ordering::Acquire) {
             return Err(CleanError::Aborted);
@@ -205,7 +202,7 @@ impl Cleaning {
         Ok(None)
     }
 
-    /// Removes what the round has written and not swapped in.
+    /// Removes the `.cleaned` files that were not swapped in.
     pub fn abandon(&mut self, log: &Log) {
         for output in std::mem::take(&mut self.outputs) {
             if let Err(error) = log.remove_cleaned(output.segment.base) {
@@ -214,7 +211,7 @@ impl Cleaning {
         }
     }
 
-    /// Notes keys from `at` on.
+    /// Adds the keys from `at` on to the offset map.
     fn build_offset_map(&mut self, at: Cursor) -> Result<u64, CleanError> {
         let Some(segment) = self.segments.get(at.slot).copied() else {
             self.begin_groups()?;
@@ -250,7 +247,7 @@ impl Cleaning {
         Ok(read)
     }
 
-    /// The keys are known: decides what is cleaned, and into how many segments.
+    /// Once the offset map is built, decides which segments to clean and how to group them.
     fn begin_groups(&mut self) -> Result<(), CleanError> {
         let end = self.map.latest().next();
         if end <= self.done.first_dirty_offset {
@@ -292,7 +289,7 @@ impl Cleaning {
         };
     }
 
-    /// Copies what stays from `at` on, to the end of the segment at most.
+    /// Copies retained records from `at` on, at most to the end of that segment.
     fn clean_segment(&mut self, at: Cursor) -> Result<u64, CleanError> {
         let group_end = self.groups.front().map_or(0, |group| group.end);
         if at.slot >= group_end {
@@ -328,8 +325,8 @@ impl Cleaning {
         Ok(read + self.write_retained()?)
     }
 
-    /// Whether a batch can stand in the segment being written: its offset within 2^31 of the base (KAFKA-6264), its
-    /// position within 2^31.
+    /// Whether a batch fits the output segment: its offset must be within 2^31 of the base offset (KAFKA-6264), and its
+    /// position below 2^31.
     fn fits(&self, scanned: &ScannedBatch) -> bool {
         self.outputs.last().is_some_and(|output| {
             let position = output.segment.size + self.retained.len() as u64;
@@ -369,7 +366,7 @@ impl Cleaning {
         Ok(())
     }
 
-    /// Writes what was kept so far to the segment it belongs to.
+    /// Appends the buffered batches to the current output segment.
     fn write_retained(&mut self) -> Result<u64, CleanError> {
         let written = self.retained.len() as u64;
         if let Some(output) = self.outputs.last_mut().filter(|_| written > 0) {
@@ -382,7 +379,7 @@ impl Cleaning {
         Ok(written)
     }
 
-    /// Seals and syncs the segments of the group; nothing counts before they are swapped in.
+    /// Seals and syncs the group's output segments. They take effect only when swapped in.
     fn finish_outputs(&mut self) -> Result<u64, CleanError> {
         let location = self.location.cleaned();
         let modified_ms = self.group().last().map_or(self.now_ms, |segment| segment.modified_ms);

@@ -1,9 +1,9 @@
-//! What is left of one batch: which of its records stay, and what the batch looks like without the others.
+//! Filters one batch during compaction: decides which records to retain, and rebuilds the batch without the others.
 //!
-//! Offsets never change. A batch keeps its base offset, last offset delta, sequence, epoch and codec whatever goes;
-//! one without records stays as a bare header where it holds what its producer wrote last, or where the round
-//! ends. A tombstone or an idle marker is first given its delete horizon (KIP-534), in the place of the batch's
-//! base timestamp, and goes in a round after that has passed.
+//! Offsets never change. A batch keeps its base offset, last offset delta, sequence, epoch and codec. An empty batch is
+//! retained as a bare header if it is its producer's last batch, or the last batch of the round. A tombstone or an
+//! unneeded transaction marker first gets a delete horizon (KIP-534), which replaces the batch's base timestamp, and is
+//! removed by a round after that time.
 
 use std::collections::BTreeMap;
 
@@ -17,38 +17,36 @@ use super::offset_map::OffsetMap;
 use super::transactions::{CleanedTransactionMetadata, MarkerKind};
 use crate::transaction_index::AbortedTransaction;
 
-/// What an active producer wrote last.
+/// The last record of an active producer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct LastRecord {
-    /// `None` where only a marker is known.
+    /// `None` if only a marker is known.
     pub(crate) data_offset: Option<Offset>,
     pub(crate) epoch: ProducerEpoch,
 }
 
-/// What one round of cleaning decides by.
 #[derive(Debug)]
 pub(super) struct Filter {
     pub(super) now_ms: i64,
     pub(super) delete_retention_ms: i64,
-    /// The end of the round: the batch in front of it stays, so that nobody wonders where the offsets went.
+    /// The end offset of the round. The batch just before it is retained, so that the log's offsets show no gap there.
     pub(super) upper: Offset,
     pub(super) last_records: BTreeMap<ProducerId, LastRecord>,
     scratch: Scratch,
     builders: [Option<BatchBuilder>; Codec::ALL.len()],
 }
 
-/// What became of a batch.
+/// The result of filtering one batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct Filtered {
     pub(super) records_read: u64,
     pub(super) records_retained: u64,
-    /// Records without a key, from before the topic was compacted; they are dropped.
+    /// Records without a key, from before the topic was compacted. They are dropped.
     pub(super) records_keyless: u64,
-    /// Stays in the index of aborted transactions.
+    /// An entry to retain in the transaction index.
     pub(super) aborted: Option<AbortedTransaction>,
 }
 
-/// What a look through a batch's records finds.
 #[derive(Default)]
 struct Counts {
     read: u64,
@@ -68,7 +66,7 @@ impl Filter {
         Self { now_ms, delete_retention_ms, upper, last_records, scratch, builders }
     }
 
-    /// Notes the keys of a batch of the dirty part. `false` where the map was full before the last of them.
+    /// Adds the keys of a dirty batch to the offset map. Returns `false` if the map filled up before the last key.
     pub(super) fn build_offset_map(
         &mut self,
         batch: &BatchRef<'_>,
@@ -95,7 +93,7 @@ impl Filter {
         Ok(true)
     }
 
-    /// Appends what stays of a batch to `out`.
+    /// Appends the retained part of a batch to `out`.
     pub(super) fn filter(
         &mut self,
         batch: &BatchRef<'_>,
@@ -186,8 +184,8 @@ impl Filter {
         builder.build_into(out)
     }
 
-    /// Whether this batch is what an active producer would be recognised by after a recovery: its last sequence,
-    /// or where no data is known of it, the marker with its epoch.
+    /// Whether recovery needs this batch to rebuild an active producer's state: the batch with its last sequence number
+    /// or, if no data batch is known, the marker with its epoch.
     fn is_last_of_producer(&self, header: &BatchHeader) -> bool {
         if !header.has_producer() {
             return false;
@@ -209,8 +207,8 @@ impl Filter {
     }
 }
 
-/// Whether a record stays: what this round has not seen yet does, and the last one of each key, but for a
-/// tombstone whose time is over. Control records are not in the map and never compared with it (KAFKA-14055).
+/// Retains records beyond the offset map, and the latest record of each key unless it is a tombstone past its delete
+/// horizon. Control records are never in the map and never compared with it (KAFKA-14055).
 fn should_retain_record(header: &BatchHeader, record: &RecordRef<'_>, map: &OffsetMap, now_ms: i64) -> bool {
     if header.is_control() || record.offset > map.latest() {
         return true;

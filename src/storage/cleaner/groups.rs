@@ -1,22 +1,21 @@
-//! Which segments are cleaned into one, so that logs do not fall apart into ever smaller ones.
+//! Groups segments that are cleaned into one, so that compaction does not leave ever smaller segments.
 
 use std::ops::Range;
 
 use klamm_types::Offset;
 
-/// What counts of a segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct SegmentSize {
     pub(super) base: Offset,
-    /// Where the next segment begins.
+    /// The base offset of the next segment.
     pub(super) end: Offset,
     pub(super) log_bytes: u64,
     pub(super) offset_index_bytes: u64,
     pub(super) time_index_bytes: u64,
 }
 
-/// Neighbours that together stay within a segment's and an index's size, and whose offsets stay within 2^31 of
-/// the first one's base (KAFKA-5413).
+/// Groups adjacent segments whose combined log and index sizes stay within the limits, and whose offsets stay within
+/// 2^31 of the first base offset (KAFKA-5413).
 pub(super) fn group_segments_by_size(
     segments: &[SegmentSize],
     log_bytes_max: u64,
@@ -33,7 +32,7 @@ pub(super) fn group_segments_by_size(
             sum.log_bytes <= log_bytes_max
                 && sum.offset_index_bytes <= index_bytes_max
                 && sum.time_index_bytes <= index_bytes_max
-                // One without a byte has no offset to be held.
+                // An empty segment has no offsets that must fit.
                 && (next.log_bytes == 0 || next.end - first.base - 1 <= i64::from(i32::MAX))
         });
         let end = start + 1 + joins.count();

@@ -1,22 +1,22 @@
-//! Log compaction: of every key the last record stays, and everything else goes.
+//! Log compaction (Kafka's `LogCleaner`): retains the latest record of each key and removes the rest.
 //!
-//! [`Log::dirtiness`] says how much of a log would be looked at; [`Cleaning`] is one round over one log:
+//! [`Log::dirtiness`] measures how much of a log is cleanable; [`Cleaning`] is one round over one log:
 //!
 //! ```text
 //!          first segment          first dirty offset            end of the round         active segment
-//!             |  clean: cleaned before  |  dirty: its keys go into the map  |  not yet      |
+//!             |  clean: compacted before  |  dirty: keys go into the offset map  |  uncleanable  |
 //!
-//!  begin (lock) -> index keys -> for each group of segments: make .cleaned files (lock) -> copy what stays
-//!                                -> sync -> swap in (lock)                  -> note the cleaner point
+//!  begin (lock) -> build offset map -> for each group of segments: create .cleaned files (lock) -> copy retained
+//!                                      records -> sync -> swap in (lock)           -> update the cleaner point
 //! ```
-//! Nothing is read or written under the log's lock but names: the steps that need it are [`Cleaning::settle`], all
-//! others [`Cleaning::work`], bounded pieces that the owner may throttle or end. The swap is atomic for readers,
-//! who keep the files they hold, and for crashes: `.cleaned` files do not count, `.swap` files do and take the
-//! place of what they cover, at the next open if need be.
+//! The steps under the log's lock ([`Cleaning::work_locked`]) only create and rename files. All reading and writing
+//! happens in [`Cleaning::work`], in bounded steps that the owner may throttle or abort. The swap is atomic for
+//! readers, which keep their open files, and across crashes: recovery deletes `.cleaned` files, and lets `.swap` files
+//! replace the segments that they cover.
 //!
-//! Never touched are the active segment and what lies above the last stable offset. What goes is what Kafka's
-//! cleaner would drop. Batches of formats 0 and 1 are kept as they are. The map of keys is the memory it takes,
-//! and only while a round runs.
+//! The active segment and everything above the last stable offset are never cleaned. The cleaner removes the same
+//! records as Kafka's. Batches of formats v0 and v1 are retained unchanged. The offset map is the only large
+//! allocation, and exists only during a round.
 
 mod cleaning;
 mod filter;
@@ -33,7 +33,7 @@ pub use throttle::Throttle;
 
 use super::error::StorageError;
 
-/// What a topic says about its cleaning.
+/// A topic's compaction settings.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct CompactionRules {
     pub min_cleanable_dirty_ratio: f64,
@@ -53,14 +53,13 @@ impl From<&TopicConfig> for CompactionRules {
     }
 }
 
-/// What one round of cleaning may take.
+/// Resource limits of one round.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct CleaningLimits {
-    /// Memory of the key map, in bytes.
+    /// Memory for the offset map, in bytes.
     pub key_map_bytes: u64,
-    /// How full the map may become.
     pub key_map_load_factor: f64,
-    /// Bytes read before [`Cleaning::work`] returns, and before what stays is written.
+    /// Bytes read before [`Cleaning::work`] writes what it retained and returns.
     pub buffer_bytes: usize,
 }
 
@@ -71,16 +70,15 @@ impl Default for CleaningLimits {
     }
 }
 
-/// Why a round of cleaning came to no end. What it had swapped in before stays.
+/// Why a round did not finish. Segments that it had already swapped in remain.
 #[derive(Debug, Error)]
 pub enum CleanError {
-    /// The log was truncated, deleted, or lost records meanwhile.
+    /// The log was truncated or deleted, or its log start offset advanced.
     #[error("log cleaning was aborted")]
     Aborted,
-    /// The map of keys cannot hold the first dirty batch.
     #[error("log.cleaner.dedupe.buffer.size is too small for the first dirty batch")]
     MapTooSmall,
-    /// The disk failed, or what is in the log is damaged.
+    /// An I/O error, or a corrupt log.
     #[error(transparent)]
     Storage(#[from] StorageError),
 }

@@ -1,14 +1,14 @@
-//! The newest offset of each key in the dirty part of a log: what one round of cleaning goes by.
+//! The offset map: the latest offset of each key in the dirty part of a log.
 //!
-//! Keys stand in it as 128-bit hashes under a secret drawn for this map, so that nobody can choose two keys that
-//! are taken for one. An entry is 24 bytes, as in Kafka, and the table is never larger than what it was allowed.
+//! Keys are stored as 128-bit hashes under a random secret, so that a producer cannot choose colliding keys. An entry
+//! takes 24 bytes, as in Kafka, and the table never exceeds its memory limit.
 
 use std::hash::Hasher;
 
 use klamm_types::Offset;
 use siphasher::sip128::{Hasher128, SipHasher13};
 
-/// Bytes of one entry: the hash, and the offset plus one, so that zeros are a free slot.
+/// An entry is the hash and the offset plus one, so that all zeros marks a free slot.
 pub(super) const ENTRY_BYTES: u64 = 24;
 
 #[derive(Debug)]
@@ -21,10 +21,10 @@ pub(super) struct OffsetMap {
 }
 
 impl OffsetMap {
-    /// A map of at most `bytes` bytes, filled to `load_factor` of its slots, for no more than `records` records.
+    /// Allocates at most `bytes`, and no more than `records` keys need at `load_factor`.
     pub(super) fn new(bytes: u64, load_factor: f64, records: u64, secret: [u8; 16]) -> Self {
         let load_factor = load_factor.clamp(0.01, 0.95);
-        // Room for every record there is, though each had a key of its own, is all that can be of use.
+        // There cannot be more distinct keys than records.
         let useful = (records as f64 / load_factor).ceil() as u64 + 2;
         let slots = (bytes / ENTRY_BYTES).min(useful).max(1) as usize;
         Self {
@@ -36,7 +36,7 @@ impl OffsetMap {
         }
     }
 
-    /// Notes that `key` has a record at `offset`. `false` where the map is full.
+    /// Returns `false` if the map is full.
     pub(super) fn put(&mut self, key: &[u8], offset: Offset) -> bool {
         if self.entries >= self.entries_max {
             return false;
@@ -49,13 +49,12 @@ impl OffsetMap {
         true
     }
 
-    /// The newest offset that was noted for `key`.
     pub(super) fn get(&self, key: &[u8]) -> Option<Offset> {
         let (slot, _) = self.find(key);
         self.slots[slot][2].checked_sub(1).map(|offset| Offset(offset as i64))
     }
 
-    /// The slot that holds `key`, or the free one where it belongs. There is always a free one.
+    /// The slot that holds `key`, or the free slot where it belongs. A free slot always exists.
     fn find(&self, key: &[u8]) -> (usize, [u64; 2]) {
         let mut hasher = self.hasher;
         hasher.write(key);
@@ -68,22 +67,20 @@ impl OffsetMap {
         (slot, hash)
     }
 
-    /// Everything up to this offset has been noted; `UNKNOWN` while nothing was.
+    /// The last offset that the map covers; `UNKNOWN` at first.
     pub(super) fn latest(&self) -> Offset {
         self.latest
     }
 
-    /// Everything up to `offset` has been noted.
     pub(super) fn advance(&mut self, offset: Offset) {
         self.latest = self.latest.max(offset);
     }
 
-    /// How many keys there are.
     pub(super) fn len(&self) -> usize {
         self.entries
     }
 
-    /// Bytes of memory.
+    /// The memory used.
     pub(super) fn bytes(&self) -> u64 {
         self.slots.len() as u64 * ENTRY_BYTES
     }

@@ -1,19 +1,20 @@
-//! `log.cleaner.io.max.bytes.per.second`: how long to rest after so many bytes. Knows no clock but what it is told.
+//! Enforces `log.cleaner.io.max.bytes.per.second` by computing how long the cleaner must sleep. The caller passes the
+//! time.
 
 use std::time::Duration;
 
-/// How long nobody rests at once, whatever the rate: a rate that is changed acts after this.
+/// The longest single delay, and so the longest time until a changed rate takes effect.
 const REST_MAX: Duration = Duration::from_secs(3_600);
 
-/// See the module. One for all that is cleaned at the same time.
+/// Shared by all concurrent cleanings.
 #[derive(Debug, Default)]
 pub struct Throttle {
-    /// When the bytes so far are paid for.
+    /// When the bytes recorded so far are within the rate.
     paid_at: Duration,
 }
 
 impl Throttle {
-    /// Notes that `bytes` were read or written by `now`; returns how long to rest.
+    /// Records that `bytes` were read or written, and returns how long to sleep.
     pub fn rest(&mut self, bytes: u64, bytes_per_second: f64, now: Duration) -> Duration {
         let seconds = bytes as f64 / bytes_per_second.max(f64::MIN_POSITIVE);
         let cost = Duration::try_from_secs_f64(seconds).unwrap_or(REST_MAX).min(REST_MAX);

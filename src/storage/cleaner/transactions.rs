@@ -1,8 +1,7 @@
-//! Which batches belong to aborted transactions, and which markers are still needed: what the cleaner learns as
-//! it goes through a log from its start.
+//! Tracks, while the cleaner scans a log, which batches belong to aborted transactions and which markers are still
+//! needed.
 //!
-//! A marker may go only once no batch of its transaction is left in front of it, and then only after the delete
-//! horizon that is set in its batch.
+//! A marker may be removed only when no batch of its transaction remains, and then only after its delete horizon.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,29 +10,27 @@ use klamm_types::{Offset, ProducerId};
 
 use crate::transaction_index::AbortedTransaction;
 
-/// What a control batch says of its producer's transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum MarkerKind {
     Abort,
     Commit,
-    /// The record was removed by an earlier round.
+    /// An earlier round removed the record.
     Removed,
-    /// A control record that ends no transaction.
+    /// A control record that is not a transaction marker.
     Other,
 }
 
-/// What becomes of a marker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct MarkerDisposition {
-    /// Nothing of its transaction is left.
+    /// No batch of its transaction remains.
     pub(super) can_discard: bool,
-    /// The transaction stays in the index of aborted ones.
+    /// An entry to retain in the transaction index.
     pub(super) aborted: Option<AbortedTransaction>,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct CleanedTransactionMetadata {
-    /// By first offset, the next one last.
+    /// Sorted by first offset, descending.
     aborted: Vec<AbortedTransaction>,
     ongoing_aborted: BTreeMap<ProducerId, Ongoing>,
     ongoing_committed: BTreeSet<ProducerId>,
@@ -46,7 +43,7 @@ struct Ongoing {
 }
 
 impl CleanedTransactionMetadata {
-    /// A track that begins at `from`, with all the aborted transactions that may come.
+    /// Starts at `from`, with all aborted transactions that the scan may encounter.
     pub(super) fn new(aborted: &[AbortedTransaction], from: Offset) -> Self {
         let mut aborted: Vec<AbortedTransaction> =
             aborted.iter().filter(|transaction| transaction.last_offset >= from).copied().collect();
@@ -54,7 +51,7 @@ impl CleanedTransactionMetadata {
         Self { aborted, ..Self::default() }
     }
 
-    /// Notes a batch of records. `true` where its transaction was aborted.
+    /// Returns `true` if the batch belongs to an aborted transaction.
     pub(super) fn on_batch_read(&mut self, header: &BatchHeader) -> bool {
         self.consume_aborted_up_to(header.last_offset());
         if !header.is_transactional() {
@@ -72,7 +69,6 @@ impl CleanedTransactionMetadata {
         }
     }
 
-    /// Notes a control batch.
     pub(super) fn on_control_batch_read(
         &mut self,
         header: &BatchHeader,

@@ -1,7 +1,7 @@
-//! Two logs of one partition in two directories: which is served, and what becomes of the other.
+//! Resolves a partition that has a log in two log directories.
 //!
-//! A log is deleted only if the one that is served has every batch of it, byte for byte. Otherwise it is renamed to
-//! `…-stray`, which nobody deletes.
+//! The other log is deleted only if the served one contains all of its batches, byte for byte. Otherwise it is renamed
+//! to `…-stray`, which is never deleted automatically.
 
 use std::path::PathBuf;
 
@@ -14,8 +14,8 @@ use crate::error::StorageError;
 use crate::inspect::BatchScan;
 use crate::place::{Suffix, parse_file_name};
 
-/// Keeps `preferred`, unless `other` is the same log with more records. `topic_id` is the id of the topic that has
-/// the partition now.
+/// Returns `preferred`, unless `other` is the same log with more records. `topic_id` is the partition's current topic
+/// id.
 pub(super) fn resolve(
     (preferred, other): (PlannedLog, PlannedLog),
     topic_id: Option<Uuid>,
@@ -31,7 +31,7 @@ pub(super) fn resolve(
         }
         (Some(one), Some(another)) if one != another => (true, second.is_empty()),
         _ if first.contains(&second) => (true, true),
-        // A log that begins later was trimmed, and its records must not come back.
+        // A log that starts later was trimmed, and its deleted records must not reappear.
         _ if first.start() <= second.start() && second.contains(&first) => (false, true),
         _ => (true, false),
     };
@@ -52,7 +52,7 @@ pub(super) fn resolve(
     Ok(kept)
 }
 
-/// The `.log` files of a folder, in order.
+/// The `.log` files of a partition, in order.
 struct Segments<'a> {
     disk: &'a dyn Disk,
     files: Vec<(Offset, PathBuf)>,
@@ -79,7 +79,7 @@ impl<'a> Segments<'a> {
         matches!(self.batches().next(), Ok(None))
     }
 
-    /// Whether every batch of `other` is in this log. Not where either cannot be read that far.
+    /// Whether this log has every batch of `other`; `false` if either is unreadable.
     fn contains(&self, other: &Self) -> bool {
         let (mut own, mut wanted) = (self.batches(), other.batches());
         loop {
@@ -103,7 +103,7 @@ impl<'a> Segments<'a> {
     }
 }
 
-/// A file cannot be read, or has bytes that are no batch.
+/// An I/O error, or bytes that are not a batch.
 struct ReadFailed;
 
 /// The batches of a log, across its segments.

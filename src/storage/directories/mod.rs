@@ -1,8 +1,8 @@
-//! All log directories of one broker.
+//! All log directories of a broker (the directory handling of Kafka's `LogManager`).
 //!
 //! One of them holds the metadata log; a separate `metadata.log.dir` holds nothing else. A directory that cannot be
-//! locked, or is another's, stops the start; one whose disk fails is offline, and the others go on. Nothing here runs
-//! by itself: the caller plans, opens the logs on as many threads as it likes, writes checkpoints and calls
+//! locked, or belongs to another node, fails the startup. One whose disk fails goes offline, and the others continue.
+//! There are no background threads here: the caller plans and opens the logs, writes checkpoints, and calls
 //! [`LogDirectories::tick`].
 
 mod duplicates;
@@ -25,18 +25,18 @@ use super::options::LogOptions;
 pub struct LogDirectories {
     directories: Vec<Arc<LogDirectory>>,
     failed: Vec<(PathBuf, StorageError)>,
-    /// `metadata.log.dir`, where `log.dirs` does not name it.
+    /// `metadata.log.dir`, if it is not in `log.dirs`.
     metadata_only: Option<PathBuf>,
-    /// Not guarded.
+    /// The raw disk, without a [`crate::GuardedDisk`].
     disk: Arc<dyn Disk>,
 }
 
 impl LogDirectories {
-    /// Locks and reads all of them. Those whose disk fails are in [`LogDirectories::failed`]. Raises the process's
-    /// limit of open files to what it may be.
+    /// Locks and reads all directories, and raises the process's open files limit to its maximum. Directories with I/O
+    /// errors are listed in [`LogDirectories::failed`].
     ///
     /// # Errors
-    /// One is locked by another broker, has a `meta.properties` that is none, or all have failed.
+    /// A directory is locked by another broker or has a malformed `meta.properties`, or all of them failed.
     pub fn open(disk: &Arc<dyn Disk>, paths: &[PathBuf]) -> Result<Self, DirectoryError> {
         tracing::debug!(limit = raise_open_files_limit(), "open files limit");
         let mut directories = Vec::with_capacity(paths.len());
@@ -60,17 +60,17 @@ impl LogDirectories {
         }
     }
 
-    /// Keeps partitions out of the directory at `path`: Apache Kafka looks for them in `log.dirs` alone.
+    /// Keeps partitions out of `path`, because Apache Kafka looks for them only in `log.dirs`.
     pub fn reserve_for_metadata(&mut self, path: &Path) {
         self.metadata_only = Some(path.to_owned());
     }
 
-    /// Unlocks the directories at `paths`, and goes on without them.
+    /// Unlocks and drops the directories at `paths`.
     pub fn release(&mut self, paths: &[PathBuf]) {
         self.directories.retain(|directory| !paths.iter().any(|path| path == directory.path()));
     }
 
-    /// Those of [`LogDirectories::all`] that hold partitions.
+    /// The directories that may hold partitions.
     pub fn log_dirs(&self) -> impl Iterator<Item = &Arc<LogDirectory>> {
         self.directories.iter().filter(|directory| !self.is_metadata_only(directory))
     }
@@ -89,31 +89,31 @@ impl LogDirectories {
         self.log_dirs().filter(|directory| directory.health().failure().is_none())
     }
 
-    /// Those that were opened, in the order given; see [`LogDirectory::health`].
+    /// The directories that were opened, in configuration order. They may have failed since: see
+    /// [`LogDirectory::health`].
     #[must_use]
     pub fn all(&self) -> &[Arc<LogDirectory>] {
         &self.directories
     }
 
-    /// Those that could not be opened.
+    /// The directories that could not be opened.
     #[must_use]
     pub fn failed(&self) -> &[(PathBuf, StorageError)] {
         &self.failed
     }
 
-    /// The directory at `path`.
     #[must_use]
     pub fn at(&self, path: &Path) -> Option<&Arc<LogDirectory>> {
         self.directories.iter().find(|directory| directory.path() == path)
     }
 
-    /// The directory that a log is in.
+    /// The log directory that contains `log`.
     #[must_use]
     pub fn of(&self, log: &Log) -> Option<&Arc<LogDirectory>> {
         log.folder().parent().and_then(|path| self.at(path))
     }
 
-    /// Checks that directories with these properties belong to this node of this cluster, and have ids of their own.
+    /// Checks that the directories belong to this node and cluster, and have distinct directory ids.
     pub fn check_identity<'a>(
         properties: impl IntoIterator<Item = (&'a Path, MetaProperties)>,
         cluster_id: &str,
@@ -141,8 +141,8 @@ impl LogDirectories {
         Ok(())
     }
 
-    /// Checks the identity of all directories; then takes their clean marks away and gives those that are new a
-    /// `meta.properties`. Nothing is written before all of them were checked.
+    /// Checks the identity of all directories, then removes their clean shutdown files and writes `meta.properties` to
+    /// new ones. Nothing is written unless all checks pass.
     pub fn claim(
         &self,
         cluster_id: &str,
@@ -167,7 +167,7 @@ impl LogDirectories {
         Ok(())
     }
 
-    /// The broker epoch of the last run, where all directories were left clean by the same; else `None`.
+    /// The broker epoch of the last run, if that run shut down cleanly in every directory.
     #[must_use]
     pub fn clean_broker_epoch(&self) -> Option<i64> {
         let mut epochs = self.log_dirs().map(|directory| directory.clean_broker_epoch());
@@ -175,21 +175,19 @@ impl LogDirectories {
         epochs.all(|epoch| epoch == Some(first)).then_some(first)
     }
 
-    /// All logs that were found, to be opened. A partition that is in two directories is an error: nobody can
-    /// say which is right.
+    /// Lists the logs to open. A directory with I/O errors goes offline, and its logs are left out.
     ///
     /// # Errors
-    /// A partition was found twice. A directory whose disk fails is offline, and none of its logs is planned.
+    /// A partition exists in two directories.
     pub fn plan(&self, now_ms: i64) -> Result<Vec<PlannedLog>, StorageError> {
         self.plan_assigned(now_ms, |_| (None, None), &mut || Uuid::ZERO)
     }
 
-    /// As [`LogDirectories::plan`], with what the metadata says: `assigned` gives a partition's topic id and
-    /// directory id. Of two logs of one partition one is put away (see `duplicates`), and logs in a directory that is
-    /// reserved for metadata are moved out of it.
+    /// Like [`LogDirectories::plan`], but uses the cluster metadata: `assigned` returns a partition's topic id and
+    /// directory id. Resolves duplicate logs (see `duplicates`), and moves logs out of a metadata-only directory.
     ///
     /// # Errors
-    /// A partition was found twice, and neither log is where it should be; or a log cannot be moved.
+    /// A partition exists twice and neither log is in its assigned directory, or a log cannot be moved.
     pub fn plan_assigned(
         &self,
         now_ms: i64,
@@ -209,7 +207,7 @@ impl LogDirectories {
         for log in planned {
             match kept.pop_if(|kept| key(kept) == key(&log)) {
                 None => kept.push(log),
-                // Of two unfinished copies either will do.
+                // Either of two future logs will do.
                 Some(first) if first.is_future() => {
                     log.rename_for_delete(new_id(), now_ms)?;
                     kept.push(first);
@@ -224,14 +222,14 @@ impl LogDirectories {
         self.vacate_metadata_dir(kept, new_id, now_ms)
     }
 
-    /// Two logs of one partition, the one that was served last first.
+    /// Orders two logs of one partition, the most recently served first.
     fn by_preference(
         &self,
         one: PlannedLog,
         other: PlannedLog,
         assigned: Option<Uuid>,
     ) -> Result<(PlannedLog, PlannedLog), StorageError> {
-        // Apache Kafka makes a log anew that lies with the metadata, whatever it is assigned to.
+        // Apache Kafka ignores a log in the metadata directory and recreates it, whatever its assignment.
         let rank = |log: &PlannedLog| {
             (!self.is_metadata_only(log.directory()), assigned.is_some() && log.directory().id() == assigned)
         };
@@ -249,7 +247,7 @@ impl LogDirectories {
         }
     }
 
-    /// Moves the logs that lie in a directory reserved for metadata into the log directories.
+    /// Moves logs from the metadata-only directory to the log directories.
     fn vacate_metadata_dir(
         &self,
         planned: Vec<PlannedLog>,
@@ -282,7 +280,7 @@ impl LogDirectories {
         Ok(planned)
     }
 
-    /// Why no log directory takes a log.
+    /// The error for when no log directory is available.
     fn no_log_dir(&self) -> StorageError {
         match self.log_dirs().find_map(|directory| directory.health().failure()) {
             Some(offline) => offline.clone().into(),
@@ -290,16 +288,13 @@ impl LogDirectories {
         }
     }
 
-    /// The directory for a new log: the one with the fewest partitions among those that work.
+    /// The online directory with the fewest partitions.
     #[must_use]
     pub fn for_new_log(&self) -> Option<&Arc<LogDirectory>> {
         self.working_log_dirs().min_by_key(|directory| directory.partition_count())
     }
 
-    /// Makes a new log where there is most room for it.
-    ///
-    /// # Errors
-    /// Every directory is offline, or as [`Log::create`].
+    /// Creates a log in the directory that [`LogDirectories::for_new_log`] chooses.
     pub fn create_log(
         &self,
         partition: TopicPartition,
@@ -310,10 +305,7 @@ impl LogDirectories {
         self.for_new_log().ok_or_else(|| self.no_log_dir())?.create_log(partition, topic_id, options, now_ms)
     }
 
-    /// Takes a log out of the way; see [`LogDirectory::delete_log`].
-    ///
-    /// # Errors
-    /// The disk failed, or the log is of none of these directories.
+    /// See [`LogDirectory::delete_log`].
     pub fn delete_log(&self, log: &mut Log, unique: Uuid, now_ms: i64) -> Result<(), StorageError> {
         match self.of(log) {
             Some(directory) => directory.delete_log(log, unique, now_ms),
@@ -321,39 +313,40 @@ impl LogDirectories {
         }
     }
 
-    /// Takes back what the checkpoints say of logs that are about to be made. One whose disk fails is offline afterwards.
+    /// Removes stale checkpoint entries of logs that are about to be created. An I/O error takes the directory offline.
     pub fn forget(&self, partitions: &[TopicPartition]) {
         for directory in self.working_log_dirs() {
-            // The failure is the directory's, noted and logged by its guard.
+            // The guarded disk has already recorded and logged the failure.
             let _ = directory.forget(partitions);
         }
     }
 
-    /// Makes what was renamed in the directories survive a power cut. One whose disk fails is offline afterwards.
+    /// Makes renames in the log directories durable. An I/O error takes the directory offline.
     pub fn sync_names(&self) {
         for directory in self.working_log_dirs() {
-            // The failure is the directory's, noted and logged by its guard.
+            // The guarded disk has already recorded and logged the failure.
             let _ = directory.sync_names();
         }
     }
 
-    /// Replaces one checkpoint in every directory that works. One whose disk fails is offline afterwards.
+    /// Writes one checkpoint in every online directory. An I/O error takes the directory offline.
     pub fn write_checkpoint(&self, kind: Checkpoint, points: &[LogPoint]) {
         for directory in self.working_log_dirs() {
-            // The failure is the directory's, noted and logged by its guard.
+            // The guarded disk has already recorded and logged the failure.
             let _ = directory.write_checkpoint(kind, points);
         }
     }
 
-    /// The last step of a clean stop, after every log was closed and `points` taken: checkpoints and marks.
-    /// Returns how many directories are clean.
+    /// The last step of a clean shutdown, after all logs are closed: writes the checkpoints and the clean shutdown
+    /// files. Returns the number of clean directories.
     pub fn finish_clean(&self, points: &[LogPoint], broker_epoch: i64) -> usize {
         if self.directories.iter().any(|directory| !directory.home().disk.has_space(0)) {
-            // Nobody reads any more, and who deletes on a full disk wants room now.
+            // No reader is left, and a user who deleted data on a full disk needs the space now.
             self.tick(i64::MAX);
         }
         Checkpoint::ALL.into_iter().for_each(|kind| self.write_checkpoint(kind, points));
-        // As in Apache Kafka, a directory of metadata alone has no mark: it would outlive a run of Kafka.
+        // As in Apache Kafka, a metadata-only directory gets no clean shutdown file: a later run of Kafka would not
+        // remove it.
         let is_clean = |directory: &&Arc<LogDirectory>| match self.is_metadata_only(directory) {
             true => directory.health().failure().is_none(),
             false => directory.mark_clean(broker_epoch).unwrap_or_default(),
@@ -361,7 +354,7 @@ impl LogDirectories {
         self.directories.iter().filter(is_clean).count()
     }
 
-    /// Removes files and folders whose delay is over. Returns when the next is due.
+    /// Removes deleted files and directories whose delay has passed. Returns when the next one is due.
     pub fn tick(&self, now_ms: i64) -> Option<i64> {
         for directory in &self.directories {
             let home = directory.home();

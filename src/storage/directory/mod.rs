@@ -1,4 +1,4 @@
-//! One log directory: its lock, whose it is, its checkpoints, its clean mark, and whether it still works.
+//! One log directory: its lock, identity, checkpoints, clean shutdown file and health.
 
 mod transfer;
 
@@ -28,49 +28,41 @@ use super::reader::{FolderKind, PartitionFolder};
 use super::recovery::{OpenHints, Recovered};
 use super::reserved_space;
 
-/// The quorum's own log: opened by the controller, not among the partitions.
+/// The KRaft metadata log. The controller opens it; it is not listed among the partitions.
 pub const METADATA_TOPIC: &str = "__cluster_metadata";
 
 /// Why a log directory cannot be used.
 #[derive(Debug, Error)]
 pub enum DirectoryError {
-    /// Another broker runs on it.
+    /// Another broker is using it.
     #[error(transparent)]
     Lock(#[from] LockError),
-    /// `meta.properties` is none.
+    /// `meta.properties` is malformed.
     #[error("{}: {source}", path.display())]
-    Properties {
-        path: PathBuf,
-        /// What is wrong with it.
-        source: CheckpointError,
-    },
-    /// It belongs to another cluster, node or directory than it should.
+    Properties { path: PathBuf, source: CheckpointError },
+    /// Its cluster, node or directory id is not the expected one.
     #[error("{}: {what} is {found}, not {expected}", path.display())]
     Foreign {
         path: PathBuf,
         /// `cluster.id`, `node.id` or `directory.id`.
         what: &'static str,
-        /// In its `meta.properties`.
         found: String,
-        /// What it should be.
         expected: String,
     },
     #[error(transparent)]
     Storage(#[from] StorageError),
 }
 
-/// See the module. Its lock is held until it is dropped.
+/// Holds the directory's lock until it is dropped.
 pub struct LogDirectory {
     path: PathBuf,
     home: LogHome,
     health: Arc<DirectoryHealth>,
     meta: Mutex<Option<MetaProperties>>,
     clean_broker_epoch: Option<i64>,
-    /// Logs that were found and are neither opened nor put away: while there is one, the directory is not
-    /// marked clean.
+    /// Logs that were found but not yet opened or renamed. The directory is not marked clean while any remain.
     unopened: AtomicUsize,
     partitions: AtomicUsize,
-    /// Held for as long as this is there.
     lock: Box<dyn DiskLock>,
 }
 
@@ -81,10 +73,10 @@ impl fmt::Debug for LogDirectory {
 }
 
 impl LogDirectory {
-    /// Locks the directory, making it where it is missing, and reads what it says of itself. Nothing but the
-    /// lock's own file is touched.
+    /// Creates the directory if needed, locks it, and reads `meta.properties` and the checkpoints. Writes nothing but
+    /// the lock file.
     pub fn open(disk: &Arc<dyn Disk>, path: &Path) -> Result<Arc<Self>, DirectoryError> {
-        // Nothing of it is known yet that could fail: a name that is no directory is a mistake, not a broken disk.
+        // A path that is not a directory is a configuration error, not a disk failure.
         create_folder_durably(&**disk, path).map_err(|error| match error.kind() {
             ErrorKind::AlreadyExists | ErrorKind::NotADirectory => {
                 StorageError::Refused(format!("{} is not a directory", path.display()))
@@ -120,39 +112,34 @@ impl LogDirectory {
         }))
     }
 
-    /// Where it is.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Its disk, guarded, and its deletions.
     #[must_use]
     pub fn home(&self) -> &LogHome {
         &self.home
     }
 
-    /// Whether it still works.
     #[must_use]
     pub fn health(&self) -> &DirectoryHealth {
         &self.health
     }
 
-    /// Its `meta.properties`; `None` while it is new.
+    /// `None` until the directory is formatted.
     #[must_use]
     pub fn meta(&self) -> Option<MetaProperties> {
         self.meta.lock().clone()
     }
 
-    /// Its id, once it has one.
     #[must_use]
     pub fn id(&self) -> Option<Uuid> {
         self.meta.lock().as_ref().and_then(|meta| meta.directory_id)
     }
 
-    /// Takes the clean mark away: from here on only a clean stop makes the directory clean. Called before
-    /// anything else is written to it; a power cut does not bring the mark back. Sees to it that there is room for
-    /// what comes, if there is any.
+    /// Durably removes the clean shutdown file; call it before any other write. Also preallocates reserved space or, on
+    /// a full disk, frees what it can.
     pub fn remove_clean_shutdown_file(&self) -> Result<(), StorageError> {
         if !reserved_space::preallocate(&*self.lock, self.space()?) {
             self.remove_deleted()?;
@@ -166,7 +153,7 @@ impl LogDirectory {
         self.home.disk.sync_dir(&self.path).map_err(StorageError::io("sync", &self.path))
     }
 
-    /// Removes the folders that wait for it since the last run: the room they take is needed now.
+    /// Removes the `-delete` directories left by the last run, to free their space now.
     fn remove_deleted(&self) -> Result<(), StorageError> {
         let list = StorageError::io("list", &self.path);
         for entry in self.home.disk.list(&self.path).map_err(list)? {
@@ -179,7 +166,6 @@ impl LogDirectory {
         Ok(())
     }
 
-    /// Writes `meta.properties`.
     pub fn write_meta(&self, meta: MetaProperties) -> Result<(), StorageError> {
         let path = self.path.join(META_PROPERTIES_FILE);
         let written = replace_file(&*self.home.disk, &path, &meta.render());
@@ -188,24 +174,22 @@ impl LogDirectory {
         Ok(())
     }
 
-    /// The broker epoch of the run that left the directory clean; `None` after any other stop.
+    /// The broker epoch in the clean shutdown file; `None` after an unclean shutdown.
     #[must_use]
     pub fn clean_broker_epoch(&self) -> Option<i64> {
         self.clean_broker_epoch
     }
 
-    /// How much room there is.
     pub fn space(&self) -> Result<DiskSpace, StorageError> {
         self.home.disk.space(&self.path).map_err(StorageError::io("statvfs", &self.path))
     }
 
-    /// How many partitions it holds.
     #[must_use]
     pub fn partition_count(&self) -> usize {
         self.partitions.load(Ordering::Relaxed)
     }
 
-    /// What the checkpoints say of a partition.
+    /// The checkpointed offsets of a partition.
     #[must_use]
     pub fn hints(&self, partition: &TopicPartition) -> OpenHints {
         let checkpointed = |kind| self.home.checkpoints.offset(kind, partition);
@@ -219,8 +203,8 @@ impl LogDirectory {
         }
     }
 
-    /// The logs in it, not yet opened, those on their way in among them. Folders on their way out are queued
-    /// for removal; the metadata log and strays are left alone.
+    /// Lists the logs to open, including future logs. Queues `-delete` directories for removal, and skips the metadata
+    /// log and stray partitions.
     pub fn plan(self: &Arc<Self>, now_ms: i64) -> Result<Vec<PlannedLog>, StorageError> {
         let entries = self.home.disk.list(&self.path).map_err(StorageError::io("list", &self.path))?;
         let mut planned = Vec::with_capacity(entries.len());
@@ -259,7 +243,6 @@ impl LogDirectory {
         Ok(planned)
     }
 
-    /// Makes a new log in this directory.
     pub fn create_log(
         &self,
         partition: TopicPartition,
@@ -273,10 +256,8 @@ impl LogDirectory {
         Ok(log)
     }
 
-    /// Makes a new log of a partition whose log is in another directory, in a folder named `…-future`.
-    ///
-    /// # Errors
-    /// `Refused` where the name would be too long; else as [`Log::create`].
+    /// Creates the future log (`…-future`) of a partition whose current log is in another directory. Fails with
+    /// `Refused` if the name would be too long.
     pub fn create_future_log(
         &self,
         partition: TopicPartition,
@@ -295,7 +276,7 @@ impl LogDirectory {
         Ok(log)
     }
 
-    /// Takes a log out of the way; its folder is removed after `file.delete.delay.ms`.
+    /// Renames the log's directory, and removes it after `file.delete.delay.ms`.
     pub fn delete_log(&self, log: &mut Log, unique: Uuid, now_ms: i64) -> Result<(), StorageError> {
         let folder = log.rename_for_delete(unique)?;
         let delay_ms = log.options().file_delete_delay_ms;
@@ -304,23 +285,24 @@ impl LogDirectory {
         Ok(())
     }
 
-    /// Replaces one checkpoint with what `points` say; those of other directories are passed over.
+    /// Replaces one checkpoint file. Entries of other log directories are ignored.
     pub fn write_checkpoint(&self, kind: Checkpoint, points: &[LogPoint]) -> Result<(), StorageError> {
         self.home.checkpoints.write(&*self.home.disk, kind, points)
     }
 
-    /// Takes back what the checkpoints say of logs that are about to be made: each of them would do it for itself.
+    /// Removes the stale checkpoint entries of logs that are about to be created, with one write instead of one per
+    /// log.
     pub fn forget(&self, partitions: &[TopicPartition]) -> Result<(), StorageError> {
         self.home.checkpoints.forget(&*self.home.disk, partitions)
     }
 
-    /// Makes what was renamed in the directory survive a power cut.
+    /// Makes renames in the directory durable.
     pub fn sync_names(&self) -> Result<(), StorageError> {
         self.home.disk.sync_dir(&self.path).map_err(StorageError::io("sync", &self.path))
     }
 
-    /// Marks the directory clean, once its logs are closed and its checkpoints written. `false` where it may
-    /// not be: a log that was found was never opened (KAFKA-15375), or a write has failed.
+    /// Writes the clean shutdown file, after the logs are closed and the checkpoints written. Returns `false` without
+    /// writing it if a log was never opened (KAFKA-15375) or a write has failed.
     pub fn mark_clean(&self, broker_epoch: i64) -> Result<bool, StorageError> {
         if self.health.failure().is_some() || self.unopened.load(Ordering::Relaxed) > 0 {
             return Ok(false);
@@ -332,45 +314,42 @@ impl LogDirectory {
     }
 }
 
-/// A log that was found and is not open yet. Independent of all others: they may be opened on several threads.
+/// A log that was found on disk and is not open yet. Logs can be opened concurrently.
 #[derive(Debug)]
 pub struct PlannedLog {
     directory: Arc<LogDirectory>,
     folder: PathBuf,
     partition: TopicPartition,
     is_future: bool,
-    /// It comes from another directory, so the clean mark of this one says nothing about it.
+    /// It was moved from another log directory, so this directory's clean shutdown file does not apply to it.
     was_moved: bool,
-    /// Once it was read.
+    /// Cached after the first read.
     topic_id: Cell<Option<Uuid>>,
 }
 
 impl PlannedLog {
-    /// Whose log.
     #[must_use]
     pub fn partition(&self) -> &TopicPartition {
         &self.partition
     }
 
-    /// In which directory.
     #[must_use]
     pub fn directory(&self) -> &Arc<LogDirectory> {
         &self.directory
     }
 
-    /// Its folder.
     #[must_use]
     pub fn folder(&self) -> &Path {
         &self.folder
     }
 
-    /// Whether it is on its way into the directory.
+    /// Whether it is the target of an unfinished move between log directories.
     #[must_use]
     pub fn is_future(&self) -> bool {
         self.is_future
     }
 
-    /// The topic id that its `partition.metadata` gives, to tell a stray from a topic of the same name.
+    /// The topic id in `partition.metadata`, which distinguishes a stray partition from a topic of the same name.
     pub fn topic_id(&self) -> Result<Option<Uuid>, StorageError> {
         let path = self.folder.join(PARTITION_METADATA_FILE);
         let bytes = read_small(&*self.directory.home.disk, &path).map_err(StorageError::io("read", &path))?;
@@ -378,7 +357,7 @@ impl PlannedLog {
         Ok(self.topic_id.get())
     }
 
-    /// Whether no batch was ever written to it: each `.log` is empty.
+    /// Whether every `.log` file is empty.
     pub fn is_untouched(&self) -> Result<bool, StorageError> {
         let disk = &*self.directory.home.disk;
         for entry in disk.list(&self.folder).map_err(StorageError::io("list", &self.folder))? {
@@ -393,7 +372,6 @@ impl PlannedLog {
         Ok(true)
     }
 
-    /// Opens it.
     pub fn open(self, options: LogOptions, now_ms: i64) -> Result<(Log, Recovered), StorageError> {
         let hints = self.directory.hints(&self.partition);
         let hints =
@@ -405,7 +383,7 @@ impl PlannedLog {
         Ok((log, recovered))
     }
 
-    /// Whether its folder only has the name of a partition, as `photos-2024` has: no file of a log is in it.
+    /// Whether the directory is only named like a partition, such as `photos-2024`, and contains no log files.
     #[must_use]
     pub fn is_foreign(&self) -> bool {
         let is_of_a_log = |name: &str| {
@@ -415,20 +393,20 @@ impl PlannedLog {
         entries.is_ok_and(|entries| !entries.iter().any(|entry| is_of_a_log(&entry.name)))
     }
 
-    /// Leaves its folder as it is.
+    /// Leaves the directory untouched and unserved.
     pub fn ignore(self) {
         self.directory.unopened.fetch_sub(1, Ordering::Relaxed);
         self.directory.partitions.fetch_sub(1, Ordering::Relaxed);
     }
 
-    /// Renames its folder to `…-delete` and has it removed: another log is the partition's.
+    /// Renames the directory to `…-delete` and queues its removal.
     pub fn rename_for_delete(self, unique: Uuid, now_ms: i64) -> Result<(), StorageError> {
         let target = self.rename_to(&folder_name_for_delete(&self.partition, unique))?;
         self.directory.home.deletions.add_folder(target, now_ms);
         Ok(())
     }
 
-    /// Renames its folder to `…-stray`: no topic of this id has that partition here.
+    /// Renames the directory to `…-stray`, for a partition that is not assigned to this broker under this topic id.
     pub fn put_away_as_stray(self, unique: Uuid) -> Result<PathBuf, StorageError> {
         self.rename_to(&folder_name_for_stray(&self.partition, unique))
     }
@@ -437,7 +415,7 @@ impl PlannedLog {
         let target = self.directory.path.join(name);
         let renamed = self.directory.home.disk.rename(&self.folder, &target);
         renamed.map_err(StorageError::io("rename", &self.folder))?;
-        // It must not be back when another log of the partition is there.
+        // The old name must not reappear after a crash, next to a new log of the partition.
         self.directory.sync_names()?;
         self.directory.unopened.fetch_sub(1, Ordering::Relaxed);
         self.directory.partitions.fetch_sub(1, Ordering::Relaxed);

@@ -1,7 +1,7 @@
-//! Moves the folder of a log that is not open into another log directory, also across file systems.
+//! Moves a closed log to another log directory, also across file systems.
 //!
-//! A crash at any moment leaves the whole log in one of the two directories, or in both. A copy that is under way has
-//! the name of a deleted log, so that the next start removes it.
+//! A crash at any point leaves the complete log in at least one of the two directories. A copy in progress is named
+//! like a deleted log, so that the next startup removes it.
 
 use std::io::{self, ErrorKind, IoSlice};
 use std::path::Path;
@@ -15,12 +15,11 @@ use crate::disk::{Access, Disk};
 use crate::error::StorageError;
 use crate::log::folder_name_for_delete;
 
-/// How much of a file is copied at a time.
 const COPY_BYTES: usize = 64 << 10;
 
 impl PlannedLog {
-    /// Moves the log into `target`, with its entries in the checkpoints. `disk` is not guarded: a rename across file
-    /// systems fails, and must not take a directory offline.
+    /// Moves the log and its checkpoint entries to `target`. `disk` is not guarded: a rename across file systems fails,
+    /// and that must not take a directory offline.
     pub(crate) fn move_to(
         self,
         target: &Arc<LogDirectory>,
@@ -28,7 +27,7 @@ impl PlannedLog {
         unique: Uuid,
     ) -> Result<Self, StorageError> {
         let source = &self.directory;
-        // First, so that trimmed records do not come back after a crash.
+        // Checkpoints come first, so that trimmed records do not reappear after a crash.
         target.home.checkpoints.copy_entries(
             &*target.home.disk,
             &source.home.checkpoints,
@@ -53,7 +52,6 @@ impl PlannedLog {
         Ok(Self { directory: Arc::clone(target), folder, was_moved: true, ..self })
     }
 
-    /// The size of its files.
     pub(crate) fn size_bytes(&self) -> Result<u64, StorageError> {
         let disk = &*self.directory.home.disk;
         let mut bytes = 0;
@@ -78,7 +76,7 @@ fn move_folder(
     }
     let (copy, original) = (target.join(temporary), source.join(temporary));
     copy_folder(disk, from, &copy).inspect_err(|_| {
-        // The next start removes what this cannot.
+        // If this fails, the next startup removes it.
         let _ = disk.remove_folder(&copy);
     })?;
     disk.rename(&copy, to)?;
@@ -88,7 +86,7 @@ fn move_folder(
     disk.remove_folder(&original)
 }
 
-/// The copy is on disk when this returns.
+/// The copy is durable when this returns.
 fn copy_folder(disk: &dyn Disk, from: &Path, to: &Path) -> io::Result<()> {
     disk.create_folder(to)?;
     for entry in disk.list(from)? {
@@ -107,7 +105,7 @@ fn copy_file(disk: &dyn Disk, from: &Path, to: &Path) -> io::Result<()> {
         if count == 0 {
             break;
         }
-        // Preallocated files are mostly holes, and stay so.
+        // Keep preallocated files sparse.
         if buffer[..count].iter().any(|byte| *byte != 0) {
             copy.write_at(&mut [IoSlice::new(&buffer[..count])], position)?;
         }
@@ -115,7 +113,7 @@ fn copy_file(disk: &dyn Disk, from: &Path, to: &Path) -> io::Result<()> {
     }
     copy.set_len(position)?;
     if let Some(stat) = disk.stat(from)? {
-        // Retention goes by it where batches have no timestamps.
+        // Retention uses the modification time if batches have no timestamps.
         copy.set_modified_ms(stat.modified_ms)?;
     }
     copy.sync()

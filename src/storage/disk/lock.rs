@@ -1,7 +1,7 @@
-//! The lock of a log directory: the whole-file fcntl lock on `.lock` that Java's `FileChannel.tryLock` takes.
+//! The lock of a log directory: a whole-file fcntl lock on `.lock`, compatible with Java's `FileChannel.tryLock`.
 //!
-//! klamm also takes shared fcntl locks on single bytes of the directory itself ([`Mark`]). They need no file, end with their
-//! process, and do not meet a script's `flock DIR`.
+//! klamm also takes shared fcntl locks on single bytes of the directory itself ([`Mark`]). They need no file, end with
+//! their process, and do not conflict with a script's `flock DIR`.
 
 use std::fmt;
 use std::fs;
@@ -19,46 +19,40 @@ use thiserror::Error;
 use super::owner::{self, Owner};
 use crate::checkpoint::LOCK_FILE;
 
-/// Why a lock was not given.
 #[derive(Debug, Error)]
 pub enum LockError {
-    /// Somebody else holds it.
+    /// Another process holds the lock.
     #[error(
         "{} is in use by another process{}",
         path.parent().unwrap_or(path).display(),
         holder.map(|pid| format!(" (pid {pid})")).unwrap_or_default()
     )]
     Held {
-        /// The lock file.
         path: PathBuf,
-        /// Its holder's pid, where it can be found.
+        /// The holder's pid, if it can be found.
         holder: Option<i32>,
     },
     /// The lock file could not be opened or locked.
     #[error("{path} cannot be locked: {source}")]
-    Io {
-        /// The lock file.
-        path: PathBuf,
-        /// What the system said.
-        source: io::Error,
-    },
+    Io { path: PathBuf, source: io::Error },
 }
 
-/// Keeps a lock until it is dropped.
+/// Holds a lock until it is dropped.
 pub trait DiskLock: Send + Sync + fmt::Debug {
-    /// The directory has been examined and is about to be written: one that is refused stays untouched.
+    /// Called once the directory has passed its checks and is about to be written. A rejected directory stays
+    /// untouched.
     fn claim(&self) {}
 
-    /// Takes so much room on the disk for the lock's file, beyond its end: it stays as long as it is. 0 gives it back.
+    /// Preallocates `bytes` beyond the end of the lock file, without changing its length. 0 releases the space.
     fn reserve_space(&self, _bytes: u64) -> io::Result<()> {
         Ok(())
     }
 }
 
-/// Called with a directory at [`DiskLock::claim`]. What it returns is dropped before the lock is given up.
+/// Called with the directory by [`DiskLock::claim`]. The returned value is dropped before the lock is released.
 pub type OnClaim = dyn Fn(&Path) -> Option<Box<dyn Send + Sync>> + Send + Sync;
 
-/// The lock files that are held, each with the owner that new files beside and below it get.
+/// The held lock files, each with the owner for new files in its directory tree.
 type HeldLocks = Arc<Mutex<Vec<(PathBuf, Option<Owner>)>>>;
 
 /// The locks that were taken through one disk.
@@ -137,7 +131,7 @@ struct RealLock {
     path: PathBuf,
     held: HeldLocks,
     on_claim: Option<Arc<OnClaim>>,
-    /// What that has returned.
+    /// The value that `on_claim` returned.
     companion: OnceLock<Option<Box<dyn Send + Sync>>>,
 }
 
@@ -173,13 +167,13 @@ impl DiskLock for RealLock {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LockState {
     Free,
-    /// A lock of an open file description, as klamm takes it.
+    /// An open file description (OFD) lock, which klamm uses.
     Klamm,
-    /// A lock of a process, as Apache Kafka takes it.
+    /// A process-associated lock, which Apache Kafka uses.
     Foreign,
 }
 
-/// A directory's `.lock`, open for writing and not locked. To have it proves the right to write there.
+/// A directory's `.lock`, open for writing but not locked. Holding it proves write permission.
 #[derive(Debug)]
 pub struct LockFile {
     file: fs::File,
@@ -187,12 +181,12 @@ pub struct LockFile {
 }
 
 impl LockFile {
-    /// Opens the one of `directory`; makes nothing.
+    /// Does not create the file.
     pub fn open(directory: &Path) -> io::Result<Self> {
         Ok(Self { file: read_and_write().open(directory.join(LOCK_FILE))?, directory: directory.to_owned() })
     }
 
-    /// Who holds it now. Where the file system cannot tell, whoever tries to lock it hears why.
+    /// Returns `Free` if the file system cannot tell; an attempt to lock it then reports the error.
     #[must_use]
     pub fn state(&self) -> LockState {
         match conflicting_pid(&self.file, whole_file(libc::F_WRLCK)) {
@@ -203,14 +197,14 @@ impl LockFile {
         }
     }
 
-    /// The pid of who holds it, where that can be found: for messages only.
+    /// The holder's pid, if it can be found. For messages only.
     #[must_use]
     pub fn holder_pid(&self) -> Option<i32> {
         holder_pid(&self.file)
     }
 }
 
-/// The kernel names no pid for klamm's kind of lock, so the open files of all processes that this one may look at are searched.
+/// The kernel reports no pid for OFD locks, so this searches the open files of all accessible processes.
 fn holder_pid(file: &fs::File) -> Option<i32> {
     if let pid @ 1.. = conflicting_pid(file, whole_file(libc::F_WRLCK)).ok()?? {
         return Some(pid);
@@ -219,7 +213,7 @@ fn holder_pid(file: &fs::File) -> Option<i32> {
     let holds = |pid: &i32| {
         fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten().any(|fd| {
             let info = format!("/proc/{pid}/fdinfo/{}", fd.file_name().display());
-            // By the name first: to ask another file for its inode may wait for a file system that hangs.
+            // Compare the name first: a stat of an unrelated file could block on a hung file system.
             fs::read_link(fd.path()).is_ok_and(|target| target.ends_with(LOCK_FILE))
                 && fs::metadata(fd.path()).is_ok_and(|it| (it.dev(), it.ino()) == (ours.dev(), ours.ino()))
                 && fs::read_to_string(info).is_ok_and(|info| info.contains("\nlock:"))
@@ -234,18 +228,17 @@ impl AsFd for LockFile {
     }
 }
 
-/// Asks commands to leave a directory's lock to this process, which is waiting for it.
+/// Tells other commands not to take a directory's lock, because this process is waiting for it.
 #[derive(Debug)]
 pub struct Reservation(#[expect(dead_code, reason = "acts until it is dropped")] Mark);
 
 impl Reservation {
-    /// Reserves `directory`, where it exists and its file system has such locks.
+    /// Returns `None` if `directory` is missing or its file system has no such locks.
     #[must_use]
     pub fn make(directory: &Path) -> Option<Self> {
         Mark::set(directory, Mark::RESERVED).map(Self)
     }
 
-    /// Whether somebody has reserved `directory`.
     #[must_use]
     pub fn exists(directory: &Path) -> bool {
         Mark::exists(directory, Mark::RESERVED)
@@ -258,7 +251,7 @@ struct Mark(fs::File);
 
 impl Mark {
     const RESERVED: libc::off_t = 0;
-    /// Set by the holder of `.lock`, so that there is no second one after somebody has removed that file as stale.
+    /// Set by the holder of `.lock`, so that deleting that file as stale does not admit a second holder.
     const HELD: libc::off_t = 1;
 
     fn set(directory: &Path, byte: libc::off_t) -> Option<Self> {
@@ -280,7 +273,7 @@ impl Drop for Mark {
 }
 
 fn open_directory(directory: &Path) -> Option<fs::File> {
-    // With the dot, what is no directory is not opened: a pipe would block.
+    // The trailing dot makes the open fail for a non-directory; opening a pipe would block.
     fs::File::open(directory.join(".")).ok()
 }
 
@@ -290,21 +283,20 @@ fn read_and_write() -> fs::OpenOptions {
     options
 }
 
-/// Closing the file alone would leave the lock with a process that is just being started: until it becomes another
-/// program, it has a copy of every open file.
+/// Closing the file is not enough: a child process has a copy of every descriptor between fork and exec, and would keep
+/// the lock.
 fn unlock(file: &fs::File) {
-    // Closing gives up what this cannot.
+    // If this fails, closing the file releases the lock.
     let _ = fcntl(file, FcntlArg::F_OFD_SETLK(&whole_file(libc::F_UNLCK)));
 }
 
-/// The pid in a lock of another open file that stands in the way of `wanted`: -1 for klamm's kind, 0 from another pid namespace.
+/// The pid of a lock that conflicts with `wanted`: -1 for an OFD lock, 0 for a holder in another pid namespace.
 fn conflicting_pid(file: &fs::File, wanted: libc::flock) -> io::Result<Option<i32>> {
     let mut conflicting = wanted;
     fcntl(file, FcntlArg::F_OFD_GETLK(&mut conflicting))?;
     Ok((conflicting.l_type != libc::F_UNLCK as libc::c_short).then_some(conflicting.l_pid))
 }
 
-/// A lock of this kind from the first byte to the last.
 const fn whole_file(kind: libc::c_int) -> libc::flock {
     libc::flock {
         l_type: kind as libc::c_short,

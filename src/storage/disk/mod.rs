@@ -1,11 +1,12 @@
-//! The seam to the machine: every system call that `storage` makes is in this module, and all of its `unsafe` in this file.
+//! The file system interface. All system calls of the storage crate are in this module, and all of its `unsafe` is in
+//! this file.
 //!
-//! [`Disk`] and [`DiskFile`] are `dyn`, at the height of system calls, so that a hostile disk can stand in for
-//! [`RealDisk`]. Nothing here knows a batch or an offset. Bytes are counted by [`FileKind`], so that a test can
-//! say "a clean restart reads only the end of each log" and have it counted.
+//! [`Disk`] and [`DiskFile`] are `dyn` traits at the level of system calls, so that tests can replace [`RealDisk`] with
+//! a fault-injecting disk. They know nothing of batches or offsets. I/O is counted by [`FileKind`], which lets a test
+//! assert, for example, that a clean restart reads only the end of each log.
 //!
-//! Reads and writes carry their position; no file has a cursor. A write returns when all of it was taken by the
-//! page cache; only [`DiskFile::sync`] and [`Disk::sync_dir`] make it survive a power cut.
+//! Reads and writes are positional. A write returns when all of it is in the page cache; only [`DiskFile::sync`] and
+//! [`Disk::sync_dir`] make it durable.
 
 #![allow(unsafe_code, reason = "mapping a file is unsafe; this is the one module that may")]
 
@@ -35,32 +36,29 @@ use rustix::io::{Errno, ReadWriteFlags, preadv2};
 pub use super::disk_stats::{DiskStats, FileKind, KindStats};
 pub use super::region::Region;
 
-/// How a file is opened. All may read.
+/// How a file is opened. Every mode allows reading.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Access {
-    /// An existing file, never written through this handle.
+    /// An existing file, read-only.
     Read,
-    /// An existing file, to be written too.
+    /// An existing file, writable.
     Write,
-    /// Written too, and made empty where it is missing.
+    /// Writable, and created if missing.
     Create,
-    /// Written too; whatever was there is cut to nothing.
+    /// Writable, created if missing, and truncated.
     Replace,
 }
 
-/// One name in a directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DirectoryEntry {
-    /// The bare name. Names that are not UTF-8 are not listed: Kafka writes none.
+    /// Names that are not UTF-8 are not listed: Kafka writes none.
     pub name: String,
-    /// A folder, or a link to one, rather than a file.
+    /// Also true for a symbolic link to a directory.
     pub is_folder: bool,
 }
 
-/// What the file system says of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FileStat {
-    /// Bytes.
     pub len: u64,
     /// Last modification, in milliseconds since the epoch.
     pub modified_ms: i64,
@@ -70,48 +68,44 @@ pub struct FileStat {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DiskSpace {
     pub total_bytes: u64,
-    /// What an ordinary user may still write.
+    /// The space available to an unprivileged user.
     pub usable_bytes: u64,
 }
 
 /// A file system.
 pub trait Disk: Send + Sync + fmt::Debug {
-    /// Opens a file.
     fn open(&self, path: &Path, access: Access) -> io::Result<Arc<dyn DiskFile>>;
-    /// The names in a folder, in no order.
+    /// The entries of a directory, unordered.
     fn list(&self, folder: &Path) -> io::Result<Vec<DirectoryEntry>>;
-    /// `None` where nothing of that name exists.
+    /// `None` if the path does not exist.
     fn stat(&self, path: &Path) -> io::Result<Option<FileStat>>;
-    /// Makes a folder and those above it; one that exists is fine.
+    /// Also creates the parents. Succeeds if the directory exists.
     fn create_folder(&self, path: &Path) -> io::Result<()>;
-    /// Renames, replacing what was at `to`.
+    /// Replaces `to` if it exists.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
-    /// Removes a file; one that is missing is fine.
+    /// Succeeds if the file is missing.
     fn remove_file(&self, path: &Path) -> io::Result<()>;
-    /// Removes a folder and all in it; one that is missing is fine.
+    /// Removes recursively. Succeeds if the directory is missing.
     fn remove_folder(&self, path: &Path) -> io::Result<()>;
-    /// Makes names made, changed and removed in `folder` survive a power cut.
+    /// Makes created, renamed and removed entries of the directory durable.
     fn sync_dir(&self, folder: &Path) -> io::Result<()>;
-    /// Takes the whole-file fcntl lock that Java's `FileChannel.tryLock` takes. Makes the file where missing.
+    /// Takes a whole-file fcntl lock, like Java's `FileChannel.tryLock`. Creates the file if it is missing.
     fn lock(&self, path: &Path) -> Result<Box<dyn DiskLock>, LockError>;
-    /// Whether somebody else holds the lock of [`Disk::lock`]. Takes nothing and makes nothing.
+    /// Whether another process holds the lock of [`Disk::lock`]. Neither locks nor creates anything.
     fn is_locked(&self, _path: &Path) -> io::Result<bool> {
         Ok(false)
     }
-    /// Whether something that is no file has this name: a folder, a pipe, a socket, a device. To open such may never
-    /// end.
+    /// Whether the path is a directory, pipe, socket or device. Opening one may block forever.
     fn is_special(&self, _path: &Path) -> io::Result<bool> {
         Ok(false)
     }
-    /// Size of the file system that holds `folder`.
     fn space(&self, folder: &Path) -> io::Result<DiskSpace>;
-    /// Whether records of so many bytes may be written: some room is kept for the node's own files.
+    /// Whether `bytes` of records may be written. Some space is reserved for the node's own files.
     fn has_space(&self, _bytes: u64) -> bool {
         true
     }
-    /// What was read and written so far.
     fn stats(&self) -> &DiskStats;
-    /// Whether so many files are open that who has used one had better close it.
+    /// Whether so many files are open that callers should close theirs after use.
     fn is_near_open_files_limit(&self) -> bool {
         false
     }
@@ -123,12 +117,11 @@ pub trait Disk: Send + Sync + fmt::Debug {
     reason = "a length is asked of the system; emptiness is no question here"
 )]
 pub trait DiskFile: Send + Sync + fmt::Debug {
-    /// Its length now.
     fn len(&self) -> io::Result<u64>;
-    /// Reads into `buffer` from `position` as much as comes at once; nothing only where the file ends.
+    /// A single read, which may be short. Returns 0 only at the end of the file.
     fn read_some_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize>;
-    /// Fills `buffer` from `position` as far as the file goes; returns how many bytes that were. What comes short is
-    /// asked for again: only where nothing comes does the file end. A recovery cuts there.
+    /// Fills `buffer` up to the end of the file, and returns the number of bytes read. Short reads are retried, because
+    /// recovery truncates a log where this reports its end.
     fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         let mut filled = 0;
         while filled < buffer.len() {
@@ -141,32 +134,30 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
         }
         Ok(filled)
     }
-    /// As [`DiskFile::read_at`], but only as far as the page cache has the bytes, where the system can tell.
+    /// Like [`DiskFile::read_at`], but stops at the first byte that is not in the page cache, if the system can tell.
     fn read_cached_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         self.read_at(buffer, position)
     }
-    /// Writes all pieces one after another from `position` on, in one call where the system takes them all.
+    /// Writes all pieces contiguously, in one system call if possible.
     fn write_at(&self, pieces: &mut [IoSlice<'_>], position: u64) -> io::Result<()>;
-    /// Cuts, or extends with zeros.
+    /// Truncates, or extends with zeros.
     fn set_len(&self, len: u64) -> io::Result<()>;
-    /// Makes data and length survive a power cut (`fdatasync`). After a failure it must not be tried again.
+    /// Makes data and length durable (`fdatasync`). Must not be retried after a failure.
     fn sync(&self) -> io::Result<()>;
-    /// Sets the time of the last modification. Nothing but the age of batches without timestamps hangs on it, so
-    /// that a disk may ignore it.
+    /// Only retention of batches without timestamps depends on the modification time, so an implementation may ignore
+    /// this.
     fn set_modified_ms(&self, _modified_ms: i64) -> io::Result<()> {
         Ok(())
     }
-    /// The first `len` bytes for reading. Only for files that nobody cuts while the map lives.
+    /// Maps the first `len` bytes read-only. The file must not be truncated while the map exists.
     fn map(&self, len: usize) -> io::Result<Mapped>;
-    /// A piece of the file that stays readable when the file is renamed, removed or closed here.
+    /// A range of the file that stays readable after the file is renamed, removed or closed here.
     fn region(&self, position: u64, len: usize) -> io::Result<Region>;
 }
 
-/// Bytes of a file, mapped by the real disk.
+/// A read-only view of a file: memory-mapped by [`RealDisk`], copied by other disks.
 pub enum Mapped {
-    /// A read-only map.
     Map(memmap2::Mmap),
-    /// The same bytes in memory.
     Bytes(Vec<u8>),
 }
 
@@ -187,14 +178,11 @@ impl fmt::Debug for Mapped {
     }
 }
 
-/// An open file that readers keep for as long as they send from it.
+/// An open file that stays open while responses are sent from it.
 pub type SharedFile = Arc<fs::File>;
 
 impl Region {
-    /// Copies the bytes into memory.
-    ///
-    /// # Errors
-    /// What the system says; `UnexpectedEof` where the file was cut meanwhile.
+    /// Copies the bytes into memory. Fails with `UnexpectedEof` if the file was truncated in the meantime.
     pub fn read(&self) -> io::Result<Bytes> {
         match self {
             Self::File { file, position, len } => {
@@ -206,7 +194,7 @@ impl Region {
         }
     }
 
-    /// [`Region::read`]; `None` where the system says that it would wait for the disk.
+    /// Like [`Region::read`], but returns `None` if the read would block on the disk.
     #[must_use]
     pub fn read_cached(&self) -> Option<io::Result<Bytes>> {
         let Self::File { file, position, len } = self else { return Some(self.read()) };
@@ -216,8 +204,8 @@ impl Region {
     }
 }
 
-/// Reads as far as the page cache has the bytes. `None` where the kernel or the file system cannot tell; a real failure comes
-/// again with a plain read.
+/// Reads as far as the bytes are in the page cache. Returns `None` if the kernel or file system cannot tell; a plain
+/// read then reports any real error.
 fn read_page_cache(file: &fs::File, buffer: &mut [u8], position: u64) -> Option<usize> {
     match preadv2(file, &mut [IoSliceMut::new(buffer)], position, ReadWriteFlags::NOWAIT) {
         Err(Errno::AGAIN) => Some(0),
@@ -225,24 +213,23 @@ fn read_page_cache(file: &fs::File, buffer: &mut [u8], position: u64) -> Option<
     }
 }
 
-/// The machine's own file system.
+/// The host's file system.
 #[derive(Debug)]
 pub struct RealDisk {
     stats: Arc<DiskStats>,
-    /// From how many open files on they are closed after use.
+    /// With this many open files, files are closed after use.
     files_max: usize,
     locks: Locks,
 }
 
 impl RealDisk {
-    /// A disk that has counted nothing yet. Half of the files that the system allows may be kept open for later:
-    /// connections need some, too.
+    /// Keeps at most half of the open files limit open; connections need the rest.
     #[must_use]
     pub fn new() -> Arc<Self> {
         Self::with_files_max(default_files_max())
     }
 
-    /// The same, which calls `on_claim` for each directory that it locks and goes on to write.
+    /// Like [`RealDisk::new`], and calls `on_claim` for each directory that is locked and about to be written.
     #[must_use]
     pub fn observed_by(on_claim: Arc<OnClaim>) -> Arc<Self> {
         Arc::new(Self {
@@ -252,7 +239,7 @@ impl RealDisk {
         })
     }
 
-    /// One on which files are closed after use from so many open ones on.
+    /// A disk that closes files after use once `files_max` are open.
     #[must_use]
     pub fn with_files_max(files_max: usize) -> Arc<Self> {
         Arc::new(Self { stats: Arc::default(), files_max, locks: Locks::default() })
@@ -404,7 +391,7 @@ impl DiskFile for RealFile {
         let mut rest = pieces;
         let mut at = position;
         loop {
-            // The kernel takes at most 1,024 pieces a call.
+            // The kernel accepts at most 1,024 buffers per call (IOV_MAX).
             let count = rest.len().min(1_024);
             if count == 0 {
                 break;
@@ -447,10 +434,10 @@ impl DiskFile for RealFile {
         if available < len as u64 {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
-        // SAFETY: the map is read-only, of a sealed file in a directory whose lock this process holds, and
-        // storage never cuts or writes a sealed file while a map of it lives. A foreign writer that ignores
-        // the lock could change the bytes; they are parsed as plain integers, so that no value of them is
-        // undefined behaviour, and every position read from them is checked against the log's length.
+        // SAFETY: the map is read-only, of a sealed file in a directory whose lock this process holds, and storage
+        // never truncates or writes a sealed file while it is mapped. A foreign writer that ignores the lock could
+        // change the bytes; they are parsed as plain integers, so that no value is undefined behavior, and every
+        // position read from them is checked against the log's length.
         let map = unsafe { memmap2::MmapOptions::new().len(len).map(&*self.file) }?;
         Ok(Mapped::Map(map))
     }
@@ -460,8 +447,8 @@ impl DiskFile for RealFile {
     }
 }
 
-/// Lets this process hold as many files open as the system allows it at all: a partition in use needs three.
-/// Returns how many that are, where the system tells.
+/// Raises the soft limit of open files to the hard limit, because an active partition needs three. Returns the
+/// effective limit.
 pub fn raise_open_files_limit() -> Option<u64> {
     let (soft, hard) = getrlimit(Resource::RLIMIT_NOFILE).ok()?;
     if soft >= hard {
@@ -470,14 +457,14 @@ pub fn raise_open_files_limit() -> Option<u64> {
     Some(if setrlimit(Resource::RLIMIT_NOFILE, hard, hard).is_ok() { hard } else { soft })
 }
 
-/// Gives the memory of large requests back to the system once they are served. glibc keeps what it was once
-/// asked for: after one request of 30 MB, every later one of that size stays resident.
+/// Makes glibc return large allocations to the system when they are freed. By default its mmap threshold adapts: after
+/// one request of 30 MB, the memory of every later one of that size stays resident.
 pub fn return_large_allocations() {
     #[cfg(target_env = "gnu")]
     {
         const FROM_BYTES: libc::c_int = 4 << 20;
-        // SAFETY: `mallopt` takes two numbers and changes only how the allocator, which guards itself, works on.
-        // Whether it took them is of no consequence.
+        // SAFETY: `mallopt` takes two integers and only tunes the allocator, which does its own locking. A failure is
+        // harmless.
         unsafe {
             libc::mallopt(libc::M_MMAP_THRESHOLD, FROM_BYTES);
             libc::mallopt(libc::M_TRIM_THRESHOLD, 2 * FROM_BYTES);
@@ -485,7 +472,7 @@ pub fn return_large_allocations() {
     }
 }
 
-/// Makes a folder and those above it, so that a power cut does not take their names.
+/// Creates a directory and its parents, and syncs the new entries.
 pub fn create_folder_durably(disk: &dyn Disk, path: &Path) -> io::Result<()> {
     let mut made = Vec::new();
     for folder in path.ancestors().filter(|folder| !folder.as_os_str().is_empty()) {
@@ -501,7 +488,7 @@ pub fn create_folder_durably(disk: &dyn Disk, path: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// A whole small file; `None` where it is missing.
+/// Reads a whole small file; `None` if it is missing.
 pub fn read_small(disk: &dyn Disk, path: &Path) -> io::Result<Option<Vec<u8>>> {
     let file = match disk.open(path, Access::Read) {
         Ok(file) => file,
@@ -515,8 +502,8 @@ pub fn read_small(disk: &dyn Disk, path: &Path) -> io::Result<Option<Vec<u8>>> {
     Ok(Some(bytes))
 }
 
-/// Replaces a file so that a reader, also one after a power cut, sees the old bytes or the new ones and never
-/// a mixture: `<path>.tmp` is written and synced, renamed over `path`, and the folder is synced.
+/// Replaces a file atomically, also across a power failure: writes and syncs `<path>.tmp`, renames it over `path`, and
+/// syncs the directory.
 pub fn replace_file(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> io::Result<()> {
     let mut temporary = path.as_os_str().to_owned();
     temporary.push(".tmp");

@@ -1,7 +1,8 @@
-//! What root creates in another user's log directory belongs to that user, whose broker could not write it otherwise.
+//! When root creates files in another user's log directory, they are chowned to that user, whose broker could not write
+//! them otherwise.
 //!
-//! Only what was created just now is given away, through its open file: the directory's owner could have put a link to any
-//! file of root's under the same name.
+//! Only a newly created file is chowned, and through its descriptor: the directory's owner could have planted a link to
+//! one of root's files under the same name.
 
 use std::fs;
 use std::io;
@@ -19,7 +20,7 @@ pub(super) struct Owner {
 }
 
 impl Owner {
-    /// The owner of `directory`, where this process is root's and the directory is not.
+    /// The owner of `directory`, if this process runs as root and root does not own it.
     pub(super) fn to_keep(directory: &Path) -> Option<Self> {
         let found = fs::metadata(directory).ok().filter(|_| geteuid().is_root())?;
         ((found.uid(), found.gid()) != (0, 0)).then(|| Self { uid: found.uid(), gid: found.gid() })
@@ -33,12 +34,12 @@ impl Owner {
     }
 }
 
-/// Opens a file by `options`, and creates it for the owner of its folder where it is missing.
+/// Opens a file. If it is missing, creates it for the owner of its directory.
 pub fn open_keeping_owner(options: fs::OpenOptions, path: &Path) -> io::Result<fs::File> {
     open_or_create(options, path, path.parent().and_then(Owner::to_keep))
 }
 
-/// Opens a file by `options`, and creates it for `owner` where it is missing.
+/// Opens a file. If it is missing, creates it for `owner`.
 pub(super) fn open_or_create(
     mut options: fs::OpenOptions,
     path: &Path,
@@ -51,7 +52,7 @@ pub(super) fn open_or_create(
     }
 }
 
-/// Creates a folder and those above it for `owner`; one that exists is fine.
+/// Creates a directory and its parents for `owner`. Succeeds if it exists.
 pub(super) fn create_folder(path: &Path, owner: Option<Owner>) -> io::Result<()> {
     let Some(owner) = owner else { return fs::create_dir_all(path) };
     let missing: Vec<&Path> =

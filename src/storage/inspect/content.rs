@@ -1,4 +1,4 @@
-//! What a file in a log directory is, by its name.
+//! Classifies the files of a log directory by name.
 
 use klamm_types::Offset;
 
@@ -14,38 +14,32 @@ const OFFSET_DIGITS: usize = 20;
 /// The digits of the epoch in a metadata snapshot's name.
 const EPOCH_DIGITS: usize = 10;
 
-/// One kind of file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Content {
-    /// `.log`: batches from this offset on.
+    /// `.log` with this base offset.
     Log(Offset),
-    /// `.index` of that log.
     OffsetIndex(Offset),
-    /// `.timeindex` of that log.
     TimeIndex(Offset),
-    /// `.txnindex` of that log.
     TransactionIndex(Offset),
-    /// `.snapshot`: the producers as they were before this offset.
+    /// `.snapshot`: the producer state before this offset.
     ProducerSnapshot(Offset),
-    /// `.checkpoint`: the metadata as it was before this offset, in this epoch.
+    /// `.checkpoint`: a metadata snapshot with this end offset and epoch.
     MetadataSnapshot(Offset, i32),
-    /// `bootstrap.checkpoint`: what the metadata log begins with.
+    /// `bootstrap.checkpoint`: the initial records of the metadata log.
     Bootstrap,
-    /// `leader-epoch-checkpoint`.
     LeaderEpochs,
     /// One of the four offset checkpoints of a log directory.
     Offsets,
     PartitionMetadata,
     MetaProperties,
     QuorumState,
-    /// `.kafka_cleanshutdown`.
     CleanShutdown,
     /// `.lock`: always empty.
     Lock,
 }
 
 impl Content {
-    /// The kind of a file of this bare name; `None` where it is none of Kafka's.
+    /// `None` if Kafka writes no file of this name.
     #[must_use]
     pub fn of(name: &str) -> Option<Self> {
         Some(match name {
@@ -63,7 +57,7 @@ impl Content {
         })
     }
 
-    /// The same for a name that has got a prefix or more suffixes: `old-….log`, `….log.bak`, `….index.2.kept`.
+    /// Like [`Content::of`], for a name with an added prefix or suffixes: `old-….log`, `….log.bak`, `….index.2.kept`.
     #[must_use]
     pub fn of_renamed(name: &str) -> Option<Self> {
         let mut digits = name.as_bytes().windows(OFFSET_DIGITS);
@@ -72,13 +66,13 @@ impl Content {
         std::iter::once(name.len()).chain(ends).find_map(|end| Self::of(&name[..end]))
     }
 
-    /// Whether a broker or a repair has given a file this name, to keep it out of the log.
+    /// Whether a broker or a repair renamed the file to exclude it from the log.
     #[must_use]
     pub fn is_set_aside(name: &str) -> bool {
         [DELETED_SUFFIX, CLEANED_SUFFIX, KEPT_SUFFIX].iter().any(|suffix| name.ends_with(suffix))
     }
 
-    /// Whether it is the name of the socket that a running klamm keeps in its log directory, and a killed one leaves.
+    /// Whether this is the socket that a running klamm creates in its log directory, and a killed one leaves behind.
     #[must_use]
     pub fn is_socket(name: &str) -> bool {
         name.starts_with(SOCKET_FILE)
@@ -104,7 +98,7 @@ impl Content {
         })
     }
 
-    /// Sorts the files of a folder as a reader wants them: segment by segment, then the rest.
+    /// Orders a partition's files segment by segment, then the rest.
     #[must_use]
     pub fn place(self) -> (bool, Offset, Self) {
         match self {
@@ -117,14 +111,13 @@ impl Content {
         }
     }
 
-    /// Whether it holds record batches.
     #[must_use]
     pub fn holds_batches(self) -> bool {
         matches!(self, Self::Log(_) | Self::MetadataSnapshot(..) | Self::Bootstrap)
     }
 }
 
-/// A number of exactly so many digits; of more where the number needs them.
+/// Parses a zero-padded number of at least `digits` digits.
 fn number(text: &str, digits: usize) -> Option<i64> {
     let is_number = text.len() >= digits && text.bytes().all(|byte| byte.is_ascii_digit());
     is_number.then(|| text.parse().ok()).flatten()

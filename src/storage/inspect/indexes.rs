@@ -1,7 +1,6 @@
-//! The three index files of a segment, read whole but for their zero tails.
+//! Reads a segment's three index files for inspection.
 //!
-//! An active index is preallocated with zeros, up to 10 MiB of them; a file is read piece by piece, and reading
-//! stops where the zeros begin.
+//! An active index is preallocated with up to 10 MiB of zeros, so files are read in chunks and only up to the zeros.
 
 use std::io;
 use std::path::Path;
@@ -11,16 +10,13 @@ use klamm_types::Offset;
 use super::super::disk::{Access, Disk, DiskFile};
 use super::super::transaction_index::{self, AbortedTransaction};
 
-/// Bytes of an entry of an `.index`.
 pub const OFFSET_ENTRY_SIZE: usize = 8;
-/// Bytes of an entry of a `.timeindex`.
 pub const TIME_ENTRY_SIZE: usize = 12;
 /// A multiple of both entry sizes.
 const PIECE_SIZE: usize = 48 * 1024;
-/// More than any `.txnindex` ever was: one entry an aborted transaction.
+/// Far more than a real `.txnindex`, which has one entry per aborted transaction.
 const TRANSACTION_INDEX_SIZE_MAX: u64 = 1 << 30;
 
-/// One entry of an `.index`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct OffsetEntry {
     /// The last offset of the batch.
@@ -29,50 +25,43 @@ pub struct OffsetEntry {
     pub position: i32,
 }
 
-/// One entry of a `.timeindex`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TimeEntry {
-    /// The largest timestamp up to there.
+    /// The largest timestamp so far.
     pub timestamp_ms: i64,
     /// The last offset of the batch that has it.
     pub offset: Offset,
 }
 
-/// An `.index`, read.
 #[derive(Debug)]
 pub struct OffsetIndexFile {
-    /// The offset in its name.
+    /// The base offset in the file name.
     pub base: Offset,
-    /// Its length on disk.
     pub size_bytes: u64,
     /// The entries before the zero tail.
     pub entries: Vec<OffsetEntry>,
     last: Option<OffsetEntry>,
 }
 
-/// A `.timeindex`, read.
 #[derive(Debug)]
 pub struct TimeIndexFile {
-    /// The offset in its name.
+    /// The base offset in the file name.
     pub base: Offset,
-    /// Its length on disk.
     pub size_bytes: u64,
     /// The entries before the zero tail.
     pub entries: Vec<TimeEntry>,
     last: Option<TimeEntry>,
 }
 
-/// A `.txnindex`, read.
 #[derive(Debug)]
 pub struct TransactionIndexFile {
-    /// Its entries, as far as they can be read.
+    /// The entries up to the first unreadable one.
     pub entries: Vec<AbortedTransaction>,
-    /// Whether what follows the entries is none, or the entries go back.
+    /// Whether it has an unreadable entry, or entries out of order.
     pub is_damaged: bool,
 }
 
 impl OffsetIndexFile {
-    /// Reads the index at `path`, whose name says `base`.
     pub fn read(disk: &dyn Disk, path: &Path, base: Offset) -> io::Result<Self> {
         let parse = |bytes: &[u8; OFFSET_ENTRY_SIZE]| {
             let [a, b, c, d, position @ ..] = *bytes;
@@ -83,13 +72,13 @@ impl OffsetIndexFile {
         Ok(Self { base, size_bytes: read.size_bytes, entries: read.entries, last: read.last })
     }
 
-    /// Whether the file has not one entry, zeros included.
+    /// Whether the file is shorter than one entry, zeros included.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.last.is_none()
     }
 
-    /// What a broker's check at start-up would refuse: it rebuilds the index then.
+    /// The error that Kafka's sanity check at startup would find, which makes it rebuild the index.
     #[must_use]
     pub fn sanity_fault(&self) -> Option<String> {
         let last = self.last?;
@@ -100,7 +89,7 @@ impl OffsetIndexFile {
         odd_size(self.size_bytes, OFFSET_ENTRY_SIZE)
     }
 
-    /// Where to begin to look for `offset`: the position of the last entry at or before it, or 0.
+    /// The position of the last entry at or before `offset`, or 0.
     #[must_use]
     pub fn position_before(&self, offset: Offset) -> u64 {
         let count = self.entries.partition_point(|entry| entry.offset <= offset);
@@ -110,7 +99,6 @@ impl OffsetIndexFile {
 }
 
 impl TimeIndexFile {
-    /// Reads the index at `path`, whose name says `base`.
     pub fn read(disk: &dyn Disk, path: &Path, base: Offset) -> io::Result<Self> {
         let parse = |bytes: &[u8; TIME_ENTRY_SIZE]| {
             let [a, b, c, d, e, f, g, h, relative @ ..] = *bytes;
@@ -123,7 +111,7 @@ impl TimeIndexFile {
         Ok(Self { base, size_bytes: read.size_bytes, entries: read.entries, last: read.last })
     }
 
-    /// What a broker's check at start-up would refuse: it rebuilds the index then.
+    /// The error that Kafka's sanity check at startup would find, which makes it rebuild the index.
     #[must_use]
     pub fn sanity_fault(&self) -> Option<String> {
         let (last, first) = (self.last?, self.entries.first()?);
@@ -140,10 +128,7 @@ impl TimeIndexFile {
 }
 
 impl TransactionIndexFile {
-    /// Reads the index at `path`, whose name says `base`.
-    ///
-    /// # Errors
-    /// What the system says, or that the file is far too long to be one.
+    /// Fails if the file is implausibly large.
     pub fn read(disk: &dyn Disk, path: &Path, base: Offset) -> io::Result<Self> {
         let file = disk.open(path, Access::Read)?;
         let size = file.len()?;
@@ -164,16 +149,15 @@ fn odd_size(size_bytes: u64, entry_size: usize) -> Option<String> {
     is_odd.then(|| format!("its size of {size_bytes} bytes is not a multiple of {entry_size}"))
 }
 
-/// What an index file holds.
 struct Entries<T> {
     size_bytes: u64,
     entries: Vec<T>,
-    /// The last entry of the file, in the zero tail or not.
+    /// The last entry of the file, even if it is in the zero tail.
     last: Option<T>,
 }
 
-/// Reads entries of `N` bytes until the file or its sense ends: an entry other than the first that points at the
-/// base offset is the beginning of the zero tail.
+/// Reads entries of `N` bytes up to the zero tail, which starts at any entry but the first that points at the base
+/// offset.
 fn read_entries<T: Copy, const N: usize>(
     disk: &dyn Disk,
     path: &Path,

@@ -1,8 +1,8 @@
-//! Reading what lies on disk without owning it: for `dump-segment`, `verify`, and whoever looks at a directory
-//! that a broker, ours or Kafka's, may be writing to at this moment.
+//! Read-only inspection of single files, for `dump-segment` and `verify`. A klamm or Kafka broker may be writing to
+//! them.
 //!
-//! Opens nothing for writing, takes no lock, maps nothing (a file cut under a map is a SIGBUS) and holds no more
-//! of a file than one window or one batch. What it finds wrong it says; it mends nothing.
+//! Nothing is opened for writing, locked or mapped (truncating a mapped file causes SIGBUS), and at most one window or
+//! one batch is in memory. Errors are reported, never repaired.
 
 mod content;
 mod indexes;

@@ -1,4 +1,4 @@
-//! One batch after another from a file of batches, whatever their magic, each whole in memory.
+//! Reads the batches of a file sequentially, in any message format, each one fully in memory.
 
 use std::io;
 use std::path::Path;
@@ -10,45 +10,35 @@ use thiserror::Error;
 
 use super::super::disk::{Access, Disk, DiskFile};
 
-/// What is read at once; batches that are larger are read whole.
+/// The size of one read. A larger batch is read whole.
 const WINDOW_SIZE: usize = 1024 * 1024;
-/// The smallest length field that leads to another entry: that of an empty magic 0 message.
+/// The smallest valid length field: that of an empty magic 0 message.
 const LENGTH_MIN: i32 = 14;
 
 /// Why a scan ended before the file did.
 #[derive(Debug, Error)]
 pub enum ScanFault {
-    /// The file could not be read.
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// Nothing that could be a batch, and no length that leads to the next one.
+    /// The length field is too small to locate the next batch.
     #[error("position {position}: no batch begins here: its length is {length}, below {LENGTH_MIN}")]
-    Lost {
-        /// Where in the file.
-        position: u64,
-        /// The length field there.
-        length: i32,
-    },
+    Lost { position: u64, length: i32 },
 }
 
 /// One entry of a log: the bytes that its length field spans.
 #[derive(Debug, Clone, Copy)]
 pub struct RawBatch<'a> {
-    /// Where in the file it begins.
     pub position: u64,
     pub bytes: &'a [u8],
 }
 
 impl<'a> RawBatch<'a> {
-    /// Base offset, length and magic.
-    ///
-    /// # Errors
-    /// An unknown magic, or a length too small for it.
+    /// Parses base offset, length and magic. Fails for an unknown magic, or a length too small for it.
     pub fn frame(&self) -> Result<BatchFrame, BatchError> {
         BatchFrame::parse(self.bytes)
     }
 
-    /// The batch, if it is of magic 2.
+    /// Fails unless the magic is 2.
     pub fn batch(&self) -> Result<BatchRef<'a>, BatchError> {
         BatchRef::first(self.bytes)
     }
@@ -72,7 +62,6 @@ impl<'a> RawBatch<'a> {
     }
 }
 
-/// Reads a file of batches from front to back.
 #[derive(Debug)]
 pub struct BatchScan {
     file: Arc<dyn DiskFile>,
@@ -80,47 +69,45 @@ pub struct BatchScan {
     end: u64,
     window: Vec<u8>,
     window_at: u64,
-    /// How much of the window is filled.
     filled: usize,
 }
 
 impl BatchScan {
-    /// Opens `path` for a scan that begins at `from`, where a batch must begin, and sees no more than the first
-    /// `bytes_max` bytes of the file. A file that grows meanwhile is seen as long as it is now.
+    /// Scans `path` from `from`, which must be a batch boundary, within the first `bytes_max` bytes. Bytes appended
+    /// after this call are not seen.
     pub fn open(disk: &dyn Disk, path: &Path, from: u64, bytes_max: u64) -> io::Result<Self> {
         let file = disk.open(path, Access::Read)?;
         let end = file.len()?.min(bytes_max);
         Ok(Self::of(file, from, end))
     }
 
-    /// A scan of `file` from `from` to `end`.
     pub(super) fn of(file: Arc<dyn DiskFile>, from: u64, end: u64) -> Self {
         Self { file, position: from.min(end), end, window: Vec::new(), window_at: 0, filled: 0 }
     }
 
-    /// Goes on from `position` to `end`, also where the scan was over.
+    /// Continues from `position` to `end`, even if the scan had ended.
     pub(super) fn restart(&mut self, position: u64, end: u64) {
         (self.position, self.end) = (position.min(end), end);
     }
 
-    /// Goes on at `position`, where a batch must begin. What is in the window already is not read again.
+    /// Continues at `position`, which must be a batch boundary. Buffered bytes are reused.
     pub fn seek(&mut self, position: u64) {
         self.position = position.min(self.end);
     }
 
-    /// Where the next batch would begin; after the end, where the last whole batch ended.
+    /// The position after the last complete batch read.
     #[must_use]
     pub fn position(&self) -> u64 {
         self.position
     }
 
-    /// Bytes behind [`BatchScan::position`]: after the end, those that are no whole batch.
+    /// The bytes after [`BatchScan::position`]. At the end of a scan, these are an incomplete batch.
     #[must_use]
     pub fn bytes_left(&self) -> u64 {
         self.end - self.position
     }
 
-    /// The next entry; `None` where no whole one is left. Does not look into it beyond its length.
+    /// The next complete entry, or `None`. Only its length is validated.
     #[allow(clippy::should_implement_trait, reason = "each batch borrows the scan")]
     pub fn next(&mut self) -> Result<Option<RawBatch<'_>>, ScanFault> {
         let position = self.position;
@@ -142,7 +129,7 @@ impl BatchScan {
             return Ok(None);
         }
         if !self.hold(position, size)? {
-            // The file was cut under us: what is gone is not there.
+            // The file was truncated concurrently.
             self.end = position;
             return Ok(None);
         }
@@ -150,8 +137,7 @@ impl BatchScan {
         Ok(Some(RawBatch { position, bytes: self.held(position, size) }))
     }
 
-    /// Brings `size` bytes at `position`, which lie before `end`, into the window; false where the file was cut
-    /// meanwhile.
+    /// Loads `size` bytes at `position` into the window. Returns `false` if the file was truncated concurrently.
     fn hold(&mut self, position: u64, size: usize) -> io::Result<bool> {
         let is_held =
             position >= self.window_at && position - self.window_at + size as u64 <= self.filled as u64;
@@ -167,7 +153,7 @@ impl BatchScan {
         Ok(position - self.window_at + size as u64 <= self.filled as u64)
     }
 
-    /// Bytes that are in the window.
+    /// The range must be in the window.
     fn held(&self, position: u64, size: usize) -> &[u8] {
         let at = (position - self.window_at) as usize;
         &self.window[at..at + size]

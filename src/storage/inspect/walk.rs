@@ -1,5 +1,5 @@
-//! All of a file of batches, damaged or not: behind bytes that are no batch, the next intact one is searched for as
-//! `verify` searches for it.
+//! Iterates over a possibly corrupt file of batches. After invalid bytes it searches for the next intact batch, as
+//! `verify` does.
 
 use std::fmt;
 use std::io;
@@ -11,10 +11,9 @@ use super::scan::{BatchScan, RawBatch, ScanFault};
 use crate::disk::DiskFile;
 use crate::verify::next_intact;
 
-/// What comes next in a file.
 #[derive(Debug)]
 pub enum Step<'a> {
-    /// A batch, or what its length field makes of a corrupt one.
+    /// A batch, or the bytes that a corrupt batch's length field spans.
     Entry {
         raw: RawBatch<'a>,
         /// Its checksum matches.
@@ -23,19 +22,19 @@ pub enum Step<'a> {
     Unreadable(Unreadable),
 }
 
-/// Bytes that are no batch.
+/// Bytes that are not a batch.
 #[derive(Debug, Clone, Copy)]
 pub struct Unreadable {
     pub position: u64,
     pub count: u64,
-    /// They reach to the end of the file; else an intact batch follows.
+    /// They extend to the end of the file; otherwise an intact batch follows.
     pub is_tail: bool,
-    /// The length field, where it is too small for a batch.
+    /// The length field, if it is too small for a batch.
     bad_length: Option<i32>,
 }
 
 impl Unreadable {
-    /// Whether the file ends amid a batch.
+    /// Whether the file ends inside a batch.
     #[must_use]
     pub fn is_torn(&self) -> bool {
         self.is_tail && self.bad_length.is_none()
@@ -63,17 +62,17 @@ pub struct LogWalk {
     scan: BatchScan,
     position: u64,
     end: u64,
-    /// The file goes on behind `end`: a batch that is cut there is not damaged.
+    /// The file continues after `end`, so a batch that crosses `end` is not damage.
     is_limited: bool,
-    /// The offsets that a batch behind damage may have. Without them, a batch inside a record's value would pass.
+    /// The offset range for a batch after damage. Without it, a batch embedded in a record's value would be accepted.
     expected: Option<Offset>,
     limit: Option<Offset>,
-    /// Where the last search found an intact batch; the end where it found none.
+    /// The position that the last search found, or `end`.
     intact_at: u64,
 }
 
 impl LogWalk {
-    /// A walk over the first `bytes_max` bytes of `file`, from `from` on, where a batch must begin.
+    /// Iterates over the first `bytes_max` bytes of `file`, starting at the batch boundary `from`.
     pub fn new(file: Arc<dyn DiskFile>, from: u64, bytes_max: u64) -> io::Result<Self> {
         let len = file.len()?;
         let end = len.min(bytes_max);
@@ -82,13 +81,12 @@ impl LogWalk {
         Ok(Self { file, scan, position, end, is_limited, expected: None, limit: None, intact_at: 0 })
     }
 
-    /// The same for a segment whose offsets are known to begin at `base`, and to end before `limit`.
+    /// Restricts the search after damage to offsets from `base` and below `limit`.
     #[must_use]
     pub fn within(self, base: Offset, limit: Option<Offset>) -> Self {
         Self { expected: Some(base), limit, ..self }
     }
 
-    /// The next step; `None` at the end.
     #[allow(clippy::should_implement_trait, reason = "each batch borrows the walk")]
     pub fn next(&mut self) -> io::Result<Option<Step<'_>>> {
         let position = self.position;
@@ -121,7 +119,7 @@ impl LogWalk {
         Ok(raw.map(|raw| Step::Entry { raw, is_intact }))
     }
 
-    /// Where the first intact batch behind `bad` begins. One search serves all corrupt batches before it.
+    /// The position of the first intact batch after `bad`. One search serves all corrupt batches before that position.
     fn search(&mut self, bad: u64) -> io::Result<u64> {
         if self.intact_at <= bad {
             let found = next_intact(&self.file, bad..self.end, self.expected, self.limit)?;

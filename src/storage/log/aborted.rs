@@ -1,8 +1,9 @@
-//! Which transactions were aborted: what the `.txnindex` files say, held against the markers in the log.
+//! Finds the aborted transactions for a read_committed fetch, and verifies the `.txnindex` files against the markers in
+//! the log.
 //!
-//! A segment without aborts has no such file, so that a missing one shows nowhere else, and its aborted records would be
-//! served as committed. The headers of records that an earlier process wrote are therefore read once, when those records
-//! are first fetched, and only in logs that have transactions.
+//! A segment without aborts has no `.txnindex`, so a lost file would go unnoticed and its aborted records would be
+//! served as committed. In logs with transactions, the batch headers written by an earlier process are therefore
+//! scanned once, when they are first fetched.
 
 use std::cell::Cell;
 use std::collections::HashMap;
@@ -17,15 +18,15 @@ use crate::place::Suffix;
 use crate::recovery::visit_batches;
 use crate::transaction_index::AbortedTransaction;
 
-/// How far behind a fetch the markers of its transactions are looked for: the log's lock is held meanwhile.
+/// How far past a fetch to scan for the markers of its transactions. The log's lock is held during the scan.
 const SCAN_AHEAD_BYTES: u64 = 16 << 20;
 
-/// For which offsets the indexes have been confirmed.
+/// The offsets for which the transaction indexes have been verified.
 #[derive(Debug, Default)]
 pub(super) struct AbortChecks {
-    /// What is from here on was indexed by this process.
+    /// This process indexed everything from this offset on.
     opened_at: Offset,
-    /// The first offset, and the one behind the last.
+    /// A half-open range.
     confirmed: Cell<(Offset, Offset)>,
 }
 
@@ -35,20 +36,19 @@ impl AbortChecks {
     }
 }
 
-/// A transaction as the log has it.
 struct CompletedTransaction {
     producer: ProducerId,
-    /// The first of its batches that was seen.
+    /// The offset of its first batch seen by the scan.
     offset: Offset,
     marker: Offset,
     is_aborted: bool,
 }
 
 impl Log {
-    /// The aborted transactions that have a record at or behind `from` and begin before `to`.
+    /// The aborted transactions that overlap `from..to`.
     ///
     /// # Errors
-    /// The disk failed, or a `.txnindex` is none or contradicts the log.
+    /// An I/O error, or a `.txnindex` that is corrupt or contradicts the log.
     pub fn aborted_transactions(
         &self,
         from: Offset,
@@ -58,7 +58,7 @@ impl Log {
         self.indexed_aborts(from, to)
     }
 
-    /// The same, as the indexes have them.
+    /// Like [`Log::aborted_transactions`], but trusts the indexes.
     pub(super) fn indexed_aborts(
         &self,
         from: Offset,
@@ -67,13 +67,13 @@ impl Log {
         let mut found = Vec::new();
         for segment in &self.segments[self.segment_slot(from)..] {
             let entries = segment.transactions(&self.location)?.entries();
-            // Every reader of committed records asks at every fetch: the entries before `from` may be a million.
+            // Binary search: this runs for every read_committed fetch, and a million entries may precede `from`.
             let begin = entries.partition_point(|aborted| aborted.last_offset < from);
             for aborted in &entries[begin..] {
                 if aborted.first_offset < to {
                     found.push(*aborted);
                 }
-                // No transaction that begins before `to` was open any more when this one was aborted.
+                // When this one was aborted, no transaction that starts before `to` was still open.
                 if aborted.last_stable_offset >= to {
                     return Ok(found);
                 }
@@ -105,15 +105,15 @@ impl Log {
         Ok(())
     }
 
-    /// Whether a known producer has written a marker, or the batch at `offset` is of a transaction.
+    /// Whether a known producer has written a marker, or the batch at `offset` is transactional.
     fn has_transactions_at(&self, offset: Offset) -> Result<bool, StorageError> {
         let first = self.segments[self.segment_slot(offset)].find(&self.location, offset)?;
         let is_transactional = first.and_then(|first| first.header).is_some_and(|it| it.is_transactional());
         Ok(is_transactional || self.active_producers().any(|producer| producer.coordinator_epoch >= 0))
     }
 
-    /// The transactions that end from `from` on, up to the last that has a batch before `to`; and the offset below
-    /// which nothing is left to look for.
+    /// Scans for the transactions that end at or after `from`, up to the last one with a batch before `to`. Also
+    /// returns the offset below which the scan is complete.
     fn transactions_from(
         &self,
         from: Offset,
@@ -125,7 +125,7 @@ impl Log {
             visit_batches(&self.location, segment, from..self.log_end_offset, |scanner, batch| {
                 bytes_ahead += if batch.base_offset >= to { batch.size } else { 0 };
                 next = batch.last_offset.next();
-                // Cleaning may leave a bare header of a transaction, without its marker.
+                // Compaction may leave an empty transactional batch without its marker.
                 if let Some(header) = batch.header.filter(|it| it.is_transactional() && it.record_count > 0) {
                     let (producer, offset) = (header.producer_id, header.base_offset);
                     if !header.is_control() {

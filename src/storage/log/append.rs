@@ -1,8 +1,8 @@
-//! Taking batches in.
+//! Appends to a log as leader or follower, and rolls segments.
 //!
-//! A leader's batches were walked before (`record::walk`); what happens here under the lock is the producer's
-//! sequence check, the offsets, and one write call: base offset and leader epoch stand outside the CRC, so that
-//! the bytes go from the request to the page cache as they came.
+//! A leader's batches are validated beforehand (`klamm_record::validate`). Under the lock remain the sequence check,
+//! offset assignment and one write call. The base offset and leader epoch are outside the CRC, so the rest goes from
+//! the request to the page cache unchanged.
 
 use std::borrow::Cow;
 use std::io::IoSlice;
@@ -15,33 +15,30 @@ use crate::error::{AppendError, StorageError};
 use crate::producer_state::{AppendOrigin, Marker};
 use crate::segment::{BatchIndexInfo, RollParams, Segment};
 
-/// The bytes of a batch that a leader writes itself: base offset, length, leader epoch.
+/// The prefix of a batch that the leader rewrites: base offset, length and leader epoch.
 const PATCHED_SIZE: usize = 16;
-/// Smaller batches are copied into one piece: the kernel takes longer for two more pieces of a write than that copy does.
+/// Smaller batches are copied into one buffer, which is cheaper than two more iovecs per batch.
 const COPIED_BATCH_BYTES_MAX: usize = 2 << 10;
 
-/// What became of an append.
+/// The result of an append (Kafka's `LogAppendInfo`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Appended {
-    /// Offset of the first record; where nothing was appended, the log's end.
+    /// The offset of the first record; the log end offset if nothing was appended.
     pub base_offset: Offset,
-    /// Offset of the last record.
     pub last_offset: Offset,
     /// The batch's timestamp under LogAppendTime.
     pub log_append_time_ms: Option<i64>,
-    /// The log start offset at that moment.
     pub log_start_offset: Offset,
-    /// The batch was in the log already: the offsets are those of the first one.
+    /// The batch is a duplicate, and the offsets are those of the original.
     pub duplicate: bool,
     /// The acknowledgement waits until [`Log::flushed_offset`] is at least this (`flush.messages`).
     pub must_flush_to: Option<Offset>,
-    /// A new segment was begun: the old one should be flushed soon.
+    /// A segment was rolled, and the old one should be flushed soon.
     pub rolled: bool,
-    /// Bytes written.
     pub size: usize,
 }
 
-/// One batch of an append, its header as it stands in the log.
+/// A batch to append, with the header that it will have in the log.
 struct PendingBatch<'a> {
     header: BatchHeader,
     marker: Option<Marker>,
@@ -63,7 +60,7 @@ impl PendingBatch<'_> {
 }
 
 impl Log {
-    /// Appends whole, walked batches as the partition's leader in `epoch`: they get the next offsets.
+    /// Appends validated batches as the leader in `epoch`, and assigns their offsets.
     pub fn append_as_leader(
         &mut self,
         bytes: &[u8],
@@ -105,9 +102,9 @@ impl Log {
         self.write_as_leader(&incoming, rolled, now_ms)
     }
 
-    /// Appends walked batches of one producer outside transactions with one write, as [`Log::append_as_leader`] would one
-    /// after the other. `None`, with nothing appended, where one of them needs a decision of its own: it may be a repeat or out
-    /// of order, or need a new segment.
+    /// Appends validated, non-transactional batches of one producer with a single write. The result equals that of
+    /// calling [`Log::append_as_leader`] for each. Returns `None` and appends nothing if a batch needs individual
+    /// handling: it may be a duplicate or out of order, or need a new segment.
     pub fn append_joined(
         &mut self,
         batches: &[Cow<'_, [u8]>],
@@ -135,7 +132,7 @@ impl Log {
         Ok(Some(each.collect()))
     }
 
-    /// The batches with their offsets, if the first is due and each continues the one before.
+    /// Assigns offsets, if the first batch has the expected sequence number and each continues the previous one.
     fn joinable<'a>(
         &self,
         batches: &'a [Cow<'_, [u8]>],
@@ -190,12 +187,12 @@ impl Log {
         self.write(&mut pieces, incoming, rolled, now_ms)
     }
 
-    /// Appends what a leader sent, offsets and epochs as they are. A batch cut off at the end is ignored, as is
-    /// everything from the first batch on that is of a younger epoch than the leader's (KAFKA-18723).
+    /// Appends fetched batches with their offsets and epochs unchanged. Ignores a partial batch at the end, and
+    /// everything from the first batch with an epoch above `leader_epoch` (KAFKA-18723).
     ///
     /// # Errors
-    /// [`AppendError`]: a batch is corrupt, or an offset is in the log already. What stands before it in `bytes`
-    /// may have been appended; the log's end says so.
+    /// A batch is corrupt, or its offset is already in the log. Earlier batches may have been appended: check the log
+    /// end offset.
     pub fn append_as_follower(
         &mut self,
         bytes: &[u8],
@@ -256,8 +253,7 @@ impl Log {
         Ok(incoming)
     }
 
-    /// How many of the batches can stand in one segment together: offsets within 2^31 (KAFKA-5413), and no more
-    /// bytes than a segment holds.
+    /// How many of the batches fit in one segment: offsets within 2^31 (KAFKA-5413), and at most `segment.bytes`.
     fn chunk_len(&self, batches: &[PendingBatch<'_>]) -> usize {
         let Some(first) = batches.first() else { return 0 };
         let mut size = 0;
@@ -276,7 +272,7 @@ impl Log {
         }
     }
 
-    /// What decides whether these batches need a new segment; `None` of no batch.
+    /// `None` if there are no batches.
     fn roll_params(&self, incoming: &[PendingBatch<'_>], now_ms: i64) -> Option<RollParams> {
         Some(RollParams {
             segment_bytes: self.options.segment_bytes,
@@ -288,7 +284,7 @@ impl Log {
         })
     }
 
-    /// Begins a new segment where these batches need one.
+    /// Rolls a new segment if these batches need one.
     fn maybe_roll(&mut self, incoming: &[PendingBatch<'_>], now_ms: i64) -> Result<bool, StorageError> {
         let Some((first, params)) = incoming.first().zip(self.roll_params(incoming, now_ms)) else {
             return Ok(false);
@@ -297,15 +293,15 @@ impl Log {
         if !self.segments[slot].should_roll(&self.location, &params)? {
             return Ok(false);
         }
-        // Without a hole between the two, so that recovery takes no hole for what it is not.
+        // Start at the log end offset if possible, because recovery treats a gap between segments as data loss.
         let reaches = params.last_offset - self.log_end_offset <= i64::from(i32::MAX);
         let base = if reaches { self.log_end_offset } else { first.header.base_offset };
         self.roll_at(base, now_ms)?;
         Ok(true)
     }
 
-    /// Seals the active segment and begins a new one at the log's end. Does nothing where the active one is
-    /// empty. The sealed one is on disk after the next flush.
+    /// Seals the active segment and rolls a new one at the log end offset, unless the active segment is empty. The next
+    /// flush makes the sealed one durable.
     pub fn roll(&mut self, now_ms: i64) -> Result<bool, StorageError> {
         if self.active().size == 0 {
             return Ok(false);
@@ -317,13 +313,14 @@ impl Log {
     pub(super) fn roll_at(&mut self, offset: Offset, now_ms: i64) -> Result<(), StorageError> {
         let base = offset.max(self.log_end_offset);
         let slot = self.segments.len() - 1;
-        // A segment's name is on the disk before the next one's may be: what a power cut leaves has its beginning.
+        // A segment's directory entry must be durable before the next one's, so that a power failure leaves a prefix of
+        // the log.
         if self.has_unsynced_dir_changes() {
             self.sync_folder()?;
         }
         self.segments[slot].seal(&self.location)?;
         if self.flushed_offset >= self.log_end_offset {
-            // Recovery may begin at the new segment, and no flush of batches comes by here again.
+            // Recovery may start at the new segment, and no later flush covers this one.
             let mut files = Vec::with_capacity(4);
             self.segments[slot].files_to_sync(&self.location, true, &mut files)?;
             for file in files {
@@ -345,7 +342,7 @@ impl Log {
         Ok(())
     }
 
-    /// Writes batches that are decided on, and takes over what they change.
+    /// Writes batches that passed all checks, and updates the log's state.
     fn write(
         &mut self,
         pieces: &mut [IoSlice<'_>],
@@ -410,7 +407,7 @@ impl Log {
         first: crate::producer_state::Duplicate,
     ) -> Appended {
         let is_log_append_time = header.timestamp_type() == TimestampType::LogAppendTime;
-        // The first one may not have been flushed yet; the repeat is no sooner acknowledged.
+        // The original may not be flushed yet, and the duplicate must not be acknowledged before it is.
         let unflushed = first.last_offset.next() > self.flushed_offset && self.options.flush_messages <= 1;
         self.needs_flush |= unflushed;
         Appended {
@@ -440,7 +437,7 @@ fn parse_all(bytes: &[u8]) -> Result<Vec<PendingBatch<'_>>, AppendError> {
     Ok(incoming)
 }
 
-/// The front of a batch with the fields that its leader assigns.
+/// The prefix of a batch with the fields that the leader assigns.
 fn patched(header: &BatchHeader) -> [u8; PATCHED_SIZE] {
     let mut head = [0; PATCHED_SIZE];
     head.copy_from_slice(&header.to_bytes()[..PATCHED_SIZE]);

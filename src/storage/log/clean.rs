@@ -1,4 +1,4 @@
-//! What the cleaner asks of a log, and gives back to it.
+//! The log's side of compaction: finds the cleanable range, and swaps in cleaned segments.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,12 +14,11 @@ use crate::place::{LogLocation, Suffix};
 use crate::segment::Segment;
 use crate::transaction_index::AbortedTransaction;
 
-/// How much of a log a round of cleaning would look at. Segments count whole.
+/// The cleanable part of a log, in whole segments.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Dirtiness {
-    /// Everything before is clean.
     pub first_dirty_offset: Offset,
-    /// The base of the first segment that may not be cleaned yet.
+    /// The base offset of the first segment that may not be cleaned yet.
     pub first_uncleanable_offset: Offset,
     /// Bytes of the clean segments.
     pub clean_bytes: u64,
@@ -30,14 +29,14 @@ pub struct Dirtiness {
 }
 
 impl Dirtiness {
-    /// The dirty share of what could be cleaned.
+    /// The dirty ratio, as in `min.cleanable.dirty.ratio`.
     #[must_use]
     pub fn ratio(&self) -> f64 {
         let all = self.clean_bytes + self.cleanable_bytes;
         if all == 0 { 0.0 } else { self.cleanable_bytes as f64 / all as f64 }
     }
 
-    /// Whether the log is to be cleaned.
+    /// Whether the log needs cleaning.
     #[must_use]
     pub fn is_due(&self, rules: &CompactionRules) -> bool {
         let is_overdue = self.is_overdue && self.cleanable_bytes > 0;
@@ -49,20 +48,20 @@ impl Dirtiness {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct SourceSegment {
     pub(crate) base: Offset,
-    /// The base of the next one.
+    /// The base offset of the next segment.
     pub(crate) end: Offset,
     pub(crate) size: u64,
     pub(crate) modified_ms: i64,
 }
 
-/// What a round of cleaning works on, as it was at its begin.
+/// A snapshot of the log at the start of a round.
 #[derive(Debug)]
 pub(crate) struct CleaningSource {
     pub(crate) location: LogLocation,
     pub(crate) segments: Vec<SourceSegment>,
     pub(crate) aborted: Vec<AbortedTransaction>,
     pub(crate) last_records: BTreeMap<ProducerId, LastRecord>,
-    /// Set when the log changes under the cleaner.
+    /// Set when a change to the log invalidates the round.
     pub(crate) abort: Arc<AtomicBool>,
 }
 
@@ -82,37 +81,37 @@ impl Replacement {
     }
 }
 
-/// Of a segment that is replaced under its own base, all but the producer snapshot goes.
+/// A segment replaced under the same base offset keeps its producer snapshot.
 const WITHOUT_SNAPSHOT: [Suffix; 4] =
     [Suffix::Log, Suffix::OffsetIndex, Suffix::TimeIndex, Suffix::TransactionIndex];
 
 impl Log {
-    /// Everything below is clean: what `cleaner-offset-checkpoint` says of this log.
+    /// The first dirty offset, as stored in `cleaner-offset-checkpoint`.
     #[must_use]
     pub fn cleaner_point(&self) -> Option<Offset> {
         self.cleaner_point
     }
 
-    /// Takes over what the checkpoint says, at the start or from the log that this one replaces.
+    /// Sets the value from the checkpoint at startup, or from the log that this one replaces.
     pub fn set_cleaner_point(&mut self, offset: Option<Offset>) {
         self.cleaner_point = offset;
     }
 
-    /// A round of cleaning is under way: segments are not to be deleted.
+    /// While a round is in progress, retention must not delete segments.
     #[must_use]
     pub fn is_being_cleaned(&self) -> bool {
         self.cleaning.upgrade().is_some_and(|abort| !abort.load(Ordering::Acquire))
     }
 
-    /// Ends a round of cleaning that is under way: what it works on has changed.
+    /// Aborts the round in progress, if any.
     pub fn abort_cleaning(&self) {
         if let Some(abort) = self.cleaning.upgrade() {
             abort.store(true, Ordering::Release);
         }
     }
 
-    /// How much of the log is dirty and may be cleaned at `now_ms`: never the active segment, nothing above the
-    /// last stable offset, and no segment with a record younger than the least lag.
+    /// Excludes the active segment, everything above the last stable offset, and segments with a record newer than
+    /// `min.compaction.lag.ms`.
     pub fn dirtiness(&self, rules: &CompactionRules, now_ms: i64) -> Result<Dirtiness, StorageError> {
         let start = self.log_start_offset;
         let known = self.cleaner_point.unwrap_or(start);
@@ -157,8 +156,8 @@ impl Log {
         Ok(false)
     }
 
-    /// Claims the log for a round of cleaning that ends at `upper`, the base of a segment. `None` where another
-    /// round is under way, or there is nothing below.
+    /// Claims the log for a round that ends at the segment boundary `upper`. Returns `None` if another round is in
+    /// progress, or no segment is below `upper`.
     pub(crate) fn begin_cleaning(&mut self, upper: Offset) -> Result<Option<CleaningSource>, StorageError> {
         let count = self.segments.partition_point(|segment| segment.base < upper);
         if self.cleaning.strong_count() > 0 || count == 0 || count == self.segments.len() {
@@ -172,7 +171,7 @@ impl Log {
         });
         let last_records = self.active_producers().filter_map(|producer| {
             let data_offset = producer.last_data_offset;
-            // What it wrote last lies behind this round: nothing here is kept for it.
+            // Its last batch is beyond this round, so nothing in the round must be retained for it.
             let is_after_range = data_offset.is_some_and(|offset| offset >= upper);
             let last = LastRecord { data_offset, epoch: producer.epoch };
             (!is_after_range).then_some((producer.producer_id, last))
@@ -189,7 +188,6 @@ impl Log {
         Ok(Some(source))
     }
 
-    /// Whether these segments are still in the log as they were.
     pub(crate) fn contains_unchanged(&self, segments: &[SourceSegment]) -> bool {
         let Some(first) = segments.first() else { return true };
         let slot = self.segments.partition_point(|segment| segment.base < first.base);
@@ -198,7 +196,7 @@ impl Log {
             && here.zip(segments).all(|(here, known)| here.base == known.base && here.size == known.size)
     }
 
-    /// Makes a `.cleaned` segment, with a file for aborted transactions where some may come.
+    /// Creates a `.cleaned` segment, with a transaction index if `has_transactions`.
     pub(crate) fn create_cleaned(
         &mut self,
         base: Offset,
@@ -207,7 +205,7 @@ impl Log {
     ) -> Result<(Segment, Option<Arc<dyn crate::disk::DiskFile>>), StorageError> {
         let location = self.location.cleaned();
         let segment = Segment::create(&location, base, 0, None, now_ms)?;
-        // Opened now: later the folder may have another name.
+        // Open the files now: the partition's directory may be renamed later.
         segment.offset_index(&location)?;
         segment.time_index(&location)?;
         segment.log_file(&location)?;
@@ -217,7 +215,6 @@ impl Log {
         Ok((segment, transactions))
     }
 
-    /// Removes the `.cleaned` files of a segment.
     pub(crate) fn remove_cleaned(&self, base: Offset) -> Result<(), StorageError> {
         let location = self.location.cleaned();
         for suffix in WITHOUT_SNAPSHOT {
@@ -227,11 +224,11 @@ impl Log {
         Ok(())
     }
 
-    /// Puts cleaned segments in the place of `old` ones, which [`Self::contains_unchanged`].
+    /// Replaces the `old` segments with cleaned ones. The caller has checked [`Self::contains_unchanged`].
     ///
-    /// The names change in an order that a power cut may end anywhere: while a `.cleaned` file is left nothing
-    /// has happened, then the `.swap` files are the truth, until the old ones are gone for certain and the new
-    /// ones have their names.
+    /// The renames are crash-safe at every step. While any `.cleaned` file remains, recovery keeps the old segments.
+    /// After that the `.swap` files are authoritative, and they get their final names only once the old segments are
+    /// durably gone.
     pub(crate) fn replace_segments(
         &mut self,
         old: &[SourceSegment],

@@ -1,9 +1,8 @@
-//! Making batches survive a power cut, as a group: one sync serves every batch that waited for it.
+//! Flushes a log with group commit: one sync serves all batches appended before it.
 //!
-//! Under the lock the owner takes a [`FlushTicket`] of what is not flushed; without the lock it calls
-//! [`FlushTicket::sync`]; under the lock again, [`Log::mark_flushed`]. Batches appended meanwhile are the next
-//! ticket's. Of the active segment only the `.log` is synced: its indexes are made again after a crash, and
-//! synced when it is closed.
+//! The owner takes a [`FlushTicket`] under the lock, calls [`FlushTicket::sync`] without it, and then
+//! [`Log::mark_flushed`] under the lock. Batches appended in between belong to the next ticket. Only the `.log` file of
+//! the active segment is synced: its indexes are rebuilt after a crash, and synced when it is sealed.
 
 use std::sync::Arc;
 
@@ -17,8 +16,8 @@ use crate::leader_epochs::LeaderEpochs;
 use crate::offset_checkpoints::Generation;
 use crate::place::{LogLocation, Suffix};
 
-/// What a flush has to sync. Holds open files, no lock. At most one ticket of a log is on its way at a time, and
-/// none while the log's folder is renamed: it stores the epochs by their path.
+/// The files that a flush must sync. Holds no lock. A log may have only one ticket in progress, and none while its
+/// directory is renamed, because the ticket writes the leader epoch checkpoint by path.
 #[derive(Debug)]
 pub struct FlushTicket {
     up_to: Offset,
@@ -27,12 +26,12 @@ pub struct FlushTicket {
     snapshots: Vec<Offset>,
     /// Segments whose indexes are among the files.
     indexes: Vec<Offset>,
-    /// Stored before anything counts as flushed: what lies below the recovery point is not read again.
+    /// Written before the flush completes, because recovery does not scan below the recovery point.
     epochs: Option<LeaderEpochs>,
     dir_changes: u64,
-    /// Files were made in the folder: it is synced, too.
+    /// The partition's directory has new entries.
     needs_dir_sync: bool,
-    /// The folder itself is new: the log directory is synced, too.
+    /// The partition's directory itself is new.
     needs_parent_sync: bool,
     /// `partition.metadata` is among the files.
     has_topic_id: bool,
@@ -46,10 +45,7 @@ impl FlushTicket {
         self.up_to
     }
 
-    /// Waits for the disk.
-    ///
-    /// # Errors
-    /// The directory is offline then; a sync that failed is never tried again.
+    /// Blocks on the disk. An error takes the log directory offline; a failed sync is never retried.
     pub fn sync(&self) -> Result<(), StorageError> {
         let folder = &self.location.folder;
         for file in &self.files {
@@ -59,7 +55,7 @@ impl FlushTicket {
             self.location.disk.sync_dir(directory).map_err(StorageError::io("sync", directory))?;
         }
         if let Some(epochs) = &self.epochs {
-            // This syncs the folder, too.
+            // This also syncs the directory.
             return epochs.store(&self.location);
         }
         if self.needs_dir_sync {
@@ -70,7 +66,7 @@ impl FlushTicket {
 }
 
 impl Log {
-    /// What is to be synced so that all that is in the log now survives; `None` where it does already.
+    /// Collects what must be synced to make the whole log durable; `None` if it already is.
     pub fn flush_ticket(&mut self) -> Result<Option<FlushTicket>, StorageError> {
         self.needs_flush = false;
         let is_flushed = self.flushed_offset >= self.log_end_offset;
@@ -112,7 +108,7 @@ impl Log {
             indexes: self.unsynced_indexes.clone(),
             dir_changes: self.dir_changes,
             needs_dir_sync,
-            // A log without a batch is made again where its folder is missing.
+            // An empty log is simply recreated if its directory is lost.
             needs_parent_sync: !self.is_dir_synced && !is_flushed,
             has_topic_id: self.has_unsynced_topic_id,
             epochs: self.has_unstored_epochs.then(|| self.epochs.clone()),
@@ -120,7 +116,7 @@ impl Log {
         }))
     }
 
-    /// Makes the names in the folder survive.
+    /// Makes the entries of the partition's directory durable.
     pub(super) fn sync_folder(&mut self) -> Result<(), StorageError> {
         let folder = &self.location.folder;
         self.location.disk.sync_dir(folder).map_err(StorageError::io("sync", folder))?;
@@ -128,7 +124,7 @@ impl Log {
         Ok(())
     }
 
-    /// Takes over that `ticket` was synced. One from before a truncation proves nothing and is ignored.
+    /// Advances the flushed offset after `ticket` was synced. A ticket from before a truncation is ignored.
     pub fn mark_flushed(&mut self, ticket: &FlushTicket) {
         if ticket.generation.has_ended() {
             return;
@@ -147,8 +143,8 @@ impl Log {
         }
     }
 
-    /// Whether the log has to be flushed soon, and its owner has not been told so before: a segment was closed, or
-    /// `flush.messages` is reached. Until then the recovery point stands still, and acknowledgements wait.
+    /// Returns `true` once after a segment was rolled or `flush.messages` was reached. The owner must flush soon: until
+    /// then the recovery point does not advance, and acknowledgements wait.
     #[must_use]
     pub fn take_flush_request(&mut self) -> bool {
         std::mem::take(&mut self.needs_flush)
@@ -158,13 +154,13 @@ impl Log {
         self.log_end_offset - self.flushed_offset >= self.options.flush_messages
     }
 
-    /// Whether `flush.ms` asks for a flush now.
+    /// Whether `flush.ms` has elapsed.
     #[must_use]
     pub fn is_flush_due(&self, now_ms: i64) -> bool {
         self.unflushed_since_ms.is_some_and(|since| now_ms.saturating_sub(since) >= self.options.flush_ms)
     }
 
-    /// Flushes while the owner waits: for shutdown and the quorum's log.
+    /// Flushes synchronously, for shutdown and the metadata log.
     pub fn flush(&mut self) -> Result<(), StorageError> {
         if let Some(ticket) = self.flush_ticket()? {
             ticket.sync()?;

@@ -1,4 +1,4 @@
-//! A log's coming and going: created, opened after a stop of either kind, closed, renamed on its way out.
+//! Creates, opens, closes and deletes a log.
 
 use std::io::IoSlice;
 use std::path::{Path, PathBuf};
@@ -22,22 +22,20 @@ use crate::producer_state::ProducerStateManager;
 use crate::recovery::{self, OpenHints, Recovered};
 use crate::segment::Segment;
 
-/// The longest name a folder may have.
+/// NAME_MAX.
 const FOLDER_NAME_MAX: usize = 255;
 
 /// What all logs of one log directory share.
 #[derive(Debug, Clone)]
 pub struct LogHome {
-    /// Their disk, guarded: its first failed write takes all of them offline.
+    /// The guarded disk: its first failed write takes all of the logs offline.
     pub disk: Arc<dyn Disk>,
-    /// Files that wait for their removal.
     pub deletions: Arc<DeletionQueue>,
-    /// What is said of the logs for the next start.
     pub checkpoints: Arc<OffsetCheckpoints>,
 }
 
 impl LogHome {
-    /// A home outside any log directory: with a queue of its own, and without checkpoints.
+    /// A context outside any log directory, with its own deletion queue and no checkpoints.
     #[must_use]
     pub fn new(disk: Arc<dyn Disk>) -> Self {
         Self { disk, deletions: Arc::default(), checkpoints: Arc::default() }
@@ -45,10 +43,8 @@ impl LogHome {
 }
 
 impl Log {
-    /// Makes a new, empty log in `folder`, with `partition.metadata` where a topic id is given.
-    ///
-    /// # Errors
-    /// `Exists` where the folder holds anything, or the disk failed.
+    /// Creates an empty log, with `partition.metadata` if a topic id is given. Fails with `Exists` if the directory is
+    /// not empty.
     pub fn create(
         home: &LogHome,
         folder: &Path,
@@ -108,13 +104,13 @@ impl Log {
         Ok(log)
     }
 
-    /// Opens the log in `folder`, mending what the last stop left behind.
+    /// Opens a log, and recovers it if needed.
     ///
-    /// After a clean stop only the end of the last segment is read. After any other, every batch from the recovery point
-    /// on is checked and the log ends before the first that is not whole.
+    /// After a clean shutdown, only the end of the last segment is read. Otherwise every batch from the recovery point
+    /// on is validated, and the log is truncated at the first invalid one.
     ///
     /// # Errors
-    /// The disk failed, or the folder holds what recovery may not mend.
+    /// An I/O error, or corruption that recovery may not repair.
     pub fn open(
         home: &LogHome,
         folder: &Path,
@@ -125,7 +121,7 @@ impl Log {
     ) -> Result<(Self, Recovered), StorageError> {
         let location = LogLocation::new(Arc::clone(&home.disk), folder, &options);
         let loaded = recovery::load(&location, &home.deletions, &options, &hints, now_ms)?;
-        // Segments that were closed before the last stop, and not synced.
+        // Segments that were sealed but not synced before the last shutdown.
         let needs_flush =
             loaded.segments.iter().rev().skip(1).any(|it| loaded.unsynced_indexes.contains(&it.base));
         let mut log = Self {
@@ -146,13 +142,13 @@ impl Log {
             deletions: Arc::clone(&home.deletions),
             checkpoints: Arc::clone(&home.checkpoints),
             generation: Generation::default(),
-            // A log that nobody wrote to, or that was mended, has names that were never synced.
+            // A log that was never written, or was just recovered, may have unsynced directory entries.
             dir_changes: 1,
             dir_changes_synced: 0,
             is_dir_synced: hints.clean,
             unsynced_snapshots: loaded.unsynced_snapshots,
             unsynced_indexes: loaded.unsynced_indexes,
-            // The first flush has synced it.
+            // Any earlier flush has synced it.
             has_unsynced_topic_id: loaded.topic_id.is_some() && hints.recovery_point == Offset::ZERO,
             unflushed_since_ms: None,
             needs_flush,
@@ -165,15 +161,15 @@ impl Log {
             log.unflushed_since_ms = Some(now_ms);
         }
         if log.log_end_offset < hints.recovery_point {
-            // Something was damaged that had been synced. What is appended now has not been.
+            // Flushed data was lost. The recovery point must not cover the new records at those offsets.
             log.checkpoints.lower(&*log.location.disk, &log.partition, log.log_end_offset)?;
         }
         log.advance_high_watermark(hints.high_watermark.unwrap_or(log.log_start_offset));
         if log.options.flush_messages <= 1 {
-            // What a killed process has left in the page cache is shown to nobody before it is on disk.
+            // Records that a killed process left in the page cache must be durable before they become visible.
             log.flush()?;
         }
-        // Thousands of logs may have been looked into just now, and most of them are not needed soon.
+        // Startup may open thousands of logs, and most are not needed soon.
         log.close_files();
         Ok((log, loaded.recovered))
     }
@@ -182,17 +178,14 @@ impl Log {
         self.segments.iter_mut().for_each(Segment::close_files);
     }
 
-    /// Closes the files of this log where too many are open; they are opened again at their next use.
+    /// Closes this log's files if too many are open. They are reopened on demand.
     pub fn spare_files(&mut self) {
         if self.location.disk.is_near_open_files_limit() {
             self.close_files();
         }
     }
 
-    /// Writes the topic's id beside the log. An id that is there already must be the same.
-    ///
-    /// # Errors
-    /// `Refused` where the folder belongs to another topic, or the disk failed.
+    /// Writes `partition.metadata`. Fails with `Refused` if the log already has a different topic id.
     pub fn assign_topic_id(&mut self, topic_id: Uuid) -> Result<(), StorageError> {
         match self.topic_id {
             Some(there) if there == topic_id => return Ok(()),
@@ -204,7 +197,7 @@ impl Log {
             }
             None => {}
         }
-        // Synced with the first flush: a file that a power cut tore is taken as missing, and written again.
+        // The first flush syncs it. A file torn by a power failure is treated as missing and rewritten.
         let path = self.location.named(PARTITION_METADATA_FILE);
         let bytes = render_partition_metadata(topic_id);
         let file =
@@ -216,11 +209,9 @@ impl Log {
         Ok(())
     }
 
-    /// Leaves the folder so that the next start needs to check no batch but the last: closing index entries, files cut to
-    /// their length, a producer snapshot, everything synced. The log must not be written to afterwards.
-    ///
-    /// # Errors
-    /// The disk failed: the directory must not be marked clean.
+    /// Prepares a clean shutdown, so that the next startup checks only the last batch: adds the final index entries,
+    /// trims the files, writes a producer snapshot, and syncs. The log must not be written afterward. After an error,
+    /// the log directory must not be marked clean.
     pub fn close_clean(&mut self) -> Result<(), StorageError> {
         self.abort_cleaning();
         if self.is_modified {
@@ -235,7 +226,7 @@ impl Log {
             self.dir_changes += 1;
         }
         if self.log_end_offset == Offset::ZERO && self.generation.is_first() {
-            // Nothing was ever written: what a power cut takes of it is made again at the next start.
+            // The log was never written, so the next startup can recreate whatever a power failure loses.
             self.close_files();
             return Ok(());
         }
@@ -244,8 +235,8 @@ impl Log {
         Ok(())
     }
 
-    /// Moves the folder out of the way, under a name that the next start removes; returns the new path. Readers
-    /// that hold regions are not disturbed.
+    /// Renames the directory to `…-delete`, which the next startup would also remove, and returns the new path. Regions
+    /// held by readers stay valid.
     pub fn rename_for_delete(&mut self, unique: Uuid) -> Result<PathBuf, StorageError> {
         self.generation.advance();
         self.rename_folder(&folder_name_for_delete(&self.partition, unique))
@@ -261,8 +252,8 @@ impl Log {
     }
 }
 
-/// Says so where a log is created in the place of one that had records. What the checkpoints say of a deleted topic is
-/// taken back before its name is used again.
+/// Logs an error if the new log replaces one that had records. The checkpoint entries of a deleted topic are removed
+/// before its name is reused, so they do not trigger this.
 fn log_missing_folder(home: &LogHome, folder: &Path, partition: &TopicPartition) {
     let checkpointed = |kind| home.checkpoints.offset(kind, partition).unwrap_or_default();
     let lost = checkpointed(Checkpoint::LogStartOffset)..checkpointed(Checkpoint::RecoveryPoint);
@@ -272,7 +263,7 @@ fn log_missing_folder(home: &LogHome, folder: &Path, partition: &TopicPartition)
     }
 }
 
-/// `<topic>-<partition>.<32 hexadecimal digits>-delete`, the topic cut short where that would be too long.
+/// `<topic>-<partition>.<32 hexadecimal digits>-delete`, with the topic name shortened if needed.
 #[must_use]
 pub fn folder_name_for_delete(partition: &TopicPartition, unique: Uuid) -> String {
     capped_folder_name(partition, unique, "-delete")

@@ -1,16 +1,15 @@
-//! One partition's log: segments, producer state, leader epochs and offsets, as one value with one owner.
+//! The log of one partition (Kafka's `UnifiedLog`): segments, producer state, leader epochs and offsets.
 //!
 //! ```text
 //! log_start <= local_log_start <= … <= last_stable <= high_watermark <= log_end
 //!                                         flushed <= log_end
 //! ```
-//! There is no lock inside: the owner holds one. What a read returns stays valid without it. Everything here
-//! blocks for a page-cache write at most, but for opening, truncation, retention and [`FlushTicket::sync`],
-//! which wait for the disk.
+//! A [`Log`] has no lock; its owner holds one. Read results stay valid without the lock. Calls block for at most a page
+//! cache write, except opening, truncation, retention and [`FlushTicket::sync`], which wait for the disk.
 //!
-//! Only the leader of the partition calls `append_as_leader`, only a follower `append_as_follower`. When either
-//! returns, the bytes are in the page cache; [`Log::flushed_offset`] says what survives a power cut. After a
-//! failed write or sync the whole log directory is offline and every call that touches the disk says so.
+//! The leader calls `append_as_leader`, and a follower `append_as_follower`. When either returns, the bytes are in the
+//! page cache; everything below [`Log::flushed_offset`] is durable. After a failed write or sync, the whole log
+//! directory is offline and every call that uses the disk fails.
 
 mod aborted;
 mod append;
@@ -54,7 +53,7 @@ pub struct Log {
     partition: TopicPartition,
     topic_id: Option<Uuid>,
     options: LogOptions,
-    /// In order of their base offsets; never empty; the last one takes the batches.
+    /// Sorted by base offset, and never empty. The last one is the active segment.
     segments: Vec<Segment>,
     log_start_offset: Offset,
     local_log_start_offset: Offset,
@@ -63,56 +62,56 @@ pub struct Log {
     flushed_offset: Offset,
     producers: ProducerStateManager,
     epochs: LeaderEpochs,
-    /// The next flush writes them. Until then they can be read from the batches behind the recovery point.
+    /// The next flush writes the leader epoch checkpoint. Until then, recovery can rebuild the entries from the batches
+    /// after the recovery point.
     has_unstored_epochs: bool,
-    /// A leader took office and has not written yet.
+    /// The latest leader epoch has no records yet.
     has_unwritten_epoch: bool,
     deletions: Arc<DeletionQueue>,
     checkpoints: Arc<OffsetCheckpoints>,
-    /// Ends with each cut: a flush that began before one proves nothing about what came after.
+    /// Advances with each truncation, which invalidates flushes that began earlier.
     generation: Generation,
-    /// Counts the files made in the folder, and how many of them a sync of the folder has covered.
+    /// Counts changes to the entries of the partition's directory, and how many of them are synced.
     dir_changes: u64,
     dir_changes_synced: u64,
-    /// The folder's own name survives a power cut.
+    /// The directory's own entry in the log directory is durable.
     is_dir_synced: bool,
     unsynced_snapshots: Vec<Offset>,
-    /// Bases of the segments whose indexes the next flush syncs, too: those that were closed or made again.
+    /// Base offsets of sealed or recovered segments, whose indexes the next flush also syncs.
     unsynced_indexes: Vec<Offset>,
     has_unsynced_topic_id: bool,
-    /// When the oldest batch that is not flushed was appended.
+    /// When the oldest unflushed batch was appended.
     unflushed_since_ms: Option<i64>,
     /// See [`Log::take_flush_request`].
     needs_flush: bool,
     /// The active segment was written to since it was opened.
     is_modified: bool,
     aborts: aborted::AbortChecks,
-    /// Everything below is clean.
+    /// The first dirty offset.
     cleaner_point: Option<Offset>,
-    /// The round of cleaning that is under way; `true` ends it.
+    /// The abort flag of the cleaning in progress.
     cleaning: Weak<AtomicBool>,
 }
 
 impl Log {
-    /// Whose log this is.
     #[must_use]
     pub fn partition(&self) -> &TopicPartition {
         &self.partition
     }
 
-    /// The topic's id from `partition.metadata`, where there is one.
+    /// From `partition.metadata`, if it exists.
     #[must_use]
     pub fn topic_id(&self) -> Option<Uuid> {
         self.topic_id
     }
 
-    /// The folder.
+    /// The partition's directory.
     #[must_use]
     pub fn folder(&self) -> &Path {
         &self.location.folder
     }
 
-    /// The log directory that holds the folder.
+    /// The log directory that contains the partition's directory.
     #[must_use]
     pub fn directory(&self) -> Arc<PathBuf> {
         let shared = self.checkpoints.directory();
@@ -122,55 +121,52 @@ impl Log {
         }
     }
 
-    /// The disk it is on.
     #[must_use]
     pub fn disk(&self) -> &Arc<dyn Disk> {
         &self.location.disk
     }
 
-    /// The settings in force.
     #[must_use]
     pub fn options(&self) -> &LogOptions {
         &self.options
     }
 
-    /// Changes the settings; see [`LogOptions`] for what acts when.
+    /// See [`LogOptions`] for when each setting takes effect.
     pub fn set_options(&mut self, options: LogOptions) {
         self.options = options;
         self.needs_flush |= self.is_flush_due_by_count();
         self.location.index_interval_bytes = options.index_interval_bytes;
     }
 
-    /// The first offset that a reader may ask for. Grows by retention and DeleteRecords.
+    /// The first readable offset. Retention and DeleteRecords advance it.
     #[must_use]
     pub fn log_start_offset(&self) -> Offset {
         self.log_start_offset
     }
 
-    /// The first offset that is on this disk; what lies between the two is in tiered storage.
+    /// The first offset on this disk. Offsets between the log start offset and this one are in tiered storage.
     #[must_use]
     pub fn local_log_start_offset(&self) -> Offset {
         self.local_log_start_offset
     }
 
-    /// The base offset of the first segment: where `log-start-offset-checkpoint` has nothing to add.
+    /// `log-start-offset-checkpoint` needs an entry only if the log starts after this offset.
     #[must_use]
     pub fn first_segment_base_offset(&self) -> Offset {
         self.segments.first().map_or(self.log_end_offset, |segment| segment.base)
     }
 
-    /// Where each segment begins, in order.
     pub fn segment_base_offsets(&self) -> impl Iterator<Item = Offset> + '_ {
         self.segments.iter().map(|segment| segment.base)
     }
 
-    /// Everything below is on every in-sync replica.
+    /// Every in-sync replica has the records below this offset.
     #[must_use]
     pub fn high_watermark(&self) -> Offset {
         self.high_watermark
     }
 
-    /// Everything below is decided: what a reader of committed records may see.
+    /// All transactions below this offset are complete. It limits read_committed consumers.
     #[must_use]
     pub fn last_stable_offset(&self) -> Offset {
         match self.producers.first_unstable_offset() {
@@ -179,58 +175,55 @@ impl Log {
         }
     }
 
-    /// The offset that the next batch gets.
+    /// The offset of the next record to be appended.
     #[must_use]
     pub fn log_end_offset(&self) -> Offset {
         self.log_end_offset
     }
 
-    /// Everything below survives a power cut.
+    /// Everything below this offset is durable.
     #[must_use]
     pub fn flushed_offset(&self) -> Offset {
         self.flushed_offset
     }
 
-    /// Where recovery has to begin after a crash: at the flushed offset, or at the first segment whose indexes are
-    /// not synced.
+    /// Where recovery starts after a crash: the flushed offset, or the first segment with unsynced indexes if that is
+    /// lower.
     #[must_use]
     pub fn recovery_point(&self) -> Offset {
         self.unsynced_indexes.iter().copied().chain([self.flushed_offset]).min().unwrap_or(Offset::ZERO)
     }
 
-    /// What may become visible to others: with `flush.messages=1` only what is flushed, else all.
+    /// The limit for the high watermark: the flushed offset with `flush.messages=1`, otherwise the log end offset.
     #[must_use]
     pub fn visible_end_offset(&self) -> Offset {
         if self.options.flush_messages <= 1 { self.flushed_offset } else { self.log_end_offset }
     }
 
-    /// Bytes of all segments.
     #[must_use]
     pub fn size_bytes(&self) -> u64 {
         self.segments.iter().map(|segment| segment.size).sum()
     }
 
-    /// How many segments there are.
     #[must_use]
     pub fn segment_count(&self) -> usize {
         self.segments.len()
     }
 
-    /// Which leader epoch began where.
     #[must_use]
     pub fn leader_epochs(&self) -> &LeaderEpochs {
         &self.epochs
     }
 
-    /// Where an epoch ended, for OffsetForLeaderEpoch and diverging fetches.
+    /// The end offset of an epoch, for OffsetForLeaderEpoch and divergence checks in Fetch.
     #[must_use]
     pub fn epoch_end_offset(&self, epoch: LeaderEpoch) -> EpochEnd {
         self.epochs.end_of(epoch, self.log_end_offset)
     }
 
-    /// Notes that a leader took office at `start`, the log's end, before it writes anything (KAFKA-7415). It is on
-    /// disk with the flush of its first batch; until then a restart loses nothing that matters, for the next
-    /// leader's epoch begins at the same offset.
+    /// Records that a new leader epoch starts at `start`, the log end offset, before its first append (KAFKA-7415). The
+    /// entry becomes durable with the flush of its first batch. Losing it earlier is harmless, because the next epoch
+    /// starts at the same offset.
     pub fn assign_epoch_start(&mut self, epoch: LeaderEpoch, start: Offset) {
         self.has_unwritten_epoch |= self.epochs.assign(epoch, start);
     }
@@ -243,7 +236,7 @@ impl Log {
         Ok(())
     }
 
-    /// Moves the high watermark forward, to the log's end at most. `true` where it moved.
+    /// Advances the high watermark, at most to the log end offset. Returns whether it moved.
     pub fn advance_high_watermark(&mut self, offset: Offset) -> bool {
         let capped = offset.min(self.log_end_offset);
         if capped <= self.high_watermark {
@@ -254,12 +247,11 @@ impl Log {
         true
     }
 
-    /// The producers that are remembered.
     pub fn active_producers(&self) -> impl ExactSizeIterator<Item = ActiveProducer> + '_ {
         self.producers.active()
     }
 
-    /// Forgets producers that were silent for `producer.id.expiration.ms`; returns how many.
+    /// Removes producers that were idle for `producer.id.expiration.ms`, and returns their number.
     pub fn expire_producers(&mut self, now_ms: i64) -> usize {
         self.producers.expire(now_ms, self.options.producer_id_expiration_ms)
     }
@@ -268,18 +260,18 @@ impl Log {
         &self.generation
     }
 
-    /// The files of this log that wait for their removal, with those of its whole directory.
+    /// The deletion queue of the log directory.
     #[must_use]
     pub fn deletions(&self) -> &Arc<DeletionQueue> {
         &self.deletions
     }
 
-    /// Whether files that were renamed or removed may have their names again after a power cut.
+    /// Whether a power failure could undo the creation, renaming or removal of a file.
     pub(super) fn has_unsynced_dir_changes(&self) -> bool {
         self.dir_changes > self.dir_changes_synced
     }
 
-    /// The slot of the segment that holds `offset`, or of the first.
+    /// The index of the segment that contains `offset`, or of the first segment.
     fn segment_slot(&self, offset: Offset) -> usize {
         self.segments.partition_point(|segment| segment.base <= offset).saturating_sub(1)
     }

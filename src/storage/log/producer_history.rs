@@ -1,8 +1,8 @@
-//! What a producer snapshot has left out, read from the batches themselves.
+//! Restores from the log the recent batches that a producer snapshot omits, for duplicate detection.
 //!
-//! A snapshot keeps one batch of each producer. A producer with several batches on their way may repeat one before
-//! that after the log was opened again: it stands in the log, and is no gap. So before a sequence is refused, the
-//! headers of the last batches are read, once for each producer that is known from a snapshot.
+//! A snapshot stores only the last batch of each producer. After a restart, a producer with several requests in flight
+//! may retry an earlier batch, which is a duplicate and not a sequence gap. So before an out-of-order sequence is
+//! rejected, the recent batch headers are scanned, once per producer loaded from a snapshot.
 
 use std::collections::VecDeque;
 
@@ -15,12 +15,12 @@ use crate::place::Suffix;
 use crate::producer_state::{BATCHES_MAX, BatchMetadata, Duplicate};
 use crate::scan::SCAN_WINDOW;
 
-/// How far back is looked: several times the five largest batches of one producer, for others write as well.
+/// How far back to scan: several times the size of five maximal batches, because other producers write too.
 const SCAN_BYTES_MAX: u64 = 16 * 1_024 * 1_024;
 
 impl Log {
-    /// The batch that `header` repeats, where what is known of its producer comes from a snapshot and the log knows
-    /// more.
+    /// The batch that `header` duplicates, if the producer was loaded from a snapshot and the log has more of its
+    /// batches.
     pub(super) fn find_duplicate_in_log(
         &mut self,
         header: &BatchHeader,
@@ -31,7 +31,7 @@ impl Log {
         Ok(self.producers.duplicate(header))
     }
 
-    /// The producer's last batches in its present epoch before `before`, oldest first.
+    /// The producer's last batches in its current epoch before `before`, oldest first.
     fn batch_metadata_before(
         &self,
         before: Offset,

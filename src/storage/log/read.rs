@@ -1,7 +1,7 @@
-//! Reading: by offset, by timestamp.
+//! Reads from a log by offset, and looks up offsets by timestamp.
 //!
-//! A read decides once, under the owner's lock, where it begins and where it must stop (KAFKA-9807, KAFKA-9835). The
-//! bytes come later, without the lock, from a region whose length is fixed here.
+//! A read fixes its start and end once, under the owner's lock (KAFKA-9807, KAFKA-9835). The bytes are transferred
+//! later, without the lock.
 
 use std::ops::Range;
 
@@ -14,24 +14,23 @@ use crate::error::{ReadError, StorageError};
 use crate::scan::ScannedBatch;
 use crate::segment::{ColdSeek, TimestampOffset};
 
-/// Whole batches of one segment; the last one may be cut off by `max_bytes`.
+/// Batches from one segment. `max_bytes` may cut the last one short.
 #[derive(Debug, Clone)]
 pub struct ReadSlice {
-    /// The bytes.
     pub region: Region,
-    /// Base offset of the first batch: at or before what was asked for. `None` where there is no byte.
+    /// The base offset of the first batch, at or before the requested offset; `None` if the slice is empty.
     pub first_batch_offset: Option<Offset>,
-    /// No batch in the region holds this offset or a later one: up to where aborted transactions matter.
+    /// All offsets in the region are below this one. It bounds the search for aborted transactions.
     pub upper_bound: Offset,
-    /// Bytes behind the region that `max_bytes` had room for: the front of a large batch, of no use to a reader.
+    /// Bytes within `max_bytes` that were omitted, because they are only the start of a large batch.
     pub left_out: usize,
 }
 
-/// Where a read begins. It holds until the log changes.
+/// The start of a read. Valid until the log changes.
 #[derive(Debug, Clone, Copy)]
 pub struct ReadStart {
     offset: Offset,
-    /// The first batch, where it has been found in the offset's own segment already.
+    /// The first batch, if it was already found in the offset's segment.
     first: Option<ScannedBatch>,
 }
 
@@ -48,8 +47,8 @@ impl ReadSlice {
 }
 
 impl Log {
-    /// Finds where a read of `from` begins, unless that would wait for the disk: the owner then releases its lock, and waits
-    /// with the [`ColdSeek`].
+    /// Locates `from` without blocking on the disk. If that is not possible, returns a [`ColdSeek`], which the owner
+    /// runs after releasing its lock.
     pub fn seek(&self, from: Offset, upper: Offset) -> Result<Result<ReadStart, ColdSeek>, ReadError> {
         if !(self.local_log_start_offset()..upper.min(self.log_end_offset)).contains(&from) {
             return Ok(Ok(from.into()));
@@ -58,11 +57,11 @@ impl Log {
         Ok(found.map(|first| ReadStart { offset: from, first }))
     }
 
-    /// Batches from the one that holds `start` on, all below `upper`: at most `max_bytes`, but where
-    /// `at_least_one`, the first batch whole. Empty at `upper` and behind it.
+    /// Reads at most `max_bytes` from the batch that contains `start`, below `upper`. With `at_least_one`, the first
+    /// batch is returned whole even if it is larger. The slice is empty at or after `upper`.
     ///
     /// # Errors
-    /// `OutOfRange` before the log start and behind the log's end, `NotLocal` for what only tiered storage has.
+    /// `OutOfRange` before the log start offset or after the log end offset; `NotLocal` for offsets in tiered storage.
     pub fn read(
         &self,
         start: impl Into<ReadStart>,
@@ -97,7 +96,7 @@ impl Log {
         for slot in self.segment_slot(from)..self.segments.len() {
             let segment = &self.segments[slot];
             let found = if known.is_some() { known.take() } else { segment.find(&self.location, from)? };
-            // Behind the last batch of a segment, the first of the next one is meant.
+            // After the last batch of a segment, continue with the next segment.
             let Some(first) = found else { continue };
             if first.base_offset > from && first.header.is_some() {
                 self.log_gap(slot, from..first.base_offset);
@@ -131,8 +130,8 @@ impl Log {
         Ok(None)
     }
 
-    /// Says once for a segment that a reader passes over offsets before one of its batches, where no cleaning has
-    /// removed them. The reader is served: it cannot be told, and would else stop there for good.
+    /// Logs, once per segment, that a read skipped a gap that compaction cannot explain. The read succeeds: the
+    /// protocol cannot report the gap, and an error would block the consumer forever.
     fn log_gap(&self, slot: usize, gap: Range<Offset>) {
         let is_compacted = self.options.compact || self.cleaner_point.is_some();
         if !is_compacted && !self.segments[slot].has_logged_gap.replace(true) {
@@ -141,8 +140,7 @@ impl Log {
         }
     }
 
-    /// The first record whose timestamp is `timestamp_ms` or later. The caller compares its offset with what the
-    /// reader may see.
+    /// The first record with a timestamp at or after `timestamp_ms`. The caller checks that its offset is visible.
     pub fn offset_for_timestamp(&self, timestamp_ms: i64) -> Result<Option<TimestampOffset>, StorageError> {
         for segment in &self.segments[self.segment_slot(self.log_start_offset)..] {
             if segment.size == 0 || segment.largest(&self.location)?.timestamp_ms < timestamp_ms {
@@ -156,7 +154,7 @@ impl Log {
         Ok(None)
     }
 
-    /// The first record that holds the log's largest timestamp.
+    /// The first record with the log's largest timestamp.
     pub fn max_timestamp(&self) -> Result<Option<TimestampOffset>, StorageError> {
         let mut newest = None;
         for segment in self.segments.iter().filter(|segment| segment.size > 0) {

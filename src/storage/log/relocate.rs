@@ -1,9 +1,8 @@
-//! A log on its way into another log directory: a second log of the same partition, in a folder named
-//! `…-future`, that is filled from the first one and then takes its place.
+//! The future log: a copy of a partition's log in another log directory, named `…-future`, which replaces the current
+//! log once it has caught up.
 //!
-//! The future log is written like a follower's. It is complete once it ends where the current one ends; then
-//! [`Log::adopt_state`] gives it what batches alone do not tell, and [`Log::become_current`] its name. Until that
-//! rename the current log is the partition; from then on the future one is, whatever happens to the other.
+//! It is written like a follower's log. When both have the same log end offset, [`Log::adopt_state`] copies the state
+//! that is not in the batches, and [`Log::become_current`] renames it. That rename is the commit point.
 
 use std::path::{Path, PathBuf};
 
@@ -13,34 +12,34 @@ use super::Log;
 use super::lifecycle::capped_folder_name;
 use crate::error::{AppendError, ReadError, StorageError};
 
-/// Every epoch that stands in a log is older.
+/// Higher than every epoch in a log.
 const ANY_EPOCH: LeaderEpoch = LeaderEpoch(i32::MAX);
 
-/// `<topic>-<partition>.<32 hexadecimal digits>-future`; `None` where that is no legal name of a folder: a start
-/// has to read topic and partition from it.
+/// `<topic>-<partition>.<32 hexadecimal digits>-future`; `None` if that is too long. The topic name cannot be
+/// shortened, because startup parses it from the name.
 #[must_use]
 pub fn folder_name_for_future(partition: &TopicPartition, unique: Uuid) -> Option<String> {
     let name = capped_folder_name(partition, unique, "-future");
     name.starts_with(&partition.to_string()).then_some(name)
 }
 
-/// Whole batches of the current log, to be appended to the future one.
+/// Complete batches of the current log, to append to the future log.
 #[derive(Debug)]
 pub struct CopyChunk {
     bytes: bytes::Bytes,
-    /// Where the first batch begins, or where the current log ends.
+    /// The base offset of the first batch, or the current log's end offset.
     from: Offset,
-    /// The first offset that the current log still has.
+    /// The current log's start offset.
     start: Offset,
-    /// The current log's end.
+    /// The current log's end offset.
     end: Offset,
 }
 
 impl Log {
-    /// The batches that a future log which ends at `from` lacks, about `max_bytes` of them and at least one.
+    /// Reads about `max_bytes`, and at least one batch, for a future log that ends at `from`.
     pub fn copy_chunk(&self, from: Offset, max_bytes: usize) -> Result<CopyChunk, StorageError> {
         let (start, end) = (self.local_log_start_offset, self.log_end_offset);
-        // What lies before was deleted meanwhile, or was cut off: the future log follows.
+        // The current log may have been trimmed or truncated since, and the future log follows it.
         let from = from.max(start).min(end);
         let slice = match self.read(from, end, max_bytes, true) {
             Ok(slice) => slice,
@@ -57,17 +56,13 @@ impl Log {
         Ok(CopyChunk { bytes, from: slice.first_batch_offset.unwrap_or(from), start, end })
     }
 
-    /// Appends what was extracted from the current log; returns how many bytes that were, and how many offsets
-    /// are still missing.
-    ///
-    /// # Errors
-    /// The disk failed, or a batch of the current log is damaged: it is not copied.
+    /// Returns the bytes appended and the remaining lag in offsets. A corrupt batch is an error and is not copied.
     pub fn append_copy_chunk(
         &mut self,
         copy_chunk: &CopyChunk,
         now_ms: i64,
     ) -> Result<(usize, i64), StorageError> {
-        // Offsets may be missing between two batches; what was deleted before it was copied makes a new begin.
+        // Gaps between batches are normal. If records were deleted before they were copied, restart at the new offset.
         let is_cut_off = self.log_end_offset < copy_chunk.start;
         let is_unwritten = self.size_bytes() == 0 && self.log_end_offset < copy_chunk.from;
         if is_cut_off || is_unwritten {
@@ -83,8 +78,8 @@ impl Log {
         Ok((appended.size, (copy_chunk.end - self.log_end_offset).max(0)))
     }
 
-    /// What the current log knows beyond its batches: producers whose batches are deleted, epochs that wrote
-    /// nothing, where it begins, how far it is committed and clean. It is not cleaned while it moves.
+    /// Copies the state that the batches do not carry: producers whose batches were deleted, epochs without records,
+    /// the log start offset, the high watermark and the cleaner point. A log is not cleaned while it moves.
     pub fn adopt_state(&mut self, current: &Self) -> Result<(), StorageError> {
         assert!(
             self.log_end_offset == current.log_end_offset,
@@ -99,10 +94,7 @@ impl Log {
         self.flush()
     }
 
-    /// Renames the folder to the partition's own name, for good when this returns.
-    ///
-    /// # Errors
-    /// The disk failed; the folder may have either name.
+    /// Durably renames the directory to the partition's name. After an error, it may have either name.
     pub fn become_current(&mut self) -> Result<PathBuf, StorageError> {
         let folder = self.rename_folder(&self.partition.to_string())?;
         let directory = folder.parent().unwrap_or(Path::new(""));

@@ -1,7 +1,7 @@
-//! Cutting a log at its start: by age, by size, and by the log start offset.
+//! Retention: deletes old segments by `retention.ms`, `retention.bytes` and the log start offset.
 //!
-//! Only whole segments are deleted, only below the high watermark, oldest first. If even the active one is due,
-//! a new one is begun before. Files are renamed to `.deleted` and removed after `file.delete.delay.ms`.
+//! Only whole segments below the high watermark are deleted, oldest first. If the active segment has expired too, a new
+//! one is rolled first. Files are renamed to `.deleted` and removed after `file.delete.delay.ms`.
 
 use std::ops::Range;
 
@@ -11,25 +11,22 @@ use super::Log;
 use crate::error::{ReadError, StorageError};
 use crate::segment::Segment;
 
-/// What retention has deleted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Deleted {
     pub segments: usize,
-    /// Bytes of batches in them.
     pub bytes: u64,
 }
 
 impl Log {
-    /// Deletes the segments that retention does not keep at `now_ms`: both of its steps. While the cleaner works on
-    /// them they wait.
+    /// Runs both steps of retention. Does nothing while the log is being cleaned.
     pub fn apply_retention(&mut self, now_ms: i64) -> Result<Deleted, StorageError> {
         self.retire(now_ms)?;
         self.delete_retired(now_ms)
     }
 
-    /// Moves the log start behind the segments that retention does not keep at `now_ms`. `true` where segments
-    /// lie below it now: once `log-start-offset-checkpoint` says so they may be deleted, and a power cut that
-    /// brings back some of their files, and not all, leaves no hole.
+    /// Advances the log start offset past the expired segments, and returns whether any segment is now below it. Write
+    /// `log-start-offset-checkpoint` before deleting them: a power failure that restores only some of their files then
+    /// leaves no gap.
     pub fn retire(&mut self, now_ms: i64) -> Result<bool, StorageError> {
         if self.is_being_cleaned() {
             return Ok(false);
@@ -48,7 +45,8 @@ impl Log {
         Ok(due > 0)
     }
 
-    /// Whether the active segment alone is larger than `retention.bytes`, which then waits for `segment.bytes`.
+    /// Whether the active segment alone exceeds `retention.bytes`, which then cannot take effect until `segment.bytes`
+    /// is reached.
     #[must_use]
     pub fn is_active_segment_over_retention(&self) -> bool {
         let limit = u64::try_from(self.options.retention_bytes);
@@ -56,7 +54,7 @@ impl Log {
         self.options.delete_old_segments && limit.is_ok_and(|limit| size > limit)
     }
 
-    /// Deletes the segments below the log start.
+    /// Deletes the segments below the log start offset.
     pub fn delete_retired(&mut self, now_ms: i64) -> Result<Deleted, StorageError> {
         let count = self.count_below_log_start();
         if count == 0 || self.is_being_cleaned() {
@@ -68,7 +66,7 @@ impl Log {
         Ok(Deleted { segments: count, bytes })
     }
 
-    /// DeleteRecords: nothing before `offset` can be read any more. The segments go with the next retention.
+    /// DeleteRecords: advances the log start offset. The next retention check deletes the segments.
     pub fn delete_records_before(&mut self, offset: Offset) -> Result<Offset, ReadError> {
         if offset > self.high_watermark {
             let (start, end) = (self.log_start_offset, self.high_watermark);
@@ -92,8 +90,8 @@ impl Log {
         self.has_unstored_epochs |= self.epochs.truncate_from_start(offset);
     }
 
-    /// The segments from the first on that `is_due`, as far as they lie below the high watermark and hold
-    /// anything at all.
+    /// Counts the leading segments that satisfy `is_due` and are below the high watermark. An empty active segment is
+    /// never counted.
     fn count_while(&self, mut is_due: impl FnMut(&Segment, Option<&Segment>) -> bool) -> usize {
         let mut slots = 0..self.segments.len();
         let count = slots.position(|slot| {
@@ -124,7 +122,7 @@ impl Log {
         failure.map_or(Ok(count), Err)
     }
 
-    /// The time index decides, and the last batch has to agree: a damaged index must not delete young records.
+    /// The time index and the last batch must agree, so that a corrupt index cannot delete recent records.
     fn is_expired(&self, segment: &Segment, now_ms: i64) -> Result<bool, StorageError> {
         let is_old = |timestamp_ms: i64| now_ms.saturating_sub(timestamp_ms) > self.options.retention_ms;
         Ok(is_old(segment.largest_or_modified_ms(&self.location)?)
@@ -143,7 +141,7 @@ impl Log {
         })
     }
 
-    /// Takes segments out of the log, and their files under `.deleted` names.
+    /// Removes segments from the log, and renames their files to `.deleted`.
     pub(super) fn remove_segments(&mut self, slots: Range<usize>, now_ms: i64) -> Result<(), StorageError> {
         let removed: Vec<Segment> = self.segments.drain(slots).collect();
         self.dir_changes += u64::from(!removed.is_empty());

@@ -1,7 +1,7 @@
-//! Cutting a log at its end: a follower whose log has grown apart from its leader's, or begins anew.
+//! Truncates a follower's log that has diverged from its leader's, or restarts it at a new offset.
 //!
-//! Before anything is cut, the checkpoints of the log directory take back what they say of the log beyond that: a power
-//! cut would make recovery begin above batches that were appended since, and never synced.
+//! The checkpoints are lowered first. Otherwise recovery after a power failure would start above batches that were
+//! appended after the truncation and never synced.
 
 use std::slice;
 
@@ -11,8 +11,8 @@ use super::Log;
 use crate::error::StorageError;
 
 impl Log {
-    /// Where the log ends once it is cut at `offset`: before a batch that holds `offset` and begins before it. A
-    /// log that ended inside a batch would have a hole there, which the next recovery takes for a loss.
+    /// The log end offset after a truncation to `offset`, rounded down to a batch boundary. An end offset inside a
+    /// batch would leave a gap, which the next recovery treats as data loss.
     pub fn truncation_offset(&self, offset: Offset) -> Result<Offset, StorageError> {
         if offset >= self.log_end_offset || offset < self.first_segment_base_offset() {
             return Ok(offset);
@@ -21,14 +21,13 @@ impl Log {
         Ok(holder.map_or(offset, |batch| batch.base_offset.min(offset)))
     }
 
-    /// Removes everything from `offset` on; a batch that holds `offset` goes whole, and the log ends where it
-    /// began ([`Log::truncation_offset`]). `true` where anything went. The removed segments keep their files under
-    /// `.deleted` names for `file.delete.delay.ms`.
+    /// Truncates the log to `offset`, removing the whole batch that contains it ([`Log::truncation_offset`]). Returns
+    /// whether anything was removed. Removed segments remain as `.deleted` files for `file.delete.delay.ms`.
     pub fn truncate_to(&mut self, offset: Offset, now_ms: i64) -> Result<bool, StorageError> {
         assert!(offset.0 >= 0, "offsets are not negative");
         let offset = self.truncation_offset(offset)?;
         if offset >= self.log_end_offset {
-            // Nothing is there to remove, but an epoch may have been noted that the leader does not know.
+            // There are no records to remove, but there may be an epoch that the leader does not know.
             self.has_unstored_epochs |= self.epochs.truncate_from_end(offset);
             self.store_epochs()?;
             return Ok(false);
@@ -41,7 +40,7 @@ impl Log {
         self.checkpoints.lower(&*self.location.disk, &self.partition, offset)?;
         self.abort_cleaning();
         self.cleaner_point = self.cleaner_point.map(|point| point.min(offset));
-        // Snapshots go, too.
+        // Producer snapshots are removed too.
         self.dir_changes += 1;
         let slot = self.segment_slot(offset);
         self.remove_segments(slot + 1..self.segments.len(), now_ms)?;
@@ -56,7 +55,7 @@ impl Log {
         Ok(true)
     }
 
-    /// Removes everything; the next batch gets `offset`.
+    /// Removes all records, and restarts the log at `offset`.
     pub fn truncate_fully_and_start_at(&mut self, offset: Offset, now_ms: i64) -> Result<(), StorageError> {
         self.generation.advance();
         self.checkpoints.forget(&*self.location.disk, slice::from_ref(&self.partition))?;
@@ -88,8 +87,8 @@ impl Log {
         self.flushed_offset = self.flushed_offset.min(offset);
     }
 
-    /// What is known of producers is what the rest of the log says: a batch that was cut off is no duplicate
-    /// (Redpanda #5355).
+    /// Rebuilds the producer state from the remaining log, so that the retry of a truncated batch is not treated as a
+    /// duplicate (Redpanda #5355).
     fn reload_producers(&mut self, now_ms: i64) -> Result<(), StorageError> {
         let range = (self.log_start_offset, self.log_end_offset);
         self.producers.reload(&self.location, range, now_ms, self.options.producer_id_expiration_ms)?;

@@ -1,4 +1,5 @@
-//! Appends within transactions: only what a transaction's coordinator knows of comes into the log.
+//! Transactional appends: a batch is accepted only if the transaction coordinator has verified its transaction
+//! (KIP-890).
 
 use klamm_record::BatchRef;
 use klamm_types::{LeaderEpoch, ProducerEpoch, ProducerId};
@@ -9,11 +10,8 @@ use crate::producer_state::AppendOrigin;
 use crate::verifications::{Opening, VerificationGuard};
 
 impl Log {
-    /// Says whether the coordinator of a transaction has to be asked before its batch is appended: the guard that
-    /// [`Log::append_in_transaction`] wants back then. `None`: the transaction has records here already.
-    ///
-    /// # Errors
-    /// [`AppendError::InvalidProducerEpoch`]: the producer has been fenced.
+    /// Returns the guard to pass to [`Log::append_in_transaction`] after the coordinator has verified the transaction,
+    /// or `None` if the transaction already has records here. Fails if the producer is fenced.
     pub fn begin_verification(
         &mut self,
         opening: &Opening,
@@ -22,11 +20,8 @@ impl Log {
         self.producers.begin_verification(opening, now_ms)
     }
 
-    /// As [`Log::append_as_leader`], for a producer's batches within a transaction. They are taken where that has records
-    /// here, or was verified with `guard` and has not ended since.
-    ///
-    /// # Errors
-    /// [`AppendError::Unverified`], and those of [`Log::append_as_leader`]; nothing is in the log then.
+    /// Like [`Log::append_as_leader`], for transactional batches. Fails with [`AppendError::Unverified`] unless
+    /// [`Log::check_verified`] passes.
     pub fn append_in_transaction(
         &mut self,
         bytes: &[u8],
@@ -35,17 +30,15 @@ impl Log {
         now_ms: i64,
     ) -> Result<Appended, AppendError> {
         let first = BatchRef::first(bytes).map_err(|source| AppendError::Batch { position: 0, source })?;
-        // What is in the log needs no leave to be there.
+        // A duplicate needs no verification.
         if self.producers.duplicate(&first.header).is_none() {
             self.check_verified((first.header.producer_id, first.header.producer_epoch), guard)?;
         }
         self.append_as_leader(bytes, epoch, AppendOrigin::Client, now_ms)
     }
 
-    /// Whether a producer's transaction has records here, or was verified with `guard` and has not ended since.
-    ///
-    /// # Errors
-    /// [`AppendError::Unverified`], or the producer has been fenced.
+    /// Checks that the producer's transaction has records here, or was verified with `guard` and has not ended since.
+    /// Also fails if the producer is fenced.
     pub fn check_verified(
         &self,
         producer: (ProducerId, ProducerEpoch),

@@ -1,12 +1,13 @@
-//! Whether a log has all that it should have, by its ends and the ends of its segments: a few small reads a segment.
+//! Detects missing records with a few small reads per segment, at the ends of the log and of its segments.
 //!
-//! | what is gone | what tells |
+//! | missing | detected by |
 //! |---|---|
-//! | the last records | the recovery point, the producer snapshot of a clean stop, and indexes without their batches |
-//! | the first segments | the first leader epoch, which retention moves along with the log start offset |
-//! | records in between | the offsets around them; in a compacted log, indexes without their batches, or no cleaning so far |
+//! | the last records | the recovery point, the producer snapshot of a clean shutdown, and indexes without their batches |
+//! | the first segments | the first leader epoch, which retention advances with the log start offset |
+//! | records in between | the surrounding offsets; in a compacted log, indexes without their batches, or a range that was never cleaned |
 //!
-//! A writer may change the files at any time, so each check reads them in an order in which its steps look harmless.
+//! A broker may change the files at any time, so each check reads them in an order in which its intermediate states do
+//! not look like damage.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -21,24 +22,23 @@ use crate::place::{CLEANED_SUFFIX, SWAP_SUFFIX, Suffix, file_name, parse_file_na
 use crate::scan::{LOOKUP_WINDOW, SCAN_WINDOW, ScanError, Scanner, next_intact_batch};
 use crate::verify::Compaction;
 
-/// How far behind bad bytes at a segment's end an intact batch is looked for. What lies further away has an index
-/// entry, and a preallocated segment ends with a gigabyte of zeros.
+/// How far to search for an intact batch after invalid bytes at the end of a segment. A batch farther away would have
+/// an index entry, and a preallocated segment ends with a gigabyte of zeros.
 const TAIL_SEARCH_BYTES: u64 = 16 << 20;
 
-/// How a segment, or the log, ends.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct SegmentEnd {
     pub(super) segment: SegmentFile,
-    /// The offset behind the last whole batch.
+    /// The offset after the last complete batch.
     pub(super) next: Offset,
-    /// Where bytes begin that are no batch and have none behind them, and what is wrong with them.
+    /// The position of trailing invalid bytes, and the error.
     torn: Option<(u64, String)>,
-    /// The file has offsets below its name.
+    /// The file has offsets below the one in its name.
     is_misnamed: bool,
 }
 
 impl LogReader {
-    /// All damage that the ends of the segments show, from `from` on.
+    /// The damage visible at segment boundaries, starting at `from`.
     pub fn damage_from(&self, from: Offset) -> Result<Vec<Damage>, StorageError> {
         let start = self.log_start_offset()?;
         let mut found = Vec::from_iter(if from <= start { self.damage_at_start()? } else { None });
@@ -49,21 +49,21 @@ impl LogReader {
             while cursor.read_intact(SCAN_WINDOW, pair[1].base, |damage| found.push(damage))?.is_some() {}
         }
         found.extend(self.damage_at_end()?);
-        // A gap that spans an empty segment is met from both sides of it.
+        // A gap that spans an empty segment is reported from both sides.
         let mut ends = BTreeSet::new();
         found.retain(|damage| ends.insert(damage.offsets.end) || damage.offsets.is_empty());
         Ok(found)
     }
 
-    /// The corrupt batches from `from` on among those that the next start will check, and may cut off with all behind
-    /// them. Reads every one of them.
+    /// The corrupt batches from `from` on that the next startup's recovery will find, and may truncate together with
+    /// all later batches. Reads the whole range.
     pub fn damage_before_recovery(&self, from: Offset) -> Result<Vec<Damage>, StorageError> {
         let mut found = Vec::new();
         let Some((directory, partition)) = &self.log_dir else { return Ok(found) };
         if directory.is_in_use()? {
             return Ok(found);
         }
-        // Every start checks the last batch, synced or not.
+        // Every startup checks the last batch, synced or not.
         let last_synced = directory.recovery_point(partition).unwrap_or_default() + -1;
         let mut cursor = self.cursor(from.max(last_synced).max(self.log_start_offset()?));
         while cursor.read_intact(SCAN_WINDOW, Offset(i64::MAX), |damage| found.push(damage))?.is_some() {}
@@ -71,7 +71,7 @@ impl LogReader {
         Ok(found)
     }
 
-    /// Whether the log begins elsewhere than retention and DeleteRecords have left it.
+    /// Checks that the log starts where retention and DeleteRecords left it.
     pub fn damage_at_start(&self) -> Result<Option<Damage>, StorageError> {
         let Some((directory, partition)) = self.log_dir.as_ref().filter(|_| !self.is_tiered) else {
             return Ok(None);
@@ -81,7 +81,7 @@ impl LogReader {
         if first_epoch().is_none_or(|offset| offset == first.max(self.start)) {
             return Ok(None);
         }
-        // A start leaves the checkpoint only after the epochs have it.
+        // An entry is removed from the checkpoint only after the leader epochs reflect it.
         let listed = directory.checkpoint(LOG_START_OFFSET_FILE)?.get(partition).copied();
         let Some(epoch_start) = first_epoch() else { return Ok(None) };
         let due = epoch_start.max(listed.unwrap_or_default());
@@ -93,7 +93,8 @@ impl LogReader {
         let start = first.max(listed.unwrap_or_default());
         let (has_checkpoint, is_clean) =
             (directory.size_of(LOG_START_OFFSET_FILE)? > Some(0), directory.is_clean()?);
-        // After a crash the epochs may lag behind the checkpoint. A replica's first epoch may begin after its log.
+        // After a crash, the epochs may lag behind the checkpoint. A replica's first epoch may start after its log
+        // does.
         let is_explained = has_checkpoint && (listed.is_none() || !is_clean);
         if start == epoch_start || is_explained || self.was_compacted()? {
             return Ok(None);
@@ -107,7 +108,7 @@ impl LogReader {
         Ok(is_unchanged.then(|| damage.in_file(directory.path().join(LOG_START_OFFSET_FILE))))
     }
 
-    /// Whether the log ends earlier than it did, or with bytes that no writer is about to complete.
+    /// Checks that the log has not lost its end, and does not end with a partial batch that no broker is still writing.
     pub fn damage_at_end(&self) -> Result<Option<Damage>, StorageError> {
         let end = self.end()?;
         match self.early_end(end.as_ref())? {
@@ -116,7 +117,7 @@ impl LogReader {
         }
     }
 
-    /// A last segment that is gone or empty after an unclean stop, when no checkpoint says how far it reached.
+    /// Detects a missing or empty last segment after an unclean shutdown, when no checkpoint covers it.
     fn lost_last_segment(&self, end: Option<&SegmentEnd>) -> Result<Option<Damage>, StorageError> {
         let Some((directory, _)) = &self.log_dir else { return Ok(None) };
         let next = end.map_or(self.start, |end| end.next.max(self.start));
@@ -141,7 +142,7 @@ impl LogReader {
         Ok(Some(Damage::new(kind, &self.folder, next..next, why).in_file(self.path(base, Suffix::Log))))
     }
 
-    /// What the recovery point, the producer snapshots and the last bytes say of `end`.
+    /// Compares `end` with the recovery point and the producer snapshots, and checks the trailing bytes.
     fn early_end(&self, end: Option<&SegmentEnd>) -> Result<Option<Damage>, StorageError> {
         let Some((directory, partition)) = &self.log_dir else { return Ok(None) };
         let next = end.map_or(self.start, |end| end.next.max(self.start));
@@ -193,14 +194,15 @@ impl LogReader {
         }
     }
 
-    /// A log that is longer than a clean stop left it may have a damaged offset in its last batch.
+    /// A log that ends after the offset of its clean shutdown may have a corrupt offset in its last batch.
     fn damage_after(&self, point: Offset) -> Result<Option<Damage>, StorageError> {
         let mut found = None;
         self.cursor(point + -1).read_intact(1, point.next(), |damage| found = Some(damage))?;
         Ok(found)
     }
 
-    /// `None` without a segment. A file whose name is too large does not hide the segment that should be the last.
+    /// Returns `None` if there is no segment. A file with too high an offset in its name does not hide the real last
+    /// segment.
     pub(super) fn end(&self) -> Result<Option<SegmentEnd>, StorageError> {
         let mut found: Option<SegmentEnd> = None;
         for segment in self.segments()?.into_iter().rev() {
@@ -214,7 +216,7 @@ impl LogReader {
         Ok(found)
     }
 
-    /// Reads the headers from the last index entry on.
+    /// Scans the batch headers from the last index entry on.
     fn segment_end(&self, segment: SegmentFile) -> Result<SegmentEnd, StorageError> {
         let mut end = SegmentEnd { segment, next: segment.base, torn: None, is_misnamed: false };
         let Some(file) = self.open(segment.base, Suffix::Log)? else { return Ok(end) };
@@ -243,7 +245,7 @@ impl LogReader {
         }
     }
 
-    /// What explains that no segment has `gap`; `None` where that is retention or compaction.
+    /// Classifies a gap between segments; `None` if retention or compaction explains it.
     pub(super) fn gap_between_segments(
         &self,
         gap: Range<Offset>,
@@ -284,8 +286,8 @@ impl LogReader {
         damage(kind, before, if before == gap.start { "the segment lacks its first records" } else { &why })
     }
 
-    /// What a gap behind the segment at `before` is in a compacted log; `None` where the cleaner may have been there.
-    /// The rule is that of [`Compaction`].
+    /// Classifies a gap after the segment at `before` in a compacted log, by the rule of [`Compaction`]; `None` if the
+    /// cleaner may have caused it.
     fn kind_beyond_cleaning(
         &self,
         before: Offset,
@@ -326,12 +328,13 @@ impl LogReader {
         Ok(false)
     }
 
-    /// What a gap is in a log that shows no sign of compaction.
+    /// Classifies a gap in a log that shows no sign of compaction.
     pub(super) fn kind_of_gaps(&self) -> DamageKind {
         if self.policy == CleanupPolicy::Unknown { DamageKind::Possible } else { DamageKind::Missing }
     }
 
-    /// Whether the cleaner has been here, whatever the topic's settings say: a broker's default is in no directory.
+    /// Whether the log was ever compacted. The topic's settings alone do not tell, because broker defaults are not
+    /// stored in the directory.
     pub(super) fn was_compacted(&self) -> Result<bool, StorageError> {
         let Some((directory, partition)) = &self.log_dir else { return Ok(true) };
         if self.policy == CleanupPolicy::Compact || self.is_being_cleaned()? {
@@ -348,7 +351,7 @@ impl LogReader {
         self.log_dir.as_ref().map_or(Ok(false), |(directory, _)| directory.is_in_use())
     }
 
-    /// The offsets in the names of the files with a suffix.
+    /// The offsets in the names of the files with this suffix.
     fn files(&self, suffix: Suffix) -> Result<Vec<Offset>, StorageError> {
         Ok(bases_in(&self.names()?, suffix))
     }

@@ -1,7 +1,7 @@
-//! [`LogCursor`]: a log's batches in order, read whole and checked, by pread.
+//! [`LogCursor`] reads and validates a log's batches in order, using pread.
 //!
-//! Every offset from where it begins is either in a batch that it gives, or was removed by compaction or retention, or is
-//! named by an error. Bad bytes that cost no offset are passed over.
+//! Every offset from its start on is either returned in a batch, was removed by compaction or retention, or is reported
+//! in an error. Invalid bytes that affect no offset are skipped.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -16,20 +16,19 @@ use crate::error::StorageError;
 use crate::place::Suffix;
 use crate::scan::{ScannedBatch, next_intact_batch};
 
-/// Reads a log's batches in order; at the end it can be asked again, for what has been appended since.
+/// At the end of the log, it can be polled again for new batches.
 #[derive(Debug)]
 pub struct LogCursor {
     log: LogReader,
     next: Offset,
     at: Option<SegmentPosition>,
-    /// As they were listed last: a listing for each segment would cost the square of their number.
+    /// Cached, because listing the directory for each segment would be quadratic.
     segments: Vec<SegmentFile>,
-    /// Whether the log is known to be compacted.
     is_compacted: bool,
 }
 
-/// At which offset the files were opened anew, because a segment ended early, and because it had bad bytes. A writer may
-/// have replaced or completed them meanwhile; what is found twice is there.
+/// The offsets at which the files were reopened, after a segment ended early or had invalid bytes. A broker may have
+/// replaced or completed them in the meantime, so only what is seen twice is damage.
 #[derive(Default)]
 struct Rechecks {
     at_end: Option<Offset>,
@@ -42,22 +41,21 @@ impl LogCursor {
         Self { log, next: from, at: None, segments: Vec::new(), is_compacted }
     }
 
-    /// The offset behind the last batch that was read, or behind the damage that was met.
+    /// The offset after the last batch read, or after the last damage reported.
     #[must_use]
     pub fn next_offset(&self) -> Offset {
         self.next
     }
 
-    /// Goes on at `offset`.
     pub fn seek(&mut self, offset: Offset) {
         (self.next, self.at) = (offset, None);
     }
 
-    /// Intact batches that begin below `before`, at most `max_bytes` of them but at least one; `None` at the
-    /// end, for now.
+    /// Reads intact batches that start below `before`: at most `max_bytes`, but at least one. Returns `None` at the
+    /// current end of the log.
     ///
     /// # Errors
-    /// What the system says, or [`StorageError::Damaged`]: the next read goes on behind the damage.
+    /// An I/O error, or [`StorageError::Damaged`], after which the next read continues past the damage.
     pub fn read(&mut self, max_bytes: usize, before: Offset) -> Result<Option<Bytes>, StorageError> {
         let mut rechecks = Rechecks::default();
         while self.next < before {
@@ -84,7 +82,7 @@ impl LogCursor {
         Ok(None)
     }
 
-    /// As [`LogCursor::read`], going on behind damage, which is shown to `on_damage`.
+    /// Like [`LogCursor::read`], but reports damage to `on_damage` and continues.
     pub fn read_intact(
         &mut self,
         max_bytes: usize,
@@ -99,9 +97,9 @@ impl LogCursor {
         }
     }
 
-    /// Opens the segment that holds the next offset, where its index points.
+    /// Opens the segment that contains the next offset, at the position from its index.
     fn find(&mut self) -> Result<(), StorageError> {
-        // Only the last listed segment may have grown, or have got a successor.
+        // Only the last listed segment can have grown or been followed by a new one.
         let mut is_stale = self.segments.last().is_none_or(|last| last.base <= self.next);
         loop {
             if is_stale {
@@ -123,7 +121,7 @@ impl LogCursor {
         self.at = None;
     }
 
-    /// The segment behind the one at `base`.
+    /// The segment after the one at `base`.
     fn following(&mut self, base: Offset) -> Result<Option<SegmentFile>, StorageError> {
         if self.segments.last().is_none_or(|last| last.base <= base) {
             self.segments = self.log.segments()?;
@@ -139,7 +137,7 @@ impl LogCursor {
         Ok(())
     }
 
-    /// Goes from the end of a segment to the next; `false` where there is none.
+    /// Moves to the next segment; `false` if there is none.
     fn leave_segment(&mut self, rechecks: &mut Rechecks) -> Result<bool, StorageError> {
         let Some(SegmentPosition { base, position, .. }) = self.at else { return Ok(true) };
         match self.following(base)? {
@@ -154,7 +152,7 @@ impl LogCursor {
         Ok(true)
     }
 
-    /// Goes on with a batch that begins behind the next offset, unless it is its base offset that is wrong.
+    /// Continues with a batch that starts after the next offset, unless its base offset is corrupt.
     fn cross_gap(&mut self, batch: &ScannedBatch, rechecks: &mut Rechecks) -> Result<bool, StorageError> {
         let Some(current) = &self.at else { return Ok(true) };
         let base = current.base;
@@ -172,7 +170,7 @@ impl LogCursor {
         self.skip_to(batch.base_offset).map(|()| true)
     }
 
-    /// Leaves out the offsets before `offset`, which no file has.
+    /// Skips the missing offsets before `offset`.
     fn skip_to(&mut self, offset: Offset) -> Result<(), StorageError> {
         let gap = std::mem::replace(&mut self.next, offset)..offset;
         let Some(SegmentPosition { base, position, .. }) = self.at else { return Ok(()) };
@@ -190,8 +188,8 @@ impl LogCursor {
         damage.map_or(Ok(()), |damage| Err(damage.into()))
     }
 
-    /// Goes on at the next intact batch; `false` where the bytes are the end of the log: a batch that is being
-    /// written, or one that [`LogReader::damage_at_end`] tells of.
+    /// Continues at the next intact batch. Returns `false` if the bytes are at the end of the log: a batch being
+    /// written, or one that [`LogReader::damage_at_end`] reports.
     fn skip_bad_bytes(
         &mut self,
         kind: DamageKind,

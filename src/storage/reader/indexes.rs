@@ -1,5 +1,5 @@
-//! Look-ups by offset and by time. An index only saves reading: an entry counts once the log has confirmed it, so that an
-//! index that is missing or wrong costs a longer scan and no record.
+//! Lookups by offset and timestamp. An index entry is used only after the log confirms it, so a missing or corrupt
+//! index causes a longer scan, but never hides a record.
 
 use klamm_record::BATCH_HEADER_SIZE;
 use klamm_types::Offset;
@@ -13,12 +13,11 @@ use crate::scan::{SCAN_WINDOW, ScanError, ScannedBatch, Scanner};
 use crate::segment::{TimestampOffset, record_in};
 use crate::time_index::TimeEntry;
 
-/// Bytes of an entry of `.index` and `.timeindex`.
 const OFFSET_ENTRY_BYTES: u64 = 8;
 const TIME_ENTRY_BYTES: u64 = 12;
 
 impl LogReader {
-    /// The first record whose timestamp is `timestamp_ms` or later.
+    /// The first record with a timestamp at or after `timestamp_ms`.
     pub fn offset_for_timestamp(&self, timestamp_ms: i64) -> Result<Option<TimestampOffset>, StorageError> {
         let start = self.log_start_offset()?;
         let is_it = |record: &TimestampOffset| record.timestamp_ms >= timestamp_ms && record.offset >= start;
@@ -35,7 +34,7 @@ impl LogReader {
         Ok(found)
     }
 
-    /// The first record that holds the largest timestamp.
+    /// The first record with the largest timestamp.
     pub fn max_timestamp(&self) -> Result<Option<TimestampOffset>, StorageError> {
         let mut largest: Option<(ScannedBatch, Vec<u8>)> = None;
         self.visit_by_time(
@@ -52,8 +51,8 @@ impl LogReader {
         }))
     }
 
-    /// Visits the batches of each segment from its last time index entry on whose timestamp `is_early`, until `visit`
-    /// says no more.
+    /// Visits each segment's batches, starting at its last time index entry that satisfies `is_early`, until `visit`
+    /// returns `false`.
     fn visit_by_time(
         &self,
         is_early: impl Fn(i64) -> bool,
@@ -81,8 +80,7 @@ impl LogReader {
         Ok(())
     }
 
-    /// Where in a segment's `file` a whole batch begins that ends at or before `offset`, as late as the index knows
-    /// one; else 0.
+    /// The last indexed position in `file` of a complete batch that ends at or before `offset`, or 0.
     pub(super) fn position_at_or_before(
         &self,
         segment: &SegmentFile,
@@ -92,7 +90,7 @@ impl LogReader {
         let entry = |bytes: &[u8]| (segment.base + i64::from(u32_at(bytes, 0)), u64::from(u32_at(bytes, 4)));
         let mut limit = segment.bytes;
         loop {
-            // Nothing is indexed at position 0: an entry of zeros is one that was preallocated.
+            // Position 0 is never indexed, so an entry of zeros is preallocated space.
             let holds = |bytes: &[u8]| {
                 let (last_offset, position) = entry(bytes);
                 position > 0 && position < limit && last_offset <= offset
@@ -109,7 +107,7 @@ impl LogReader {
         }
     }
 
-    /// The last time index entry whose timestamp is as `holds` says (true up to some timestamp).
+    /// The last time index entry whose timestamp satisfies `holds`, which must be true for a prefix of the entries.
     pub(super) fn last_time_entry(
         &self,
         segment: &SegmentFile,
@@ -119,13 +117,13 @@ impl LogReader {
             timestamp_ms: (i64::from(u32_at(bytes, 0)) << 32) | i64::from(u32_at(bytes, 4)),
             offset: segment.base + i64::from(u32_at(bytes, 8)),
         };
-        // No record is from 1970: an entry of zeros is one that was preallocated.
+        // An entry with timestamp 0 is preallocated space.
         let holds = |bytes: &[u8]| entry(bytes).timestamp_ms > 0 && holds(entry(bytes).timestamp_ms);
         let found = self.last_slot(segment.base, Suffix::TimeIndex, TIME_ENTRY_BYTES, holds)?;
         Ok(found.map(|bytes| entry(&bytes)))
     }
 
-    /// The last entry of an index for which `holds`, which is true up to some entry and false from there on.
+    /// Binary search for the last entry that satisfies `holds`, which must be true for a prefix of the entries.
     fn last_slot(
         &self,
         base: Offset,
@@ -152,7 +150,7 @@ impl LogReader {
     }
 }
 
-/// Whether the batch that an entry names has its timestamp.
+/// Whether the batch that an entry points to has the entry's timestamp.
 fn is_confirmed(entry: &TimeEntry, cursor: &mut LogCursor) -> bool {
     cursor.seek(entry.offset);
     let bytes = cursor.read(1, entry.offset.next()).ok().flatten().unwrap_or_default();

@@ -1,11 +1,11 @@
-//! Read-only access to a log directory, beside a broker that may be running on it or without one.
+//! Read-only access to a log directory, whether or not a broker is running on it.
 //!
-//! Nothing is locked, written, formatted or mapped: every byte comes by pread, so that a broker may append,
-//! roll, cut, delete and compact meanwhile. What is read is whole batches; a batch that is still being written at the
-//! end of the last segment is not there yet. A file that was deleted after it was opened is still read.
+//! Nothing is locked, written, formatted or mapped. All reads use pread, so a broker may append, roll, truncate, delete
+//! and compact concurrently. Only complete batches are returned; one that is still being written is not visible yet. A
+//! file that is deleted after it was opened stays readable.
 //!
-//! [`DirectoryReader`] is the directory, [`LogReader`] one partition in it, [`LogCursor`] reads its batches in
-//! order. What is missing or corrupt is a [`crate::Damage`].
+//! [`DirectoryReader`] is the log directory, [`LogReader`] one partition in it, and [`LogCursor`] reads its batches in
+//! order. Missing or corrupt records are reported as [`crate::Damage`].
 
 mod checks;
 mod cursor;
@@ -34,11 +34,11 @@ use super::transaction_index::{self, AbortedTransaction};
 pub struct DirectoryReader {
     disk: Arc<dyn Disk>,
     path: PathBuf,
-    /// As they were when first asked for.
+    /// Cached at first use.
     recovery_points: Arc<OnceLock<BTreeMap<TopicPartition, Offset>>>,
 }
 
-/// What is known of a topic's `cleanup.policy`: whether its logs may have gaps.
+/// A topic's `cleanup.policy`, if known. It determines whether gaps are expected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CleanupPolicy {
     Compact,
@@ -46,29 +46,27 @@ pub enum CleanupPolicy {
     Unknown,
 }
 
-/// What a partition's folder is there for.
+/// The role of a partition directory, from its suffix.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FolderKind {
     Current,
-    /// On its way into this directory (`-future`).
+    /// The target of a move between log directories (`-future`).
     Future,
-    /// On its way out (`-delete`).
+    /// Pending deletion (`-delete`).
     Deleted,
     /// Belongs to no topic (`-stray`).
     Stray,
 }
 
-/// A partition's folder.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PartitionFolder {
     pub partition: TopicPartition,
     pub path: PathBuf,
-    /// What it is there for.
     pub kind: FolderKind,
 }
 
 impl PartitionFolder {
-    /// Reads a folder's name: `t-0`, `t-0.<uuid>-delete`; `None` where it is no partition's.
+    /// Parses a name such as `t-0` or `t-0.<uuid>-delete`; `None` if it is not a partition directory.
     #[must_use]
     pub fn parse(path: &Path) -> Option<Self> {
         let name = path.file_name()?.to_str()?;
@@ -89,7 +87,6 @@ impl PartitionFolder {
 }
 
 impl DirectoryReader {
-    /// A reader of the directory at `path`.
     pub fn open(disk: Arc<dyn Disk>, path: &Path) -> Result<Self, StorageError> {
         disk.list(path).map_err(|error| match error.kind() {
             io::ErrorKind::NotADirectory => {
@@ -100,35 +97,30 @@ impl DirectoryReader {
         Ok(Self { disk, path: path.to_owned(), recovery_points: Arc::default() })
     }
 
-    /// Where it is.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// The size of the file system it is on.
     pub fn space(&self) -> Result<DiskSpace, StorageError> {
         self.disk.space(&self.path).map_err(StorageError::io("read", &self.path))
     }
 
-    /// Whose directory it is; `None` where it was never formatted.
-    ///
-    /// # Errors
-    /// Where `meta.properties` cannot be read, or is none.
+    /// Returns `None` if the directory was never formatted.
     pub fn meta_properties(&self) -> Result<Option<MetaProperties>, StorageError> {
         self.parsed(&self.path.join(META_PROPERTIES_FILE), MetaProperties::parse)
     }
 
-    /// Whether the last broker here stopped in order and none has started since.
+    /// Whether the last broker shut down cleanly, and none has started since.
     pub fn is_clean(&self) -> Result<bool, StorageError> {
         Ok(self.size_of(CLEAN_SHUTDOWN_FILE)?.is_some())
     }
 
-    /// Whether a broker, or a command that writes, has its lock now.
+    /// Whether a broker or a writing command holds the lock.
     pub fn is_in_use(&self) -> Result<bool, StorageError> {
         let path = self.path.join(LOCK_FILE);
         match self.disk.is_locked(&path) {
-            // Whoever may not open the lock's file may still read logs, beside a writer or not.
+            // A user who cannot open the lock file may still read the logs.
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(!self.is_clean()?),
             is_locked => is_locked.map_err(StorageError::io("read", &path)),
         }
@@ -139,7 +131,7 @@ impl DirectoryReader {
         Ok(self.disk.stat(&path).map_err(StorageError::io("read", &path))?.map(|stat| stat.len))
     }
 
-    /// Up to where a log was synced when this was first asked; `None` where no checkpoint says.
+    /// The recovery point as of the first call; `None` if the checkpoint has no entry.
     #[must_use]
     pub fn recovery_point(&self, partition: &TopicPartition) -> Option<Offset> {
         let points =
@@ -147,12 +139,12 @@ impl DirectoryReader {
         points.get(partition).copied()
     }
 
-    /// One of the offset checkpoints, by its file name; empty where it is missing.
+    /// Reads an offset checkpoint by file name; empty if the file is missing.
     pub fn checkpoint(&self, file: &str) -> Result<BTreeMap<TopicPartition, Offset>, StorageError> {
         Ok(self.parsed(&self.path.join(file), checkpoint::parse_offsets)?.unwrap_or_default())
     }
 
-    /// The folders of partitions, in order.
+    /// The partition directories, sorted.
     pub fn folders(&self) -> Result<Vec<PartitionFolder>, StorageError> {
         let entries = self.disk.list(&self.path).map_err(StorageError::io("read", &self.path))?;
         let folders = entries.iter().filter(|entry| entry.is_folder);
@@ -162,10 +154,7 @@ impl DirectoryReader {
         Ok(folders)
     }
 
-    /// The log of `partition`; `None` where it is not here.
-    ///
-    /// # Errors
-    /// What the system says, or a log start offset checkpoint that is none.
+    /// Returns `None` if the partition is not here. Fails if the log start offset checkpoint is malformed.
     pub fn log(&self, partition: &TopicPartition) -> Result<Option<LogReader>, StorageError> {
         let folder = self.path.join(partition.to_string());
         if self.disk.stat(&folder).map_err(StorageError::io("read", &folder))?.is_none() {
@@ -200,33 +189,32 @@ fn parsed<T>(
     }
 }
 
-/// A segment of a log, by its file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SegmentFile {
-    /// The offset in its name.
+    /// The base offset in the file name.
     pub base: Offset,
     /// The size of its `.log`.
     pub bytes: u64,
 }
 
-/// One partition's log, as it is on the disk at each call.
+/// One partition's log. Each call sees the current state on disk.
 #[derive(Debug, Clone)]
 pub struct LogReader {
     disk: Arc<dyn Disk>,
     folder: PathBuf,
-    /// As the checkpoint says; 0 where it says nothing.
+    /// The checkpointed log start offset, or 0.
     start: Offset,
-    /// Whose checkpoints say what it should have. Of a folder that stands alone nothing is expected.
+    /// The log directory whose checkpoints describe this log. Without one, no records are known to be missing.
     log_dir: Option<(DirectoryReader, TopicPartition)>,
     policy: CleanupPolicy,
     /// Its first records may be in remote storage.
     is_tiered: bool,
-    /// Its node is the only broker: no other cleaner than its own has left gaps in it.
+    /// The cluster has one broker, so only the local cleaner can have left gaps.
     is_single_node: bool,
 }
 
 impl LogReader {
-    /// The log in `folder`, whatever its name, from its first segment on.
+    /// Reads the log in a directory of any name, from its first segment on.
     #[must_use]
     pub fn in_folder(disk: Arc<dyn Disk>, folder: &Path) -> Self {
         let (folder, policy) = (folder.to_owned(), CleanupPolicy::Unknown);
@@ -241,37 +229,29 @@ impl LogReader {
         }
     }
 
-    /// The same, of a topic with these settings: they say which records may be absent.
+    /// Adds the topic's settings, which determine the records that may be absent.
     #[must_use]
     pub fn of_topic(self, policy: CleanupPolicy, is_tiered: bool) -> Self {
         Self { policy, is_tiered, ..self }
     }
 
-    /// The same, of a node that is the only broker of its cluster, or not.
+    /// Sets whether the node is the only broker of its cluster.
     #[must_use]
     pub fn on_lone_node(self, is_single_node: bool) -> Self {
         Self { is_single_node, ..self }
     }
 
-    /// Where it is.
     #[must_use]
     pub fn folder(&self) -> &Path {
         &self.folder
     }
 
-    /// The id of its topic.
-    ///
-    /// # Errors
-    /// Where `partition.metadata` cannot be read, or is none.
     pub fn topic_id(&self) -> Result<Option<Uuid>, StorageError> {
         let path = self.folder.join(PARTITION_METADATA_FILE);
         parsed(&*self.disk, &path, checkpoint::parse_partition_metadata)
     }
 
-    /// Which leader epoch began where.
-    ///
-    /// # Errors
-    /// Where the checkpoint cannot be read, or is none.
+    /// Each leader epoch with its start offset.
     pub fn leader_epochs(&self) -> Result<Vec<(LeaderEpoch, Offset)>, StorageError> {
         let path = self.folder.join(LEADER_EPOCH_FILE);
         Ok(parsed(&*self.disk, &path, checkpoint::parse_epochs)?.unwrap_or_default())
@@ -287,7 +267,7 @@ impl LogReader {
         }
         let mut segments = Vec::with_capacity(bases.len());
         for (base, suffix) in bases {
-            // One that was deleted since the folder was listed is not there.
+            // Skip a segment that was deleted after the listing.
             for path in self.paths(base, suffix) {
                 if let Some(stat) = self.disk.stat(&path).map_err(read)? {
                     segments.push(SegmentFile { base, bytes: stat.len });
@@ -311,7 +291,7 @@ impl LogReader {
         StorageError::io("read", &self.path(base, Suffix::Log))(error)
     }
 
-    /// Where a file may be: under its name, or where the cleaner is about to give it that.
+    /// A file's regular path, and its `.swap` path during compaction.
     fn paths(&self, base: Offset, suffix: Suffix) -> [PathBuf; 2] {
         let name = file_name(base, suffix);
         [self.folder.join(&name), self.folder.join(format!("{name}{SWAP_SUFFIX}"))]
@@ -322,20 +302,16 @@ impl LogReader {
         Ok(self.segments()?.iter().map(|segment| segment.bytes).sum())
     }
 
-    /// The first offset that may be read.
     pub fn log_start_offset(&self) -> Result<Offset, StorageError> {
         Ok(self.segments()?.first().map_or(self.start, |first| first.base.max(self.start)))
     }
 
-    /// The offset behind the last whole batch.
+    /// The offset after the last complete batch.
     pub fn log_end_offset(&self) -> Result<Offset, StorageError> {
         Ok(self.end()?.map_or(self.start, |end| end.next.max(self.start)))
     }
 
-    /// The aborted transactions that have records in `from..to`, by their markers' order.
-    ///
-    /// # Errors
-    /// What the system says, or a `.txnindex` that is none.
+    /// The aborted transactions that have records in `from..to`, in marker order.
     pub fn aborted_transactions(
         &self,
         from: Offset,
@@ -356,7 +332,7 @@ impl LogReader {
         Ok(found)
     }
 
-    /// Reads whole batches from the one that holds `from` on (or the first after it).
+    /// Starts at the batch that contains `from`, or the first batch after it.
     #[must_use]
     pub fn cursor(&self, from: Offset) -> LogCursor {
         LogCursor::new(self.clone(), from)

@@ -1,4 +1,4 @@
-//! One read in one segment file: a run of intact batches, or the reason why none stands there.
+//! One read from a segment file: returns consecutive intact batches, or the reason why there are none.
 
 use std::io;
 use std::ops::Range;
@@ -12,34 +12,31 @@ use crate::damage::DamageKind;
 use crate::disk::DiskFile;
 use crate::scan::{LOOKUP_WINDOW, ScannedBatch};
 
-/// A position in a segment.
 #[derive(Debug)]
 pub(super) struct SegmentPosition {
     pub(super) base: Offset,
     pub(super) file: Arc<dyn DiskFile>,
     pub(super) position: u64,
-    /// No batch from the position on begins below it.
+    /// The lowest base offset allowed from this position on.
     pub(super) floor: Offset,
 }
 
-/// What a read is to bring.
 pub(super) struct ReadRequest {
     pub(super) offsets: Range<Offset>,
     pub(super) max_bytes: usize,
-    /// Whether a run may have gaps in it.
+    /// Whether the returned batches may have offset gaps between them.
     pub(super) skips_gaps: bool,
 }
 
-/// What stands at a place.
 pub(super) enum ReadResult {
-    /// Intact batches, and the offset behind them.
+    /// Intact batches, and the offset after them.
     Batches {
         bytes: Bytes,
         next: Offset,
     },
-    /// The file ends.
+    /// The end of the file.
     End,
-    /// A batch that begins behind the offset that is wanted.
+    /// A batch that starts after the requested offset.
     Gap(ScannedBatch),
     BadBytes {
         kind: DamageKind,
@@ -47,9 +44,9 @@ pub(super) enum ReadResult {
     },
 }
 
-/// Why a walk through a piece of the file ended.
+/// Why the scan of a buffer ended.
 enum Stop {
-    /// The next batch needs so many bytes, which the file has and the piece has not.
+    /// The next batch needs this many bytes, which are in the file but not in the buffer.
     Short {
         needed: usize,
     },
@@ -57,12 +54,12 @@ enum Stop {
 }
 
 impl SegmentPosition {
-    /// `next` is the offset that is due: a file whose name is wrong may still have it.
+    /// `next` is the expected offset, which a misnamed file may still contain.
     pub(super) fn new(base: Offset, file: Arc<dyn DiskFile>, position: u64, next: Offset) -> Self {
         Self { base, file, position, floor: base.min(next) }
     }
 
-    /// Passes over the batches before what is wanted, and moves behind those that it finds.
+    /// Skips the batches before the requested offsets, and advances past those that it returns.
     pub(super) fn read(&mut self, request: &ReadRequest) -> io::Result<ReadResult> {
         let mut size = request.max_bytes.max(LOOKUP_WINDOW);
         loop {
@@ -86,7 +83,8 @@ impl SegmentPosition {
         }
     }
 
-    /// Walks `piece`, which begins at the position, in a file of `len` bytes; returns where the wanted batches are in it.
+    /// Scans `piece`, read at the current position of a file of `len` bytes. Returns the range of the requested batches
+    /// in it.
     fn walk(&mut self, piece: &[u8], len: u64, request: &ReadRequest) -> (Range<usize>, Stop) {
         let (mut run, mut next) = (0..0, request.offsets.start);
         loop {
@@ -99,7 +97,7 @@ impl SegmentPosition {
             if batch.last_offset < next {
                 run = run.end + size..run.end + size;
             } else {
-                // A message of before Kafka 0.11 that wraps others has the last one's offset.
+                // A compressed message set from before Kafka 0.11 has the offset of its last message.
                 let is_gap = batch.header.is_some() && batch.base_offset > next;
                 let is_confirmed =
                     || base_offset_in(&rest[size..]).is_some_and(|after| after > batch.last_offset);
@@ -118,7 +116,7 @@ impl SegmentPosition {
         }
     }
 
-    /// The batch at the position, whose bytes `rest` begins with.
+    /// Parses the batch at the current position, which `rest` starts with.
     fn batch_in(&self, rest: &[u8], len: u64) -> Result<ScannedBatch, Stop> {
         let left = len.saturating_sub(self.position);
         if left == 0 {
@@ -148,7 +146,7 @@ impl SegmentPosition {
         Ok(batch)
     }
 
-    /// The base offset of the batch at `position`; `None` where none begins there.
+    /// Returns `None` if no batch starts at `position`.
     pub(super) fn base_offset_at(&self, position: u64) -> io::Result<Option<Offset>> {
         let mut frame = [0; FRAME_SIZE];
         let filled = self.file.read_at(&mut frame, position)?;

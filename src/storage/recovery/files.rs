@@ -1,4 +1,5 @@
-//! Which files of a partition's folder count at its opening: leftovers go, and what the cleaner had finished is swapped in.
+//! The first step of recovery: lists a partition's files, removes temporary ones, and completes interrupted cleaner
+//! swaps.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -17,7 +18,7 @@ use crate::place::{
 use crate::scan::{LOOKUP_WINDOW, SCAN_WINDOW, Scanner};
 use crate::segment::Segment;
 
-/// The files of a folder that count.
+/// The base offsets of a partition's files, by kind.
 #[derive(Default)]
 pub(super) struct Files {
     pub(super) logs: BTreeSet<Offset>,
@@ -25,15 +26,15 @@ pub(super) struct Files {
     pub(super) time_indexes: BTreeSet<Offset>,
     pub(super) transaction_indexes: BTreeSet<Offset>,
     pub(super) snapshots: BTreeSet<Offset>,
-    /// The bases of indexes whose `.log` was gone.
+    /// Indexes whose `.log` is missing.
     pub(super) orphans: BTreeSet<Offset>,
-    /// The base of a last segment that is gone or empty, and whose time index has entries or is all that is left.
+    /// A last segment that is missing or empty, although its time index has entries or is the only file left.
     pub(super) lost_last: Option<Offset>,
     pub(super) has_metadata: bool,
     pub(super) has_epochs: bool,
 }
 
-/// Lists the folder once, removes what is left over, and swaps in what the cleaner had finished.
+/// Lists the directory once, removes temporary files, and completes swaps.
 pub(super) fn list_files(location: &LogLocation) -> Result<Files, StorageError> {
     let folder = &location.folder;
     let entries = location.disk.list(folder).map_err(StorageError::io("list", folder))?;
@@ -59,7 +60,7 @@ pub(super) fn list_files(location: &LogLocation) -> Result<Files, StorageError> 
             names.push(name);
         }
     }
-    // While a `.cleaned` file is left, the swap of that round had not begun to delete the originals.
+    // While a `.cleaned` file remains, that round has not started to delete the original segments.
     let unfinished: Vec<Offset> =
         swaps.keys().copied().filter(|base| cleaned_from.is_some_and(|least| *base >= least)).collect();
     for name in unfinished.iter().filter_map(|base| swaps.remove(base)).flatten() {
@@ -100,8 +101,8 @@ fn lost_last(location: &LogLocation, files: &Files) -> Result<Option<Offset>, St
     Ok(is_lost.then_some(base))
 }
 
-/// Takes back what a person has done to the names of segments, which shows by a `.log` without its index. A renamed one
-/// gets its name again, a copy is set aside: under a wrong name, reads would miss records and aborted transactions.
+/// Undoes manual renames and copies of segments, detected as a `.log` without an index. A renamed segment gets its name
+/// back, and a copy is renamed to `.kept`. Under a wrong name, reads would miss records and aborted transactions.
 fn correct_names(location: &LogLocation, files: &mut Files) -> Result<(), StorageError> {
     let unindexed: Vec<Offset> = files.logs.difference(&files.offset_indexes).copied().collect();
     for base in unindexed {
@@ -109,7 +110,7 @@ fn correct_names(location: &LogLocation, files: &mut Files) -> Result<(), Storag
         let Some(first) = first_offset(location, &path).map_err(StorageError::io("read", &path))? else {
             continue;
         };
-        // Cleaning leaves a segment whose first batch comes after its name.
+        // After compaction, a segment's first batch may be above its base offset.
         if first == base || (first > base && !files.offset_indexes.contains(&first)) {
             continue;
         }
@@ -131,7 +132,7 @@ fn correct_names(location: &LogLocation, files: &mut Files) -> Result<(), Storag
     Ok(())
 }
 
-/// The base offset of a file's first batch, where that is intact.
+/// The base offset of a file's first batch, if that batch is intact.
 fn first_offset(location: &LogLocation, path: &Path) -> io::Result<Option<Offset>> {
     let file = location.disk.open(path, Access::Read)?;
     let (mut window, mut spill) = ([0; LOOKUP_WINDOW], Vec::new());
@@ -139,7 +140,7 @@ fn first_offset(location: &LogLocation, path: &Path) -> io::Result<Option<Offset
     let Some(first) = scanner.next().ok().flatten().filter(|first| first.header.is_some()) else {
         return Ok(None);
     };
-    // The base offset stands outside the checksum: the next batch vouches for it.
+    // The CRC does not cover the base offset, so the next batch must confirm it.
     let is_followed = scanner.next_base_offset()?.is_none_or(|next| next == first.last_offset.next());
     let is_intact = first.check_crc(scanner.bytes(&first, &mut spill)?).is_ok();
     Ok((is_followed && is_intact).then_some(first.base_offset))
@@ -166,7 +167,7 @@ impl Files {
     }
 }
 
-/// A `.log.swap` is complete: the segments it covers go, then it gets its name.
+/// A `.log.swap` is complete: deletes the segments that it covers, then renames it.
 fn swap_in(
     location: &LogLocation,
     swaps: &BTreeMap<Offset, Vec<String>>,

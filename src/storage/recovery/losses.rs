@@ -1,5 +1,5 @@
-//! Losses that opening a log finds without reading its sealed segments, and that no crash explains. They are logged as
-//! errors; the log is opened with what is left.
+//! Data loss that no crash explains and that is visible without reading sealed segments. It is logged as an error, and
+//! the log is opened with the remaining records.
 
 use std::ops::Range;
 
@@ -15,7 +15,7 @@ use crate::fillers::fillers;
 use crate::place::Suffix;
 use crate::segment::Segment;
 
-/// Segments that are gone or empty, as far as names and sizes tell. A reader that comes by finds the other gaps.
+/// Logs missing or empty segments, judged by file names and sizes. Other gaps are found when they are read.
 pub(super) fn log_missing_segments(loader: &LogLoader<'_>, loaded: &LoadedLog, files: &Files) {
     let LogLoader { location, options, hints, .. } = loader;
     let log = |base, lost: Range<Offset>, why: &str| {
@@ -24,7 +24,7 @@ pub(super) fn log_missing_segments(loader: &LogLoader<'_>, loaded: &LoadedLog, f
             tracing::error!("{}", damage.in_file(location.file(base, Suffix::Log)));
         }
     };
-    // The metadata log has no checkpoints, and snapshots stand for what it lacks.
+    // The metadata log has no checkpoints, and snapshots cover its missing segments.
     if hints.high_watermark.is_none() && !hints.clean {
         return;
     }
@@ -48,7 +48,7 @@ pub(super) fn log_missing_segments(loader: &LogLoader<'_>, loaded: &LoadedLog, f
     }
 }
 
-/// A log that ends before what was synced of it, or before its newest producer snapshot.
+/// Logs an error if the log ends before its recovery point or its latest producer snapshot.
 pub(super) fn log_missing_end(loader: &LogLoader<'_>, loaded: &LoadedLog, files: &Files) {
     let LogLoader { location, hints, .. } = loader;
     let (folder, end) = (location.folder.display(), loaded.log_end_offset);
@@ -84,26 +84,26 @@ pub(super) fn log_missing_end(loader: &LogLoader<'_>, loaded: &LoadedLog, files:
     );
 }
 
-/// Whether the log is to continue behind offsets that it had synced and has lost.
+/// Whether the log should continue after flushed offsets that it has lost.
 fn skips_lost_offsets(loader: &LogLoader<'_>, loaded: &LoadedLog) -> bool {
     let (hints, end) = (loader.hints, loaded.log_end_offset);
-    // Where the other checkpoint agrees with the log, it is the recovery point that is wrong.
+    // If the high watermark checkpoint agrees with the log, the recovery point is what is wrong.
     let is_contradicted = hints.clean && hints.high_watermark == Some(end);
     let is_plausible = !is_contradicted && hints.recovery_point < Offset(i64::MAX / 2);
     end.max(loaded.log_start_offset) < hints.recovery_point && is_plausible && loader.is_sole_log()
 }
 
-/// Whether the last segment ended within a batch, which recovery has cut off.
+/// Whether recovery truncated a partial batch from the last segment.
 fn has_torn_tail(loaded: &LoadedLog) -> bool {
     loaded.recovered.bytes_cut > 0 && loaded.recovered.segments_dropped == 0
 }
 
-/// Begins a segment at the recovery point of a log that ends before it. A group may have committed the lost offsets, and
-/// would skip new records that got them. The segment begins with an empty batch: a consumer passes a gap only by a batch
-/// behind it, and would else never reach the end of the log.
+/// Rolls a segment at the recovery point of a log that ends before it. A group may have committed the lost offsets, and
+/// would skip new records that reused them. The segment starts with an empty batch, because a consumer crosses a gap
+/// only by reading a batch after it, and would otherwise never reach the log end offset.
 ///
-/// A torn tail is recovery's to repair, so there the empty batch covers the lost offsets and the log is whole again. A
-/// segment that is gone may come back, and its gap stays visible.
+/// After a torn write, the empty batch covers the lost offsets, which completes the repair. A missing segment may still
+/// be restored, so its gap stays visible.
 pub(super) fn roll_past_lost_offsets(
     loader: &LogLoader<'_>,
     loaded: &mut LoadedLog,
@@ -114,10 +114,10 @@ pub(super) fn roll_past_lost_offsets(
     let (location, synced) = (loader.location, loader.hints.recovery_point);
     let (base, last_offset) =
         if has_torn_tail(loaded) { (loaded.log_end_offset, synced + -1) } else { (synced, synced) };
-    // The new segment takes the place of one that the cut has left empty.
+    // The new segment replaces one that the truncation left empty.
     loaded.segments.pop_if(|last| last.base == base);
     if let Some(last) = loaded.segments.last_mut() {
-        // No recovery comes by here again.
+        // No later recovery covers this segment.
         last.seal(location)?;
         let mut files = Vec::new();
         last.files_to_sync(location, true, &mut files)?;
@@ -133,8 +133,8 @@ pub(super) fn roll_past_lost_offsets(
     loader.recover_segment(loaded, slot, &mut newest).map(drop)
 }
 
-/// Takes last segments out of the log whose batches all lie below their names: copies, or renamed files. New records
-/// would be written where no reader looks for them.
+/// Removes trailing segments whose batches are all below the offset in their name: copies, or renamed files. Records
+/// appended to them could not be found by readers.
 pub(super) fn remove_misnamed_segments(
     loader: &LogLoader<'_>,
     loaded: &mut LoadedLog,

@@ -1,21 +1,20 @@
-//! What happens between the last stop and the first append: which files count, what must be checked, what is
-//! mended and what is thrown away.
+//! Loads and recovers a log at startup (Kafka's `LogLoader`).
 //!
-//! 1. Leftovers go: `.deleted`, `.cleaned`, `.tmp`; complete `.swap` segments take the place of those they cover.
-//! 2. Segments are the `.log` files that are left; an index without one goes. One without an index is held against
-//!    its name: it may be a copy, or have been renamed.
-//! 3. After a clean stop the last segment is read from its last index entry on. It must end with a whole batch, at the
-//!    recovery point; else it is checked as after a crash.
-//! 4. After any other stop every batch from the recovery point's segment on is checked; the log ends before the
-//!    first that is not whole, or is of an older leader than one before it, and segments behind that one go. So
-//!    do segments that do not begin where the one before them ends, but for holes below the recovery point, which
-//!    the cleaner has left.
-//! 5. Leader epochs and producer state are brought in line with what is left.
+//! 1. `.deleted`, `.cleaned` and `.tmp` files are removed. Complete `.swap` segments replace those that they cover.
+//! 2. The remaining `.log` files are the segments. An index without a `.log` is removed. A `.log` without an index is
+//!    checked against its name, because it may have been copied or renamed.
+//! 3. After a clean shutdown, the last segment is read from its last index entry on. It must end with a complete batch
+//!    at the recovery point; otherwise it is recovered as after a crash.
+//! 4. After an unclean shutdown, every batch from the recovery point's segment on is validated. The log is truncated at
+//!    the first batch that is invalid or has a lower leader epoch than an earlier one, and later segments are dropped.
+//!    So are segments that do not start where the previous one ends, except for gaps below the recovery point, which
+//!    the cleaner leaves.
+//! 5. The leader epoch cache and the producer state are rebuilt to match.
 //!
-//! An only copy loses no intact batch by this. Damage below the recovery point, which no crash explains, is logged and
-//! left in place where batches follow it; what is cut off stays in `.kept` files. The same holds for changed bytes in a
-//! sealed segment above it, where they are not what a power cut leaves. An only copy that ends below its recovery point
-//! continues behind that, so that no offset is used twice.
+//! An unreplicated log loses no intact batch. Damage below the recovery point, which no crash explains, is logged and
+//! left in place if batches follow it; truncated bytes are saved in `.kept` files. The same applies to changed bytes in
+//! a sealed segment above the recovery point, unless a power failure could have caused them. An unreplicated log that
+//! ends below its recovery point continues after that point, so that no offset is reused.
 
 mod files;
 mod losses;
@@ -42,10 +41,10 @@ use super::scan::{LOOKUP_WINDOW, SCAN_WINDOW, ScannedBatch, Scanner};
 use super::segment::{RecoveryRules, Segment};
 use crate::METADATA_TOPIC;
 
-/// What the log directory's checkpoints say of a log that is opened.
+/// The checkpointed state of a log that is being opened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct OpenHints {
-    /// The directory was marked clean.
+    /// The directory has a clean shutdown file.
     pub clean: bool,
     /// From `recovery-point-offset-checkpoint`, else 0.
     pub recovery_point: Offset,
@@ -55,26 +54,24 @@ pub struct OpenHints {
     pub high_watermark: Option<Offset>,
     /// From `cleaner-offset-checkpoint`.
     pub cleaner_point: Option<Offset>,
-    /// From `partition.metadata`, where somebody has read it already.
+    /// From `partition.metadata`, if the caller has already read it.
     pub topic_id: Option<Uuid>,
 }
 
-/// What opening a log did.
+/// What recovery did.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Recovered {
-    /// Segments whose batches were checked one by one.
+    /// Segments whose batches were all validated.
     pub segments_checked: usize,
-    /// Bytes of those segments.
     pub bytes_checked: u64,
-    /// Bytes cut off behind the last whole batch.
+    /// Bytes truncated after the last valid batch.
     pub bytes_cut: u64,
-    /// Segments thrown away because they came after the cut.
+    /// Segments dropped because they followed the truncation point.
     pub segments_dropped: usize,
-    /// Why the log was cut.
+    /// Why the log was truncated.
     pub fault: Option<String>,
 }
 
-/// The parts of an opened log.
 pub(super) struct LoadedLog {
     pub(super) topic_id: Option<Uuid>,
     pub(super) segments: Vec<Segment>,
@@ -84,7 +81,7 @@ pub(super) struct LoadedLog {
     pub(super) producers: ProducerStateManager,
     pub(super) epochs: LeaderEpochs,
     pub(super) unsynced_snapshots: Vec<Offset>,
-    /// Segments whose indexes were made again.
+    /// Segments whose indexes were rebuilt.
     pub(super) unsynced_indexes: Vec<Offset>,
     pub(super) recovered: Recovered,
 }
@@ -109,7 +106,7 @@ pub(super) fn load(
     }
     let (epochs, is_readable) =
         if files.has_epochs { LeaderEpochs::load(location)? } else { (LeaderEpochs::default(), true) };
-    // A clean stop leaves an epoch with every log that has a batch.
+    // After a clean shutdown, every log with a batch has a leader epoch.
     let are_lost = epochs.entries().is_empty() && hints.clean && hints.recovery_point > log_start_offset;
     let epochs_are_whole = is_readable && !are_lost;
     let mut loaded = LoadedLog {
@@ -127,7 +124,7 @@ pub(super) fn load(
     let loader = LogLoader { location, deletions, options, hints, now_ms };
     losses::log_missing_segments(&loader, &loaded, &files);
     let unreadable = loaded.segments.iter().find(|segment| segment.transactions(location).is_err());
-    // Leader epochs and aborted transactions stand in the batches too.
+    // Leader epochs and aborted transactions can be rebuilt from the batches.
     let rebuild_from =
         if epochs_are_whole { unreadable.map(|segment| segment.base) } else { Some(Offset::ZERO) };
     match loader.end_after_clean_stop(&loaded.segments, &files)?.filter(|_| rebuild_from.is_none()) {
@@ -147,7 +144,6 @@ pub(super) fn load(
     Ok(loaded)
 }
 
-/// What opening a log has to go by.
 struct LogLoader<'a> {
     location: &'a LogLocation,
     deletions: &'a DeletionQueue,
@@ -157,8 +153,8 @@ struct LogLoader<'a> {
 }
 
 impl LogLoader<'_> {
-    /// The log's end after a clean stop; `None` after any other, and where the last segment does not end as that
-    /// stop left it.
+    /// The log end offset after a clean shutdown; `None` after an unclean one, or if the last segment has changed
+    /// since.
     fn end_after_clean_stop(
         &self,
         segments: &[Segment],
@@ -174,7 +170,7 @@ impl LogLoader<'_> {
         if end < point || (end > point && files.snapshots.contains(&point)) {
             return Ok(None);
         }
-        // Every start opens every log: a large batch is read only where its file has changed since the stop.
+        // Startup opens every log, so a large batch is read only if its file was modified after the shutdown.
         let snapshot = self.location.file(end, Suffix::Snapshot);
         let is_checked = last.size <= LOOKUP_WINDOW as u64 || {
             let stopped = self.location.disk.stat(&snapshot).map_err(StorageError::io("stat", &snapshot))?;
@@ -183,13 +179,13 @@ impl LogLoader<'_> {
         Ok((!is_checked || active.is_intact(self.location, &last)?).then_some(end))
     }
 
-    /// Below it everything was on the disk: no crash explains damage there.
+    /// Everything below this offset was durable, so no crash explains damage there.
     fn synced_to(&self) -> Offset {
         if self.hints.clean { Offset(i64::MAX) } else { self.hints.recovery_point }
     }
 
-    /// Whether this is the one log that a topic's partition has. The metadata log and a copy on its way to another
-    /// directory must have no gaps: their owners see to what they lack.
+    /// Whether this is the only replica of a regular partition. The metadata log and future logs must have no gaps;
+    /// their owners fetch what is missing.
     fn is_sole_log(&self) -> bool {
         let is_partition = |folder: PartitionFolder| {
             folder.kind == FolderKind::Current && folder.partition.topic.as_str() != METADATA_TOPIC
@@ -197,7 +193,7 @@ impl LogLoader<'_> {
         !self.options.is_replicated && PartitionFolder::parse(&self.location.folder).is_some_and(is_partition)
     }
 
-    /// After a clean stop everything is as it should be; producer state comes from the snapshot.
+    /// After a clean shutdown, trusts the segments and loads the producer state from its snapshot.
     fn load_clean(&self, loaded: &mut LoadedLog, end: Offset) -> Result<(), StorageError> {
         self.load_producers(loaded, (loaded.log_start_offset, end))?;
         loaded.log_end_offset = end;
@@ -208,8 +204,8 @@ impl LogLoader<'_> {
         self.reset_if_end_below_start(loaded)
     }
 
-    /// After any other stop: checks the segments from the recovery point's on, or from that of
-    /// `rebuild_from`, and ends the log at the first bad batch.
+    /// After an unclean shutdown, validates the segments from the recovery point, or from `rebuild_from` if lower, and
+    /// truncates the log at the first invalid batch.
     fn recover_log(
         &self,
         loaded: &mut LoadedLog,
@@ -253,17 +249,17 @@ impl LogLoader<'_> {
         losses::roll_past_lost_offsets(self, loaded)?;
         loaded.flushed_offset = self.hints.recovery_point.min(loaded.log_end_offset);
         self.prune_snapshots(loaded)?;
-        // An epoch that began at the end and wrote nothing yet is kept.
+        // Retain an epoch that starts at the log end offset and has no records yet.
         loaded.epochs.truncate_from_end(loaded.log_end_offset.next());
         find_first_epochs(self.location, &loaded.segments, loaded.log_start_offset, &mut loaded.epochs)?;
         self.reset_if_end_below_start(loaded)
     }
 
-    /// Why a segment cannot follow the one before it. Where nothing was promised to be on the disk, the end of
-    /// the one before may be lost, and one that was removed may be back.
+    /// Why a segment cannot follow the previous one. Above the recovery point, a crash may have lost the end of the
+    /// previous segment, or restored a deleted one.
     fn discontinuity(&self, loaded: &LoadedLog, slot: usize) -> Option<String> {
         let (base, end) = (loaded.segments[slot].base, loaded.log_end_offset);
-        // Behind a segment that has the offsets of another, the log goes on.
+        // An unreplicated log continues past a flushed segment that overlaps the previous one.
         let is_tolerated = base < self.synced_to() && !self.options.is_replicated;
         if base < end && !is_tolerated {
             return Some(format!(
@@ -271,15 +267,15 @@ impl LogLoader<'_> {
             ));
         }
         let known_to = self.synced_to().max(self.hints.cleaner_point.unwrap_or_default());
-        // A segment begins where the log ended, but where no index reaches so far.
-        // What DeleteRecords has removed is missing rightly, even where a segment before it is back.
+        // A segment starts at the previous log end offset, unless the distance exceeds what an index can store. Offsets
+        // removed by DeleteRecords are expected to be missing, even if an earlier segment was restored.
         let due_from = end.max(known_to).max(loaded.log_start_offset);
         let is_hole = base > due_from && base - end <= i64::from(i32::MAX);
         (is_hole && !self.options.compact)
             .then(|| format!("the records from {end} to the segment at {base} are missing"))
     }
 
-    /// The last segment takes batches, even if it was sealed before what came behind it was dropped.
+    /// Makes the last segment active again, since it may have been sealed before its successors were dropped.
     fn reopen_last(&self, loaded: &mut LoadedLog) {
         if let Some(active) = loaded.segments.last_mut() {
             active.unseal();
@@ -313,7 +309,7 @@ impl LogLoader<'_> {
                 if !rules.continues_at(batch.header.next_offset()) {
                     return Err(format!("a batch of leader epoch {epoch} follows one of {newest}"));
                 }
-                // It was synced, so that the epoch before it is damaged: that field stands outside the checksum.
+                // This batch was flushed, so the previous batch's epoch is corrupt: the CRC does not cover that field.
                 *newest = epoch;
             }
             *newest = epoch.max(*newest);
@@ -337,7 +333,7 @@ impl LogLoader<'_> {
         replay_producers(self.location, &loaded.segments[slot..], range, &mut loaded.producers)
     }
 
-    /// Keeps the snapshots that belong to a segment, and the newest; takes one at the end.
+    /// Retains the snapshots at segment boundaries and the latest one, and takes one at the log end offset.
     fn prune_snapshots(&self, loaded: &mut LoadedLog) -> Result<(), StorageError> {
         let LoadedLog { segments, producers, unsynced_snapshots, log_end_offset, .. } = loaded;
         let is_base = |offset: &Offset| segments.binary_search_by_key(offset, |one| one.base).is_ok();
@@ -355,8 +351,8 @@ impl LogLoader<'_> {
         Ok(())
     }
 
-    /// What a crash has lost may reach below what DeleteRecords had removed: the log then begins anew at its
-    /// start.
+    /// A crash may truncate the log below the start offset that DeleteRecords set. The log then restarts, empty, at
+    /// that offset.
     fn reset_if_end_below_start(&self, loaded: &mut LoadedLog) -> Result<(), StorageError> {
         let start = loaded.log_start_offset;
         if loaded.log_end_offset >= start {
@@ -371,7 +367,7 @@ impl LogLoader<'_> {
         loaded.producers.reset(self.location, start)
     }
 
-    /// Keeps the batches of an only copy's segments that are about to be dropped.
+    /// Saves the segments of an unreplicated log as `.kept` files before they are dropped.
     fn save_segments(&self, segments: &[Segment]) -> Result<(), StorageError> {
         for segment in segments.iter().filter(|segment| segment.size > 0 && !self.options.is_replicated) {
             self.save_segment(segment, "it comes after the end of the recovered log")?;
@@ -390,7 +386,7 @@ impl LogLoader<'_> {
         Ok(())
     }
 
-    /// Takes the segments from `slot` on out of the log.
+    /// Removes the segments from `slot` on.
     fn drop_segments(&self, loaded: &mut LoadedLog, slot: usize) -> Result<(), StorageError> {
         let due_ms = self.now_ms.saturating_add(self.options.file_delete_delay_ms);
         for segment in loaded.segments.drain(slot..) {
@@ -414,9 +410,9 @@ fn read_topic_id(location: &LogLocation) -> Result<Option<Uuid>, StorageError> {
     }
 }
 
-/// Closes the transactions that are open only in the snapshot the producers were read from: where no batch of one is left
-/// between the log's start and the snapshot, it has ended, and cleaning may have taken the marker that lay behind.
-/// Cleaning keeps a marker for as long as a batch of its transaction is left.
+/// Closes transactions that are open only in the loaded snapshot. The cleaner retains a marker while any batch of its
+/// transaction remains. So if no such batch is left between the log start offset and the snapshot, the transaction has
+/// ended, and its later marker may have been compacted away.
 pub(super) fn close_stale_transactions(
     location: &LogLocation,
     segments: &[Segment],
@@ -437,8 +433,8 @@ pub(super) fn close_stale_transactions(
     Ok(())
 }
 
-/// Finds the epochs of what lies before the first that is known. Records were deleted, and the checkpoint that says where
-/// the log begins since was lost: they are back, and what was known of their epochs is gone.
+/// Restores the leader epochs of records before the first known epoch. Such records were deleted, but became readable
+/// again when the log start offset checkpoint was lost.
 fn find_first_epochs(
     location: &LogLocation,
     segments: &[Segment],
@@ -448,7 +444,7 @@ fn find_first_epochs(
     let Some(&(known, end)) = epochs.entries().first() else { return Ok(()) };
     let mut earlier = LeaderEpochs::default();
     visit_batches(location, segments, log_start_offset..end, |_, scanned| {
-        // Batches from before there were epochs have none.
+        // Old message formats have no leader epoch.
         let epoch = scanned.header.map_or(LeaderEpoch::UNKNOWN, |header| header.leader_epoch);
         let is_known = (LeaderEpoch(0)..=known).contains(&epoch);
         if is_known {
@@ -468,8 +464,8 @@ fn find_first_epochs(
     Ok(())
 }
 
-/// Shows `visit` the headers of all batches that have an offset in `range`. It leaves the rest of a segment out with
-/// `false`.
+/// Visits the header of each batch that overlaps `range`. If `visit` returns `false`, the rest of that segment is
+/// skipped.
 pub(super) fn visit_batches(
     location: &LogLocation,
     segments: &[Segment],
@@ -500,7 +496,7 @@ pub(super) fn visit_batches(
     Ok(())
 }
 
-/// Reads the batches between what `producers` know and `range.1`, and takes over what they say of producers.
+/// Replays the batches from the producer state's end offset up to `end`.
 pub(super) fn replay_producers(
     location: &LogLocation,
     segments: &[Segment],
@@ -517,7 +513,7 @@ pub(super) fn replay_producers(
         } else {
             None
         };
-        // The segment's own `.txnindex` holds what was aborted.
+        // The segment's `.txnindex` already has the aborted transactions.
         producers.update(&header, marker.as_ref());
         Ok(true)
     })?;

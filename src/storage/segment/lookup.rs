@@ -1,4 +1,4 @@
-//! Finding a record by its timestamp.
+//! Finds a record in a segment by timestamp.
 
 use klamm_record::{BatchRef, InflateLimits, Scratch};
 use klamm_types::{LeaderEpoch, Offset};
@@ -9,7 +9,7 @@ use crate::place::{LogLocation, Suffix};
 use crate::scan::{LOOKUP_WINDOW, ScannedBatch};
 
 impl Segment {
-    /// The first record at or behind `from` that is no older than `timestamp_ms`.
+    /// The first record at or after `from` with a timestamp of at least `timestamp_ms`.
     pub(crate) fn find_timestamp(
         &self,
         location: &LogLocation,
@@ -23,7 +23,7 @@ impl Segment {
         self.find_record(location, hint.max(from), |batch| batch.max_timestamp_ms >= timestamp_ms, found)
     }
 
-    /// The first record that holds the segment's largest timestamp.
+    /// The first record with the segment's largest timestamp.
     pub(crate) fn find_largest(
         &self,
         location: &LogLocation,
@@ -38,7 +38,7 @@ impl Segment {
         )
     }
 
-    /// Looks into the batches that `may_hold` it, from the one that holds `from` on, for a record.
+    /// Searches the batches that satisfy `may_hold`, starting with the one that contains `from`.
     fn find_record(
         &self,
         location: &LogLocation,
@@ -67,7 +67,7 @@ impl Segment {
     }
 }
 
-/// The first record of a batch that `is_it`; for a batch of an old magic, the batch itself.
+/// The first record of a batch that satisfies `is_it`. A batch of an old format is treated as one record.
 pub(crate) fn record_in(
     bytes: &[u8],
     scanned: &ScannedBatch,

@@ -1,10 +1,10 @@
-//! One segment: a `.log` file, its two indexes and, where transactions were aborted, its `.txnindex`.
+//! A log segment (Kafka's `LogSegment`): a `.log` file, its two indexes and, if it has aborted transactions, a
+//! `.txnindex`.
 //!
-//! Only the last segment of a log takes batches; the others are sealed. Files are opened at first use, so that
-//! a segment that nobody touches costs a few hundred bytes and no descriptor. An index that is missing or is
-//! none is made again from the log when it is first asked.
+//! Only the last segment of a log is active; the others are sealed. Files are opened on first use, so an idle segment
+//! costs a few hundred bytes and no descriptor. A missing or corrupt index is rebuilt from the log on first use.
 //!
-//! `size` counts whole batches: bytes behind it in the file are preallocated zeros.
+//! `size` counts complete batches. Any bytes after it in the file are preallocated zeros.
 
 mod lookup;
 mod rebuild;
@@ -30,7 +30,7 @@ use super::scan::{LOOKUP_WINDOW, ScanError, ScannedBatch, Scanner, next_intact_b
 use super::time_index::{TimeEntry, TimeIndex};
 use super::transaction_index::{AbortedTransaction, TransactionIndex};
 
-/// What an index needs to know of a batch that is appended.
+/// What the indexes need to know about an appended batch.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct BatchIndexInfo {
     pub(super) size: u64,
@@ -38,7 +38,7 @@ pub(super) struct BatchIndexInfo {
     pub(super) max_timestamp_ms: i64,
 }
 
-/// What is about to be appended, and how large and how old a segment may grow: whether it goes to a new one.
+/// The inputs to [`Segment::should_roll`].
 #[derive(Debug, Clone, Copy)]
 pub(super) struct RollParams {
     pub(super) segment_bytes: u64,
@@ -53,9 +53,7 @@ pub(super) struct RollParams {
 /// A record found by its timestamp.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TimestampOffset {
-    /// The record's.
     pub timestamp_ms: i64,
-    /// The record's.
     pub offset: Offset,
     /// The epoch of the leader that appended it, or -1.
     pub leader_epoch: LeaderEpoch,
@@ -73,19 +71,19 @@ pub(super) struct Segment {
     offset_index: OnceCell<OffsetIndex>,
     time_index: OnceCell<TimeIndex>,
     transactions: OnceCell<TransactionIndex>,
-    /// The largest timestamp so far; read from the time index when first asked.
+    /// The max timestamp so far, loaded lazily from the time index.
     largest: Cell<Option<TimeEntry>>,
-    /// Of the first batch; read from the log when first asked.
+    /// Loaded lazily from the first batch.
     first_timestamp_ms: Cell<Option<i64>>,
     bytes_since_index_entry: u64,
-    /// A reader has brought the offset index into the page cache.
+    /// A reader has loaded the offset index into the page cache.
     is_index_warm: Cell<bool>,
-    /// A gap in it or before it has been logged.
+    /// A gap in or before this segment has been logged.
     pub(super) has_logged_gap: Cell<bool>,
 }
 
 impl Segment {
-    /// An empty segment, its files made and its indexes preallocated. Whatever had these names is replaced.
+    /// Creates an empty segment with preallocated indexes, replacing any files of the same names.
     pub(super) fn create(
         location: &LogLocation,
         base: Offset,
@@ -108,12 +106,11 @@ impl Segment {
         let mut segment = Self::existing(base, 0, false, now_ms);
         segment.jitter_ms = jitter_ms;
         segment.largest.set(Some(TimeEntry { timestamp_ms: NO_TIMESTAMP, offset: base }));
-        // Nothing was aborted yet, so that there is no file to look for.
+        // A new segment has no `.txnindex` to load.
         segment.transactions = OnceCell::from(TransactionIndex::default());
         Ok(segment)
     }
 
-    /// A segment that is on the disk.
     pub(super) fn existing(base: Offset, size: u64, sealed: bool, modified_ms: i64) -> Self {
         Self {
             base,
@@ -134,7 +131,7 @@ impl Segment {
         }
     }
 
-    /// Says that there is no `.txnindex`, so that it is not looked for.
+    /// Records that there is no `.txnindex`, which saves an attempt to open it.
     pub(super) fn without_transactions(mut self) -> Self {
         self.transactions = OnceCell::from(TransactionIndex::default());
         self
@@ -175,7 +172,7 @@ impl Segment {
         self.offset_index.get().ok_or_else(|| StorageError::corrupt(&path(), "cannot rebuild the index"))
     }
 
-    /// Whether an offset index without entries cannot be right for so many bytes.
+    /// Whether the segment is too large to have an empty offset index.
     fn lacks_entries(&self, location: &LogLocation, entries: u32) -> bool {
         entries == 0 && self.size > location.index_interval_bytes.saturating_mul(2)
     }
@@ -184,7 +181,7 @@ impl Segment {
         if self.time_index.get().is_none() {
             let path = location.file(self.base, Suffix::TimeIndex);
             let loaded = match location.disk.open(&path, self.access()) {
-                // A segment that was left has a closing entry, and one without a batch has none.
+                // A closed segment has a final entry, unless it is empty.
                 Ok(file) => TimeIndex::load(self.base, file, self.sealed)
                     .map(|index| index.filter(|index| (self.size == 0) == (index.entries() == 0))),
                 Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
@@ -210,8 +207,8 @@ impl Segment {
         Ok(self.transactions.get_or_init(|| index))
     }
 
-    /// The largest timestamp, and the last offset of the batch that holds it. Asked of every log now and then by
-    /// retention: where the time index is not in use, it is not kept open for this.
+    /// The largest timestamp, and the last offset of its batch. Retention calls this periodically for every log, so it
+    /// does not leave the time index open.
     pub(super) fn largest(&self, location: &LogLocation) -> Result<TimeEntry, StorageError> {
         if let Some(largest) = self.largest.get() {
             return Ok(largest);
@@ -237,18 +234,17 @@ impl Segment {
         }
     }
 
-    /// The largest timestamp; where no batch has one, when the file was last written.
+    /// The largest timestamp, or the file's modification time if no batch has one.
     pub(super) fn largest_or_modified_ms(&self, location: &LogLocation) -> Result<i64, StorageError> {
         let largest = self.largest(location)?.timestamp_ms;
         Ok(if largest >= 0 { largest } else { self.modified_ms })
     }
 
-    /// When the file was last written.
     pub(super) fn modified_ms(&self) -> i64 {
         self.modified_ms
     }
 
-    /// Of the first batch, its largest.
+    /// The max timestamp of the first batch.
     pub(super) fn first_timestamp_ms(&self, location: &LogLocation) -> Result<i64, StorageError> {
         if let Some(first) = self.first_timestamp_ms.get() {
             return Ok(first);
@@ -260,12 +256,13 @@ impl Segment {
         Ok(first)
     }
 
-    /// Whether an offset can stand in this segment's indexes.
+    /// Whether the offset fits this segment's indexes as a 32-bit relative offset.
     pub(super) fn can_hold(&self, offset: Offset) -> bool {
         (0..=i64::from(i32::MAX)).contains(&(offset - self.base))
     }
 
-    /// Whether the batches must go to a new segment.
+    /// Whether the batches need a new segment: by size, by age, or because an index is full or cannot store their
+    /// offsets.
     pub(super) fn should_roll(
         &self,
         location: &LogLocation,
@@ -291,7 +288,7 @@ impl Segment {
         Ok(waited > params.segment_ms.saturating_sub(self.jitter_ms))
     }
 
-    /// Writes batches at the end, in one call, and what the indexes need of them.
+    /// Appends batches with one write, and updates the indexes.
     pub(super) fn append(
         &mut self,
         location: &LogLocation,
@@ -300,7 +297,7 @@ impl Segment {
         now_ms: i64,
     ) -> Result<(), StorageError> {
         assert!(!self.sealed, "cannot append to a sealed segment");
-        // Everything that may fail to open does so before a byte is written.
+        // Open everything first, so that a failure leaves nothing written.
         self.offset_index(location)?;
         self.time_index(location)?;
         let mut largest = self.largest(location)?;
@@ -348,7 +345,6 @@ impl Segment {
         }
     }
 
-    /// A scanner over the batches from `position` on.
     pub(super) fn scan<'a>(
         &'a self,
         location: &LogLocation,
@@ -369,8 +365,8 @@ impl Segment {
         region.map_err(|error| StorageError::io("read", &path())(error))
     }
 
-    /// The last batch, read from the last index entry on. `None` where the file does not end with a whole one that
-    /// follows the batch before it.
+    /// Scans from the last index entry to the last batch. Returns `None` if the file ends with an incomplete or
+    /// out-of-order batch.
     pub(super) fn last_batch(&self, location: &LogLocation) -> Result<Option<ScannedBatch>, StorageError> {
         let position = self.confirmed_position(location, Offset(i64::MAX))?;
         let mut window = [0; LOOKUP_WINDOW];
@@ -387,7 +383,7 @@ impl Segment {
         }
     }
 
-    /// Whether a batch of this segment has the bytes that its checksum was taken of.
+    /// Whether a batch's CRC matches.
     pub(super) fn is_intact(
         &self,
         location: &LogLocation,
@@ -400,7 +396,7 @@ impl Segment {
         Ok(batch.check_crc(&bytes).is_ok())
     }
 
-    /// The scanner's next entry; behind bytes that are none, the next intact batch with an offset from `floor` on.
+    /// The scanner's next batch. Skips invalid bytes up to the next intact batch with an offset of at least `floor`.
     pub(super) fn next_valid(
         &self,
         location: &LogLocation,
@@ -421,7 +417,7 @@ impl Segment {
         }
     }
 
-    /// The position and base offset of the first intact batch behind bad bytes.
+    /// The position and base offset of the first intact batch after the invalid bytes at `bad`.
     fn next_intact_batch(
         &self,
         location: &LogLocation,
@@ -436,7 +432,7 @@ impl Segment {
         StorageError::io("read", &location.file(self.base, Suffix::Log))(error)
     }
 
-    /// Removes the batch that holds `offset` and all behind it. The segment takes batches again.
+    /// Removes the batch that contains `offset` and all later ones, and makes the segment active again.
     pub(super) fn truncate_to(
         &mut self,
         location: &LogLocation,
@@ -474,7 +470,7 @@ impl Segment {
         Ok(removed)
     }
 
-    /// Drops read-only handles; the files are opened for writing when they are needed next.
+    /// Drops the read-only handles. The files are reopened for writing on demand.
     pub(super) fn unseal(&mut self) {
         if self.sealed {
             self.sealed = false;
@@ -482,15 +478,15 @@ impl Segment {
         }
     }
 
-    /// Closes the files; they are opened again when they are needed next.
+    /// The files are reopened on demand.
     pub(super) fn close_files(&mut self) {
         self.log = OnceCell::new();
-        // A write that fails takes the directory offline, which its next user is told; recovery makes the indexes again.
+        // A failed write takes the directory offline, which the next caller sees. Recovery rebuilds the indexes.
         let _ = self.offset_index.take().map(|mut index| index.write_out());
         let _ = self.time_index.take().map(|mut index| index.write_out());
     }
 
-    /// The largest timestamp behind the time index's last entry, or that entry.
+    /// The larger of `indexed` and the max timestamps of the batches after it.
     fn largest_after(&self, location: &LogLocation, indexed: TimeEntry) -> Result<TimeEntry, StorageError> {
         let path = location.file(self.base, Suffix::Log);
         let position =
@@ -506,7 +502,7 @@ impl Segment {
         Ok(largest)
     }
 
-    /// Adds the time index's closing entry and cuts all files to their length: what a roll and a clean stop do.
+    /// Adds the final time index entry and trims all files. Called on roll and on clean shutdown.
     pub(super) fn finish(&mut self, location: &LogLocation) -> Result<(), StorageError> {
         let largest = self.largest(location)?;
         self.offset_index(location)?;
@@ -528,7 +524,7 @@ impl Segment {
         Ok(())
     }
 
-    /// Finishes the segment and takes no more batches.
+    /// Finishes the segment and makes it read-only.
     pub(super) fn seal(&mut self, location: &LogLocation) -> Result<(), StorageError> {
         self.finish(location)?;
         let path = location.file(self.base, Suffix::Log);
@@ -539,7 +535,7 @@ impl Segment {
         Ok(())
     }
 
-    /// The files that a flush of this segment syncs: its log, and where asked for its indexes.
+    /// Collects the `.log` file and, if `with_indexes`, the indexes.
     pub(super) fn files_to_sync(
         &self,
         location: &LogLocation,

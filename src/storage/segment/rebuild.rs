@@ -1,4 +1,4 @@
-//! Making a segment's indexes again from the headers of its batches, where an index is missing or is none.
+//! Rebuilds a segment's missing or corrupt indexes from its batch headers.
 
 use klamm_record::NO_TIMESTAMP;
 use klamm_types::Offset;
@@ -11,7 +11,7 @@ use crate::place::{LogLocation, Suffix};
 use crate::scan::{SCAN_WINDOW, ScannedBatch};
 use crate::time_index::{TimeEntry, TimeIndex};
 
-/// Makes indexes from batches that are in the log, with entries where an append would have put them.
+/// Builds indexes from existing batches, with the entries that appending them would have produced.
 pub(super) struct IndexMarks {
     pub(super) largest: TimeEntry,
     last_entry_position: u64,
@@ -57,8 +57,8 @@ impl IndexMarks {
 }
 
 impl Segment {
-    /// Makes whichever of the two indexes is not loaded again from the headers in the log. Those of a segment that no
-    /// recovery will look at again get their names only once they are on disk: half of one may look whole.
+    /// Rebuilds whichever of the two indexes is not loaded. No recovery rechecks a sealed segment, so its indexes are
+    /// renamed into place only once they are synced: a partial index could look complete.
     pub(super) fn rebuild_indexes(&self, location: &LogLocation) -> Result<(), StorageError> {
         tracing::info!(directory = %location.folder.display(), base = %self.base, "rebuilding the index from the log");
         let written_at = if self.sealed { location.unfinished() } else { location.clone() };
@@ -67,7 +67,7 @@ impl Segment {
         let mut window = vec![0; SCAN_WINDOW];
         let mut scanner = self.scan(location, 0, &mut window)?;
         let mut marks = IndexMarks::new(self.base);
-        // Damage is reported to whoever reads there; the batches around it stay within reach.
+        // Damage is reported when it is read; the batches around it must stay reachable.
         while let Some(scanned) = self.next_valid(location, &mut scanner, self.base)? {
             if self.can_hold(scanned.last_offset) {
                 marks.add(location, &scanned, &mut offsets, &mut times)?;
@@ -76,7 +76,7 @@ impl Segment {
         marks.close(location, &mut offsets, &mut times)?;
         if self.sealed {
             let sealed = offsets.seal().and_then(|()| times.seal());
-            // No flush comes by here again.
+            // No later flush covers these files.
             let synced = sealed.and_then(|()| offsets.file().sync()).and_then(|()| times.file().sync());
             synced.map_err(StorageError::io("write", &path))?;
             for suffix in [Suffix::OffsetIndex, Suffix::TimeIndex] {
@@ -84,7 +84,7 @@ impl Segment {
                 location.disk.rename(&from, &to).map_err(StorageError::io("rename", &from))?;
             }
         }
-        // One of them may be in use already; it is as good.
+        // One of them may already be loaded, and is equivalent.
         drop(self.offset_index.set(offsets));
         drop(self.time_index.set(times));
         Ok(())
@@ -96,7 +96,7 @@ impl Segment {
     ) -> Result<(OffsetIndex, TimeIndex), StorageError> {
         let open = |suffix| {
             let path = location.file(self.base, suffix);
-            // It is cut where it is taken over.
+            // `empty` truncates the file.
             location.disk.open(&path, Access::Create).map_err(StorageError::io("create", &path))
         };
         let path = location.file(self.base, Suffix::OffsetIndex);

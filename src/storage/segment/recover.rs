@@ -1,4 +1,5 @@
-//! Checking a segment batch by batch after an unclean stop: its indexes are made again, and what is torn is cut off.
+//! Recovers a segment after an unclean shutdown: validates every batch, rebuilds the indexes, and truncates torn
+//! writes.
 
 use std::cell::{Cell, OnceCell};
 use std::io::IoSlice;
@@ -18,34 +19,32 @@ use crate::scan::{LOOKUP_WINDOW, SCAN_WINDOW, ScanError, ScannedBatch, Scanner};
 use crate::time_index::TimeIndex;
 use crate::transaction_index::{AbortedTransaction, TransactionIndex};
 
-/// The least that a disk writes whole.
+/// The unit of atomic disk writes.
 const SECTOR_BYTES: u64 = 512;
-/// More bad bytes than this in a row are not looked into.
+/// Longer runs of invalid bytes are not examined.
 const EXAMINED_BYTES_MAX: u64 = 64 << 20;
 
-/// What a check goes by.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct RecoveryRules {
-    /// Below it everything was on the disk.
+    /// Everything below this offset was durable.
     pub(crate) synced_to: Offset,
-    /// The base of the next segment.
+    /// The base offset of the next segment.
     pub(crate) end: Option<Offset>,
-    /// Where the log ended at a clean stop.
+    /// The log end offset at the clean shutdown, if there was one.
     pub(crate) clean_end: Option<Offset>,
-    /// No other broker has what is cut off here.
+    /// No other broker has the records that are truncated here.
     pub(crate) is_only_copy: bool,
-    /// The log may go on behind damage that is not below `synced_to`.
+    /// The log may continue after damage above `synced_to`.
     pub(crate) tolerates_gaps: bool,
 }
 
 impl RecoveryRules {
-    /// Whether the log goes on at `offset` whatever is wrong before it.
+    /// Whether the log continues at `offset` despite damage before it.
     pub(crate) fn continues_at(&self, offset: Offset) -> bool {
         self.is_only_copy && offset <= self.synced_to
     }
 }
 
-/// What [`Segment::recover`] found.
 #[derive(Debug)]
 pub(crate) struct RecoveredSegment {
     pub(crate) next_offset: Offset,
@@ -53,31 +52,32 @@ pub(crate) struct RecoveredSegment {
     pub(crate) fault: Option<String>,
 }
 
-/// What a check makes on its way through a segment.
+/// The state that recovery builds while it scans a segment.
 struct Rebuilt {
     offsets: OffsetIndex,
     times: TimeIndex,
     aborted: TransactionIndex,
     marks: IndexMarks,
-    /// The next batch's position, and the least offset that it may have.
+    /// The position and the lowest allowed offset of the next batch.
     position: u64,
     next_offset: Offset,
 }
 
-/// Sees each good batch, and refuses it or names the aborted transaction that it ends.
+/// Called for each valid batch. Rejects it, or returns the transaction that it aborts.
 type Accept<'a> = dyn FnMut(&BatchRef<'_>) -> Result<Option<AbortedTransaction>, String> + 'a;
 
-/// The entry with the base offset that it must have had. That stands outside the checksum; but where what comes `after`
-/// begins just where an entry at `expected` would end, no other fits, and no cleaning leaves such a one. Of the last
-/// entry only a clean stop says that: cleaning may have left what looks like a hole before it.
+/// Corrects a corrupt base offset, which the CRC does not cover. If the next batch (`after`) starts exactly where this
+/// one would end at `expected`, no other offset fits, and compaction never leaves such a batch. For the last batch only
+/// a clean shutdown provides `after`, because compaction may have left a gap before it.
 fn with_expected_base_offset(found: ScannedBatch, expected: Offset, after: Option<Offset>) -> ScannedBatch {
     let corrected = found.at(expected);
     if found.header.is_some() && after == Some(corrected.last_offset.next()) { corrected } else { found }
 }
 
 impl Segment {
-    /// Checks every batch from the first on, makes the indexes again, and cuts the file at the first bad bytes that
-    /// `rules` do not spare. `accept` sees each good batch, and refuses it or names the aborted transaction that it ends.
+    /// Validates every batch, rebuilds the indexes, and truncates the file at the first invalid bytes that `rules` do
+    /// not tolerate. `accept` is called for each valid batch; it rejects the batch, or returns the transaction that it
+    /// aborts.
     pub(crate) fn recover(
         &mut self,
         location: &LogLocation,
@@ -89,7 +89,7 @@ impl Segment {
         self.first_timestamp_ms = Cell::new(None);
         let marks = IndexMarks::new(self.base);
         if self.size == 0 && self.has_empty_indexes(location)? {
-            // Thousands of partitions may wait for their first batch.
+            // Fast path: there may be thousands of empty partitions.
             self.largest = Cell::new(Some(marks.largest));
             return Ok(RecoveredSegment { next_offset: self.base, bytes_cut: 0, fault: None });
         }
@@ -112,7 +112,8 @@ impl Segment {
         Ok(RecoveredSegment { next_offset, bytes_cut, fault })
     }
 
-    /// Whether no index has a byte. A broker that was killed leaves room behind their entries, and a log that was cut entries.
+    /// Whether all index files are empty. A killed broker leaves preallocated space, and a truncated log leaves stale
+    /// entries.
     fn has_empty_indexes(&self, location: &LogLocation) -> Result<bool, StorageError> {
         for suffix in [Suffix::OffsetIndex, Suffix::TimeIndex] {
             let path = location.file(self.base, suffix);
@@ -124,7 +125,7 @@ impl Segment {
         Ok(self.transactions.get().is_some_and(|index| index.entries().is_empty()))
     }
 
-    /// Takes over batches up to where the file is to be cut; returns why it is.
+    /// Indexes batches up to the truncation point, and returns the reason for truncating.
     fn check_all(
         &self,
         location: &LogLocation,
@@ -159,8 +160,8 @@ impl Segment {
         Ok(None)
     }
 
-    /// Whether bad bytes were written whole and changed later. A power cut leaves a file that is too short, zeros where
-    /// sectors did not reach the disk, or intact batches from before a truncation.
+    /// Whether invalid bytes were written completely and corrupted later. A power failure instead leaves a short file,
+    /// zeroed sectors, or intact batches from before a truncation.
     fn was_changed_after_write(&self, location: &LogLocation, bad: Range<u64>) -> Result<bool, StorageError> {
         if bad.end - bad.start > EXAMINED_BYTES_MAX {
             return Ok(false);
@@ -181,7 +182,7 @@ impl Segment {
         Ok(!is_intact && !is_short && !has_zeros)
     }
 
-    /// Copies the bytes that are about to be cut off, where the disk has room for that.
+    /// Saves the bytes that are about to be truncated in a `.kept` file, if the disk has space.
     fn save_tail(&self, location: &LogLocation, position: u64) -> Result<(), StorageError> {
         let path = location.file(self.base, Suffix::Log);
         let cut = format!(
@@ -199,7 +200,7 @@ impl Segment {
         Ok(())
     }
 
-    /// Takes over batch after batch; returns why the first bad one is bad.
+    /// Indexes batches up to the first invalid one, and returns its error.
     fn check_batches(
         &self,
         location: &LogLocation,
@@ -208,7 +209,7 @@ impl Segment {
         accept: &mut Accept<'_>,
     ) -> Result<Option<String>, StorageError> {
         let read = |error| self.read_error(location, error);
-        // Most logs are small, and zeros cost more than their batches.
+        // Most logs are small, and zeroing a large buffer would cost more than reading them.
         let window = usize::try_from(self.size).unwrap_or(SCAN_WINDOW).clamp(LOOKUP_WINDOW, SCAN_WINDOW);
         let (mut window, mut spill) = (vec![0; window], Vec::new());
         let mut scanner = self.scan(location, rebuilt.position, &mut window)?;
@@ -236,7 +237,7 @@ impl Segment {
         }
     }
 
-    /// Indexes a good batch, and corrects its base offset where the file has another.
+    /// Indexes a valid batch, and rewrites its base offset on disk if it was corrected.
     fn index_batch(
         &self,
         location: &LogLocation,
@@ -262,7 +263,7 @@ impl Segment {
     }
 }
 
-/// What the scanner has just found, with the base offset that it must have had.
+/// The batch that the scanner just returned, with its base offset corrected if needed.
 fn corrected(
     scanner: &mut Scanner<'_>,
     found: ScannedBatch,

@@ -1,4 +1,5 @@
-//! Finding where a read begins and ends. A reader of old records waits for the disk without the log's lock ([`ColdSeek`]).
+//! Finds the start and end positions of a read. A read of old records waits for the disk without the log's lock
+//! ([`ColdSeek`]).
 
 use std::io;
 
@@ -13,24 +14,24 @@ use crate::offset_index::{OffsetEntry, OffsetIndex};
 use crate::place::{LogLocation, Suffix};
 use crate::scan::{LOOKUP_WINDOW, ScanError, ScannedBatch, Scanner};
 
-/// A smaller segment has less than a page of index, which is not worth another thread.
+/// A smaller segment has less than a page of index, which is not worth a handoff to another thread.
 const COLD_INDEX_FROM_BYTES: u64 = 1 << 20;
 
-/// A search for an offset that would wait for the disk. It holds nothing of its log.
+/// An offset lookup that would block on the disk. It does not borrow the log.
 #[derive(Debug)]
 pub struct ColdSeek {
     location: LogLocation,
     base: Offset,
     size: u64,
     offset: Offset,
-    /// Where the index points, if it was asked.
+    /// The position from the index, if the lookup got that far.
     position: Option<u64>,
 }
 
 impl ColdSeek {
-    /// Waits until the page cache has what the search reads.
+    /// Loads what the lookup reads into the page cache.
     pub fn warm(&self) {
-        // The segment may be cut or gone by now. What is really wrong, the read under the lock reports.
+        // The segment may have been truncated or deleted by now. The read under the lock reports real errors.
         let _ = self.search();
     }
 
@@ -38,7 +39,7 @@ impl ColdSeek {
         let open = |suffix| self.location.disk.open(&self.location.file(self.base, suffix), Access::Read);
         let position = match self.position {
             Some(position) => position,
-            // Not as a sealed one: a map of a file that is cut meanwhile would end the process.
+            // Load it as active, which avoids mmap: a concurrent truncation of a mapped file would kill the process.
             None => match OffsetIndex::load(self.base, open(Suffix::OffsetIndex)?, false, u64::MAX)? {
                 Some(index) => index.lookup(self.offset)?,
                 None => return Ok(None),
@@ -48,7 +49,8 @@ impl ColdSeek {
     }
 }
 
-/// Seeks from `position`, where the index points for `offset`. An entry that points too far would hide records.
+/// Seeks from `position`, the index entry for `offset`. An entry that points too far is an error, because it would hide
+/// records.
 fn seek_from_entry(
     scanner: &mut Scanner<'_>,
     position: u64,
@@ -64,7 +66,7 @@ fn seek_from_entry(
 }
 
 impl Segment {
-    /// The first batch that ends at or behind `offset`.
+    /// The first batch that ends at or after `offset`.
     pub(crate) fn find(
         &self,
         location: &LogLocation,
@@ -82,7 +84,7 @@ impl Segment {
         }
     }
 
-    /// [`Segment::find`] where the index is wrong, or bad bytes lie on the way. It fails only where they hold `offset`.
+    /// [`Segment::find`] for a corrupt index or log. Fails only if the invalid bytes contain `offset`.
     fn find_skipping_damage(
         &self,
         location: &LogLocation,
@@ -107,7 +109,7 @@ impl Segment {
         }
     }
 
-    /// Where the latest index entry points that has a whole batch which begins at or before `offset`; else 0.
+    /// The last indexed position of a complete batch that starts at or before `offset`, or 0.
     pub(crate) fn confirmed_position(
         &self,
         location: &LogLocation,
@@ -126,7 +128,7 @@ impl Segment {
         Ok(position)
     }
 
-    /// [`Segment::find`], as far as the page cache goes.
+    /// Like [`Segment::find`], but returns a [`ColdSeek`] instead of blocking on the disk.
     pub(crate) fn find_cached(
         &self,
         location: &LogLocation,
@@ -162,8 +164,8 @@ impl Segment {
         }
     }
 
-    /// Where a read from `first` on ends that may go up to `end`, and an offset that none of its batches reaches, as near as
-    /// the index tells. It ends before a large batch that `end` would cut: its reader would throw that part away.
+    /// The end position of a read from `first` that may extend to `end`, and an upper bound for its offsets from the
+    /// index. The read stops before a large batch that `end` would split, because the client would discard that part.
     pub(crate) fn end_of_read(
         &self,
         location: &LogLocation,
@@ -171,7 +173,8 @@ impl Segment {
         end: u64,
     ) -> Result<(u64, Option<Offset>), StorageError> {
         let [before, after] = self.with_offset_index(location, |index| index.around(end))?;
-        // Every batch begins within an interval of an entry, so that no more than that of whole batches is left out.
+        // Every batch starts within one index interval of an entry, so at most that much of complete batches is
+        // omitted.
         let is_cut = |entry: &OffsetEntry| {
             end.saturating_sub(entry.position) > location.index_interval_bytes.saturating_mul(2)
                 && after.is_none_or(|after| after.position > end)
@@ -181,7 +184,7 @@ impl Segment {
         Ok((end, after.map(|entry| entry.offset.next())))
     }
 
-    /// An offset that no batch beginning before `position` reaches, as near as the index tells.
+    /// An upper bound, from the index, for the offsets of the batches that start before `position`.
     pub(crate) fn upper_bound(
         &self,
         location: &LogLocation,
