@@ -1,5 +1,5 @@
-//! ONE table of Kafka's APIs: key, name, stable versions, who listens, who may ask, who answers. What the
-//! messages say themselves (flexible versions, versions that are not stable yet) is taken from them.
+//! The table of Kafka's APIs: key, name, stable versions, listeners, and whether a request needs ClusterAction or is
+//! forwarded. Flexible and unstable versions come from the message definitions.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -10,14 +10,13 @@ use super::messages;
 /// On which listeners an API is served.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Listeners {
-    /// Brokers' only.
+    /// Only on broker listeners.
     Broker,
-    /// Controllers' only.
+    /// Only on controller listeners.
     Controller,
     Both,
 }
 
-/// A row of the table.
 #[derive(Debug)]
 pub struct Api {
     pub key: ApiKey,
@@ -25,13 +24,12 @@ pub struct Api {
     pub name: &'static str,
     pub lowest: i16,
     pub highest: i16,
-    /// Highest version, those included that Kafka does not call stable yet.
+    /// The highest version, including those that Kafka marks as unstable.
     pub highest_unstable: i16,
-    /// First version with compact lengths and tagged fields; `i16::MAX` where there is none.
+    /// The first version with compact lengths and tagged fields; `i16::MAX` if there is none.
     pub flexible_from: i16,
-    /// Where it is served.
     pub listeners: Listeners,
-    /// Whether only brokers and controllers of the cluster may ask (they need ClusterAction).
+    /// Whether the request needs the ClusterAction permission, which only brokers and controllers have.
     pub cluster_action: bool,
     /// Whether a broker forwards it to the active controller.
     pub forwarded: bool,
@@ -44,21 +42,21 @@ impl Api {
         self.lowest..=self.highest
     }
 
-    /// The lowest version that ApiVersions announces. Produce says 0, although less than 3 is refused:
-    /// librdkafka before 2.11 takes a higher minimum for a broker that knows no compression, in silence.
+    /// The lowest version in the ApiVersions response. Produce announces 0, although versions below 3 are rejected:
+    /// with a higher minimum, librdkafka before 2.11 silently disables compression.
     #[must_use]
     pub fn lowest_announced(&self) -> i16 {
         if self.key == ApiKey::Produce { 0 } else { self.lowest }
     }
 
-    /// The header version of a request: 2 where the request is flexible, else 1.
+    /// 2 for a flexible request, otherwise 1.
     #[must_use]
     pub fn request_header_version(&self, version: i16) -> i16 {
         if version >= self.flexible_from { 2 } else { 1 }
     }
 
-    /// The header version of a response: 1 where it is flexible, else 0; that of ApiVersions is always 0, for
-    /// who asks does not know yet what the server understands.
+    /// 1 for a flexible response, otherwise 0. ApiVersions always uses 0, because the client does not yet know what the
+    /// server supports.
     #[must_use]
     pub fn response_header_version(&self, version: i16) -> i16 {
         if version >= self.flexible_from && self.key != ApiKey::ApiVersions { 1 } else { 0 }
@@ -73,7 +71,6 @@ const FORWARDED: bool = true;
 macro_rules! apis {
     ($($key:literal $name:ident $module:ident::$request:ident $lowest:literal..=$highest:literal
         $listeners:ident $who:ident $answers:ident;)*) => {
-        /// The key of an API.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[repr(i16)]
         #[allow(missing_docs, reason = "the names are Kafka's")]
@@ -193,7 +190,6 @@ apis! {
 }
 
 impl ApiKey {
-    /// The number on the wire.
     #[must_use]
     pub const fn key(self) -> i16 {
         self as i16
@@ -205,7 +201,6 @@ impl ApiKey {
         find(key).map(|api| api.key)
     }
 
-    /// Its row.
     #[must_use]
     pub fn api(self) -> &'static Api {
         match find(self.key()) {
@@ -221,17 +216,15 @@ impl ApiKey {
     }
 }
 
-/// The name.
 impl fmt::Display for ApiKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(self.name())
     }
 }
 
-/// The row of a key.
 #[must_use]
 pub fn find(key: i16) -> Option<&'static Api> {
-    /// Where each key stands in the table; beyond it where there is no such key.
+    /// The table index of each key; out of range for an unused key.
     static PLACES: [u8; 128] = {
         let (mut places, mut place) = ([u8::MAX; 128], 0);
         while place < TABLE.len() {
@@ -243,13 +236,11 @@ pub fn find(key: i16) -> Option<&'static Api> {
     TABLE.get(usize::from(*PLACES.get(usize::try_from(key).ok()?)?))
 }
 
-/// The header version of a request ([`Api::request_header_version`]).
 #[must_use]
 pub fn request_header_version(key: ApiKey, version: i16) -> i16 {
     key.api().request_header_version(version)
 }
 
-/// The header version of a response ([`Api::response_header_version`]).
 #[must_use]
 pub fn response_header_version(key: ApiKey, version: i16) -> i16 {
     key.api().response_header_version(version)

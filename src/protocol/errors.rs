@@ -1,4 +1,4 @@
-//! ONE table of Kafka's error codes: code, name, whether a client may retry, what it means.
+//! The table of Kafka's error codes: code, name, whether it is retriable, and description.
 
 use std::fmt;
 
@@ -14,7 +14,6 @@ macro_rules! error_codes {
             )*
         }
 
-        /// Code, name, whether a client may retry, what it means.
         const TABLE: &[(ErrorCode, &str, bool, &str)] =
             &[$((ErrorCode::$variant, $name, $retriable, $message),)*];
     };
@@ -165,21 +164,20 @@ error_codes! {
 }
 
 impl ErrorCode {
-    /// The number on the wire.
     #[must_use]
     pub const fn code(self) -> i16 {
         self as i16
     }
 
-    /// The code of this number, if Kafka has one.
+    /// Returns `None` for an unknown code.
     #[must_use]
     pub fn from_code(code: i16) -> Option<Self> {
-        // The table begins at -1 and has no holes: a test says so.
+        // The table starts at -1 and has no gaps, which a test checks.
         let index = usize::try_from(code.checked_add(1)?).ok()?;
         TABLE.get(index).map(|row| row.0)
     }
 
-    /// The code of this number; a number that Kafka does not have counts as an unknown server error.
+    /// Maps an unknown code to UNKNOWN_SERVER_ERROR.
     #[must_use]
     pub fn from_wire(code: i16) -> Self {
         Self::from_code(code).unwrap_or(Self::UnknownServerError)
@@ -197,19 +195,17 @@ impl ErrorCode {
         self.row().2
     }
 
-    /// What it means, in a sentence.
+    /// A one-sentence description.
     #[must_use]
     pub fn message(self) -> &'static str {
         self.row().3
     }
 
-    /// Whether it is no error.
     #[must_use]
     pub fn is_ok(self) -> bool {
         self == Self::None
     }
 
-    /// Every code.
     pub fn all() -> impl Iterator<Item = Self> {
         TABLE.iter().map(|row| row.0)
     }
@@ -219,7 +215,6 @@ impl ErrorCode {
     }
 }
 
-/// The name.
 impl fmt::Display for ErrorCode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(self.name())

@@ -1,8 +1,7 @@
-//! Frames: a 4-byte size, a header, a message.
+//! Request and response frames: a 4-byte size, a header and a message.
 //!
-//! Request headers are version 1, or 2 (with tagged fields) where the request is flexible; the client id in them
-//! is never compact. Response headers are version 0, or 1 where the response is flexible; that of ApiVersions
-//! is always 0.
+//! A request header has version 1, or 2 (with tagged fields) if the request is flexible; its client id is never
+//! compact. A response header has version 0, or 1 if the response is flexible, except that ApiVersions always uses 0.
 
 use bytes::Bytes;
 use thiserror::Error;
@@ -16,30 +15,22 @@ use super::messages::request_header::RequestHeader as WireRequestHeader;
 use super::messages::response_header::ResponseHeader as WireResponseHeader;
 use super::text::Str;
 
-/// Bytes of the size in front of a frame.
 pub const SIZE_PREFIX: usize = 4;
 
-/// A size that no frame may have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum InvalidFrameSize {
-    /// Below zero.
     #[error("invalid frame size: {0} bytes")]
     Negative(i32),
-    /// Not even room for a header.
     #[error("a frame of {0} bytes is too short for a header")]
     TooShort(usize),
-    /// The first bytes of a TLS handshake, which a client of a plain port should not send.
+    /// The start of a TLS handshake on a plaintext listener.
     #[error("a TLS handshake on a plain listener")]
     TlsHello,
-    /// More than allowed.
     #[error("a frame of {size} bytes; {max} are allowed")]
     TooLarge { size: usize, max: usize },
 }
 
-/// The size of the frame that follows these four bytes, if it may have that size.
-///
-/// # Errors
-/// [`InvalidFrameSize`]: the connection cannot be read on.
+/// Validates the size prefix of a frame. After an error, the connection must be closed.
 pub fn frame_size(prefix: [u8; SIZE_PREFIX], max: usize) -> Result<usize, InvalidFrameSize> {
     let claimed = i32::from_be_bytes(prefix);
     let size = usize::try_from(claimed).map_err(|_| InvalidFrameSize::Negative(claimed))?;
@@ -52,33 +43,29 @@ pub fn frame_size(prefix: [u8; SIZE_PREFIX], max: usize) -> Result<usize, Invali
             InvalidFrameSize::TooLarge { size, max }
         });
     }
-    // Correlation id alone, in the shortest response; requests have more, which decoding finds out.
+    // The shortest response is just a correlation id. Requests need more, which decoding checks.
     if size < 4 {
         return Err(InvalidFrameSize::TooShort(size));
     }
     Ok(size)
 }
 
-/// What stands before a request.
 #[derive(Clone, Debug, PartialEq, Default)]
 pub struct RequestHeader {
-    /// The API's key, known or not.
+    /// May be an unknown key.
     pub api_key: i16,
-    /// The version of the request.
     pub api_version: i16,
-    /// Comes back in the response.
+    /// Echoed in the response.
     pub correlation_id: i32,
-    /// What the client calls itself.
     pub client_id: Option<Str>,
-    /// Tagged fields that are not known.
     pub unknown_tags: UnknownTags,
 }
 
 impl RequestHeader {
-    /// Reads the header; the request follows in the decoder.
+    /// Reads the header, and leaves the request in the decoder.
     ///
-    /// The header's own version depends on the API and its version. ApiVersions is answered in any version, so
-    /// the header of one that is not known is read as far as all versions agree; as is that of an unknown API.
+    /// The header version depends on the API and its version. ApiVersions must be handled in any version, so for an
+    /// unknown version or API only the fields common to all header versions are read.
     pub fn decode(decoder: &mut Decoder) -> Result<Self, DecodeError> {
         let api_key = decoder.int16();
         let api_version = decoder.int16();
@@ -100,7 +87,6 @@ impl RequestHeader {
         }
     }
 
-    /// Writes the header as the request's version wants it.
     fn write(&self, encoder: &mut Encoder, header_version: i16) {
         let wire = WireRequestHeader {
             request_api_key: self.api_key,
@@ -113,17 +99,14 @@ impl RequestHeader {
     }
 }
 
-/// What stands before a response.
 #[derive(Clone, Debug, PartialEq, Default)]
 pub struct ResponseHeader {
-    /// That of the request.
     pub correlation_id: i32,
-    /// Tagged fields that are not known.
     pub unknown_tags: UnknownTags,
 }
 
 impl ResponseHeader {
-    /// Reads the header of a response to a request of this API and version; the response follows.
+    /// Reads the header for a request of this API and version, and leaves the response in the decoder.
     pub fn decode(decoder: &mut Decoder, key: ApiKey, version: i16) -> Result<Self, DecodeError> {
         let header_version = apis::response_header_version(key, version);
         let wire = WireResponseHeader::decode(decoder, header_version)?;
@@ -131,7 +114,7 @@ impl ResponseHeader {
     }
 }
 
-/// A whole request with its size, ready to be sent.
+/// Encodes a complete request frame.
 pub fn encode_request<R: Request>(
     correlation_id: i32,
     client_id: Option<&Str>,
@@ -141,7 +124,7 @@ pub fn encode_request<R: Request>(
     encode_any_request(correlation_id, client_id, R::KEY, version, request)
 }
 
-/// [`encode_request`] of a request whose type is not known.
+/// [`encode_request`] for a type-erased request.
 pub fn encode_any_request(
     correlation_id: i32,
     client_id: Option<&Str>,
@@ -162,7 +145,7 @@ pub fn encode_any_request(
     finish(encoder, request, version)
 }
 
-/// A whole response of this API with its size, ready to be sent.
+/// Encodes a complete response frame.
 pub fn encode_response(
     correlation_id: i32,
     key: ApiKey,
@@ -172,9 +155,9 @@ pub fn encode_response(
     encode_throttled(correlation_id, key, version, response, |_| 0).map(|(pieces, _)| pieces)
 }
 
-/// As [`encode_response`], to a client that may be over its quota: `min_throttle_ms` is told how many bytes the response has, and
-/// says for how many milliseconds the client is to be held back. The response names the longer one of that and its own
-/// `throttle_time_ms`, which is returned as well.
+/// Like [`encode_response`], for a client that may exceed its quota. `min_throttle_ms` receives the size of the
+/// response and returns a throttle time. The response carries the larger of that and its own `throttle_time_ms`, which
+/// is also returned.
 pub fn encode_throttled(
     correlation_id: i32,
     key: ApiKey,
@@ -191,7 +174,7 @@ pub fn encode_throttled(
     Ok((finish(encoder, response, version)?, throttle_ms))
 }
 
-/// An encoder that begins with room for the size.
+/// An encoder with a placeholder for the size.
 fn framed() -> Encoder {
     let mut encoder = Encoder::new();
     encoder.int32(0);
@@ -213,7 +196,7 @@ fn finish(
     Ok(encoder.finish())
 }
 
-/// The pieces as one, where nothing stands outside: for tests and small clients.
+/// Concatenates the pieces, for tests and small clients; `None` if there is a gap.
 #[must_use]
 pub fn join(pieces: &[EncodedPiece]) -> Option<Bytes> {
     let mut whole = Vec::with_capacity(pieces.iter().map(EncodedPiece::len).sum());

@@ -1,8 +1,8 @@
-//! klamm's extension of DescribeShareGroupOffsets: which records of a share group are locked, by whom, and how often
-//! they were delivered. Only a partition's leader knows that, and Kafka has no request for it.
+//! klamm's extension of DescribeShareGroupOffsets: lists a share group's in-flight records, with their lock owners and
+//! delivery counts. Only the partition leader knows these, and Kafka has no request for them.
 //!
-//! A request with the empty tagged field 10000 asks any broker about the partitions that it leads. Each group of the
-//! answer then has a tagged field 10000, in the flexible encoding. Apache Kafka ignores the tag.
+//! A request with an empty tagged field 10000 queries any broker for the partitions that it leads. Each group in the
+//! response then has a tagged field 10000, in the flexible encoding. Apache Kafka ignores the tag.
 //!
 //! ```text
 //! []Partition: Topic string, Partition int32, Delayed int64, NextDueMs int64, FirstDueOffset int64, []Records, tagged fields
@@ -17,24 +17,24 @@ use crate::messages::describe_share_group_offsets_request::{
 };
 use crate::{Decoder, Encoder, Str, UnknownTags};
 
-/// Far above the tags that Kafka gives out.
+/// Far above the tags that Kafka assigns.
 const TAG: u32 = 10_000;
 
-/// A share group in one partition, as its leader has it.
+/// The state of one share partition on its leader.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct InFlight {
     pub topic: Str,
     pub partition: i32,
-    /// Records that the leader has passed over, since they are not due.
+    /// The number of records skipped because they are not due yet.
     pub delayed: i64,
-    /// When the first of them is, in milliseconds since the Unix epoch; -1 where there is none.
+    /// When the first of them is due, in milliseconds since the Unix epoch; -1 if there is none.
     pub next_due_ms: i64,
-    /// Each record below it is finished, or not due.
+    /// Every record below this offset is finished or not yet due.
     pub first_due_offset: i64,
     pub records: Vec<Unfinished>,
 }
 
-/// Records in one state that are neither acknowledged nor archived.
+/// A range of records in the same state, neither acknowledged nor archived.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Unfinished {
     pub first: i64,
@@ -42,12 +42,12 @@ pub struct Unfinished {
     /// Kafka's numbers: 0 available, 1 acquired, 3 archiving.
     pub state: i8,
     pub delivery_count: i16,
-    /// Who has the lock, and for how much longer.
+    /// The member that holds the acquisition lock, and the time left on it.
     pub member: Option<Str>,
     pub lock_left_ms: i64,
 }
 
-/// The question. It names no topic, so that a broker that does not know it has nothing to do.
+/// Builds the request. It lists no topics, so a broker without the extension has nothing to do.
 #[must_use]
 pub fn request(group: &str) -> DescribeShareGroupOffsetsRequest {
     let group = DescribeShareGroupOffsetsRequestGroup {
@@ -58,13 +58,13 @@ pub fn request(group: &str) -> DescribeShareGroupOffsetsRequest {
     DescribeShareGroupOffsetsRequest { groups: vec![group], unknown_tags: tagged(Bytes::new()) }
 }
 
-/// Whether a request is that question.
+/// Whether a request uses the extension.
 #[must_use]
 pub fn is_asked(request: &DescribeShareGroupOffsetsRequest) -> bool {
     request.unknown_tags.iter().any(|(tag, _)| tag == TAG)
 }
 
-/// The tagged fields of a group in the answer.
+/// Encodes the tagged fields of a group in the response.
 #[must_use]
 pub fn encode(partitions: &[InFlight]) -> UnknownTags {
     let mut out = Encoder::new();
@@ -88,7 +88,8 @@ pub fn encode(partitions: &[InFlight]) -> UnknownTags {
     out.into_bytes().map(tagged).unwrap_or_default()
 }
 
-/// What the tagged fields of a group say. Another broker may use the tag otherwise: that says nothing.
+/// Decodes the tagged fields of a group. Returns nothing if they are malformed, since another broker may use the tag
+/// differently.
 #[must_use]
 pub fn decode(tags: &UnknownTags) -> Vec<InFlight> {
     let Some((_, bytes)) = tags.iter().find(|(tag, _)| *tag == TAG) else { return Vec::new() };

@@ -1,10 +1,10 @@
-//! Kafka's wire protocol: ONE table of APIs ([`apis`]), ONE table of error codes ([`errors`]), the messages
-//! (tables in `messages/*.txt`, from which `build.rs` makes the structs), a bounded codec and the frames.
+//! Kafka's wire protocol: the table of APIs ([`apis`]), the table of error codes ([`errors`]), the messages (generated
+//! from `messages/*.txt` by the build script), a bounded codec, and framing.
 //!
-//! Nothing here trusts a length: each is checked against the bytes that are left before anything is allocated
-//! for it, and the memory that decoded collections may take is bounded by the size of the frame. Decoded text
-//! and bytes share the frame's buffer. Nothing here knows a socket or a file: record bytes that stand elsewhere
-//! are a gap in the encoded message ([`Records::Outside`], [`EncodedPiece::Gap`]), which the caller fills.
+//! Every length is checked against the remaining bytes before anything is allocated, and the memory of decoded
+//! collections is bounded by the frame size. Decoded strings and bytes share the frame's buffer. There are no sockets
+//! or files here: records stored elsewhere are a gap in the encoded message ([`Records::Outside`],
+//! [`EncodedPiece::Gap`]), which the caller fills.
 
 pub mod apis;
 pub mod codec;

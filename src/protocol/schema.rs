@@ -1,6 +1,5 @@
-//! The fields of messages as tables, generated beside the structs: Kafka's JSON form is made from the encoded
-//! bytes and these, so that it needs no code per message, and `dump-segment` can print a record it has only
-//! as bytes.
+//! Field tables generated next to the message structs. Kafka's JSON form is produced from these and the encoded bytes,
+//! so it needs no code per message, and `dump-segment` can print a record from its bytes alone.
 
 use std::ops::RangeInclusive;
 
@@ -11,19 +10,17 @@ use serde_json::{Map, Value};
 
 use super::codec::{DecodeError, DecodeFault, Decoder};
 
-/// What a message is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// Asked of a broker or controller.
     Request,
     Response,
-    /// What stands before one of these.
+    /// A request or response header.
     Header,
     /// A record of `__cluster_metadata`.
     Metadata,
     /// A record key of `__consumer_offsets`, `__transaction_state` or `__share_group_state`.
     CoordinatorKey,
-    /// A record value of these.
+    /// A record value of those topics.
     CoordinatorValue,
     /// A record of `__remote_log_metadata`.
     RemoteLog,
@@ -31,19 +28,19 @@ pub enum Kind {
     Data,
 }
 
-/// A message as a table.
+/// The field table of a message.
 #[derive(Debug)]
 pub struct Schema {
     /// Kafka's name, without `Data`.
     pub name: &'static str,
     pub kind: Kind,
-    /// The API key, or the record type; -1 where there is none.
+    /// The API key or record type; otherwise -1.
     pub type_key: i16,
-    /// The table that it stands in: the file's name below `messages/`, without `.txt`.
+    /// The file that defines it, in `messages/` and without `.txt`.
     pub family: &'static str,
     pub lowest: i16,
     pub highest: i16,
-    /// First version with compact lengths and tagged fields; `i16::MAX` where there is none.
+    /// The first version with compact lengths and tagged fields; `i16::MAX` if there is none.
     pub flexible_from: i16,
     pub fields: &'static [Field],
 }
@@ -55,10 +52,7 @@ impl Schema {
         self.lowest..=self.highest
     }
 
-    /// Kafka's JSON form of an encoded message. Bytes after it stay in the decoder.
-    ///
-    /// # Errors
-    /// [`DecodeError`], as [`super::Message::decode`].
+    /// Decodes a message into Kafka's JSON form. Any bytes after it remain in the decoder.
     pub fn json(&self, decoder: &mut Decoder, version: i16) -> Result<Value, DecodeError> {
         if !self.versions().contains(&version) {
             decoder.fail(DecodeFault::UnsupportedVersion);
@@ -75,7 +69,6 @@ impl Schema {
     }
 }
 
-/// A field as a table row.
 #[derive(Debug)]
 pub struct Field {
     /// Its name in Kafka's JSON form: camelCase.
@@ -85,9 +78,9 @@ pub struct Field {
     pub versions: (i16, i16),
     /// The versions in which it may be null; an empty range if never.
     pub nullable: (i16, i16),
-    /// Its tag, where it is a tagged field.
+    /// Set for a tagged field.
     pub tag: Option<u32>,
-    /// Whether its lengths are compact in flexible versions: all but the client id in request headers.
+    /// Whether its length is compact in flexible versions. Only the client id in request headers is not.
     pub compact: bool,
 }
 
@@ -98,21 +91,19 @@ impl Field {
         Self { name, holds, versions: (lowest, highest), nullable: (1, 0), tag: None, compact: true }
     }
 
-    /// May be null in these versions.
     #[must_use]
     pub const fn nullable(mut self, lowest: i16, highest: i16) -> Self {
         self.nullable = (lowest, highest);
         self
     }
 
-    /// Is a tagged field.
     #[must_use]
     pub const fn tagged(mut self, tag: u32) -> Self {
         self.tag = Some(tag);
         self
     }
 
-    /// Has no compact length.
+    /// Disables the compact length.
     #[must_use]
     pub const fn plain(mut self) -> Self {
         self.compact = false;
@@ -128,7 +119,6 @@ impl Field {
     }
 }
 
-/// What a field holds.
 #[derive(Debug, Clone, Copy)]
 pub enum Type {
     Bool,
@@ -143,14 +133,12 @@ pub enum Type {
     String,
     Bytes,
     Records,
-    /// A struct of these fields.
     Struct(&'static [Field]),
-    /// An array of these.
     Array(&'static Type),
 }
 
 impl Type {
-    /// The least number of bytes that a value has.
+    /// The minimum encoded size of a value.
     fn wire_size_min(self) -> usize {
         match self {
             Self::Int16 | Self::Uint16 => 2,
@@ -162,7 +150,7 @@ impl Type {
     }
 }
 
-/// What an element of a JSON array costs in memory, roughly.
+/// The approximate memory of one JSON array element.
 const JSON_ELEMENT_SIZE: usize = size_of::<Value>();
 
 struct Walk<'a> {

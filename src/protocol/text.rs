@@ -1,4 +1,5 @@
-//! [`Str`]: text of a message. Always UTF-8, cheap to clone, and a view of the frame that it came in.
+//! [`Str`]: a protocol string. It is valid UTF-8, cheap to clone, and shares the buffer of the frame that it was
+//! decoded from.
 
 use std::borrow::Borrow;
 use std::fmt;
@@ -7,44 +8,39 @@ use std::ops::Deref;
 use bytes::Bytes;
 use bytestring::ByteString;
 
-/// UTF-8 text over shared bytes.
-///
-/// Decoded text keeps its whole frame alive; what is kept for long is better copied ([`Str::detached`]).
+/// UTF-8 text over shared bytes. A decoded string keeps its whole frame in memory, so copy it with [`Str::detached`]
+/// before storing it for long.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Str(ByteString);
 
 impl Str {
-    /// The empty text.
     #[must_use]
     pub const fn empty() -> Self {
         Self(ByteString::new())
     }
 
-    /// Text that lives as long as the program: no copy.
     #[must_use]
     pub const fn from_static(text: &'static str) -> Self {
         Self(ByteString::from_static(text))
     }
 
-    /// The bytes as text, shared, if they are UTF-8.
+    /// Does not copy.
     #[must_use]
     pub fn from_utf8(bytes: Bytes) -> Option<Self> {
         ByteString::try_from(bytes).ok().map(Self)
     }
 
-    /// As `&str`.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// The bytes, shared.
     #[must_use]
     pub fn as_bytes(&self) -> &Bytes {
         self.0.as_bytes()
     }
 
-    /// A copy in a buffer of its own, which does not keep a frame alive.
+    /// A copy that does not keep a frame in memory.
     #[must_use]
     pub fn detached(&self) -> Self {
         Self::from(self.as_str())

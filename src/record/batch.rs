@@ -1,4 +1,4 @@
-//! Whole batches in memory: borrowed, owned, and one after another.
+//! Complete record batches in memory, borrowed or owned, and an iterator over them.
 
 use bytes::Bytes;
 
@@ -12,15 +12,12 @@ use super::reader::{OwnedRecords, RecordReader};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BatchRef<'a> {
     pub header: BatchHeader,
-    /// From base offset to the last record.
     pub bytes: &'a [u8],
 }
 
 impl<'a> BatchRef<'a> {
-    /// The batch at the front of `bytes`; what follows it is left alone.
-    ///
-    /// # Errors
-    /// What [`BatchHeader::parse`] finds, or `Truncated` where the batch is longer than `bytes`.
+    /// Parses the batch at the start of `bytes`, and ignores what follows. Fails with `Truncated` if the batch is
+    /// incomplete.
     #[inline]
     pub fn first(bytes: &'a [u8]) -> Result<Self, BatchError> {
         let header = BatchHeader::parse(bytes)?;
@@ -30,13 +27,11 @@ impl<'a> BatchRef<'a> {
         }
     }
 
-    /// The CRC-32C that the bytes give.
     #[must_use]
     pub fn computed_crc(&self) -> u32 {
         crate::crc32c(&self.bytes[CRC_FROM..])
     }
 
-    /// Compares the CRC field with the bytes.
     pub fn check_crc(&self) -> Result<(), BatchError> {
         let computed = self.computed_crc();
         if computed == self.header.crc {
@@ -46,17 +41,14 @@ impl<'a> BatchRef<'a> {
         }
     }
 
-    /// What follows the header: the records, compressed or not.
+    /// The records, compressed or not.
     #[must_use]
     pub fn payload(&self) -> &'a [u8] {
         &self.bytes[BATCH_HEADER_SIZE..]
     }
 
-    /// Reads the records one after another, lent from the batch itself or, where it is compressed, from a
-    /// window in `scratch`. Does not check the CRC.
-    ///
-    /// # Errors
-    /// `UnknownCodec`, `InvalidCount`, or a compressed piece whose head is broken.
+    /// Reads the records, borrowed from the batch or, if it is compressed, from a window in `scratch`. Does not check
+    /// the CRC.
     pub fn records<'s>(
         &self,
         limits: &InflateLimits,
@@ -68,7 +60,7 @@ impl<'a> BatchRef<'a> {
         RecordReader::new(&self.header, self.payload(), limits, scratch)
     }
 
-    /// Whether it is the marker that aborts its producer's transaction. Markers stand alone in their batch.
+    /// A marker is always the only record of its batch.
     #[must_use]
     pub fn is_abort_marker(&self) -> bool {
         let mut scratch = Scratch::new();
@@ -79,41 +71,34 @@ impl<'a> BatchRef<'a> {
     }
 }
 
-/// One whole batch that shares ownership of its bytes: its records outlive the borrow.
+/// A complete batch that shares ownership of its bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Batch {
     pub header: BatchHeader,
-    /// From base offset to the last record.
     pub bytes: Bytes,
 }
 
 impl Batch {
-    /// The batch at the front of `bytes`, sharing them.
+    /// Parses the batch at the start of `bytes`, without copying.
     pub fn first(bytes: &Bytes) -> Result<Self, BatchError> {
         let BatchRef { header, bytes: exact } = BatchRef::first(bytes)?;
         Ok(Self { header, bytes: bytes.slice(..exact.len()) })
     }
 
-    /// The same batch, borrowed.
     #[must_use]
     pub fn as_ref(&self) -> BatchRef<'_> {
         BatchRef { header: self.header, bytes: &self.bytes }
     }
 
-    /// Reads the records as owned values that share the batch's bytes: no copy where it is not compressed,
-    /// one inflated buffer (under the cap) where it is.
-    ///
-    /// # Errors
-    /// As [`BatchRef::records`], and whatever inflating meets.
+    /// Reads the records as owned values. They share the batch's bytes or, if it is compressed, one decompressed
+    /// buffer.
     pub fn records(&self, limits: &InflateLimits) -> Result<OwnedRecords, BatchError> {
         OwnedRecords::new(&self.header, &self.bytes.slice(BATCH_HEADER_SIZE..), limits)
     }
 }
 
-/// The batches that stand one after another in `bytes`.
-///
-/// Ends at the first error. A batch cut off at the end is `Truncated`: the normal end of a fetch, and for the
-/// caller to ignore there.
+/// Iterates over consecutive batches, and stops at the first error. A partial batch at the end is `Truncated`, which is
+/// normal in a fetch response and should be ignored there.
 #[must_use]
 pub fn batches(bytes: &[u8]) -> Batches<'_> {
     Batches { rest: bytes, failed: false }
@@ -127,7 +112,7 @@ pub struct Batches<'a> {
 }
 
 impl<'a> Batches<'a> {
-    /// What was not yet read: after the end, the bytes follow the last complete batch.
+    /// The unread bytes. After the iteration ends, these follow the last complete batch.
     #[must_use]
     pub fn rest(&self) -> &'a [u8] {
         self.rest

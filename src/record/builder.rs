@@ -1,5 +1,4 @@
-//! Making a batch: append records, then build. The bytes are Kafka's to the letter; a builder is reused for
-//! batch after batch with its buffers and its codec.
+//! Builds record batches, byte for byte as Kafka does. A builder is reusable, and keeps its buffers and codec state.
 
 use bytes::Bytes;
 use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
@@ -14,19 +13,18 @@ use super::header::{
 use super::reader::HeaderRef;
 use super::varint::{put_varlong, varlong_size};
 
-/// Who writes a batch, for idempotent and transactional producers.
+/// The producer fields of a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ProducerState {
     pub id: ProducerId,
     pub epoch: ProducerEpoch,
-    /// Sequence of the batch's first record.
+    /// The sequence number of the first record.
     pub base_sequence: i32,
-    /// Whether the batch is part of a transaction.
     pub is_transactional: bool,
 }
 
 impl ProducerState {
-    /// Nobody: neither idempotent nor transactional.
+    /// Neither idempotent nor transactional.
     pub const NONE: Self = Self {
         id: ProducerId::NONE,
         epoch: ProducerEpoch::NONE,
@@ -35,7 +33,6 @@ impl ProducerState {
     };
 }
 
-/// Collects records and builds one batch of them after another.
 #[derive(Debug)]
 pub struct BatchBuilder {
     compressor: Compressor,
@@ -45,18 +42,18 @@ pub struct BatchBuilder {
     log_append_time_ms: Option<i64>,
     is_control: bool,
     delete_horizon_ms: Option<i64>,
-    /// The last offset delta of the batch that this one replaces, whatever records are left of it.
+    /// The last offset delta of the batch being replaced, regardless of which records remain.
     last_offset_delta_kept: Option<i32>,
     base_timestamp_ms: i64,
     max_timestamp_ms: i64,
     last_offset_delta: i32,
     record_count: i32,
-    /// Room for the header, then the records, uncompressed.
+    /// Space for the header, followed by the uncompressed records.
     plain: Vec<u8>,
 }
 
 impl BatchBuilder {
-    /// An empty batch with base offset 0, leader epoch -1 and no producer: what a client sends.
+    /// Starts with base offset 0, leader epoch -1 and no producer, as a client sends it.
     #[must_use]
     pub fn new(compression: Compression) -> Self {
         Self {
@@ -76,21 +73,21 @@ impl BatchBuilder {
         }
     }
 
-    /// Sets where the batch stands in its log.
+    /// Sets the base offset and leader epoch.
     #[must_use]
     pub fn at(mut self, base_offset: Offset, leader_epoch: LeaderEpoch) -> Self {
         (self.base_offset, self.leader_epoch) = (base_offset, leader_epoch);
         self
     }
 
-    /// Sets who writes it.
+    /// Sets the producer.
     #[must_use]
     pub fn by(mut self, producer: ProducerState) -> Self {
         self.producer = producer;
         self
     }
 
-    /// Sets the broker's time as the timestamp of all records.
+    /// Uses LogAppendTime, with `now_ms` as the timestamp of all records.
     #[must_use]
     pub fn log_append_time(mut self, now_ms: i64) -> Self {
         self.log_append_time_ms = Some(now_ms);
@@ -104,18 +101,18 @@ impl BatchBuilder {
         self
     }
 
-    /// Changes who writes the next batch of a reused builder.
+    /// Sets the producer of the next batch.
     pub fn set_producer(&mut self, producer: ProducerState) {
         self.producer = producer;
     }
 
-    /// Changes where the next batch of a reused builder stands.
+    /// Sets the base offset and leader epoch of the next batch.
     pub fn set_position(&mut self, base_offset: Offset, leader_epoch: LeaderEpoch) {
         (self.base_offset, self.leader_epoch) = (base_offset, leader_epoch);
     }
 
-    /// Makes the next batch of a reused builder take the place of the one with this header: its offsets, producer,
-    /// epoch and flags stay, whatever records are appended. With a delete horizon, that is set, too.
+    /// Makes the next batch a replacement for the one with `header`: it keeps the offsets, producer, epoch and flags,
+    /// whichever records are appended. Also sets the delete horizon, if one is given.
     pub fn replace(&mut self, header: &BatchHeader, delete_horizon_ms: Option<i64>) {
         self.clear();
         (self.base_offset, self.leader_epoch) = (header.base_offset, header.leader_epoch);
@@ -145,8 +142,7 @@ impl BatchBuilder {
         offset_delta
     }
 
-    /// Appends a record at `offset_delta`, which must be beyond the last one's: a batch with holes, as
-    /// compaction leaves them.
+    /// Appends a record at `offset_delta`, which must exceed the previous one. This leaves gaps, as compaction does.
     pub fn append_at<'h>(
         &mut self,
         offset_delta: i32,
@@ -193,10 +189,7 @@ impl BatchBuilder {
         self.append(timestamp_ms, Some(&ControlKey::new(kind).to_bytes()), Some(value), [])
     }
 
-    /// The marker that ends a producer's transaction, as one batch.
-    ///
-    /// # Errors
-    /// None is known to happen; the type is that of [`BatchBuilder::build`].
+    /// Builds a batch with a commit or abort marker.
     pub fn end_marker(
         id: ProducerId,
         epoch: ProducerEpoch,
@@ -211,44 +204,38 @@ impl BatchBuilder {
         builder.build()
     }
 
-    /// Records so far.
     #[must_use]
     pub fn record_count(&self) -> i32 {
         self.record_count
     }
 
-    /// Whether nothing was appended.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.record_count == 0
     }
 
-    /// Bytes of the batch if it were built now and not compressed: never too low for incompressible data by
-    /// more than the codec's framing.
+    /// The uncompressed size of the batch so far. Compression can exceed it only by the codec's framing.
     #[must_use]
     pub fn size_estimate(&self) -> usize {
         self.plain.len()
     }
 
-    /// Bytes that [`BatchBuilder::append`] would add for such a record, its headers left out; never too low.
+    /// An upper bound for the size of a record, excluding its headers.
     #[must_use]
     pub fn record_size_max(key: Option<&[u8]>, value: Option<&[u8]>) -> usize {
         const OVERHEAD_MAX: usize = 5 + 1 + 10 + 5 + 5;
         OVERHEAD_MAX + nullable_size(key) + nullable_size(value)
     }
 
-    /// Finishes the batch and leaves the builder empty, for the next one with the same settings.
-    ///
-    /// # Errors
-    /// `Decompression` where a codec fails; none is known to.
+    /// Finishes the batch, and empties the builder but keeps its settings. Fails only if the codec does.
     pub fn build(&mut self) -> Result<Bytes, BatchError> {
         let mut out = Vec::new();
         self.build_into(&mut out)?;
         Ok(out.into())
     }
 
-    /// [`BatchBuilder::build`] without a copy where nothing is compressed: the builder hands out its own
-    /// buffer and goes on with `spare`, whose bytes are forgotten.
+    /// Like [`BatchBuilder::build`], but avoids the copy for an uncompressed batch: the builder returns its own buffer
+    /// and continues with `spare`.
     pub fn build_with(&mut self, mut spare: Vec<u8>) -> Result<Vec<u8>, BatchError> {
         spare.clear();
         if self.compressor.compression().codec() != Codec::None {
@@ -281,7 +268,7 @@ impl BatchBuilder {
         Ok(())
     }
 
-    /// Forgets the records; settings and buffers stay.
+    /// Drops the records, and keeps settings and buffers.
     pub fn clear(&mut self) {
         self.plain.truncate(BATCH_HEADER_SIZE);
         (self.base_timestamp_ms, self.max_timestamp_ms) = (NO_TIMESTAMP, NO_TIMESTAMP);

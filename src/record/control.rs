@@ -1,7 +1,7 @@
-//! Control records: their key says what they are, and no application ever sees them.
+//! Control records. The key identifies the type, and applications never see them.
 //!
-//! Key: version i16, type i16. The value of an end marker: version i16, coordinator epoch i32. The values of
-//! the quorum's control records are messages of the protocol; here they are bytes.
+//! The key is: version i16, type i16. The value of a transaction marker is: version i16, coordinator epoch i32. The
+//! values of KRaft control records are protocol messages, and are opaque here.
 
 use bytes::Bytes;
 
@@ -10,29 +10,27 @@ pub const CONTROL_KEY_VERSION: i16 = 0;
 
 const END_MARKER_VERSION: i16 = 0;
 
-/// What a control record says.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum ControlType {
     /// The producer's transaction was aborted.
     Abort,
     /// The producer's transaction was committed.
     Commit,
-    /// A leader of the quorum took office.
+    /// A new quorum leader was elected.
     LeaderChange,
     /// First record of a metadata snapshot.
     SnapshotHeader,
     /// Last record of a metadata snapshot.
     SnapshotFooter,
-    /// The version of the quorum's protocol.
+    /// The `kraft.version` of the quorum.
     KRaftVersion,
     /// The set of voters.
     KRaftVoters,
-    /// A type from a later Kafka: read past.
+    /// A type from a later Kafka version, which is skipped.
     Unknown(i16),
 }
 
 impl ControlType {
-    /// The number in the key.
     #[must_use]
     pub fn id(self) -> i16 {
         match self {
@@ -47,7 +45,6 @@ impl ControlType {
         }
     }
 
-    /// The type of this number.
     #[must_use]
     pub fn from_id(id: i16) -> Self {
         match id {
@@ -63,23 +60,20 @@ impl ControlType {
     }
 }
 
-/// The key of a control record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ControlKey {
-    /// 0 so far; later versions only append.
+    /// Always 0 so far. Later versions only append fields.
     pub version: i16,
-    /// What the record says.
     pub kind: ControlType,
 }
 
 impl ControlKey {
-    /// A key of the version written here.
     #[must_use]
     pub fn new(kind: ControlType) -> Self {
         Self { version: CONTROL_KEY_VERSION, kind }
     }
 
-    /// Reads a key; `None` below four bytes or at a negative version.
+    /// Returns `None` for fewer than four bytes or a negative version.
     #[must_use]
     pub fn parse(key: &[u8]) -> Option<Self> {
         let [v0, v1, t0, t1] = *key.first_chunk::<4>()?;
@@ -87,7 +81,6 @@ impl ControlKey {
         (version >= 0).then(|| Self { version, kind: ControlType::from_id(i16::from_be_bytes([t0, t1])) })
     }
 
-    /// The four bytes.
     #[must_use]
     pub fn to_bytes(self) -> [u8; 4] {
         let ([v0, v1], [t0, t1]) = (self.version.to_be_bytes(), self.kind.id().to_be_bytes());
@@ -103,14 +96,13 @@ pub struct EndMarker {
 }
 
 impl EndMarker {
-    /// Reads a value; `None` below six bytes or at a negative version.
+    /// Returns `None` for fewer than six bytes or a negative version.
     #[must_use]
     pub fn parse(value: &[u8]) -> Option<Self> {
         let [v0, v1, epoch @ ..] = *value.first_chunk::<6>()?;
         (i16::from_be_bytes([v0, v1]) >= 0).then(|| Self { coordinator_epoch: i32::from_be_bytes(epoch) })
     }
 
-    /// The six bytes.
     #[must_use]
     pub fn to_bytes(self) -> Bytes {
         let mut out = Vec::with_capacity(6);

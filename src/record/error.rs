@@ -1,19 +1,16 @@
-//! What can be wrong with a batch, as facts. `walk` turns them into what Kafka answers to a producer;
-//! storage and the inspector name file and position around them.
+//! Errors in a record batch. `validate` maps them to Kafka's error codes for producers; storage and the inspection
+//! commands add the file and position.
 
 use thiserror::Error;
 
 use super::compression::Codec;
 
-/// Why bytes are not a record batch that can be read.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum BatchError {
-    /// The bytes end before the batch does.
     #[error("the batch is truncated: {needed} bytes are needed, {available} are left")]
     Truncated {
-        /// Bytes that the header, or its length field, asks for.
+        /// The size of the header, or the size that its length field declares.
         needed: usize,
-        /// Bytes that are there.
         available: usize,
     },
     /// The length field is smaller than a header of this magic.
@@ -27,73 +24,50 @@ pub enum BatchError {
         /// 0 or 1.
         magic: i8,
     },
-    /// A magic that no Kafka has written.
+    /// A magic that no Kafka version writes.
     #[error("unknown magic {magic}; 2 is the only record batch format")]
-    UnknownMagic {
-        /// The magic byte.
-        magic: i8,
-    },
-    /// The checksum over everything from the attributes on does not match.
+    UnknownMagic { magic: i8 },
+    /// The CRC, which covers everything from the attributes on, does not match.
     #[error("CRC-32C mismatch: the batch has {stored}, its bytes give {computed}")]
-    CrcMismatch {
-        /// From the header.
-        stored: u32,
-        /// Of the bytes.
-        computed: u32,
-    },
-    /// The codec bits hold 5, 6 or 7.
+    CrcMismatch { stored: u32, computed: u32 },
+    /// The codec bits are 5, 6 or 7.
     #[error("unknown compression codec {id}")]
     UnknownCodec { id: u8 },
-    /// The compressed piece is not what its codec writes.
     #[error("the {} data is corrupt: {why}", codec.name())]
-    Decompression {
-        /// The batch's codec.
-        codec: Codec,
-        why: String,
-    },
-    /// The records inflate beyond the cap.
+    Decompression { codec: Codec, why: String },
+    /// The decompressed records exceed the limit.
     #[error("the {} data decompresses to more than {limit} bytes", codec.name())]
-    InflatesTooFar {
-        /// The batch's codec.
-        codec: Codec,
-        /// The cap that was in force.
-        limit: u64,
-    },
-    /// One record breaks the grammar.
+    InflatesTooFar { codec: Codec, limit: u64 },
+    /// A record is malformed.
     #[error("record {index}: {fault}")]
     Record {
-        /// The record's place in the batch, from 0.
+        /// The record's index in the batch.
         index: i32,
         fault: RecordFault,
     },
     /// The record count is negative.
     #[error("the batch has an invalid record count: {count}")]
     InvalidCount { count: i32 },
-    /// Bytes are left after the last counted record.
+    /// Bytes remain after the last counted record.
     #[error("bytes follow the last of the batch's {count} records")]
     TrailingBytes { count: i32 },
 }
 
-/// How a record breaks the grammar.
+/// How a record is malformed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum RecordFault {
     /// The batch ends inside the record.
     #[error("it is truncated by the end of the batch")]
     OutOfBytes,
-    /// A varint that does not end within 5 (varlong: 10) bytes.
+    /// A varint longer than 5 bytes, or a varlong longer than 10.
     #[error("a varint is too long")]
     VarintTooLong,
     /// A negative record length.
     #[error("its length is {0}")]
     InvalidLength(i32),
-    /// The fields take more or fewer bytes than the record's length says.
+    /// The fields do not add up to the record's length.
     #[error("its length is {declared}, but its fields take {actual} bytes")]
-    SizeMismatch {
-        /// The record's length field.
-        declared: i32,
-        /// What its fields took.
-        actual: u64,
-    },
+    SizeMismatch { declared: i32, actual: u64 },
     /// A header count that is negative or cannot fit.
     #[error("it has an invalid number of headers: {0}")]
     InvalidHeaderCount(i32),

@@ -1,17 +1,17 @@
-//! A few records of a large batch as a batch of their own, for a reader who is to get no others.
+//! Builds a batch from selected records of a larger one, for a consumer that must not receive the others.
 //!
-//! An excerpt is what compaction would leave of the batch: the same offsets, producer and times, and the records byte for
-//! byte. It is not compressed.
+//! An excerpt looks like the batch after compaction: it has the same offsets, producer and timestamps, and
+//! byte-identical records. It is not compressed.
 
 use std::ops::{Range, RangeInclusive};
 
 use super::header::{BATCH_HEADER_SIZE, BatchHeader, CODEC_MASK, LOG_OVERHEAD, seal};
 use super::varint::{take_varint, take_varlong};
 
-/// How many bytes of records lie between two landmarks.
+/// The approximate distance between two indexed records.
 const LANDMARK_BYTES: usize = 2048;
 
-/// Where records lie among the inflated records of a batch: offset deltas with their positions.
+/// A sparse index of a batch's decompressed records: offset deltas and their positions.
 #[derive(Debug)]
 pub struct Landmarks {
     marks: Vec<(i32, usize)>,
@@ -19,7 +19,7 @@ pub struct Landmarks {
 }
 
 impl Landmarks {
-    /// `None` where these are no records.
+    /// Returns `None` if the records are malformed.
     #[must_use]
     pub fn of(records: &[u8]) -> Option<Self> {
         let (mut marks, mut rest) = (vec![(0, 0)], records);
@@ -33,7 +33,7 @@ impl Landmarks {
         Some(Self { marks, end: records.len() })
     }
 
-    /// The positions of whole records, among them all with these offset deltas.
+    /// A range of whole records that includes all with these offset deltas.
     #[must_use]
     pub fn around(&self, deltas: &RangeInclusive<i32>) -> Range<usize> {
         let behind = |wanted: &i32| self.marks.partition_point(|(delta, _)| delta <= wanted);
@@ -41,14 +41,13 @@ impl Landmarks {
         position(behind(deltas.start()).saturating_sub(1))..position(behind(deltas.end()))
     }
 
-    /// Bytes of memory.
+    /// The memory used.
     #[must_use]
     pub fn size(&self) -> usize {
         self.marks.capacity() * size_of::<(i32, usize)>()
     }
 }
 
-/// An excerpt that is being made.
 #[derive(Debug)]
 pub struct Excerpt {
     header: BatchHeader,
@@ -56,14 +55,14 @@ pub struct Excerpt {
 }
 
 impl Excerpt {
-    /// No records yet of the batch with this header.
+    /// Starts an empty excerpt of the batch with this header.
     #[must_use]
     pub fn of(header: &BatchHeader) -> Self {
         let header = BatchHeader { attributes: header.attributes & !CODEC_MASK, record_count: 0, ..*header };
         Self { header, bytes: vec![0; BATCH_HEADER_SIZE] }
     }
 
-    /// Adds those of the inflated `records` that have these offset deltas, which are higher than all before.
+    /// Adds the decompressed `records` that have these offset deltas, which must exceed all earlier ones.
     pub fn add(&mut self, mut records: &[u8], deltas: &RangeInclusive<i32>) {
         while let Some((delta, record)) = take_record(&mut records) {
             if deltas.contains(&delta) {
@@ -73,7 +72,6 @@ impl Excerpt {
         }
     }
 
-    /// The batch.
     #[must_use]
     pub fn build(mut self) -> Vec<u8> {
         self.header.length = i32::try_from(self.bytes.len() - LOG_OVERHEAD).unwrap_or(i32::MAX);
@@ -83,7 +81,7 @@ impl Excerpt {
     }
 }
 
-/// Takes a record off the front: its offset delta, and all of its bytes.
+/// Splits off the first record, and returns its offset delta and bytes.
 fn take_record<'a>(records: &mut &'a [u8]) -> Option<(i32, &'a [u8])> {
     let all = *records;
     let length = usize::try_from(take_varint(records).ok()?).ok()?;

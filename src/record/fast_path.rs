@@ -1,14 +1,15 @@
-//! The usual records at the front of an uncompressed batch, stepped over in a loop that keeps all it knows in registers.
+//! The fast path for validating the leading records of an uncompressed batch, in a loop whose state fits in registers.
 //!
-//! A usual record is whole, has the next offset, is no older than the batch's base, and its numbers have one or two bytes.
-//! The loop names no fault: it stops at any other record, and whoever called it goes on from there.
+//! It handles a record that is well-formed, has the next offset, is not older than the batch's base timestamp, and has
+//! varints of at most two bytes. It reports no errors: it stops at any other record, and the caller continues with the
+//! general parser.
 
 use super::walk::are_headers;
 
-/// Length, attributes, timestamp delta, offset delta and the key's length, at their longest.
+/// The longest length, attributes, timestamp delta, offset delta and key length that the fast path accepts.
 const HEAD_SIZE: usize = 9;
 
-/// What was stepped over.
+/// The records that the fast path has skipped.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct FastPathRun {
     pub(super) count: i32,
@@ -35,7 +36,8 @@ pub(super) fn step_fast_path(records: &[u8], count: i32) -> FastPathRun {
     FastPathRun { count: index, size: records.len() - rest.len(), latest, lacks_key: keys & 1 != 0 }
 }
 
-/// What follows the record, its timestamp delta and its key's length. Numbers stay zig-zag: doubled, and odd where negative.
+/// Returns the bytes after the record, its timestamp delta and its key length. The numbers stay zigzag-encoded:
+/// doubled, and odd if negative.
 #[inline(always)]
 fn step_one(rest: &[u8], index: i32) -> Option<(&[u8], usize, usize)> {
     let head: &[u8; HEAD_SIZE] = rest.first_chunk()?;
@@ -52,7 +54,7 @@ fn step_one(rest: &[u8], index: i32) -> Option<(&[u8], usize, usize)> {
     (headers == [0] || are_headers(headers)).then_some((after, time, key))
 }
 
-/// The varint of one or two bytes at `at`, and where it ends.
+/// The one- or two-byte varint at `at`, and its end position.
 #[inline(always)]
 fn number(bytes: &[u8], at: usize) -> Option<(usize, usize)> {
     let low = usize::from(*bytes.get(at)?);

@@ -1,25 +1,24 @@
-//! The fixed 61 bytes at the front of a batch: a typed view, the frame shared by all magics, and the two
-//! fields that a leader patches without touching the CRC.
+//! The 61-byte batch header: a typed view, the frame common to all message formats, and the two fields that a leader
+//! assigns outside the CRC.
 
 use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
 use super::compression::Codec;
 use super::error::BatchError;
 
-/// Base offset and length: what stands before the part that the length field counts.
+/// The base offset and the length field, which the length does not count.
 pub const LOG_OVERHEAD: usize = 12;
 /// A magic 2 batch up to its first record.
 pub const BATCH_HEADER_SIZE: usize = 61;
-/// Up to and including the magic byte, which stands in the same place in every format.
+/// Up to and including the magic byte, which has the same position in every format.
 pub const FRAME_SIZE: usize = 17;
-/// The one record batch format this project writes and reads.
+/// The only record batch format that klamm writes or accepts.
 pub const MAGIC: i8 = 2;
-/// "No sequence": the batch is not idempotent.
+/// The base sequence of a batch that is not idempotent.
 pub const NO_SEQUENCE: i32 = -1;
-/// "No timestamp".
 pub const NO_TIMESTAMP: i64 = -1;
 
-/// Where the CRC begins to count.
+/// The first byte that the CRC covers.
 pub(super) const CRC_FROM: usize = 21;
 pub(super) const LENGTH_AT: usize = 8;
 pub(super) const LEADER_EPOCH_AT: usize = 12;
@@ -29,7 +28,7 @@ pub(super) const ATTRIBUTES_AT: usize = 21;
 pub(super) const MAX_TIMESTAMP_AT: usize = 35;
 pub(super) const PRODUCER_ID_AT: usize = 43;
 
-/// The smallest length field of a magic 0 message: offset and length apart, CRC, magic, attributes, two lengths.
+/// The smallest length field of a magic 0 message: CRC, magic, attributes, and two lengths.
 const OLD_LENGTH_MIN: i32 = 14;
 
 pub(super) const CODEC_MASK: i16 = 0b111;
@@ -38,13 +37,12 @@ pub(super) const TRANSACTIONAL_BIT: i16 = 1 << 4;
 pub(super) const CONTROL_BIT: i16 = 1 << 5;
 pub(super) const DELETE_HORIZON_BIT: i16 = 1 << 6;
 
-/// Who set the timestamps of a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub enum TimestampType {
-    /// The producer, record by record.
+    /// Set by the producer, per record.
     #[default]
     CreateTime,
-    /// The broker, one for the whole batch: its max timestamp.
+    /// Set by the broker. The max timestamp applies to the whole batch.
     LogAppendTime,
 }
 
@@ -59,23 +57,22 @@ impl TimestampType {
     }
 }
 
-/// What every format has in common: where the entry begins in offsets, how long it is, and its magic.
+/// The fields common to all message formats.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BatchFrame {
-    /// The first offset (of a compressed magic 0 or 1 set: the last).
+    /// For a compressed message set of magic 0 or 1, this is the last offset.
     pub base_offset: Offset,
-    /// Bytes behind the length field.
+    /// The number of bytes after the length field.
     pub length: i32,
     /// 0, 1 or 2.
     pub magic: i8,
 }
 
 impl BatchFrame {
-    /// Reads the first [`FRAME_SIZE`] bytes.
+    /// Parses the first [`FRAME_SIZE`] bytes. Accepts old magics, so that a scan can skip such messages.
     ///
     /// # Errors
-    /// `Truncated` below 17 bytes, `UnknownMagic`, or `InvalidLength` where the length cannot hold a header of
-    /// that magic. Old magics are no error here: the frame tells where the next entry begins.
+    /// `Truncated`, `UnknownMagic`, or `InvalidLength` if the length is too small for a header of that magic.
     pub fn parse(bytes: &[u8]) -> Result<Self, BatchError> {
         let Some(frame) = bytes.first_chunk::<FRAME_SIZE>() else {
             return Err(BatchError::Truncated { needed: FRAME_SIZE, available: bytes.len() });
@@ -94,19 +91,19 @@ impl BatchFrame {
         Ok(Self { base_offset: Offset(i64_at(frame, 0)), length, magic })
     }
 
-    /// All bytes of the entry, its overhead included.
+    /// The total size, including [`LOG_OVERHEAD`].
     #[must_use]
     pub fn size(&self) -> usize {
         LOG_OVERHEAD + self.length.max(0) as usize
     }
 }
 
-/// The header of a magic 2 batch, every field typed. Copied out of the bytes; keeps nothing borrowed.
+/// The parsed header of a magic 2 batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BatchHeader {
-    /// Offset of the first record the batch was made with (compaction may have removed it).
+    /// The offset of the batch's original first record, which compaction may have removed.
     pub base_offset: Offset,
-    /// Bytes behind the length field, at least 49.
+    /// The number of bytes after the length field; at least 49.
     pub length: i32,
     /// The leader's epoch when it was appended.
     pub leader_epoch: LeaderEpoch,
@@ -116,26 +113,22 @@ pub struct BatchHeader {
     pub attributes: i16,
     /// Offset of the last record, relative to the base.
     pub last_offset_delta: i32,
-    /// What the records' timestamp deltas count from; the delete horizon where that bit is set.
+    /// The base of the records' timestamp deltas. Also the delete horizon, if that attribute is set.
     pub base_timestamp_ms: i64,
     /// The largest timestamp; under LogAppendTime the timestamp of all records.
     pub max_timestamp_ms: i64,
-    /// -1 where the producer is not idempotent.
+    /// -1 if the producer is not idempotent.
     pub producer_id: ProducerId,
-    /// -1 where the producer is not idempotent.
+    /// -1 if the producer is not idempotent.
     pub producer_epoch: ProducerEpoch,
     /// Sequence of the first record, or -1.
     pub base_sequence: i32,
-    /// How many records are in the batch.
     pub record_count: i32,
 }
 
 impl BatchHeader {
-    /// Reads the first [`BATCH_HEADER_SIZE`] bytes. Checks length and magic; neither the CRC (it needs the
-    /// whole batch: [`super::BatchRef::check_crc`]) nor anything the walk checks.
-    ///
-    /// # Errors
-    /// `Truncated`, `InvalidLength`, `OldMagic` or `UnknownMagic`.
+    /// Parses the first [`BATCH_HEADER_SIZE`] bytes. Checks only length and magic; see [`super::BatchRef::check_crc`]
+    /// and [`crate::validate()`] for the rest.
     #[inline]
     pub fn parse(bytes: &[u8]) -> Result<Self, BatchError> {
         let frame = BatchFrame::parse(bytes)?;
@@ -161,7 +154,7 @@ impl BatchHeader {
         })
     }
 
-    /// The 61 bytes of this header, the CRC field as it stands.
+    /// Does not recompute the CRC.
     #[must_use]
     pub fn to_bytes(&self) -> [u8; BATCH_HEADER_SIZE] {
         let mut out = [0; BATCH_HEADER_SIZE];
@@ -181,13 +174,13 @@ impl BatchHeader {
         out
     }
 
-    /// All bytes of the batch, from base offset to the last record.
+    /// The total size of the batch.
     #[must_use]
     pub fn size(&self) -> usize {
         LOG_OVERHEAD + self.length.max(0) as usize
     }
 
-    /// Offset of the last record the batch was made with.
+    /// The offset of the batch's original last record.
     #[must_use]
     pub fn last_offset(&self) -> Offset {
         self.base_offset + i64::from(self.last_offset_delta)
@@ -199,13 +192,11 @@ impl BatchHeader {
         self.last_offset().next()
     }
 
-    /// The codec of the records.
     pub fn codec(&self) -> Result<Codec, BatchError> {
         let id = (self.attributes & CODEC_MASK) as u8;
         Codec::from_id(id).ok_or(BatchError::UnknownCodec { id })
     }
 
-    /// Who set the timestamps.
     #[must_use]
     pub fn timestamp_type(&self) -> TimestampType {
         if self.attributes & LOG_APPEND_TIME_BIT == 0 {
@@ -215,13 +206,11 @@ impl BatchHeader {
         }
     }
 
-    /// Part of a transaction.
     #[must_use]
     pub fn is_transactional(&self) -> bool {
         self.attributes & TRANSACTIONAL_BIT != 0
     }
 
-    /// Holds control records: markers that no application sees.
     #[must_use]
     pub fn is_control(&self) -> bool {
         self.attributes & CONTROL_BIT != 0
@@ -239,7 +228,7 @@ impl BatchHeader {
         self.producer_id.0 > ProducerId::NONE.0
     }
 
-    /// Sequence of the last record; wraps from `i32::MAX` to 0. -1 where there are none.
+    /// The sequence number of the last record, or -1. Wraps from `i32::MAX` to 0.
     #[must_use]
     pub fn last_sequence(&self) -> i32 {
         if self.base_sequence == NO_SEQUENCE {
@@ -249,22 +238,21 @@ impl BatchHeader {
     }
 }
 
-/// The sequence `by` places after `sequence`; after `i32::MAX` comes 0.
+/// Adds `by` to a sequence number, wrapping from `i32::MAX` to 0.
 #[must_use]
 pub fn advance_sequence(sequence: i32, by: i32) -> i32 {
     ((i64::from(sequence) + i64::from(by)) & i64::from(i32::MAX)) as i32
 }
 
-/// Writes the two fields that a leader assigns; they stand outside the CRC.
-///
-/// `batch` is a whole batch that was walked: fewer than [`BATCH_HEADER_SIZE`] bytes are our mistake.
+/// Writes the two fields that a leader assigns, which the CRC does not cover. `batch` must be a complete, validated
+/// batch.
 pub fn assign_offsets(batch: &mut [u8], base_offset: Offset, leader_epoch: LeaderEpoch) {
     assert!(batch.len() >= BATCH_HEADER_SIZE, "offsets are assigned to whole batches");
     batch[0..8].copy_from_slice(&base_offset.0.to_be_bytes());
     batch[LEADER_EPOCH_AT..LEADER_EPOCH_AT + 4].copy_from_slice(&leader_epoch.0.to_be_bytes());
 }
 
-/// Sets the CRC field of a whole batch to what its bytes give.
+/// Computes and stores the CRC of a complete batch.
 pub(super) fn seal(batch: &mut [u8]) {
     let crc = crate::crc32c(&batch[CRC_FROM..]);
     batch[CRC_AT..CRC_AT + 4].copy_from_slice(&crc.to_be_bytes());

@@ -1,12 +1,12 @@
-//! Message formats 0 and 1, from before Kafka 0.11: read, for whoever looks at an old directory, never written.
+//! Reads message formats v0 and v1, from before Kafka 0.11, for the inspection of old log directories. They are never
+//! written.
 //!
 //! ```text
 //! | offset i64 | size i32 | CRC-32 u32 of what follows | magic i8 | attributes i8 | magic 1: timestamp i64
 //! | key length i32, -1 for null | key | value length i32 | value |
 //! ```
-//! Attributes: codec in bits 0-2, bit 3 log append time. A compressed message holds further messages in its
-//! value; its own offset is that of the last one. Inside it, offsets of magic 1 count from zero, those of
-//! magic 0 are absolute.
+//! Attributes: codec in bits 0-2, LogAppendTime in bit 3. A compressed message wraps other messages in its value, and
+//! has the offset of the last one. The inner offsets are relative in magic 1, and absolute in magic 0.
 
 use flate2::Crc;
 use klamm_types::Offset;
@@ -23,29 +23,25 @@ const TIMESTAMP_AT: usize = 18;
 /// One message, plain or compressed, borrowed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LegacyMessage<'a> {
-    /// Its offset; of a compressed one, that of the last message inside.
+    /// For a compressed message, the offset of the last inner message.
     pub offset: Offset,
     /// 0 or 1.
     pub magic: i8,
-    /// CRC-32 (not 32C) of everything behind it.
+    /// CRC-32 (not CRC-32C) of everything after it.
     pub crc: u32,
     /// Codec and timestamp type.
     pub attributes: i8,
     /// -1 in magic 0.
     pub timestamp_ms: i64,
-    /// Null and empty are two things.
     pub key: Option<&'a [u8]>,
-    /// Where it is compressed, the messages inside.
+    /// The inner messages, if it is compressed.
     pub value: Option<&'a [u8]>,
-    /// From the offset to the value.
+    /// The whole message, including its offset.
     pub bytes: &'a [u8],
 }
 
 impl<'a> LegacyMessage<'a> {
-    /// The message at the front of `bytes`.
-    ///
-    /// # Errors
-    /// `Truncated` where it, or a length inside it, goes beyond the bytes; `UnknownMagic` for anything but 0 and 1.
+    /// Parses the message at the start of `bytes`. Fails with `UnknownMagic` for anything but 0 and 1.
     pub fn first(bytes: &'a [u8]) -> Result<Self, BatchError> {
         let frame = BatchFrame::parse(bytes)?;
         if frame.magic > 1 {
@@ -73,13 +69,11 @@ impl<'a> LegacyMessage<'a> {
         })
     }
 
-    /// Whether the CRC fits the bytes.
     #[must_use]
     pub fn is_valid(&self) -> bool {
         self.check_crc().is_ok()
     }
 
-    /// Compares the CRC field with the bytes.
     pub fn check_crc(&self) -> Result<(), BatchError> {
         let mut crc = Crc::new();
         crc.update(&self.bytes[CRC_FROM..]);
@@ -89,13 +83,12 @@ impl<'a> LegacyMessage<'a> {
         }
     }
 
-    /// The codec.
     pub fn codec(&self) -> Result<Codec, BatchError> {
         let id = (i16::from(self.attributes) & CODEC_MASK) as u8;
         Codec::from_id(id).ok_or(BatchError::UnknownCodec { id })
     }
 
-    /// Who set the timestamp; `None` in magic 0, which has none.
+    /// `None` for magic 0, which has no timestamp.
     #[must_use]
     pub fn timestamp_type(&self) -> Option<TimestampType> {
         let is_stamped = i16::from(self.attributes) & LOG_APPEND_TIME_BIT != 0;
@@ -103,11 +96,8 @@ impl<'a> LegacyMessage<'a> {
         (self.magic == 1).then_some(kind)
     }
 
-    /// Gives each message inside to `see`, with its absolute offset and timestamp; one that is not compressed
-    /// gives itself.
-    ///
-    /// # Errors
-    /// What inflating meets, or a message inside that is none.
+    /// Calls `see` for each inner message, with its absolute offset and timestamp. An uncompressed message passes
+    /// itself.
     pub fn for_each(
         &self,
         limits: &InflateLimits,
@@ -146,7 +136,7 @@ impl<'a> LegacyMessage<'a> {
     }
 }
 
-/// Takes a length and so many bytes; outside `None` where there are fewer, inside `None` where it is null.
+/// Reads length-prefixed bytes. The outer `None` means truncated, and the inner one null.
 fn take_bytes<'a>(rest: &mut &'a [u8]) -> Option<Option<&'a [u8]>> {
     let (length, after) = rest.split_first_chunk::<4>()?;
     let Ok(length) = usize::try_from(i32::from_be_bytes(*length)) else {

@@ -1,36 +1,36 @@
-//! Record batch v2 (magic 2), Kafka's one format on disk and on the wire, in full: header view, record
-//! iterator, the walk that every produced batch takes, builder, codecs, control records.
+//! Record batches of format v2 (magic 2), which Kafka uses on disk and on the wire: header, record reader, validation
+//! of produced batches, builder, compression and control records.
 //!
-//! Knows neither files nor sockets, and no time but what it is told. Nothing here panics on foreign bytes,
-//! and nothing allocates what foreign bytes merely claim.
+//! This crate has no files, sockets or clock. It never panics on untrusted bytes, and never allocates a size that they
+//! merely declare.
 //!
 //! The batch, all integers big-endian:
 //! ```text
 //!  at  field
 //!   0  base offset           i64   \ outside the CRC: a leader assigns them
-//!   8  length                i32    | of everything behind this field
+//!   8  length                i32    | of everything after this field
 //!  12  partition leader epoch i32  /
 //!  16  magic                 i8    = 2
 //!  17  CRC-32C               u32   of everything from 21 on
 //!  21  attributes            i16   codec in bits 0-2, 3 log append time, 4 transactional, 5 control,
 //!                                  6 delete horizon set
 //!  23  last offset delta     i32
-//!  27  base timestamp        i64   (the delete horizon where bit 6 is set)
+//!  27  base timestamp        i64   (the delete horizon if bit 6 is set)
 //!  35  max timestamp         i64
 //!  43  producer id           i64
 //!  51  producer epoch        i16
 //!  53  base sequence         i32
 //!  57  record count          i32
-//!  61  records, compressed as one piece
+//!  61  records, compressed as one block
 //! ```
 //! A record: length varint; attributes i8 = 0; timestamp delta varlong; offset delta varint; key (length
 //! varint, -1 for null, bytes); value likewise; header count varint; each header a key (length varint,
-//! bytes) and a value (length varint, -1 for null, bytes). Varints are zig-zag.
+//! bytes) and a value (length varint, -1 for null, bytes). Varints are zigzag-encoded.
 //!
-//! Formats 0 and 1 are recognised and refused wherever a batch is due; [`LegacyMessage`] reads them for whoever
-//! looks at an old directory.
+//! Formats v0 and v1 are recognized and rejected wherever a batch is expected. [`LegacyMessage`] reads them for the
+//! inspection of old log directories.
 //!
-//! Where to begin: [`BatchHeader::parse`], [`batches`], [`BatchRef::records`], [`walk`], [`BatchBuilder`].
+//! Start with [`BatchHeader::parse`], [`batches`], [`BatchRef::records`], [`validate()`] and [`BatchBuilder`].
 
 mod batch;
 mod builder;

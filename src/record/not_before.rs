@@ -1,15 +1,13 @@
-//! The header that names the earliest time at which a share group gets a record.
+//! The record header that sets the earliest time at which a share group receives the record.
 //!
-//! Its value is text, so that any client and any console tool can write it: milliseconds since 1970, or RFC 3339.
+//! Its value is text, so that any client or console tool can write it: milliseconds since the Unix epoch, or RFC 3339.
 
 use jiff::Timestamp;
 
 use super::reader::RecordRef;
 
-/// The header's name.
 pub const NOT_BEFORE_HEADER: &str = "klamm-not-before";
 
-/// The header's value is no time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[error(
     "the header {NOT_BEFORE_HEADER} is not a valid time; write it as text: milliseconds since 1970, or as in 2027-01-31T08:00:00Z"
@@ -17,7 +15,7 @@ pub const NOT_BEFORE_HEADER: &str = "klamm-not-before";
 pub struct NoTime;
 
 impl RecordRef<'_> {
-    /// The time in the last header of that name.
+    /// The time in the record's last such header.
     pub fn not_before_ms(&self) -> Result<Option<i64>, NoTime> {
         let header = self.headers.iter().filter(|header| header.key == NOT_BEFORE_HEADER.as_bytes()).last();
         header.and_then(|header| header.value).map(|value| parse(value).ok_or(NoTime)).transpose()
@@ -28,7 +26,7 @@ fn parse(value: &[u8]) -> Option<i64> {
     let text = str::from_utf8(value).ok()?.trim_ascii();
     text.parse().ok().or_else(|| {
         let time: Timestamp = text.parse().ok()?;
-        // Rounded up: never early.
+        // Round up, so that a record is never delivered early.
         Some(time.as_millisecond() + i64::from(time.subsec_nanosecond() % 1_000_000 > 0))
     })
 }

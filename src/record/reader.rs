@@ -1,4 +1,4 @@
-//! Records out of a batch: lent one at a time from the batch's bytes or an inflating window, or owned.
+//! Reads the records of a batch: borrowed one at a time from the batch or a decompression window, or owned.
 
 use bytes::Bytes;
 use klamm_types::Offset;
@@ -8,27 +8,24 @@ use super::error::{BatchError, RecordFault};
 use super::header::{BatchHeader, NO_SEQUENCE, TimestampType, advance_sequence};
 use super::varint::{take_varint, take_varlong};
 
-/// One record, lent.
+/// A borrowed record.
 #[derive(Debug, Clone, Copy)]
 pub struct RecordRef<'a> {
-    /// Its offset in the partition.
     pub offset: Offset,
-    /// Its own, or the batch's under LogAppendTime.
+    /// The batch's timestamp under LogAppendTime.
     pub timestamp_ms: i64,
-    /// Its sequence, or -1 where the producer is not idempotent.
+    /// -1 if the producer is not idempotent.
     pub sequence: i32,
-    /// Null and empty are two things.
     pub key: Option<&'a [u8]>,
     /// Null is a tombstone in a compacted topic.
     pub value: Option<&'a [u8]>,
-    /// In the order they were written; keys may repeat.
+    /// In the order written. Keys may repeat.
     pub headers: Headers<'a>,
-    /// Bytes of the record, its length field left out.
+    /// The record's size without its length field.
     pub body_size: usize,
 }
 
 impl RecordRef<'_> {
-    /// A copy that owns its bytes.
     #[must_use]
     pub fn to_record(&self) -> Record {
         let copy = Bytes::copy_from_slice;
@@ -47,16 +44,15 @@ impl RecordRef<'_> {
     }
 }
 
-/// One header, lent.
+/// A borrowed record header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HeaderRef<'a> {
-    /// UTF-8 from well-behaved producers; Kafka lets any bytes through, and so does this.
+    /// Usually UTF-8, but any bytes are accepted, as in Kafka.
     pub key: &'a [u8],
-    /// Null and empty are two things.
     pub value: Option<&'a [u8]>,
 }
 
-/// The headers of one record, already checked.
+/// The validated headers of one record.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Headers<'a> {
     count: usize,
@@ -74,7 +70,6 @@ impl<'a> Headers<'a> {
         self.count == 0
     }
 
-    /// In the order they were written.
     #[must_use]
     pub fn iter(&self) -> HeadersIter<'a> {
         HeadersIter { left: self.count, rest: self.bytes }
@@ -102,7 +97,7 @@ impl<'a> Iterator for HeadersIter<'a> {
 
     fn next(&mut self) -> Option<HeaderRef<'a>> {
         self.left = self.left.checked_sub(1)?;
-        // The bytes were checked when the record was read, so this cannot fail.
+        // The bytes were validated when the record was read, so this cannot fail.
         take_header(&mut self.rest).ok()
     }
 
@@ -114,43 +109,39 @@ impl<'a> Iterator for HeadersIter<'a> {
 /// One record that owns (or shares) its bytes.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Record {
-    /// Its offset in the partition.
     pub offset: Offset,
-    /// Its own, or the batch's under LogAppendTime.
+    /// The batch's timestamp under LogAppendTime.
     pub timestamp_ms: i64,
-    /// Its sequence, or -1 where the producer is not idempotent.
+    /// -1 if the producer is not idempotent.
     pub sequence: i32,
-    /// Null and empty are two things.
     pub key: Option<Bytes>,
     /// Null is a tombstone in a compacted topic.
     pub value: Option<Bytes>,
-    /// In the order they were written; keys may repeat.
+    /// In the order written. Keys may repeat.
     pub headers: Vec<Header>,
 }
 
 /// One header that owns (or shares) its bytes.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Header {
-    /// UTF-8 from well-behaved producers; any bytes are let through.
+    /// Usually UTF-8, but any bytes are accepted.
     pub key: Bytes,
-    /// Null and empty are two things.
     pub value: Option<Bytes>,
 }
 
 impl Header {
-    /// The same, lent.
     #[must_use]
     pub fn as_ref(&self) -> HeaderRef<'_> {
         HeaderRef { key: &self.key, value: self.value.as_deref() }
     }
 }
 
-/// What a record's deltas count from.
+/// The base values for the records' deltas.
 #[derive(Debug, Clone, Copy)]
 struct Base {
     offset: Offset,
     timestamp_ms: i64,
-    /// Under LogAppendTime the one timestamp of all records.
+    /// The timestamp of all records under LogAppendTime.
     log_append_time_ms: Option<i64>,
     sequence: i32,
 }
@@ -167,7 +158,7 @@ impl Base {
     }
 }
 
-/// Reads the records of one batch in order. Not an `Iterator`: each record lives until the next is asked for.
+/// Reads the records of a batch in order. It is not an `Iterator`, because each record borrows the reader.
 #[derive(Debug)]
 pub struct RecordReader<'s> {
     base: Base,
@@ -209,14 +200,14 @@ impl<'s> RecordReader<'s> {
         }
         let source = match header.codec()? {
             Codec::None => Source::Plain(payload),
-            // The cleaner leaves batches without records, and nothing is compressed there.
+            // The cleaner leaves empty batches, which have no compressed data.
             _ if count == 0 && payload.is_empty() => Source::Plain(payload),
             codec => Source::Inflated { window: scratch.window(codec, payload, limits)?, lent: 0 },
         };
         Ok(Self { base: Base::of(header), count, next_index: 0, source })
     }
 
-    /// The next record; `None` after the last one. After an error there is nothing more.
+    /// Returns `None` after the last record. Do not call it again after an error.
     #[allow(clippy::should_implement_trait, reason = "each record borrows the reader")]
     pub fn next(&mut self) -> Option<Result<RecordRef<'_>, BatchError>> {
         let index = self.next_index;
@@ -237,13 +228,12 @@ impl<'s> RecordReader<'s> {
         Some(parse_body(body, &base).map_err(failed))
     }
 
-    /// Records that are still to come, by the header's count.
+    /// The number of unread records, according to the header.
     #[must_use]
     pub fn remaining(&self) -> i32 {
         self.count - self.next_index
     }
 
-    /// Takes the next record's body off the source.
     fn next_body(&mut self) -> Result<Result<&[u8], RecordFault>, BatchError> {
         let body = match &mut self.source {
             Source::Done => Ok(&[][..]),
@@ -282,7 +272,7 @@ impl<'s> RecordReader<'s> {
     }
 }
 
-/// The records of one batch as owned values; made by [`super::Batch::records`].
+/// The records of a batch as owned values; see [`super::Batch::records`].
 #[derive(Debug)]
 pub struct OwnedRecords {
     base: Base,
@@ -383,7 +373,7 @@ fn take_header<'a>(rest: &mut &'a [u8]) -> Result<HeaderRef<'a>, RecordFault> {
     Ok(HeaderRef { key: take_bytes(rest, length)?, value: take_nullable(rest)? })
 }
 
-/// Reads one record out of exactly its body.
+/// `body` must be exactly one record without its length field.
 fn parse_body<'a>(body: &'a [u8], base: &Base) -> Result<RecordRef<'a>, RecordFault> {
     let mut rest = body;
     take_bytes(&mut rest, 1)?;
@@ -392,7 +382,7 @@ fn parse_body<'a>(body: &'a [u8], base: &Base) -> Result<RecordRef<'a>, RecordFa
     let key = take_nullable(&mut rest)?;
     let value = take_nullable(&mut rest)?;
     let header_count = take_varint(&mut rest)?;
-    // A header takes two bytes at the least.
+    // A header takes at least two bytes.
     let count = usize::try_from(header_count)
         .ok()
         .filter(|&count| count <= rest.len() / 2)

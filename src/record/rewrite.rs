@@ -1,6 +1,5 @@
-//! The three things a broker changes in a producer's batch: a max timestamp that lies, LogAppendTime, and a
-//! codec other than the topic's. Everything else stays as it came. And what is left of a batch whose records
-//! are all gone.
+//! Rewrites batches. A broker changes only three things in a produced batch: a wrong max timestamp, LogAppendTime, and
+//! a codec that differs from the topic's. Also builds the empty batches that compaction leaves.
 
 use super::batch::BatchRef;
 use super::builder::ProducerState;
@@ -12,21 +11,18 @@ use super::header::{
 };
 use super::walk::{ValidatedBatch, WalkError, WalkRules, check_size};
 
-/// What the walk found must change before the batch is appended.
+/// The change that a validated batch needs before it is appended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Rewrite {
-    /// Nothing: the bytes go to disk as they came.
+    /// The bytes are appended unchanged.
     None,
-    /// Timestamp type, max timestamp and CRC in the header: [`stamp`] does it in place.
+    /// [`stamp`] updates the timestamp type, max timestamp and CRC in place.
     Stamp,
-    /// The records are packed anew with this codec, and the header is stamped too.
+    /// The records are recompressed with this codec, and the header is stamped too.
     Recompress(Compression),
 }
 
-/// Does what the walk found, into a new buffer.
-///
-/// # Errors
-/// `RecordTooLarge` where the batch outgrows `max.message.bytes` in the topic's codec.
+/// Applies the change to a copy of the batch. Fails with `RecordTooLarge` if recompression exceeds `max.message.bytes`.
 pub fn rewrite(
     batch: &[u8],
     validated: &ValidatedBatch,
@@ -56,8 +52,8 @@ pub fn stamp(batch: &mut [u8], timestamp_type: TimestampType, max_timestamp_ms: 
     seal(batch);
 }
 
-/// Sets who writes a whole batch in place, and its CRC: a batch that a broker certainly does not have is sent
-/// under another identity.
+/// Sets the producer fields and the CRC in place, to resend a batch that no broker has appended under a new producer id
+/// or epoch.
 pub fn assign_producer(batch: &mut [u8], producer: ProducerState) {
     assert!(batch.len() >= BATCH_HEADER_SIZE, "only whole batches have a producer");
     batch[PRODUCER_ID_AT..PRODUCER_ID_AT + 8].copy_from_slice(&producer.id.0.to_be_bytes());
@@ -66,7 +62,7 @@ pub fn assign_producer(batch: &mut [u8], producer: ProducerState) {
     seal(batch);
 }
 
-/// The same batch with its records packed by `compression`; offsets, timestamps and producer stay.
+/// Recompresses a batch. Offsets, timestamps and producer are unchanged.
 pub fn recompress(
     batch: &[u8],
     compression: Compression,
@@ -85,7 +81,7 @@ pub fn recompress(
     Ok(out)
 }
 
-/// The batch with this header, its records removed: offsets, producer, epoch and max timestamp stay.
+/// An empty batch with the offsets, producer, epoch and max timestamp of `header`.
 #[must_use]
 pub fn empty_batch(header: &BatchHeader) -> [u8; BATCH_HEADER_SIZE] {
     let mut batch = BatchHeader {

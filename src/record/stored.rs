@@ -1,8 +1,8 @@
-//! The check of a batch that lies in a log: everything that its bytes can be held to, from the CRC to the bounds
-//! of the last record. It says what is wrong; it does not ask whether a producer may send it ([`super::walk`]).
+//! Checks a batch read from a log, from the CRC to the bounds of the last record. Whether a producer may send a batch
+//! is checked by [`crate::validate()`] instead.
 //!
-//! Records that were cleaned away leave holes: offsets grow within the header's range, and there may be fewer
-//! records than offsets, or none. A batch as a producer made it has neither.
+//! Compaction leaves gaps, so offsets only have to increase within the header's range, and there may be fewer records
+//! than offsets, or none.
 
 use thiserror::Error;
 
@@ -13,29 +13,28 @@ use super::fast_path::step_fast_path;
 use super::header::BatchHeader;
 use super::walk::{step, step_window};
 
-/// What is wrong with a batch in a log.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum StoredFault {
-    /// The bytes are no batch, or not the ones that were written.
+    /// The batch is malformed, or its CRC does not match.
     #[error(transparent)]
     Batch(#[from] BatchError),
-    /// The last offset would lie before the first.
+    /// The last offset is before the first.
     #[error("its last offset delta is {0}")]
     LastOffsetDelta(i32),
     /// More records than offsets.
     #[error("it has {count} records for {offsets} offsets")]
     Count {
         count: i32,
-        /// The offsets that the header spans.
+        /// The number of offsets that the header spans.
         offsets: i64,
     },
-    /// The offsets of the records do not grow, or leave the header's range.
+    /// The record offsets do not increase, or exceed the header's range.
     #[error("record {index} has the offset delta {delta}; {least} to {most} are possible")]
     OffsetDelta {
-        /// The record's place, from 0.
+        /// The record's index in the batch.
         index: i32,
         delta: i32,
-        /// What follows the record before.
+        /// The previous record's delta plus one.
         least: i32,
         /// The last offset delta.
         most: i32,
@@ -43,7 +42,7 @@ pub enum StoredFault {
 }
 
 impl StoredFault {
-    /// Whether the header and the CRC are right all the same: the bytes are those that were written.
+    /// Whether the header and the CRC are valid, so that the batch was written this way.
     #[must_use]
     pub fn is_of_records(&self) -> bool {
         !matches!(
@@ -123,7 +122,7 @@ fn check_plain(header: &BatchHeader, records: &[u8]) -> Result<(), StoredFault> 
     Err(BatchError::TrailingBytes { count: header.record_count }.into())
 }
 
-/// The offset deltas that are still possible.
+/// The range of valid offset deltas for the next record.
 struct Deltas {
     least: i32,
     most: i32,

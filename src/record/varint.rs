@@ -1,6 +1,4 @@
-//! Kafka's zig-zag varints, read at the front of a slice and written to its end.
-//!
-//! One- and two-byte forms, nearly all there are, stay inline; the rest is a call.
+//! Kafka's zigzag varints. The one- and two-byte forms, by far the most common, are decoded inline.
 
 use super::error::RecordFault;
 
@@ -18,7 +16,8 @@ pub(super) fn unzigzag_32(raw: u32) -> i32 {
     (raw >> 1) as i32 ^ -((raw & 1) as i32)
 }
 
-/// A varint of one or two bytes at the low end of `word`: as it is written, what follows it, and its size.
+/// Decodes a one- or two-byte varint from the low end of `word`. Returns its zigzag value, the rest of the word, and
+/// its size.
 #[inline(always)]
 pub(super) fn short_varint(word: u64) -> Option<(u32, u64, usize)> {
     let low = word as u32;
@@ -31,7 +30,6 @@ pub(super) fn short_varint(word: u64) -> Option<(u32, u64, usize)> {
     }
 }
 
-/// Takes a varint off the front.
 #[inline(always)]
 pub(super) fn take_varint(input: &mut &[u8]) -> Result<i32, RecordFault> {
     match **input {
@@ -43,12 +41,11 @@ pub(super) fn take_varint(input: &mut &[u8]) -> Result<i32, RecordFault> {
             *input = &input[2..];
             Ok(unzigzag_32(u32::from(first & 0x7f) | u32::from(second) << 7))
         }
-        // Bits beyond the 32nd are dropped, as Kafka's reader drops them.
+        // Bits beyond the 32nd are dropped, as in Kafka.
         _ => take_long_form(input, VARINT_SIZE_MAX).map(|raw| unzigzag_32(raw as u32)),
     }
 }
 
-/// Takes a varlong off the front.
 #[inline(always)]
 pub(super) fn take_varlong(input: &mut &[u8]) -> Result<i64, RecordFault> {
     match **input {
@@ -77,7 +74,7 @@ fn take_long_form(input: &mut &[u8], size_max: usize) -> Result<u64, RecordFault
     Err(if input.len() < size_max { RecordFault::OutOfBytes } else { RecordFault::VarintTooLong })
 }
 
-/// Appends `value` as a varlong; a varint is the same for the same number.
+/// A varint has the same encoding as a varlong of the same value.
 #[inline]
 pub(super) fn put_varlong(out: &mut Vec<u8>, value: i64) {
     let mut raw = ((value << 1) ^ (value >> 63)) as u64;
@@ -88,11 +85,10 @@ pub(super) fn put_varlong(out: &mut Vec<u8>, value: i64) {
     out.push(raw as u8);
 }
 
-/// The bytes that [`put_varlong`] takes.
 #[inline]
 pub(super) fn varlong_size(value: i64) -> usize {
     let raw = ((value << 1) ^ (value >> 63)) as u64;
-    // Seven bits a byte, and a byte for zero.
+    // Seven bits per byte, and one byte for zero.
     ((70 - (raw | 1).leading_zeros()) / 7) as usize
 }
 

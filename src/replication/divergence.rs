@@ -1,26 +1,26 @@
-//! Finds where a follower's log diverges from its leader's, and truncates it there (KIP-101, KIP-279, KIP-595).
+//! Finds where a follower's log diverges from its leader's, and so where to truncate it (KIP-101, KIP-279, KIP-595).
 //!
-//! Each fetch has the leader epoch of the follower's last record. If this epoch ends earlier in the leader's log,
-//! the leader sends no records. It answers with the largest epoch at or below it, and the end offset of that epoch.
-//! The follower truncates its log to the point where both may agree, and fetches again. Each round leaves at least
-//! one epoch behind, so it ends. A high watermark never truncates a log.
+//! Each fetch carries the leader epoch of the follower's last record. If that epoch ends earlier in the leader's log,
+//! the leader returns no records, but the diverging epoch: the largest epoch at or below it, and its end offset. The
+//! follower truncates to the last point where both logs can agree, and fetches again. Each round removes at least one
+//! epoch, so this terminates. A log is never truncated to the high watermark.
 
 use klamm_storage::EpochEnd;
 use klamm_types::{LeaderEpoch, Offset};
 
-/// What a leader finds when it looks for the fetch offset of another log in its own.
+/// How a fetcher's log relates to the local log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Relation {
-    /// The other log, up to where it asks, is the beginning of ours.
+    /// Up to its fetch offset, it is a prefix of the local log.
     Prefix,
-    /// It went another way: this is the largest epoch of ours at or below its last, and where that ended.
+    /// It has diverged. Carries the largest local epoch at or below its last one, and that epoch's end offset.
     Diverged(EpochEnd),
-    /// It cannot be said: the offset or the epoch lies outside of what is known.
+    /// The offset or the epoch is outside the known range.
     OutOfRange,
 }
 
-/// Compares a log that ends at `fetch_offset` with a record of `last_fetched_epoch` with ours, which knows that epoch
-/// to end at `known`.
+/// Compares a log that ends at `fetch_offset`, in `last_fetched_epoch`, with the local log, where that epoch ends at
+/// `known`.
 #[must_use]
 pub fn relation(
     (fetch_offset, last_fetched_epoch): (Offset, LeaderEpoch),
@@ -36,14 +36,14 @@ pub fn relation(
     Relation::Prefix
 }
 
-/// Where a follower cuts its log that a leader said to diverge at `leaders`, when its own log ends the same epoch at
-/// `own` and itself at `log_end_offset`.
+/// The offset that a follower truncates to. `leaders` is the diverging epoch from the leader, and `own` is the end of
+/// that epoch in the follower's log.
 #[must_use]
 pub fn truncation_point(leaders: EpochEnd, own: EpochEnd, log_end_offset: Offset) -> Offset {
     let point = if own == EpochEnd::UNKNOWN {
         leaders.end_offset
     } else if own.epoch != leaders.epoch {
-        // Ours has nothing of that epoch: what is behind the one before it is not the leader's.
+        // The follower has no records of that epoch, so everything after its previous epoch differs from the leader.
         own.end_offset
     } else {
         own.end_offset.min(leaders.end_offset)
@@ -51,19 +51,18 @@ pub fn truncation_point(leaders: EpochEnd, own: EpochEnd, log_end_offset: Offset
     point.min(log_end_offset)
 }
 
-/// What a follower does whose leader knows no such offset.
+/// What a follower does after OFFSET_OUT_OF_RANGE.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Resume {
-    /// Cuts off what is behind the leader's end, and goes on there.
+    /// Truncate to the leader's log end offset.
     TruncateTo(Offset),
-    /// Has nothing that the leader still has: begins anew at its start.
+    /// The leader no longer has any of its records: restart at the leader's log start offset.
     StartAt(Offset),
-    /// Goes on where it is.
+    /// Continue at the current offset.
     GoOn,
 }
 
-/// Decides it from where the leader's log starts and ends (KAFKA-2143: a replica that is ahead keeps what the leader
-/// has, too).
+/// A replica that is ahead of its leader retains the records that both have (KAFKA-2143).
 #[must_use]
 pub fn resume(leader_start: Offset, leader_end: Offset, log_end_offset: Offset) -> Resume {
     if leader_end < log_end_offset {

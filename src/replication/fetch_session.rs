@@ -1,11 +1,11 @@
-//! Incremental fetch sessions (KIP-227). The broker remembers the partitions that a client reads. A fetch then
-//! names only what has changed, and an answer has only what is new.
+//! The broker's cache of incremental fetch sessions (KIP-227). A session stores the partitions that a client fetches,
+//! so that requests and responses contain only what has changed.
 //!
-//! A client uses a session by its id and its epoch. The epoch grows by one with each fetch; a fetch with another
-//! epoch is refused. The cache holds `max.incremental.fetch.session.cache.slots` sessions. When it is full, a new
-//! session replaces the one that was unused for longest, if for more than [`EVICTION_MS`]; else a less valuable
-//! one. Followers' sessions are more valuable than consumers', and large ones more than small ones. Young sessions
-//! are not replaced by equal ones. A client that gets no session fetches without one.
+//! A client identifies its session by id and epoch. The epoch increases by one with each fetch, and any other epoch is
+//! rejected. The cache has `max.incremental.fetch.session.cache.slots` slots. When it is full, a new session evicts the
+//! least recently used one if that was idle for more than [`EVICTION_MS`], or else one of lower priority. Followers
+//! have priority over consumers, and large sessions over small ones; a larger session of the same kind cannot evict a
+//! recent one. A client that gets no session fetches without one.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -14,68 +14,60 @@ use klamm_protocol::{ErrorCode, Str};
 use klamm_types::Uuid;
 use parking_lot::Mutex;
 
-/// A session unused for this long may be pushed out by any other, one that is older than this by a larger one.
+/// Any session may evict one that was idle this long, and a larger session may evict one that is this old.
 pub const EVICTION_MS: i64 = 120_000;
 const NO_SESSION: i32 = 0;
 const FIRST_EPOCH: i32 = 0;
 const FINAL_EPOCH: i32 = -1;
-/// From this version on requests name topics by id.
+/// From this version on, requests identify topics by id.
 const TOPIC_IDS_FROM: i16 = 13;
 
-/// What a fetch calls a topic by: the id from version 13 on, the name before.
+/// How a fetch identifies a topic: by id from version 13 on, by name before.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TopicKey {
-    /// The name; empty where the id is given.
+    /// Empty if the id is used.
     pub name: Str,
-    /// The id; zero where the name is given.
+    /// Zero if the name is used.
     pub id: Uuid,
 }
 
-/// One partition that a consumer reads, as it asked for it last.
+/// The latest fetch parameters of one partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FetchItem {
     pub topic: TopicKey,
-    /// The partition's number.
     pub partition: i32,
-    /// The epoch the client believes current, or -1.
+    /// The leader epoch that the client knows, or -1.
     pub current_leader_epoch: i32,
-    /// The offset to read from.
     pub fetch_offset: i64,
-    /// The epoch of the last record the client has, or -1.
+    /// The epoch of the client's last record, or -1.
     pub last_fetched_epoch: i32,
-    /// Where a follower's log starts, or -1.
+    /// A follower's log start offset, or -1.
     pub log_start_offset: i64,
-    /// How much to return of this partition.
     pub partition_max_bytes: i32,
 }
 
-/// Whom a session serves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Reader {
     Consumer,
-    /// A broker that replicates.
     Follower,
 }
 
-/// Whom a session serves and how many partitions it has: the smaller goes first.
+/// The kind of client and the number of partitions. The lowest is evicted first.
 type Priority = (Reader, usize);
 
-/// What an answer says of a partition, as far as sessions care.
+/// The part of a partition's response that decides whether an incremental response includes it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Outcome {
-    /// Kafka's error code.
     pub error_code: i16,
-    /// The high watermark, or -1.
+    /// -1 if unknown.
     pub high_watermark: i64,
-    /// The log start offset, or -1.
+    /// -1 if unknown.
     pub log_start_offset: i64,
-    /// Bytes of records.
     pub records_len: usize,
-    /// Whether the client's log has diverged from the partition's, or it is sent to another replica.
+    /// The response has a diverging epoch or a preferred read replica.
     pub diverges: bool,
 }
 
-/// All sessions of a broker.
 #[derive(Debug)]
 pub struct SessionCache {
     slots: usize,
@@ -102,7 +94,7 @@ struct Entry {
 struct Session {
     epoch: i32,
     uses_topic_ids: bool,
-    /// In the order in which they are served: who got records goes to the end.
+    /// The order of service. A partition that returned records moves to the end, for fairness.
     order: BTreeMap<u64, Cached>,
     index: HashMap<(TopicKey, i32), u64>,
     next_order: u64,
@@ -111,31 +103,31 @@ struct Session {
 #[derive(Debug)]
 struct Cached {
     item: FetchItem,
-    /// What the client was told last; -1 says it has to be told again.
+    /// The last value sent to the client; -1 forces it to be sent again.
     high_watermark: i64,
     log_start_offset: i64,
 }
 
-/// How one fetch stands to its session.
+/// One fetch and its session.
 #[derive(Debug)]
 pub struct FetchContext {
-    /// What to read, in this order.
+    /// The partitions to read, in order.
     pub items: Vec<FetchItem>,
     kind: Kind,
 }
 
 #[derive(Debug)]
 enum Kind {
-    /// Everything is answered, nothing remembered.
+    /// A full response, without a session.
     Sessionless,
-    /// Everything is answered; a session is made of it.
+    /// A full response that creates a session.
     Full { uses_topic_ids: bool },
-    /// What changed is answered.
+    /// A response with only the changed partitions.
     Incremental { id: i32, session: Arc<Mutex<Session>>, epoch: i32 },
 }
 
 impl SessionCache {
-    /// Room for `slots` sessions; `seed` makes their ids hard to guess.
+    /// `seed` makes session ids hard to guess.
     #[must_use]
     pub fn new(slots: usize, seed: u64) -> Self {
         let inner = Inner {
@@ -147,7 +139,6 @@ impl SessionCache {
         Self { slots, inner: Mutex::new(inner) }
     }
 
-    /// How many sessions there are.
     #[must_use]
     pub fn len(&self) -> usize {
         self.inner.lock().sessions.len()
@@ -158,10 +149,10 @@ impl SessionCache {
         self.len() == 0
     }
 
-    /// Takes a fetch request apart: what is to be read, and what becomes of its session.
+    /// Applies a fetch request to its session, and returns the partitions to read.
     ///
     /// # Errors
-    /// The code for the whole answer: no such session, another epoch, or names and ids mixed.
+    /// The top-level error code: an unknown session, a wrong epoch, or topic names and ids mixed.
     pub fn begin(
         &self,
         version: i16,
@@ -203,11 +194,11 @@ impl SessionCache {
         Ok(FetchContext { items, kind: Kind::Incremental { id: session_id, session, epoch } })
     }
 
-    /// Ends a fetch of `reader` whose items came to `outcomes`, one each, in order. Returns the session id for the
-    /// answer, and which of the items it has to name.
+    /// Completes a fetch, given one outcome per item. Returns the session id for the response, and which items the
+    /// response must include.
     ///
     /// # Errors
-    /// [`ErrorCode::InvalidFetchSessionEpoch`]: another fetch used the session meanwhile.
+    /// [`ErrorCode::InvalidFetchSessionEpoch`] if another fetch used the session in the meantime.
     pub fn finish(
         &self,
         context: FetchContext,
@@ -259,7 +250,7 @@ impl Inner {
         }
     }
 
-    /// The new session's id, or [`NO_SESSION`] where there is no room.
+    /// Returns the new session's id, or [`NO_SESSION`] if the cache is full.
     fn insert(&mut self, slots: usize, session: Session, reader: Reader, now_ms: i64) -> i32 {
         let priority = (reader, session.order.len());
         if self.sessions.len() >= slots {
@@ -276,7 +267,7 @@ impl Inner {
         id
     }
 
-    /// The session that has to make room for a new one of this worth, if one has to.
+    /// The session that a new one of this priority may evict.
     fn evictable(&self, priority: Priority, now_ms: i64) -> Option<i32> {
         if let Some(&(used_ms, oldest)) = self.by_use.first()
             && now_ms - used_ms > EVICTION_MS
@@ -293,7 +284,7 @@ impl Inner {
 
     fn unused_id(&mut self) -> i32 {
         loop {
-            // SplitMix64: all that is asked is that neighbours do not collide.
+            // SplitMix64. It only has to keep consecutive ids from colliding.
             self.random = self.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
             let mixed = (self.random ^ (self.random >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
             let id = i32::try_from(mixed >> 33).unwrap_or(i32::MAX);
@@ -336,7 +327,7 @@ impl Session {
         }
     }
 
-    /// Notes what the client is told of `item`; whether there is anything to tell.
+    /// Records the outcome of `item`, and returns whether the response must include it.
     fn record(&mut self, item: &FetchItem, outcome: &Outcome) -> bool {
         let key = (item.topic.clone(), item.partition);
         let Some(&order) = self.index.get(&key) else { return true };
@@ -362,7 +353,7 @@ impl Session {
 }
 
 impl FetchItem {
-    /// A copy that does not keep the request's frame in memory.
+    /// A copy that does not keep the request frame in memory.
     fn detached(mut self) -> Self {
         self.topic.name = self.topic.name.detached();
         self
@@ -374,7 +365,7 @@ impl Cached {
         Self { item: item.detached(), high_watermark: -1, log_start_offset: -1 }
     }
 
-    /// Whether `outcome` is news, which it is no longer after this.
+    /// Stores `outcome`, and returns whether the client must be sent it.
     fn maybe_update(&mut self, outcome: &Outcome) -> bool {
         let mut has_changes = outcome.records_len > 0;
         if outcome.high_watermark >= 0 && outcome.high_watermark != self.high_watermark {

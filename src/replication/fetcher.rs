@@ -1,10 +1,9 @@
-//! A fetcher: one connection to one leader, with an incremental session on it (KIP-227), so that a request names only
-//! what has moved.
+//! The replica fetcher (Kafka's `ReplicaFetcherThread`): one connection to one leader, with an incremental fetch
+//! session (KIP-227).
 //!
-//! What is answered after a partition has another leader is ignored by the partition itself. A partition that cannot
-//! go on waits for `replica.fetch.backoff.ms`, out of the session meanwhile; the others of its leader do not wait for it.
-//! One that changes to this leader does not wait for the fetch on its way either, which may take as long as
-//! `replica.fetch.wait.max.ms`: acks=all of its new leader would wait as long.
+//! A partition ignores responses that arrive after its leader has changed. A partition with an error leaves the session
+//! and backs off for `replica.fetch.backoff.ms`, without delaying the others. A partition that moves to this leader
+//! cancels the fetch in flight, which could otherwise delay acks=all on the new leader by `replica.fetch.wait.max.ms`.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -33,24 +32,24 @@ use super::leader::LogOffsets;
 use super::partition::{Partition, PartitionError};
 use super::throttle::Throttle;
 
-/// The special times of ListOffsets.
+/// The special timestamps of ListOffsets.
 const LATEST: i64 = -1;
 pub(super) const EARLIEST: i64 = -2;
-/// From this version on a follower names itself with its broker's epoch.
+/// From this version on, a follower sends its broker epoch.
 const REPLICA_STATE_FROM: i16 = 15;
-/// How often a fetch on its way is given up at the most: the next one has to name every partition.
+/// The minimum time between canceled fetches, because the next fetch must list every partition.
 const CANCEL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The first pause after the leader knew of another leader than this follower; it doubles.
+/// The initial backoff when leader and follower disagree about the leader. It doubles with each attempt.
 const LEADER_MISMATCH_BACKOFF: Duration = Duration::from_millis(10);
 const BACKOFF_DOUBLINGS_MAX: u32 = 10;
 
-/// What a fetcher is told.
+/// The commands for a fetcher.
 #[derive(Default)]
 pub(super) struct Inbox {
     commands: Mutex<Vec<Command>>,
     wake: Notify,
-    /// A partition has changed its leader, and its new one waits for this follower.
+    /// A partition has a new leader, which is waiting for this follower.
     is_urgent: AtomicBool,
 }
 
@@ -62,7 +61,7 @@ pub(super) enum Command {
 impl Inbox {
     pub(super) fn put(&self, command: Command) {
         let is_urgent = match &command {
-            // The first leader of a new topic has nobody waiting yet.
+            // No producer waits on the first leader of a new topic yet.
             Command::Begin(partition) => partition.following().is_some_and(|it| it.epoch > LeaderEpoch(0)),
             Command::End(_) => false,
         };
@@ -72,12 +71,12 @@ impl Inbox {
     }
 
     fn take(&self) -> Vec<Command> {
-        // Before the orders: one that comes in between stays urgent.
+        // Clear the flag first, so that a command added in between stays urgent.
         self.is_urgent.store(false, Ordering::Release);
         std::mem::take(&mut *self.commands.lock())
     }
 
-    /// Resolves when something has come that cannot wait. Whoever waits takes the orders next.
+    /// Resolves when an urgent command is pending. The caller then takes the commands.
     async fn urgent(&self) {
         while !self.is_urgent.load(Ordering::Acquire) {
             self.wake.notified().await;
@@ -85,7 +84,6 @@ impl Inbox {
     }
 }
 
-/// One connection to one leader.
 pub(super) struct ReplicaFetcher {
     leader: BrokerId,
     sources: Arc<dyn Sources>,
@@ -94,21 +92,20 @@ pub(super) struct ReplicaFetcher {
     connection: Option<Connection>,
     session: Session,
     partitions: HashMap<Key, Arc<Partition>>,
-    /// Until when they wait.
+    /// The partitions that are backing off, and until when.
     delayed: HashMap<Key, Duration>,
-    /// How often in a row the two sides did not know of the same leader.
+    /// Consecutive leadership errors per partition.
     leader_mismatches: HashMap<Key, u32>,
-    /// The leader cannot be reached, and that has been said.
+    /// The leader is unreachable, and that has been logged.
     is_disconnected: bool,
-    /// From when on a fetch on its way may be given up again.
+    /// The earliest time to cancel another fetch in flight.
     may_cancel_at: Duration,
-    /// A log may begin later than its checkpoint says: its leader's does, or another fetcher had it and was ended
-    /// before it could store that.
+    /// A log start offset may be ahead of its checkpoint: the leader's advanced, or the partition's previous fetcher
+    /// stopped before writing it.
     has_unstored_starts: bool,
 }
 
 impl ReplicaFetcher {
-    /// One without partitions.
     pub(super) fn new(
         leader: BrokerId,
         sources: Arc<dyn Sources>,
@@ -131,7 +128,7 @@ impl ReplicaFetcher {
         }
     }
 
-    /// Fetches until it is aborted.
+    /// Fetches until the task is aborted.
     pub(super) async fn run(mut self) {
         loop {
             self.take_commands();
@@ -144,7 +141,7 @@ impl ReplicaFetcher {
                 Ok(true) => self.is_disconnected = false,
                 Ok(false) => self.back_off().await,
                 Err(why) => {
-                    // Said once, however long it lasts.
+                    // Log once per outage.
                     if !std::mem::replace(&mut self.is_disconnected, true) {
                         warn!(leader = %self.leader, "replica fetcher cannot fetch from the leader: {why}");
                     }
@@ -156,7 +153,7 @@ impl ReplicaFetcher {
         }
     }
 
-    /// Waits for a while, or until there is another partition.
+    /// Waits for the backoff time, or for a command.
     async fn back_off(&self) {
         tokio::select! {
             () = self.sources.clock().wait(self.backoff()) => {}
@@ -195,7 +192,7 @@ impl ReplicaFetcher {
         }
     }
 
-    /// Waits until there is something to fetch.
+    /// Waits until a partition can be fetched.
     async fn wait_for_work(&self) {
         let clock = self.sources.clock();
         let next =
@@ -221,7 +218,7 @@ impl ReplicaFetcher {
         self.delayed.insert(key, until);
     }
 
-    /// The two sides learn of a new leader within milliseconds of each other: a short wait at first.
+    /// Both brokers learn of a new leader within milliseconds of each other, so the first backoff is short.
     fn delay_for_leader_mismatch(&mut self, key: Key) {
         let times = self.leader_mismatches.entry(key).or_default();
         let pause = LEADER_MISMATCH_BACKOFF.saturating_mul(1 << (*times).min(BACKOFF_DOUBLINGS_MAX));
@@ -229,7 +226,7 @@ impl ReplicaFetcher {
         self.delay_for(key, pause.min(self.backoff()));
     }
 
-    /// One request and its answer; `false` where none of the partitions can be fetched now.
+    /// Sends one fetch and processes the response. Returns `false` if no partition can be fetched now.
     async fn fetch_once(&mut self) -> Result<bool, ConnectionError> {
         let connection = self.connected().await?;
         self.store_log_starts().await;
@@ -266,7 +263,7 @@ impl ReplicaFetcher {
         let response = tokio::select! {
             response = pending.answer() => response?,
             () = self.urgent() => {
-                // Nothing of that fetch counts: the connection goes with it, and the next one begins a session.
+                // Drop the connection with the canceled fetch. The next one starts a new session.
                 self.may_cancel_at = self.sources.clock().elapsed() + CANCEL_INTERVAL;
                 self.connection = None;
                 return Ok(true);
@@ -278,7 +275,7 @@ impl ReplicaFetcher {
                     self.process_partition_data(&connection, key, &requested, data).await;
                 }
             }
-            // The session begins anew with the next request.
+            // The next request creates a new session.
             SessionResponse::SessionEnded => {}
             SessionResponse::Rejected(code) => {
                 info!(leader = %self.leader, "the leader rejected the fetch request: {}", code.name());
@@ -293,7 +290,7 @@ impl ReplicaFetcher {
         Ok(true)
     }
 
-    /// What a fetch says of where a log begins holds after a crash, too: the leader acknowledges DeleteRecords by it.
+    /// The log start offset in a fetch must be durable, because the leader acknowledges DeleteRecords based on it.
     async fn store_log_starts(&mut self) {
         if std::mem::take(&mut self.has_unstored_starts) {
             let sources = Arc::clone(&self.sources);
@@ -303,7 +300,7 @@ impl ReplicaFetcher {
         }
     }
 
-    /// Resolves when the fetch on its way should be given up for a partition that cannot wait for it.
+    /// Resolves when the fetch in flight should be canceled for an urgent partition.
     async fn urgent(&self) {
         self.inbox.urgent().await;
         self.sources.clock().wait_until(self.may_cancel_at).await;
@@ -330,7 +327,6 @@ impl ReplicaFetcher {
         Ok(connection)
     }
 
-    /// Takes what the leader says of one partition.
     async fn process_partition_data(
         &mut self,
         connection: &Connection,
@@ -403,7 +399,7 @@ impl ReplicaFetcher {
         let taken = partition.append_fetched(requested, &sent, now_ms)?;
         if let Taken::Done { must_flush: true, .. } = taken {
             let flushed = Arc::clone(partition);
-            // The next fetch says that it has this: not before it has.
+            // Flush first, because the next fetch tells the leader that this replica has the records.
             match spawn_blocking(move || flushed.flush()).await {
                 Ok(flushed) => flushed?,
                 Err(_) => return Ok(false),
@@ -412,7 +408,7 @@ impl ReplicaFetcher {
         Ok(!self.should_throttle(partition, bytes.len()))
     }
 
-    /// Counts what came for a throttled replica; `true` where it has to wait before it gets more.
+    /// Records the bytes of a throttled replica, and returns whether it must wait before fetching more.
     fn should_throttle(&self, partition: &Partition, bytes: usize) -> bool {
         let node = self.sources.identity().0;
         let is_throttled = partition.config().follower_throttled.contains(partition.id().partition, node.0);
@@ -424,7 +420,7 @@ impl ReplicaFetcher {
         self.throttle.is_exceeded(now_ms, self.sources.config().replication.follower_throttled_rate)
     }
 
-    /// Finds out where the leader's log begins and ends, and goes on within it.
+    /// Handles OFFSET_OUT_OF_RANGE: queries the leader's log start and end offsets, and continues within them.
     async fn resume(
         &self,
         connection: &Connection,
@@ -446,7 +442,7 @@ impl ReplicaFetcher {
                 "fetch offset is out of range (OFFSET_OUT_OF_RANGE); the leader's log has offsets {start} to {end}: {resumed:?}"
             );
         }
-        // One that is in range, and yet was refused, asks again later.
+        // If the offset is in range after all, back off and retry.
         Ok(resumed.is_some_and(|resumed| resumed != Resume::GoOn))
     }
 
@@ -478,7 +474,7 @@ impl ReplicaFetcher {
     }
 }
 
-/// One of the two sides has not heard of a change yet.
+/// Whether one of the two brokers has stale metadata.
 fn is_leadership_error(code: ErrorCode) -> bool {
     matches!(
         code,

@@ -1,5 +1,5 @@
-//! All fetchers of a broker: `num.replica.fetchers` to each leader. A partition belongs to one of them at a time, by its
-//! leader.
+//! Manages a broker's replica fetchers (Kafka's `ReplicaFetcherManager`): `num.replica.fetchers` per leader. Each
+//! followed partition belongs to one of its leader's fetchers.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -15,29 +15,25 @@ use super::follower_session::{Key, key_of};
 use super::partition::{Partition, PartitionError};
 use super::throttle::Throttle;
 
-/// What fetchers need of the broker that they run in.
+/// What the fetchers need from their broker.
 pub trait Sources: Send + Sync + 'static {
-    /// Where other brokers reach `broker`.
+    /// The inter-broker address of `broker`.
     fn address(&self, broker: BrokerId) -> Option<Address>;
-    /// How brokers are connected to.
     fn calls(&self) -> ConnectionOptions {
         ConnectionOptions::default()
     }
-    /// The configuration in force.
     fn config(&self) -> Arc<BrokerConfig>;
-    /// This broker, and its epoch.
+    /// This broker's id and epoch.
     fn identity(&self) -> (BrokerId, i64);
-    /// Time.
     fn clock(&self) -> &Arc<dyn Clock>;
-    /// Whether this broker's replica is in sync with its leader.
+    /// Whether this broker's replica is in the ISR.
     fn is_in_sync(&self, partition: &Partition) -> bool;
-    /// A partition's disk may have failed.
+    /// Reports an error that may indicate a disk failure.
     fn note_failure(&self, partition: &Partition, error: &PartitionError);
-    /// Writes the log start offsets of all partitions to their checkpoints; blocks until they are on disk.
+    /// Checkpoints the log start offsets of all partitions. Blocks until they are durable.
     fn store_log_starts(&self);
 }
 
-/// All fetchers of a broker.
 pub struct Fetchers {
     sources: Arc<dyn Sources>,
     throttle: Arc<Throttle>,
@@ -57,14 +53,13 @@ struct Worker {
 }
 
 impl Fetchers {
-    /// Nothing is fetched yet.
     #[must_use]
     pub fn new(sources: Arc<dyn Sources>) -> Self {
         let throttle = Arc::new(Throttle::new(sources.config().quota_windows.replication));
         Self { sources, throttle, inner: Mutex::default() }
     }
 
-    /// Begins, ends or changes the fetching for partitions whose role has changed. Needs tokio's runtime.
+    /// Starts, stops or moves the fetching of partitions whose role has changed. Requires a tokio runtime.
     pub fn follow(&self, changed: &[Arc<Partition>]) {
         let fetchers = self.sources.config().replication.fetchers;
         let mut inner = self.inner.lock();
@@ -80,12 +75,12 @@ impl Fetchers {
         inner.remove_idle_fetchers();
     }
 
-    /// Ends all fetching.
+    /// Stops all fetchers.
     pub async fn close(&self) {
         let workers = std::mem::take(&mut self.inner.lock().workers);
         for worker in workers.into_values() {
             worker.task.abort();
-            // Cancelled is what it should be.
+            // The cancellation error is expected.
             let _ = worker.task.await;
         }
     }
@@ -112,7 +107,6 @@ impl Inner {
         }
     }
 
-    /// A fetcher without partitions ends.
     fn remove_idle_fetchers(&mut self) {
         self.workers.retain(|_, worker| {
             if worker.partitions == 0 {

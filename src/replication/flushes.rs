@@ -1,8 +1,8 @@
-//! The queue of partitions whose logs have to be synced soon.
+//! The queue of partitions that need a flush, served by the broker's flusher threads.
 //!
-//! A partition enters the queue when its log asks for a sync, at most once. The broker's flushing threads take it
-//! out. Appends continue during a sync; the next sync serves all that wait by then. The partition enters the queue
-//! for that one when the sync has ended: a thread that took it sooner could only wait, while other logs need one.
+//! A partition is queued at most once. Appends continue during a flush, and the next flush covers all of them. The
+//! partition is queued for that one only when the running flush ends, because a thread that took it earlier would just
+//! block while other logs wait.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -12,7 +12,7 @@ use parking_lot::{Condvar, Mutex};
 
 use super::partition::Partition;
 
-/// Whether a partition wants a sync, and whether one is on its way.
+/// Whether a flush is requested, and whether one is running.
 #[derive(Debug, Default)]
 pub(super) struct FlushState(AtomicU8);
 
@@ -20,17 +20,17 @@ impl FlushState {
     const WANTED: u8 = 1;
     const RUNNING: u8 = 2;
 
-    /// A sync is wanted; `true` where the partition has to enter the queue for it now.
+    /// Returns `true` if the caller must queue the partition.
     pub(super) fn request(&self) -> bool {
         self.0.fetch_or(Self::WANTED, Ordering::AcqRel) == 0
     }
 
-    /// A sync begins, which serves all who have asked so far.
+    /// Starts a flush, which covers all requests so far.
     pub(super) fn begin(&self) {
         self.0.swap(Self::RUNNING, Ordering::AcqRel);
     }
 
-    /// The sync has ended; `true` where somebody has asked meanwhile.
+    /// Returns `true` if another flush was requested in the meantime.
     pub(super) fn end(&self) -> bool {
         self.0.fetch_and(!Self::RUNNING, Ordering::AcqRel) & Self::WANTED != 0
     }
@@ -44,9 +44,9 @@ pub struct FlushQueue {
 
 #[derive(Debug, Default)]
 struct Queue {
-    /// A partition that is gone needs no flush.
+    /// Weak, because a deleted partition needs no flush.
     partitions: VecDeque<Weak<Partition>>,
-    /// Threads that wait for one.
+    /// The number of waiting threads.
     idle: usize,
     is_closed: bool,
 }
@@ -57,7 +57,7 @@ impl FlushQueue {
         self.filled.notify_one();
     }
 
-    /// The partition that has waited longest; blocks until there is one. `None` once the queue is closed and empty.
+    /// Blocks until a partition is queued, and returns the oldest. Returns `None` once the queue is closed and empty.
     #[must_use]
     pub fn next(&self) -> Option<Arc<Partition>> {
         let mut queue = self.queue.lock();
@@ -78,14 +78,14 @@ impl FlushQueue {
         }
     }
 
-    /// Whether more partitions wait than threads for them.
+    /// Whether more partitions are queued than threads are idle.
     #[must_use]
     pub fn is_behind(&self) -> bool {
         let queue = self.queue.lock();
         queue.partitions.len() > queue.idle
     }
 
-    /// Ends the waiting.
+    /// Wakes all waiting threads.
     pub fn close(&self) {
         self.queue.lock().is_closed = true;
         self.filled.notify_all();

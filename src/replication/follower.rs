@@ -1,7 +1,7 @@
-//! A partition that this broker follows: its position, and how it stores what the leader has sent.
+//! The follower side of a partition: its fetch position, and how it appends and truncates.
 //!
-//! It compares the leader's epoch under the lock, so that an answer that arrives after a change of roles does
-//! nothing. It stores whole batches with a valid CRC, at the end of the log only.
+//! The leader epoch is compared under the lock, so a response that arrives after a leader change is ignored. Only
+//! complete batches with a valid CRC are appended, and only at the end of the log.
 
 use klamm_record::BatchRef;
 use klamm_storage::{AppendError, EpochEnd, Log};
@@ -12,44 +12,40 @@ use super::leader::LogOffsets;
 use super::partition::{Partition, PartitionError};
 use super::role::{Following, PartitionState, Role};
 
-/// Where a follower stands: what it asks its leader for.
+/// What a follower requests from its leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Position {
     pub leader: BrokerId,
     pub leader_epoch: LeaderEpoch,
-    /// Where its log ends.
+    /// The follower's log end offset.
     pub fetch_offset: Offset,
     /// The epoch of its last record, or -1.
     pub last_fetched_epoch: LeaderEpoch,
-    /// Where its log starts.
     pub log_start_offset: Offset,
 }
 
-/// What a leader says with the records it sends.
+/// One partition of a fetch response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Sent<'a> {
-    /// The batches; the last one may be cut off.
+    /// The last batch may be partial.
     pub bytes: &'a [u8],
     pub high_watermark: Offset,
     pub log_start_offset: Offset,
 }
 
-/// What a follower has made of an answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Taken {
-    /// It is in the log.
     Done {
-        /// Bytes of batches.
         bytes: usize,
-        /// A flush is due before the leader may be told (`flush.messages`).
+        /// The log must be flushed before the next fetch (`flush.messages`).
         must_flush: bool,
     },
-    /// It was of another epoch, or came for another offset: nothing happened.
+    /// The response was for another epoch or offset, and nothing changed.
     Ignored,
 }
 
 impl Partition {
-    /// Whom this broker follows here, if it follows.
+    /// The current leader, if this broker is a follower.
     #[must_use]
     pub fn following(&self) -> Option<Following> {
         match &self.lock().role {
@@ -58,7 +54,7 @@ impl Partition {
         }
     }
 
-    /// Where the follower stands; `None` where this broker does not follow a leader here.
+    /// Returns `None` unless this broker follows a leader for this partition.
     #[must_use]
     pub fn position(&self) -> Option<Position> {
         let locked = self.lock();
@@ -75,10 +71,10 @@ impl Partition {
         })
     }
 
-    /// Appends what the leader of `requested` sent for it, and follows its high watermark and its log start.
+    /// Appends fetched records, and follows the leader's high watermark and log start offset.
     ///
     /// # Errors
-    /// A batch is corrupt or does not follow; what stood before it may be in the log.
+    /// A batch is corrupt or out of order. Earlier batches may have been appended.
     pub fn append_fetched(
         &self,
         requested: &Position,
@@ -92,7 +88,7 @@ impl Partition {
         let log = &mut locked.log;
         let before = log.high_watermark();
         let appended = append(log, sent.bytes, requested.leader_epoch, now_ms);
-        // What came before a batch that is refused counts, too.
+        // The batches before a rejected one were appended, so this applies after an error too.
         log.advance_high_watermark(sent.high_watermark);
         if sent.log_start_offset > log.log_start_offset() {
             log.delete_records_before(sent.log_start_offset.min(log.high_watermark()))?;
@@ -106,8 +102,7 @@ impl Partition {
         Ok(Taken::Done { bytes, must_flush })
     }
 
-    /// Cuts the log back to where it may agree with the leader's, which ends the epoch at `leaders`. Returns where
-    /// it ends now.
+    /// Truncates the log according to the diverging epoch from the leader, and returns the new log end offset.
     pub fn truncate_diverging(
         &self,
         requested: &Position,
@@ -124,7 +119,7 @@ impl Partition {
         Ok(Some(log.log_end_offset()))
     }
 
-    /// Goes on after the leader said that it has no such offset; `offsets` are those of its log.
+    /// Handles OFFSET_OUT_OF_RANGE, given the leader's offsets.
     pub fn resume_within(
         &self,
         requested: &Position,
@@ -152,7 +147,8 @@ impl Partition {
     }
 }
 
-/// Appends whole batches. A log that has nothing yet may have to begin in the middle of a batch: it begins with it.
+/// Appends complete batches. If the log is empty and starts inside the first batch, it is restarted at that batch's
+/// base offset.
 fn append(
     log: &mut Log,
     bytes: &[u8],
@@ -172,7 +168,7 @@ fn append(
     Ok((appended.size, appended.must_flush_to.is_some()))
 }
 
-/// Where the first batch begins, and where the one after it.
+/// The base offset of the first batch, and the offset after it.
 fn first_batch(bytes: &[u8]) -> Option<(Offset, Offset)> {
     let batch = BatchRef::first(bytes).ok()?;
     Some((batch.header.base_offset, batch.header.next_offset()))

@@ -1,5 +1,5 @@
-//! The follower's side of an incremental fetch session: the partitions that a request has to name, and those that
-//! its answer is about.
+//! The follower's side of an incremental fetch session (Kafka's `FetchSessionHandler`): builds requests, and matches
+//! responses to partitions.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -11,10 +11,9 @@ use klamm_types::{BrokerId, TopicPartition, Uuid};
 use super::follower::Position;
 use super::partition::Partition;
 
-/// From this version on topics are named by id.
+/// From this version on, topics are identified by id.
 const TOPIC_IDS_FROM: i16 = 13;
 
-/// A partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Key {
     pub topic_id: Uuid,
@@ -22,7 +21,7 @@ pub struct Key {
 }
 
 impl Key {
-    /// Which of `fetchers` to one leader is its own.
+    /// Which of a leader's fetchers owns the partition.
     #[must_use]
     pub fn slot(&self, fetchers: usize) -> usize {
         let topic =
@@ -31,51 +30,49 @@ impl Key {
     }
 }
 
-/// The key of a partition.
 #[must_use]
 pub fn key_of(partition: &Partition) -> Key {
     Key { topic_id: partition.topic_id(), partition: partition.id().partition }
 }
 
-/// What an answer is about.
 #[derive(Debug)]
 pub enum SessionResponse {
-    /// Each partition that it names, with what was asked of it last.
+    /// Each partition in the response, with its last requested position.
     Partitions(Vec<(Key, Position, PartitionData)>),
-    /// The leader does not know the session: everything is named anew.
+    /// The leader does not know the session, so the next request is a full fetch.
     SessionEnded,
-    /// The leader refuses the request as a whole.
+    /// A top-level error.
     Rejected(ErrorCode),
 }
 
 #[derive(Debug, Default)]
 pub struct Session {
     id: i32,
-    /// 0 asks for a new session.
+    /// 0 requests a new session.
     epoch: i32,
-    /// What the leader knows of each partition of the session.
+    /// The position that the leader has for each partition of the session.
     sent_positions: HashMap<Key, (Position, TopicPartition)>,
-    /// To be named in the next request: new, or moved.
+    /// New or changed partitions for the next request.
     moved: BTreeSet<Key>,
-    /// To be taken out with the next request.
+    /// Partitions to remove with the next request.
     gone: BTreeMap<Key, TopicPartition>,
 }
 
 impl Session {
-    /// The connection broke or the session was lost: all that is fetched is named anew.
+    /// Makes the next request a full fetch, after the connection or the session was lost.
     pub fn reset(&mut self) {
         self.moved.extend(self.sent_positions.drain().map(|(key, _)| key));
         self.gone.clear();
         (self.id, self.epoch) = (0, 0);
     }
 
-    /// A partition is to be fetched, from where it stands now.
+    /// Includes the partition's current position in the next request.
     pub fn touch(&mut self, key: Key) {
         self.moved.insert(key);
         self.gone.remove(&key);
     }
 
-    /// A partition is not to be fetched any more.
+    /// Removes a partition from the session.
     pub fn forget(&mut self, key: Key) {
         self.moved.remove(&key);
         if let Some((_, id)) = self.sent_positions.remove(&key) {
@@ -83,13 +80,12 @@ impl Session {
         }
     }
 
-    /// Whether there is nothing to fetch.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.sent_positions.is_empty()
     }
 
-    /// The next request. `position` says where a partition stands; one that does not follow `leader` is left out.
+    /// Builds the next request. Partitions whose `position` has another leader are omitted.
     pub fn request(
         &mut self,
         leader: BrokerId,
@@ -125,7 +121,7 @@ impl Session {
     fn forgotten(&mut self) -> Vec<ForgottenTopic> {
         let mut topics: BTreeMap<Uuid, ForgottenTopic> = BTreeMap::new();
         for (key, id) in std::mem::take(&mut self.gone) {
-            // One that came back meanwhile has just been named.
+            // It was added again, and this request already includes it.
             if self.sent_positions.contains_key(&key) {
                 continue;
             }
@@ -139,7 +135,6 @@ impl Session {
         topics.into_values().collect()
     }
 
-    /// Takes an answer apart.
     pub fn handle_response(&mut self, version: i16, response: FetchResponse) -> SessionResponse {
         match ErrorCode::from_wire(response.error_code) {
             ErrorCode::None => {}
@@ -173,7 +168,7 @@ impl Session {
             }
         }
         if response.session_id == 0 {
-            // The leader has no room for a session: everything is named every time.
+            // The leader's session cache is full, so every request is a full fetch.
             self.reset();
         } else {
             self.id = response.session_id;

@@ -1,59 +1,58 @@
-//! What the leader of a partition knows of its followers, and what it derives from that: the high watermark, and
-//! the in-sync replicas. Pure: offsets, time and the state of brokers are parameters.
+//! The leader's view of its followers, from which it advances the high watermark and shrinks or expands the ISR. There
+//! is no I/O here: offsets, time and broker states are parameters.
 //!
 //! ```text
-//! committed ISR      what the controller has decided last
-//! maximal ISR        with the replicas that the leader has proposed to add: what the high watermark waits for
+//! committed ISR      the last ISR that the controller committed
+//! maximal ISR        the committed ISR plus proposed additions; the high watermark waits for all of them
 //! ```
 //!
-//! The high watermark waits for a replica that is to be removed until the controller has removed it. It waits for a
-//! replica that is to be added from the proposal on. So no record counts as committed too early, whatever the
-//! controller decides (KIP-497). While fewer than `min.insync.replicas` are in sync, no record becomes committed
-//! (KIP-966): the replicas that left the ISR last then have every committed record.
+//! The high watermark waits for a replica until the controller has committed its removal, and from the moment that its
+//! addition is proposed. No record is therefore committed too early, whatever the controller decides (KIP-497). While
+//! the ISR is below `min.insync.replicas`, the high watermark does not advance (KIP-966), so the last replicas to leave
+//! the ISR have every committed record.
 
 use klamm_metadata::PartitionRegistration;
 use klamm_protocol::ErrorCode;
 use klamm_types::{LeaderEpoch, Offset};
 
-/// The offsets of the leader's log at one moment.
+/// A snapshot of the leader's log offsets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LogOffsets {
-    /// The log start offset.
     pub start: Offset,
     pub end: Offset,
-    /// How far it may count as held by the leader itself: the end, or what is flushed.
+    /// The leader's own limit for the high watermark: the log end offset, or the flushed offset.
     pub held: Offset,
     pub high_watermark: Offset,
 }
 
-/// What the metadata says of a broker.
+/// A broker's registration in the metadata.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Standing {
-    /// Its epoch: a later incarnation has a larger one.
+    /// Increases with each restart.
     pub epoch: i64,
-    /// It is neither fenced nor shutting down.
+    /// Neither fenced nor in controlled shutdown.
     pub is_active: bool,
 }
 
-/// Where the standing of a broker is looked up; `None` where it has not registered.
+/// Looks up a broker; `None` if it is not registered.
 pub type BrokerStates<'a> = &'a dyn Fn(i32) -> Option<Standing>;
 
-/// What a follower's fetch says of it.
+/// What a fetch request reports about the follower.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReplicaFetch {
     pub replica: i32,
-    /// Its broker's epoch, or -1.
+    /// The follower's broker epoch, or -1.
     pub broker_epoch: i64,
-    /// It has everything below.
+    /// The follower has all records below this offset.
     pub fetch_offset: Offset,
-    /// Its log start offset, or -1.
+    /// -1 if unknown.
     pub log_start_offset: Offset,
 }
 
-/// The time and the limits that a decision depends on.
+/// The time and the settings for an ISR decision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Terms {
-    /// Now, on a clock that does not go back.
+    /// From a monotonic clock.
     pub now_ms: i64,
     /// `replica.lag.time.max.ms`
     pub lag_max_ms: i64,
@@ -61,60 +60,56 @@ pub struct Terms {
     pub insync_min: usize,
 }
 
-/// Why a fetch is not taken for a follower's.
+/// Why a follower's fetch is rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FollowerFetchError {
-    /// It holds no replica of the partition, as far as the leader knows.
+    /// The broker is not a replica of the partition, as far as the leader knows.
     NoReplica,
-    /// Its broker has been started again since.
+    /// The broker has restarted since it sent the fetch.
     StaleBrokerEpoch,
 }
 
-/// An ISR that the controller is asked for.
+/// An ISR change for an AlterPartition request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Proposal {
-    /// The leader's epoch.
     pub leader_epoch: LeaderEpoch,
-    /// The registration that it was thought of on.
+    /// The partition epoch that the proposal is based on.
     pub partition_epoch: i32,
-    /// The replicas with the epochs of their brokers, -1 where it is not known.
+    /// The replicas with their broker epochs, or -1 if unknown.
     pub isr: Vec<(i32, i64)>,
 }
 
-/// What the controller has made of a proposal.
+/// The ISR in a successful AlterPartition response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Granted {
-    /// The leader's epoch.
     pub leader_epoch: LeaderEpoch,
-    /// The epoch of the registration.
     pub partition_epoch: i32,
-    /// The replicas in sync.
     pub isr: Vec<i32>,
 }
 
-/// What is to be done after an answer of the controller.
+/// What to do after an AlterPartition response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum After {
     Settled,
-    /// The proposal is to be sent again.
+    /// Send the proposal again.
     Again,
-    /// The metadata will say what holds.
+    /// Keep the proposal pending until a metadata update resolves it.
     Awaited,
 }
 
-/// One follower.
 #[derive(Debug, Clone)]
 struct FollowerState {
     id: i32,
-    /// What it has said in this leader's epoch; -1 before.
+    /// The offsets that it reported in this leader epoch; -1 before its first fetch.
     end: Offset,
     start: Offset,
-    /// When it had everything that was there.
+    /// When it was last caught up.
     caught_up_ms: Option<i64>,
-    /// Its last fetch, and where the log ended then: who has come so far was caught up at that moment.
+    /// The time of its last fetch, and the leader's log end offset then. A follower that reaches that offset was caught
+    /// up as of that time.
     fetched_ms: i64,
     fetched_leader_end: Offset,
-    /// The incarnation that said so.
+    /// The broker epoch in its last fetch.
     broker_epoch: Option<i64>,
 }
 
@@ -136,7 +131,7 @@ impl FollowerState {
         self.end == leader_end || self.caught_up_ms.is_some_and(is_recent)
     }
 
-    /// Whether the incarnation that fetched is the one the metadata knows, and may be in sync (KIP-903).
+    /// Whether it may join the ISR: its broker is active, and has the epoch that it fetched with (KIP-903).
     fn is_eligible(&self, broker_states: BrokerStates<'_>) -> bool {
         let Some(broker_state) = broker_states(self.id) else { return false };
         let is_same = self.broker_epoch.is_some_and(|epoch| epoch == -1 || epoch == broker_state.epoch);
@@ -144,11 +139,11 @@ impl FollowerState {
     }
 }
 
-/// An ISR that the controller is to be asked for.
+/// A proposed ISR that the controller has not committed yet.
 #[derive(Debug, Clone)]
 struct Pending {
     isr: Vec<i32>,
-    /// Who comes in, and the incarnation that has caught up: one that was started since then may have lost everything.
+    /// The replica to add, and the broker epoch in which it caught up. After a restart it may have lost its data.
     added_replica: Option<(i32, Option<i64>)>,
 }
 
@@ -157,7 +152,7 @@ pub struct Leader {
     node: i32,
     epoch: LeaderEpoch,
     partition_epoch: i32,
-    /// Where the log ended when this leader took office.
+    /// The log end offset when this leader epoch started.
     epoch_start: Offset,
     isr: Vec<i32>,
     pending: Option<Pending>,
@@ -165,7 +160,7 @@ pub struct Leader {
 }
 
 impl Leader {
-    /// `node` takes office as `registration` says, its log ending at `epoch_start`.
+    /// Makes `node` the leader, with `epoch_start` as its log end offset.
     #[must_use]
     pub fn new(node: i32, registration: &PartitionRegistration, epoch_start: Offset, now_ms: i64) -> Self {
         let mut leader = Self {
@@ -181,7 +176,7 @@ impl Leader {
         leader
     }
 
-    /// Follows a later registration of the same leader epoch; an older one changes nothing.
+    /// Applies a newer partition epoch within the same leader epoch. An older one is ignored.
     pub fn follow(&mut self, registration: &PartitionRegistration, now_ms: i64) {
         if registration.partition_epoch > self.partition_epoch {
             self.partition_epoch = registration.partition_epoch;
@@ -202,48 +197,46 @@ impl Leader {
             .collect();
     }
 
-    /// The epoch it leads in.
     #[must_use]
     pub fn epoch(&self) -> LeaderEpoch {
         self.epoch
     }
 
-    /// The epoch of the registration it knows.
     #[must_use]
     pub fn partition_epoch(&self) -> i32 {
         self.partition_epoch
     }
 
-    /// Where its log ended when it took office.
+    /// The log end offset when this leader epoch started.
     #[must_use]
     pub fn epoch_start(&self) -> Offset {
         self.epoch_start
     }
 
-    /// Whether nobody else holds a replica.
+    /// Whether the partition has no other replica.
     #[must_use]
     pub fn is_alone(&self) -> bool {
         self.followers.is_empty()
     }
 
-    /// The replicas in sync, as the controller has decided.
+    /// The committed ISR.
     #[must_use]
     pub fn isr(&self) -> &[i32] {
         &self.isr
     }
 
-    /// How many replicas must be in sync, of those there are.
+    /// `min.insync.replicas`, capped at the replication factor.
     fn insync_min(&self, isr_params: &Terms) -> usize {
         isr_params.insync_min.min(self.followers.len() + 1)
     }
 
-    /// Whether so few replicas are in sync that acks=all is refused.
+    /// Whether acks=all must be rejected with NOT_ENOUGH_REPLICAS.
     #[must_use]
     pub fn is_under_min_isr(&self, isr_params: &Terms) -> bool {
         self.isr.len() < self.insync_min(isr_params)
     }
 
-    /// Whether what is committed may be acknowledged as such: enough replicas have it now.
+    /// Whether the maximal ISR is large enough to acknowledge committed records.
     #[must_use]
     pub fn may_acknowledge(&self, isr_params: &Terms) -> bool {
         let joining =
@@ -251,10 +244,7 @@ impl Leader {
         self.isr.len() + joining >= self.insync_min(isr_params)
     }
 
-    /// Records a follower's fetch: it has everything below the offset that it asks for.
-    ///
-    /// # Errors
-    /// [`FollowerFetchError`]: then it counts for nothing.
+    /// Records that a follower has everything below its fetch offset. A rejected fetch changes nothing.
     pub fn note_fetch(
         &mut self,
         fetch: &ReplicaFetch,
@@ -285,7 +275,7 @@ impl Leader {
         Ok(())
     }
 
-    /// Up to where everything is committed now; never less than before.
+    /// Computes the high watermark, which never decreases.
     #[must_use]
     pub fn high_watermark(
         &self,
@@ -298,8 +288,8 @@ impl Leader {
         }
         let mut lowest = offsets.held;
         for follower in self.followers.iter().filter(|follower| follower.end < offsets.held) {
-            // One that has caught up and is about to come in is waited for: else it would run after the high
-            // watermark for ever.
+            // Also wait for a caught-up replica that is about to join the ISR. Otherwise it might never reach the high
+            // watermark.
             let is_awaited = self.is_in_maximal_isr(follower.id)
                 || (follower.is_caught_up(offsets.end, isr_params) && follower.is_eligible(broker_states));
             if is_awaited {
@@ -313,7 +303,7 @@ impl Leader {
         self.isr.contains(&id) || self.pending.as_ref().is_some_and(|pending| pending.isr.contains(&id))
     }
 
-    /// The lowest log start of all replicas that live: what DeleteRecords answers. `None` where one has not said.
+    /// The lowest log start offset of all live replicas, for DeleteRecords; `None` if one has not reported it.
     #[must_use]
     pub fn low_watermark(&self, offsets: &LogOffsets, broker_states: BrokerStates<'_>) -> Option<Offset> {
         let alive = self.followers.iter().filter(|it| broker_states(it.id).is_some_and(|it| it.is_active));
@@ -321,7 +311,7 @@ impl Leader {
         (lowest.0 >= 0).then_some(lowest)
     }
 
-    /// Followers that may serve a consumer at `fetch_offset`: in sync, and with that record.
+    /// The followers that can serve a consumer at `fetch_offset`: in the ISR, and with that offset in their log.
     pub fn readable_replicas(&self, fetch_offset: Offset) -> impl Iterator<Item = (i32, Offset, i64)> + '_ {
         self.followers
             .iter()
@@ -334,8 +324,8 @@ impl Leader {
             .map(|it| (it.id, it.end, it.caught_up_ms.unwrap_or(i64::MIN)))
     }
 
-    /// Whether a follower that has just fetched should be in sync, is not, and nothing else is being asked for:
-    /// then it is proposed.
+    /// Proposes to expand the ISR by a follower that has caught up, unless a proposal is pending. Returns whether it
+    /// did.
     pub fn propose_expansion(
         &mut self,
         replica: i32,
@@ -358,7 +348,8 @@ impl Leader {
         true
     }
 
-    /// Looks for replicas that have been behind for too long, and proposes an ISR without them.
+    /// Proposes to shrink the ISR by the replicas that have lagged for more than `replica.lag.time.max.ms`. Returns
+    /// whether it did.
     pub fn propose_shrink(&mut self, offsets: &LogOffsets, isr_params: &Terms) -> bool {
         if self.pending.is_some() {
             return false;
@@ -375,7 +366,7 @@ impl Leader {
         is_smaller
     }
 
-    /// What the controller is to be asked, where there is something.
+    /// The pending ISR change, if any.
     #[must_use]
     pub fn proposal(&self, broker_states: BrokerStates<'_>) -> Option<Proposal> {
         let pending = self.pending.as_ref()?;
@@ -394,7 +385,7 @@ impl Leader {
         })
     }
 
-    /// Takes over what the controller made of a proposal. An answer to an older one changes nothing.
+    /// Applies the committed ISR. A response to an older proposal is ignored.
     pub fn granted(&mut self, granted: Granted) -> After {
         if granted.leader_epoch != self.epoch || granted.partition_epoch < self.partition_epoch {
             return After::Awaited;
@@ -405,18 +396,18 @@ impl Leader {
         After::Settled
     }
 
-    /// The controller did not grant what was thought of on `partition_epoch`.
+    /// Handles the rejection of a proposal based on `partition_epoch`.
     pub fn refused(&mut self, partition_epoch: i32, code: ErrorCode) -> After {
         if partition_epoch != self.partition_epoch || self.pending.is_none() {
             return After::Settled;
         }
         match code {
-            // The controller knows of a broker what this one does not yet: thought of anew with the next fetch.
+            // The controller has newer information about a broker. The next fetch may propose again.
             ErrorCode::IneligibleReplica | ErrorCode::OperationNotAttempted => {
                 self.pending = None;
                 After::Settled
             }
-            // Something later holds already: the image brings it, and until then the larger set is waited for.
+            // The partition state has changed. Until the metadata update arrives, keep waiting for the maximal ISR.
             ErrorCode::FencedLeaderEpoch
             | ErrorCode::InvalidUpdateVersion
             | ErrorCode::NewLeaderElected

@@ -1,8 +1,8 @@
-//! A partition's role around its log: leader or follower, leader epoch, who is in sync, high watermark, who waits for
-//! it to move, and the fetch sessions of those who read it.
+//! Partition replication: leader and follower roles, leader epochs, the ISR, the high watermark, replica fetchers,
+//! fetch sessions and delayed operations.
 //!
-//! `log_start_offset <= last_stable_offset <= high_watermark <= log_end_offset`, in every answer: all of an
-//! answer's offsets are read under one lock. Nobody is shown records at or above the high watermark.
+//! Every response satisfies `log_start_offset <= last_stable_offset <= high_watermark <= log_end_offset`, because all
+//! of its offsets are read under one lock. Consumers never see records at or above the high watermark.
 
 pub mod divergence;
 pub mod fetch_session;

@@ -1,7 +1,8 @@
-//! The partitions of this broker: what the image says there should be, made, led and deleted.
+//! The partitions hosted by this broker (Kafka's `ReplicaManager`). Applies metadata images: creates and deletes logs,
+//! and makes replicas leaders or followers.
 //!
-//! [`Partitions::apply`] is called with one image after the other, by one caller; lookups go on meanwhile. A
-//! partition is in the map when its log is open, and gone from it before its folder is renamed.
+//! A single caller passes images to [`Partitions::apply`] in order, while lookups continue. A partition is added to the
+//! map once its log is open, and removed before its directory is renamed.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::path::Path;
@@ -32,7 +33,6 @@ struct Map {
     by_id: HashMap<Uuid, Arc<Topic>>,
 }
 
-/// All partitions of this broker.
 pub struct Partitions {
     node: BrokerId,
     surroundings: Arc<Surroundings>,
@@ -41,22 +41,21 @@ pub struct Partitions {
     map: RwLock<Map>,
     applied: watch::Sender<Offset>,
     last: Mutex<Option<Applied>>,
-    /// Held while checkpoints are written, and taken before any partition's lock.
+    /// Held while checkpoints are written. Taken before any partition's lock.
     checkpointing: Mutex<()>,
-    /// Whether a topic has ever asked for `flush.ms`.
+    /// Whether any topic has ever set `flush.ms`.
     flushes_by_time: watch::Sender<bool>,
-    /// Whether a topic was ever compacted.
+    /// Whether any topic has ever been compacted.
     compacts: AtomicBool,
-    /// Replicas that lie elsewhere than the image says.
+    /// Replicas in a different log directory than the image assigns.
     misplaced: Mutex<Vec<ReplicaDirectory>>,
     /// Partitions whose role has changed.
     changed: Mutex<Vec<Arc<Partition>>>,
 }
 
-/// The settings in force of each topic, resolved once for all of its partitions.
+/// The effective configuration of each topic, resolved once for all of its partitions.
 type Settings = HashMap<Uuid, Arc<TopicConfig>>;
 
-/// What was applied last.
 struct Applied {
     image: Arc<Image>,
     config: Arc<BrokerConfig>,
@@ -69,8 +68,8 @@ impl std::fmt::Debug for Partitions {
 }
 
 impl Partitions {
-    /// Opens the logs that are on the disk, on `threads` threads, and makes those that `image` has besides.
-    /// A folder that no topic of the image owns is renamed to `…-stray`.
+    /// Opens the logs on disk on `threads` threads, and creates the others that `image` assigns. A directory that
+    /// belongs to no topic in the image is renamed to `…-stray`.
     pub fn open(
         node: BrokerId,
         directories: Arc<LogDirectories>,
@@ -117,12 +116,12 @@ impl Partitions {
         Ok(partitions)
     }
 
-    /// Goes on with a move between directories that a stop has interrupted.
+    /// Resumes a move between log directories that a shutdown interrupted.
     fn resume_move(&self, config: &BrokerConfig, planned: PlannedLog) {
         let id = planned.partition().clone();
         let topic = self.topic(id.topic.as_str());
         let Some(partition) = topic.as_ref().and_then(|topic| topic.partition(id.partition)) else {
-            // Where the current log is offline this is the better half of it: it stays.
+            // If the current log is offline, the future log may be the only usable copy, so keep it.
             if !topic.is_some_and(|topic| topic.is_offline(id.partition)) {
                 match planned.put_away_as_stray(random::id()) {
                     Ok(path) => {
@@ -151,15 +150,13 @@ impl Partitions {
         }
     }
 
-    /// Removes a log that nobody asks any more: one that a partition has left, or did not reach.
+    /// Deletes a log that is no longer served: the old log after a move, or the future log of a canceled one.
     pub fn remove_log(&self, log: &mut Log) -> Result<(), StorageError> {
         self.directories.delete_log(log, random::id(), self.clock.now_ms())
     }
 
-    /// Begins to move a partition's log into `directory`; another move of it is given up.
-    ///
-    /// # Errors
-    /// The disk failed, or the topic's name is too long for it.
+    /// Starts moving a partition's log to `directory`, and cancels any other move of it. Fails on an I/O error, or if
+    /// the topic name is too long for a future log.
     pub fn begin_move(
         &self,
         partition: &Partition,
@@ -176,13 +173,11 @@ impl Partitions {
         }
     }
 
-    /// The topic of this name.
     #[must_use]
     pub fn topic(&self, name: &str) -> Option<Arc<Topic>> {
         self.map.read().by_name.get(name).cloned()
     }
 
-    /// The topic of this id.
     #[must_use]
     pub fn topic_by_id(&self, id: Uuid) -> Option<Arc<Topic>> {
         self.map.read().by_id.get(&id).cloned()
@@ -199,8 +194,8 @@ impl Partitions {
             .collect()
     }
 
-    /// The same, and what passed through replicas that are gone, both of one moment: no count is missed, and none is there
-    /// twice.
+    /// All open partitions and the traffic counts of removed replicas, as one snapshot, so that no count is missed or
+    /// doubled.
     #[must_use]
     pub fn all_and_departed(&self) -> (Vec<Arc<Partition>>, RemovedCounts) {
         let map = self.map.read();
@@ -212,51 +207,49 @@ impl Partitions {
         (all, self.surroundings.removed_traffic().counts())
     }
 
-    /// Whether any log is to be flushed by the clock.
+    /// Whether any log needs `flush.ms` checks.
     #[must_use]
     pub fn flushes_by_time(&self) -> bool {
         *self.flushes_by_time.borrow()
     }
 
-    /// Resolves once there is such a log.
+    /// Resolves once a log needs `flush.ms` checks.
     pub async fn flushed_by_time(&self) {
         // The sender lives in `self`.
         let _ = self.flushes_by_time.subscribe().wait_for(|flushes| *flushes).await;
     }
 
-    /// Whether any log may have to be compacted.
+    /// Whether any log may need compaction.
     #[must_use]
     pub fn compacts(&self) -> bool {
         self.compacts.load(Ordering::Relaxed)
     }
 
-    /// The replicas that were found or made elsewhere than the image says, since this was last asked: the
-    /// controller is to be told.
+    /// The replicas found or created outside their assigned log directory since the last call, for
+    /// AssignReplicasToDirs.
     #[must_use]
     pub fn take_misplaced(&self) -> Vec<ReplicaDirectory> {
         std::mem::take(&mut *self.misplaced.lock())
     }
 
-    /// The partitions whose role has changed since this was last asked: whoever fetches for them begins or ends.
+    /// The partitions whose role has changed since the last call, so that their fetchers can be started or stopped.
     #[must_use]
     pub fn take_changed(&self) -> Vec<Arc<Partition>> {
         std::mem::take(&mut *self.changed.lock())
     }
 
-    /// What all partitions look at.
     #[must_use]
     pub fn surroundings(&self) -> &Arc<Surroundings> {
         &self.surroundings
     }
 
-    /// Gives a partition its role.
     fn assume(&self, partition: &Arc<Partition>, registration: &PartitionRegistration) {
         if partition.assume(registration) {
             self.changed.lock().push(Arc::clone(partition));
         }
     }
 
-    /// Holds a log, with the role that the image gives.
+    /// Wraps a log in a partition with the role from the image.
     fn add_partition(
         &self,
         id: &TopicPartition,
@@ -271,7 +264,7 @@ impl Partitions {
         partition
     }
 
-    /// Notes where the log of a replica lies, if that is not where the image has it.
+    /// Records a replica's log directory if it differs from the assignment.
     fn note_directory(&self, topic: &TopicImage, index: i32, registered: &PartitionRegistration, log: &Log) {
         let Some(directory) = self.directories.of(log).and_then(|directory| directory.id()) else { return };
         if registered.directory_of(self.node.0) != directory {
@@ -280,13 +273,13 @@ impl Partitions {
         }
     }
 
-    /// The end offset of the image that was applied last; changes when the next one was.
+    /// Watches the end offset of the last applied image.
     #[must_use]
     pub fn applied(&self) -> watch::Receiver<Offset> {
         self.applied.subscribe()
     }
 
-    /// Makes, changes and deletes what differs from the image before.
+    /// Applies the differences from the previous image.
     pub fn apply(&self, image: Arc<Image>, config: Arc<BrokerConfig>) {
         self.surroundings.follow(&image, &config);
         let Some(before) = self.last.lock().take() else { return self.finish(image, config) };
@@ -318,7 +311,7 @@ impl Partitions {
         self.applied.send_replace(end);
     }
 
-    /// Marks the partitions of failed directories offline. Returns how many directories still work.
+    /// Marks the partitions of failed directories offline, and returns the number of directories still online.
     pub fn drop_failed_directories(&self) -> usize {
         let failed: Vec<&Path> = self
             .directories
@@ -338,8 +331,8 @@ impl Partitions {
         self.directories.log_dirs().count() - failed.len()
     }
 
-    /// Closes every log so that the next start reads none of them, on `threads` threads; returns what the
-    /// checkpoints are to say. Logs that cannot be closed leave their directory unclean.
+    /// Closes all logs for a clean shutdown on `threads` threads, and returns their checkpoint entries. A log that
+    /// fails to close leaves its directory unclean.
     #[must_use]
     pub fn close(&self, threads: usize) -> Vec<LogPoint> {
         let points = Mutex::new(Vec::new());
@@ -361,14 +354,14 @@ impl Partitions {
         points.into_inner()
     }
 
-    /// What the checkpoints say of the logs now.
+    /// The current checkpoint entries of all logs.
     #[must_use]
     pub fn points(&self) -> Vec<LogPoint> {
         self.with_points(None, |points| points)
     }
 
-    /// Runs `write` with what the checkpoints say of all logs `but` one. Nobody else writes them meanwhile: an
-    /// older checkpoint must not take the place of a newer one.
+    /// Calls `write` with the checkpoint entries of all logs except `but`. Calls are serialized, so that an older
+    /// checkpoint cannot replace a newer one.
     pub fn with_points<T>(&self, but: Option<&Partition>, write: impl FnOnce(Vec<LogPoint>) -> T) -> T {
         let _alone = self.checkpointing.lock();
         let mut points = Vec::new();
@@ -414,7 +407,7 @@ impl Partitions {
         found.into_inner()
     }
 
-    /// Opens a log that lies on the disk; `None` where it is nobody's.
+    /// Opens a log on disk; `None` if it is not assigned to this broker.
     fn open_one(
         &self,
         image: &Image,
@@ -426,8 +419,8 @@ impl Partitions {
         let id = planned.partition().clone();
         let owner = match planned.topic_id() {
             Ok(Some(topic_id)) => image.topic_by_id(topic_id).filter(|topic| topic.name == id.topic),
-            // The id is on the disk before a batch is: a log with batches and without an id is another topic's,
-            // deleted and back after a power cut.
+            // The topic id is durable before any batch is. A log with batches but no id belongs to a deleted topic, and
+            // was restored by a power failure.
             Ok(None) if planned.is_untouched().unwrap_or(true) => image.topic(id.topic.as_str()),
             Ok(None) => None,
             Err(error) => {
@@ -470,7 +463,8 @@ impl Partitions {
         })
     }
 
-    /// A topic at the start: opened logs, and new ones where none can be lost by making them.
+    /// Builds a topic at startup from the opened logs. A missing log is created unless it may exist in an offline
+    /// directory.
     fn load_topic(
         &self,
         config: &BrokerConfig,
@@ -489,8 +483,8 @@ impl Partitions {
         })
     }
 
-    /// Whether the log may lie in a directory that is offline now: then no new one is made. Where every directory
-    /// works and another broker leads, the one that is missing was wiped, and what it held is fetched anew.
+    /// Whether the log may be in an offline directory, in which case it must not be recreated. If all directories are
+    /// online and another broker leads, the assigned directory was wiped, and the records are fetched again.
     fn may_be_in_offline_dir(&self, registration: &PartitionRegistration) -> bool {
         let directory = registration.directory_of(self.node.0);
         if directory.is_reserved() {
@@ -502,7 +496,7 @@ impl Partitions {
         !is_known && !is_wiped
     }
 
-    /// A topic that is new or has changed.
+    /// Applies a new or changed topic.
     fn follow(&self, image: &Image, config: &BrokerConfig, topic: &TopicImage) {
         let current = self.topic_by_id(topic.id);
         let settings = Arc::new(self.settings_of(image, config, &topic.name));
@@ -532,7 +526,7 @@ impl Partitions {
             })
             .collect();
         self.put_without(next, &gone);
-        // Their replicas belong elsewhere now.
+        // These replicas were reassigned to other brokers.
         if !gone.is_empty() {
             gone.iter().for_each(|partition| self.discard(partition));
             self.directories.sync_names();
@@ -581,7 +575,7 @@ impl Partitions {
         self.put_without(topic, &[]);
     }
 
-    /// Puts a topic into the map that has lost the partitions `gone`.
+    /// Stores a topic that no longer has the partitions in `gone`.
     fn put_without(&self, topic: Topic, gone: &[Arc<Partition>]) {
         let topic = Arc::new(topic);
         let mut map = self.map.write();
@@ -598,7 +592,7 @@ impl Partitions {
         }
     }
 
-    /// A topic's settings in force.
+    /// A topic's effective configuration.
     fn settings_of(&self, image: &Image, config: &BrokerConfig, name: &TopicName) -> TopicConfig {
         let overrides = image.configs(&ConfigResource::topic(name.as_str()));
         let settings = match overrides.is_empty() {
@@ -617,7 +611,7 @@ impl Partitions {
     fn delete(&self, topic: &TopicImage) {
         let mut map = self.map.write();
         let removed = map.by_id.remove(&topic.id);
-        // A new topic of that name may be there already.
+        // A new topic may already have this name.
         if map.by_name.get(topic.name.as_str()).is_some_and(|current| current.id == topic.id) {
             map.by_name.remove(topic.name.as_str());
         }
@@ -630,7 +624,7 @@ impl Partitions {
         self.directories.sync_names();
     }
 
-    /// Removes a replica that is not in the map any more.
+    /// Deletes a replica that was removed from the map.
     fn discard(&self, partition: &Arc<Partition>) {
         partition.set_deleted();
         self.changed.lock().push(Arc::clone(partition));
@@ -643,7 +637,7 @@ impl Partitions {
     }
 }
 
-/// Says which of a topic's settings cannot be read, but for those that were there before.
+/// Warns about a topic's invalid configs, except those that `before` already had.
 fn warn_of_ignored_configs(before: Option<&Image>, image: &Image, topic: &TopicName) {
     let own = |image: &Image| image.configs(&ConfigResource::topic(topic.as_str()));
     let known = before.map(own).unwrap_or_default();

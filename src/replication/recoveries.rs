@@ -1,4 +1,4 @@
-//! A summary of recoveries after an unclean stop, for one line in the log.
+//! Summarizes the recovery after an unclean shutdown, in one log line per log directory.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use klamm_storage::Recovered;
 use klamm_types::ByteSize;
 
-/// The sums of one log directory.
+/// The totals of one log directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct Recovery {
     logs: u64,
@@ -38,12 +38,10 @@ fn of(count: u64, noun: &str) -> String {
     if count == 1 { format!("{count} {noun}") } else { format!("{count} {noun}s") }
 }
 
-/// The sums of all of them.
 #[derive(Debug, Default)]
 pub(super) struct Recoveries(BTreeMap<PathBuf, Recovery>);
 
 impl Recoveries {
-    /// Adds what one log's opening did.
     pub(super) fn note(&mut self, directory: &Path, recovered: &Recovered) {
         let sum = self.0.entry(directory.to_owned()).or_default();
         sum.logs += 1;

@@ -1,7 +1,7 @@
-//! Moves a partition's log to another log directory while it is written (AlterReplicaLogDirs).
+//! Moves a partition's log to another log directory while it stays writable (AlterReplicaLogDirs).
 //!
-//! A future log is filled from the current one piece by piece. The last piece is copied under the partition's
-//! locks, and then the future log replaces the current one. Order of locks: `flushing`, `future`, `log`.
+//! The future log is filled from the current log in chunks. The last chunk is copied under the partition's locks, and
+//! then the future log replaces the current one. The lock order is `flushing`, `future`, `log`.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -11,69 +11,59 @@ use klamm_types::Offset;
 
 use super::partition::Partition;
 
-/// What one step of copying did.
+/// The result of copying one chunk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Copied {
-    /// Bytes of batches.
     pub bytes: usize,
-    /// Offsets that the future log still lacks.
+    /// The future log's lag in offsets.
     pub lag: i64,
 }
 
-/// Where a partition's log is, as DescribeLogDirs tells of it. All of it is of one moment.
+/// A snapshot of a replica's current and future log, for DescribeLogDirs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Places {
-    /// In which log directory.
     pub directory: Arc<PathBuf>,
-    /// Bytes of its segments.
     pub size_bytes: u64,
-    /// What it is being copied to.
     pub future: Option<FutureLog>,
 }
 
-/// The future log, as DescribeLogDirs tells of it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FutureLog {
-    /// In which log directory.
     pub directory: Arc<PathBuf>,
-    /// Bytes of its segments.
     pub size_bytes: u64,
-    /// Offsets that it lacks.
+    /// The lag behind the current log, in offsets.
     pub lag: i64,
 }
 
-/// How much is copied at a time under the partition's locks.
+/// The chunk size under the partition's locks.
 const LAST_PIECE_BYTES: usize = 1 << 20;
 
 impl Partition {
-    /// Has `future` filled from now on. One that was there is returned: it is of no use any more.
+    /// Starts filling `future`. Returns the previous future log, which the caller deletes.
     ///
-    /// Nothing is cleaned until the move has ended: a record that was copied early and goes later, and its tombstone
-    /// that goes before it is copied, would come back in the future log.
+    /// Compaction is suspended until the move ends. Otherwise a record could be copied, and then both it and its
+    /// tombstone be removed before the tombstone is copied, which would resurrect the record in the future log.
     pub fn begin_move(&self, future: Log) -> Option<Box<Log>> {
         let mut slot = self.future.lock();
         self.lock().log.abort_cleaning();
         slot.replace(Box::new(future))
     }
 
-    /// Whether the log is on its way to another directory.
     #[must_use]
     pub fn is_moving(&self) -> bool {
         self.future.lock().is_some()
     }
 
-    /// Gives a move up: the future log, where there was one.
+    /// Cancels a move, and returns its future log.
     pub fn cancel_move(&self) -> Option<Box<Log>> {
         self.future.lock().take()
     }
 
-    /// The directory that the log is on its way to.
     #[must_use]
     pub fn future_directory(&self) -> Option<Arc<PathBuf>> {
         self.future.lock().as_ref().map(|future| future.directory())
     }
 
-    /// Where the log is, and how far it is on its way to another directory.
     #[must_use]
     pub fn places(&self) -> Places {
         let future = self.future.lock();
@@ -87,16 +77,14 @@ impl Partition {
         Places { directory: locked.log.directory(), size_bytes: locked.log.size_bytes(), future }
     }
 
-    /// What the checkpoints of its directory say of the future log.
+    /// The checkpoint entries of the future log.
     #[must_use]
     pub fn future_checkpoint(&self) -> Option<LogPoint> {
         self.future.lock().as_ref().map(|future| future.point())
     }
 
-    /// Copies about `max_bytes` into the future log; `None` where nothing is to be moved any more.
-    ///
-    /// # Errors
-    /// One of the two disks failed, or a batch is damaged.
+    /// Copies about `max_bytes` to the future log; `None` if the move has ended. Fails on an I/O error in either
+    /// directory, or on a corrupt batch.
     pub fn copy_to_future(&self, max_bytes: usize, now_ms: i64) -> Result<Option<Copied>, StorageError> {
         let mut future = self.future.lock();
         let Some(future) = future.as_mut().filter(|_| self.check_online().is_ok()) else { return Ok(None) };
@@ -106,7 +94,7 @@ impl Partition {
         Ok(Some(Copied { bytes, lag }))
     }
 
-    /// Syncs what has been copied, so that little is left for the moment in which the logs change places.
+    /// Flushes the future log, so that little is left to sync during the swap.
     pub fn flush_future(&self) -> Result<(), StorageError> {
         match &mut *self.future.lock() {
             Some(future) => {
@@ -117,11 +105,10 @@ impl Partition {
         }
     }
 
-    /// Copies the rest and lets the two logs change places; returns the one that is to be deleted. `settle` is
-    /// called when the future log is complete and before it counts, with what checkpoints are to say of it.
+    /// Copies the rest, swaps the two logs, and returns the one to delete. `settle` receives the future log's
+    /// checkpoint entries after it has caught up and before it takes effect.
     ///
-    /// # Errors
-    /// The disk failed. The partition's log is the one that it was, unless a start finds both.
+    /// After an I/O error the partition keeps its current log, but the next startup may find both.
     pub fn finish_move(
         &self,
         now_ms: i64,
@@ -147,7 +134,7 @@ impl Partition {
         Ok(Some(before))
     }
 
-    /// New settings hold for the future log, too.
+    /// Applies new settings to the future log.
     pub(super) fn set_future_options(&self, options: LogOptions) {
         if let Some(future) = &mut *self.future.lock() {
             future.set_options(options);

@@ -1,5 +1,4 @@
-//! A partition that this broker leads, as its followers and the controller see it: their fetches, who is in sync,
-//! and what is proposed of it.
+//! The leader side of a partition: serves follower fetches, and shrinks and expands the ISR through AlterPartition.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -15,28 +14,28 @@ use super::partition::read::read_log;
 use super::partition::{Durability, Partition, PartitionError, ReadOutcome, ReadSpec};
 use super::role::{PartitionState, Role, offsets_of};
 
-/// Whoever decides on ISRs: the active controller, here or elsewhere.
+/// Sends AlterPartition requests to the active controller, local or remote.
 pub trait AlterPartitions: Send + Sync {
-    /// Decides on the request; an answer comes always, with an error where nobody could be asked.
+    /// Always returns a response, with an error code if no controller is reachable.
     fn alter_partition(
         &self,
         request: AlterPartitionRequest,
     ) -> Pin<Box<dyn Future<Output = AlterPartitionResponse> + Send + '_>>;
 }
 
-/// A follower that may serve a consumer.
+/// A follower that can serve a consumer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReadableReplica {
     pub node: i32,
-    /// Where its log ended when it fetched last.
+    /// As of its last fetch.
     pub log_end_offset: Offset,
-    /// When it had everything, on a clock that does not go back.
+    /// When it was last caught up, on a monotonic clock.
     pub caught_up_ms: i64,
 }
 
 impl Partition {
-    /// Reads for a follower, up to the end of the log. With `count`, its fetch counts as what it says: that it has
-    /// everything below its offset. `true` beside the outcome where the controller is to be asked for a new ISR.
+    /// Reads for a follower, up to the log end offset. With `count`, also records that the follower has everything
+    /// below its fetch offset. The flag in the result is `true` if an ISR expansion must be sent to the controller.
     pub fn read_for_replica(
         &self,
         spec: &ReadSpec,
@@ -78,10 +77,7 @@ impl Partition {
         Ok((outcome, proposes))
     }
 
-    /// Whether a part of the log that was appended here is as safe as it has to be.
-    ///
-    /// # Errors
-    /// It cannot be said here any more: the log failed, or another leader was elected since.
+    /// Whether an append may be acknowledged. Fails if the log is offline, or the leader has changed since.
     pub fn is_durable(&self, wanted: &Durability) -> Result<bool, PartitionError> {
         self.check_online()?;
         let locked = self.lock();
@@ -94,7 +90,7 @@ impl Partition {
         Ok(is_flushed && is_committed)
     }
 
-    /// acks=all is acknowledged only while enough replicas are in sync, even if it was committed before.
+    /// acks=all is acknowledged only while the ISR is large enough, even if the records are committed.
     pub fn check_in_sync(&self) -> Result<(), PartitionError> {
         match &self.lock().role {
             Role::Leader(leader) if leader.may_acknowledge(&self.isr_params()) => Ok(()),
@@ -103,7 +99,7 @@ impl Partition {
         }
     }
 
-    /// Looks for followers that lag; `true` where the controller is to be asked for an ISR without them.
+    /// Checks for lagging followers. Returns `true` if an ISR shrink must be sent to the controller.
     pub fn shrink_isr(&self) -> bool {
         let mut locked = self.lock();
         let offsets = locked.offsets();
@@ -112,7 +108,7 @@ impl Partition {
             return false;
         }
         let proposes = leader.propose_shrink(&offsets, &self.isr_params());
-        // What only time changes may have changed, too: who is waited for although not in sync.
+        // A follower outside the ISR may no longer count as caught up, which lets the high watermark advance.
         let is_visible = self.maybe_increment_high_watermark(&mut locked);
         let high_watermark = locked.log.high_watermark();
         drop(locked);
@@ -120,7 +116,7 @@ impl Partition {
         proposes
     }
 
-    /// What the controller is to be asked, where there is something.
+    /// The pending ISR change, if any.
     #[must_use]
     pub fn proposal(&self) -> Option<Proposal> {
         let locked = self.lock();
@@ -129,7 +125,6 @@ impl Partition {
         leader.proposal(&|id| self.surroundings().broker_state(id))
     }
 
-    /// Takes over what the controller has made of `proposal`.
     pub fn answered(&self, proposal: &Proposal, answer: Result<Granted, ErrorCode>) -> After {
         let mut locked = self.lock();
         let in_sync_before = locked.in_sync();
@@ -146,12 +141,12 @@ impl Partition {
         let high_watermark = locked.log.high_watermark();
         drop(locked);
         self.complete_delayed_operations(is_visible, high_watermark);
-        // Acknowledgements also depend on how many are in sync.
+        // Acknowledgements also depend on the size of the ISR.
         self.notify_committing();
         after
     }
 
-    /// The log of the leader, for questions that only the leader answers.
+    /// Like [`Partition::with_log`], but fails unless this broker is the leader.
     pub fn with_led_log<T>(
         &self,
         current_leader_epoch: i32,
@@ -164,7 +159,7 @@ impl Partition {
         }
     }
 
-    /// Whether a replica is in sync, as far as its leader knows.
+    /// Whether a replica is in the ISR. Always `false` on a follower.
     #[must_use]
     pub fn is_in_sync(&self, replica: i32) -> bool {
         match &self.lock().role {
@@ -173,13 +168,12 @@ impl Partition {
         }
     }
 
-    /// Whether this broker leads.
     #[must_use]
     pub fn is_leader(&self) -> bool {
         matches!(self.lock().role, Role::Leader(_))
     }
 
-    /// Where the log ended when this broker took office: below it the high watermark may not be known yet.
+    /// The start offset of this leader's epoch. Until the high watermark reaches it, the high watermark may be stale.
     #[must_use]
     pub fn epoch_start(&self) -> Option<Offset> {
         match &self.lock().role {
@@ -188,7 +182,7 @@ impl Partition {
         }
     }
 
-    /// The followers that may serve a consumer at `fetch_offset`, and the leader's own end.
+    /// The followers that can serve a consumer at `fetch_offset`, and the leader's log end offset.
     #[must_use]
     pub fn readable_replicas(&self, fetch_offset: Offset) -> (Vec<ReadableReplica>, Offset) {
         let locked = self.lock();
@@ -203,7 +197,7 @@ impl Partition {
         (replicas.collect(), end)
     }
 
-    /// The lowest log start of all living replicas; `None` where one of them has not said.
+    /// The lowest log start offset of all live replicas; `None` if one has not reported it.
     pub fn low_watermark(&self) -> Result<Option<Offset>, PartitionError> {
         self.check_online()?;
         let locked = self.lock();

@@ -1,5 +1,5 @@
-//! A log with this broker's role for it, leader or follower. Both are behind one lock, so that the role cannot
-//! change between two looks at the log.
+//! A partition's log and this broker's role. One lock guards both, so that the role cannot change while the log is in
+//! use.
 
 use std::ops::{Deref, DerefMut};
 
@@ -10,22 +10,20 @@ use parking_lot::MutexGuard;
 use super::leader::{Leader, LogOffsets};
 use super::partition::Partition;
 
-/// Whom a follower follows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Following {
-    /// The leader; [`BrokerId::NONE`] where there is none now.
+    /// [`BrokerId::NONE`] if the partition has no leader.
     pub leader: BrokerId,
     pub epoch: LeaderEpoch,
 }
 
-/// What this broker is to a partition.
 #[derive(Debug)]
 pub(super) enum Role {
     Leader(Leader),
     Follower(Following),
 }
 
-/// What a partition's lock guards.
+/// The state under a partition's lock.
 #[derive(Debug)]
 pub(super) struct PartitionState {
     pub(super) log: Log,
@@ -37,7 +35,7 @@ impl PartitionState {
         offsets_of(&self.log)
     }
 
-    /// How many replicas are in sync, as the leader knows.
+    /// The size of the ISR; `None` on a follower.
     pub(super) fn in_sync(&self) -> Option<usize> {
         match &self.role {
             Role::Leader(leader) => Some(leader.isr().len()),
@@ -46,7 +44,6 @@ impl PartitionState {
     }
 }
 
-/// The log's offsets in the terms of a leader.
 pub(super) fn offsets_of(log: &Log) -> LogOffsets {
     LogOffsets {
         start: log.log_start_offset(),
@@ -56,12 +53,12 @@ pub(super) fn offsets_of(log: &Log) -> LogOffsets {
     }
 }
 
-/// A partition's log and role, locked. When the lock is released, what the log owes the disk by then is asked for:
-/// whoever appended, as leader or follower, does not have to think of it.
+/// The guard of a partition's lock. On release it queues any flush that the log needs, so that no append path can
+/// forget to.
 pub(super) struct Locked<'a> {
     partition: &'a Partition,
     held: MutexGuard<'a, PartitionState>,
-    /// Somebody may have changed it, not only looked.
+    /// The state was borrowed mutably.
     is_touched: bool,
 }
 
@@ -70,7 +67,7 @@ impl<'a> Locked<'a> {
         Self { partition, held, is_touched: false }
     }
 
-    /// Closes the log's files after a look where too many are open, which changes nothing of it.
+    /// Closes the log's files if too many are open, without marking it as modified.
     pub(super) fn spare_files(&mut self) {
         self.held.log.spare_files();
     }

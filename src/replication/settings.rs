@@ -1,4 +1,4 @@
-//! `compression.type` in the terms of the walk over batches.
+//! Converts a topic's `compression.type` for batch validation.
 
 use klamm_config::CompressionSetting;
 use klamm_record::{Codec, Compression};
@@ -14,7 +14,7 @@ pub(super) fn compression_of(setting: CompressionSetting) -> Option<Compression>
     }
 }
 
-/// The level was checked when it was set; one that is out of range all the same gives way to the default.
+/// The level was validated when it was set. If it is out of range anyway, the default applies.
 fn with_level(codec: Codec, level: i32) -> Compression {
     Compression::with_level(codec, level).unwrap_or(Compression::new(codec))
 }

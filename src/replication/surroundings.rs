@@ -1,5 +1,5 @@
-//! What all partitions of a broker share: who they are, what time it is, how the other brokers stand, and the queue of
-//! those that have to be flushed.
+//! The state that all partitions of a broker share: its id, the clock, the status of the other brokers, and the flush
+//! queue.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -25,7 +25,7 @@ pub struct Surroundings {
     flushes: FlushQueue,
     removed_traffic: RemovedTraffic,
     isr_changes: IsrChanges,
-    /// A bit for each checkpoint that may have to be written.
+    /// One bit for each checkpoint that may be stale.
     touched: AtomicU8,
 }
 
@@ -36,7 +36,6 @@ impl fmt::Debug for Surroundings {
 }
 
 impl Surroundings {
-    /// Nobody is known yet.
     #[must_use]
     pub fn new(node: BrokerId, clock: Arc<dyn Clock>) -> Self {
         Self {
@@ -51,7 +50,7 @@ impl Surroundings {
         }
     }
 
-    /// Takes over what the metadata says of the brokers now.
+    /// Applies the current broker registrations and configuration.
     pub fn follow(&self, image: &Image, config: &BrokerConfig) {
         self.lag_max_ms.store(config.replication.lag_time_max_ms, Ordering::Relaxed);
         let broker_states: HashMap<i32, Standing> = image
@@ -67,59 +66,55 @@ impl Surroundings {
         }
     }
 
-    /// This broker.
     #[must_use]
     pub fn node(&self) -> BrokerId {
         self.node
     }
 
-    /// The partitions whose logs have to be synced soon.
     #[must_use]
     pub fn flushes(&self) -> &FlushQueue {
         &self.flushes
     }
 
-    /// What passed through replicas that are gone.
+    /// The traffic counts of removed replicas.
     #[must_use]
     pub(super) fn removed_traffic(&self) -> &RemovedTraffic {
         &self.removed_traffic
     }
 
-    /// How often the in-sync replicas have changed.
     #[must_use]
     pub fn isr_changes(&self) -> &IsrChanges {
         &self.isr_changes
     }
 
-    /// What the checkpoints say of a log may be old. Whoever says so holds the log's lock still: who writes a checkpoint
-    /// after [`Surroundings::take_touched`] then sees the change, or is told again.
+    /// Marks all checkpoints as stale. The caller still holds the log's lock, so a checkpoint written after
+    /// [`ReplicaContext::take_touched`] either sees the change or is marked again.
     pub(super) fn touch(&self) {
-        // Nearly always it is so already, and no processor has to hear of it.
+        // The bits are almost always set already, and skipping the store avoids cache line contention.
         if self.touched.load(Ordering::Relaxed) != u8::MAX {
             self.touched.store(u8::MAX, Ordering::Relaxed);
         }
     }
 
-    /// Whether any log was touched since [`Surroundings::take_touched`] was last asked for this checkpoint.
+    /// Whether any log has changed since the last [`ReplicaContext::take_touched`] for this checkpoint.
     #[must_use]
     pub fn is_touched(&self, checkpoint: Checkpoint) -> bool {
         self.touched.load(Ordering::Relaxed) & (1 << checkpoint as u8) != 0
     }
 
-    /// The same, for whoever writes the checkpoint now.
+    /// Returns and clears the flag, before the checkpoint is written.
     #[must_use]
     pub fn take_touched(&self, checkpoint: Checkpoint) -> bool {
         let bit = 1 << checkpoint as u8;
         self.touched.fetch_and(!bit, Ordering::AcqRel) & bit != 0
     }
 
-    /// Milliseconds on a clock that does not go back.
+    /// Milliseconds on a monotonic clock.
     #[must_use]
     pub fn now_ms(&self) -> i64 {
         self.clock.elapsed_ms()
     }
 
-    /// What holds now for a topic with this `min.insync.replicas`.
     #[must_use]
     pub fn isr_params(&self, insync_min: i32) -> Terms {
         Terms {
@@ -129,7 +124,7 @@ impl Surroundings {
         }
     }
 
-    /// How a broker stands; `None` where none of this id has registered.
+    /// Returns `None` if the broker is not registered.
     #[must_use]
     pub fn broker_state(&self, id: i32) -> Option<Standing> {
         self.broker_states.load().get(&id).copied()

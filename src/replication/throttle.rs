@@ -1,10 +1,10 @@
-//! The rate of throttled replication in the last seconds, compared with its limit. As in Kafka, klamm counts what
-//! it has sent, and throttled replicas wait while the rate is above the limit.
+//! The replication quota. As in Kafka, bytes are recorded after they are transferred, and throttled replicas wait while
+//! the recent rate exceeds the limit.
 
 use klamm_types::{Rate, RateWindow};
 use parking_lot::Mutex;
 
-/// Bytes of throttled replication in one direction.
+/// The rate of throttled replication in one direction.
 #[derive(Debug)]
 pub struct Throttle {
     window: RateWindow,
@@ -12,22 +12,20 @@ pub struct Throttle {
 }
 
 impl Throttle {
-    /// Nothing has gone by yet.
     #[must_use]
     pub fn new(window: RateWindow) -> Self {
         Self { window, rate: Mutex::default() }
     }
 
-    /// `bytes` have gone by.
     pub fn record(&self, now_ms: i64, bytes: usize) {
         self.rate.lock().record(self.window, now_ms, bytes as f64);
     }
 
-    /// Whether more has gone by than `limit` bytes a second allow.
+    /// Whether the rate exceeds `limit` bytes per second.
     #[must_use]
     pub fn is_exceeded(&self, now_ms: i64, limit: i64) -> bool {
         let Some((bytes, lasted_ms)) = self.rate.lock().recent(self.window, now_ms) else { return false };
-        // A burst at the start is not a rate: it counts as if it had taken a sample's time at least.
+        // Average over at least one sample, so that an initial burst does not count as a high rate.
         bytes * 1_000.0 > limit as f64 * lasted_ms.max(self.window.sample_ms) as f64
     }
 }

@@ -1,4 +1,4 @@
-//! A topic with the partitions that this broker has of it.
+//! A topic and its partitions on this broker.
 
 use std::sync::Arc;
 
@@ -7,11 +7,10 @@ use klamm_types::{TopicName, Uuid};
 
 use super::partition::Partition;
 
-/// A topic as requests look it up.
 #[derive(Debug, Clone)]
 pub struct Topic {
     pub name: TopicName,
-    /// Its name as messages carry it.
+    /// The name as a protocol string.
     pub text: Str,
     pub id: Uuid,
     pub(super) slots: Vec<Slot>,
@@ -19,7 +18,7 @@ pub struct Topic {
 
 #[derive(Debug, Clone)]
 pub(super) enum Slot {
-    /// Not on this broker, or not made yet.
+    /// Not on this broker, or not created yet.
     Missing,
     /// Its log directory has failed, or its log could not be opened.
     Offline,
@@ -36,7 +35,7 @@ impl Topic {
         }
     }
 
-    /// Whether the partition belongs here, but its log cannot be used.
+    /// Whether the partition is assigned to this broker, but its log is unusable.
     #[must_use]
     pub fn is_offline(&self, index: i32) -> bool {
         matches!(self.slot(index), Some(Slot::Offline))

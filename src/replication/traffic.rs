@@ -1,5 +1,5 @@
-//! What passes through the partitions of this broker, counted for metrics. Whoever counts holds the partition's cache lines
-//! already; sums are made when somebody asks.
+//! Per-partition traffic counters for metrics (Kafka's `BrokerTopicStats`). They are updated by the thread that is
+//! already using the partition, and summed only when metrics are read.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,17 +10,16 @@ use parking_lot::Mutex;
 
 use super::partition::Partition;
 
-/// What is counted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Passed {
     /// Records appended by producers and coordinators.
     MessagesIn,
-    /// Their batches, as they are stored.
+    /// The size of their batches, as stored.
     BytesIn,
     /// Sent to consumers, not to followers.
     BytesOut,
     ProduceRequests,
-    /// Refused, and not because another broker leads.
+    /// Excludes NOT_LEADER_OR_FOLLOWER errors.
     FailedProduceRequests,
     FetchRequests,
     FailedFetchRequests,
@@ -28,24 +27,22 @@ pub enum Passed {
 
 const KINDS: usize = 7;
 
-/// Counts of one moment.
+/// A snapshot of the counters.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Counts([u64; KINDS]);
 
 impl Counts {
-    /// One of them.
     #[must_use]
     pub fn of(&self, what: Passed) -> u64 {
         self.0[what as usize]
     }
 
-    /// Adds those of another partition.
     pub fn add(&mut self, other: &Self) {
         self.0.iter_mut().zip(other.0).for_each(|(sum, count)| *sum += count);
     }
 }
 
-/// The counts of one partition since this broker holds it.
+/// The counters of one partition since this broker started hosting it.
 #[derive(Debug, Default)]
 pub struct Traffic([AtomicU64; KINDS]);
 
@@ -54,7 +51,7 @@ impl Traffic {
         self.0[what as usize].fetch_add(by, Ordering::Relaxed);
     }
 
-    /// A batch was taken; one that was there already brought nothing.
+    /// Counts a produce request. A duplicate adds no records or bytes.
     pub(super) fn produced(&self, appended: &Appended) {
         self.count(Passed::ProduceRequests, 1);
         if !appended.duplicate {
@@ -64,13 +61,12 @@ impl Traffic {
         }
     }
 
-    /// A batch was refused.
     pub fn refused_batch(&self) {
         self.count(Passed::ProduceRequests, 1);
         self.count(Passed::FailedProduceRequests, 1);
     }
 
-    /// A request was answered with so many bytes for a consumer; none for a follower.
+    /// Counts a fetch request. `bytes` is 0 for a follower.
     pub fn fetched(&self, bytes: usize) {
         self.count(Passed::FetchRequests, 1);
         if bytes > 0 {
@@ -78,28 +74,27 @@ impl Traffic {
         }
     }
 
-    /// A request got an error.
     pub fn refused_fetch(&self) {
         self.count(Passed::FetchRequests, 1);
         self.count(Passed::FailedFetchRequests, 1);
     }
 
-    /// All of them now.
     #[must_use]
     pub fn counts(&self) -> Counts {
         Counts(std::array::from_fn(|at| self.0[at].load(Ordering::Relaxed)))
     }
 }
 
-/// What passed through replicas that this broker has no more: sums may not shrink, or they would look like a restart.
+/// The counts of replicas that this broker no longer hosts. Totals must not decrease, or they would look like a counter
+/// reset.
 #[derive(Debug, Default)]
 pub(super) struct RemovedTraffic(Mutex<RemovedCounts>);
 
-/// Counts of all topics, and of each that is still there.
+/// The total, and the counts of each topic that still exists.
 pub type RemovedCounts = (Counts, HashMap<Uuid, Counts>);
 
 impl RemovedTraffic {
-    /// `partition` is leaving the map of partitions, which is locked.
+    /// Called with the partition map locked, as `partition` is removed from it.
     pub(super) fn add(&self, partition: &Partition) {
         let counts = partition.traffic().counts();
         let (all, topics) = &mut *self.0.lock();
@@ -107,19 +102,18 @@ impl RemovedTraffic {
         topics.entry(partition.topic_id()).or_default().add(&counts);
     }
 
-    /// A topic was deleted: nobody asks for its own counts any more.
+    /// Drops the per-topic counts of a deleted topic.
     pub(super) fn forget(&self, topic: Uuid) {
         self.0.lock().1.remove(&topic);
     }
 
-    /// What they were when this is asked.
     #[must_use]
     pub(super) fn counts(&self) -> RemovedCounts {
         self.0.lock().clone()
     }
 }
 
-/// How often the in-sync replicas of partitions that are led here have changed.
+/// Counts the ISR shrinks and expansions of the partitions that this broker leads.
 #[derive(Debug, Default)]
 pub struct IsrChanges {
     shrinks: AtomicU64,
@@ -127,7 +121,7 @@ pub struct IsrChanges {
 }
 
 impl IsrChanges {
-    /// How many there were and are; nothing is noted where this broker did not lead all the time.
+    /// Takes the ISR size before and after a change. Counts nothing unless this broker was the leader both times.
     pub(super) fn note(&self, before: Option<usize>, after: Option<usize>) {
         let (Some(before), Some(after)) = (before, after) else { return };
         match after.cmp(&before) {
@@ -137,13 +131,11 @@ impl IsrChanges {
         };
     }
 
-    /// Replicas left.
     #[must_use]
     pub fn shrinks(&self) -> u64 {
         self.shrinks.load(Ordering::Relaxed)
     }
 
-    /// Replicas joined.
     #[must_use]
     pub fn expansions(&self) -> u64 {
         self.expansions.load(Ordering::Relaxed)

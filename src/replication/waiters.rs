@@ -1,7 +1,8 @@
-//! Requests that wait for a partition to move: fetches for more bytes, acknowledgements for the flushed offset.
+//! Delayed operations (Kafka's purgatory): fetches that wait for more bytes, and acknowledgements that wait for an
+//! offset.
 //!
-//! A waiter registers first and looks at the partition afterwards; the partition changes first and notifies
-//! afterwards. So no change is missed, and nothing polls.
+//! A waiter registers first and then checks the partition; the partition changes first and then notifies. No change is
+//! missed, and nothing polls.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -12,7 +13,7 @@ use std::task::{Context, Poll, Waker};
 use klamm_types::Offset;
 use parking_lot::Mutex;
 
-/// One waiting request. It may be registered with many partitions; dropping it ends its registrations.
+/// One delayed request. It may be registered with many partitions; dropping it cancels all registrations.
 #[derive(Debug)]
 pub struct Waiter {
     signal: Arc<Signal>,
@@ -20,7 +21,7 @@ pub struct Waiter {
 
 #[derive(Debug)]
 struct Signal {
-    /// Bytes that still have to come before it is worth looking again.
+    /// The bytes still needed before the request should check again.
     missing_bytes: AtomicI64,
     fired: AtomicBool,
     waker: Mutex<Option<Waker>>,
@@ -41,8 +42,8 @@ impl Signal {
 }
 
 impl Waiter {
-    /// A waiter that fires when `missing_bytes` have been appended to its partitions together, or at the
-    /// first [`Waiters::notify_all`].
+    /// Fires once `missing_bytes` have been appended to its partitions in total, or at the first
+    /// [`Waiters::notify_all`].
     #[must_use]
     pub fn new(missing_bytes: i64) -> Self {
         let signal = Signal {
@@ -66,7 +67,8 @@ impl Future for Waiter {
             Some(waker) => waker.clone_from(context.waker()),
             none => *none = Some(context.waker().clone()),
         }
-        // `fire` sets the flag before it takes the waker: seen unset here under the lock, it will wake us.
+        // `fire` sets the flag before it takes the waker. If the flag is unset here, under the lock, `fire` will wake
+        // this task.
         if self.signal.is_over() { Poll::Ready(()) } else { Poll::Pending }
     }
 }
@@ -77,7 +79,7 @@ impl Drop for Waiter {
     }
 }
 
-/// The waiters of one partition. An append to a partition that nobody waits for pays one atomic load.
+/// The waiters of one partition. Without any, an append costs one atomic load.
 #[derive(Debug, Default)]
 pub struct Waiters {
     count: AtomicUsize,
@@ -88,7 +90,7 @@ pub struct Waiters {
 struct Lists {
     bytes: Vec<Arc<Signal>>,
     offsets: Vec<(Offset, Arc<Signal>)>,
-    /// How long the lists may grow before the dead are looked for.
+    /// The length at which completed and dropped waiters are purged.
     sweep_at: usize,
 }
 
@@ -123,7 +125,7 @@ impl Waiters {
         self.count.store(lists.len(), Ordering::Release);
     }
 
-    /// `bytes` more of records can be read.
+    /// Reports that `bytes` more are readable.
     pub fn notify_bytes(&self, bytes: usize) {
         if self.count.load(Ordering::Acquire) == 0 {
             return;
@@ -140,7 +142,7 @@ impl Waiters {
         self.count.store(lists.len(), Ordering::Release);
     }
 
-    /// The offset that acknowledgements wait for is `reached` now.
+    /// Wakes the waiters for offsets up to `reached`.
     pub fn notify_offset(&self, reached: Offset) {
         if self.count.load(Ordering::Acquire) == 0 {
             return;
@@ -155,8 +157,7 @@ impl Waiters {
         self.count.store(lists.len(), Ordering::Release);
     }
 
-    /// Something else has changed that every waiter has to look at: the partition failed, moved or was
-    /// deleted.
+    /// Wakes every waiter, because the partition failed, changed leader or was deleted.
     pub fn notify_all(&self) {
         let mut lists = self.lists.lock();
         lists.bytes.drain(..).for_each(|signal| signal.fire());

@@ -1,4 +1,5 @@
-//! Who writes to a partition: producers, and the coordinators of groups and transactions, each with its own rules.
+//! The kinds of writer to a partition: producers, and the group and transaction coordinators. Each is validated
+//! differently.
 
 use klamm_storage::{AppendError, AppendOrigin, Appended, Log, Opening, VerificationGuard};
 use klamm_types::{LeaderEpoch, ProducerEpoch, ProducerId};
@@ -6,19 +7,17 @@ use klamm_types::{LeaderEpoch, ProducerEpoch, ProducerId};
 use super::partition::{Accepted, Acks, Partition, PartitionError};
 use super::role::{PartitionState, Role};
 
-/// Who appends a batch, and what it has to show for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Writer {
-    /// A producer outside transactions, or one whose transactions are not verified.
+    /// A non-transactional producer, or one whose transactions are not verified.
     Producer,
-    /// A producer within a transaction. It has records here already, or was verified with this guard.
+    /// A transactional producer. Its transaction already has records here, or was verified with this guard.
     Transaction(Option<VerificationGuard>),
-    /// A coordinator of this broker, with records of its own. What it writes within a transaction it has had checked
-    /// ([`Partition::check_verified`]).
+    /// A coordinator on this broker. It verifies its transactional writes itself, with [`Partition::check_verified`].
     Coordinator,
-    /// The transaction's coordinator, with the marker that ends it.
+    /// The transaction coordinator, with a commit or abort marker.
     Marker {
-        /// 0, 1 or 2: from 2 on each transaction has an epoch of its own.
+        /// 0, 1 or 2. From 2 on, each transaction has its own producer epoch.
         transaction_version: i16,
     },
 }
@@ -48,7 +47,7 @@ impl Writer {
 }
 
 impl Partition {
-    /// [`Partition::append_by`] a producer outside transactions.
+    /// [`Partition::append_by`] for a non-transactional producer.
     pub fn append(
         &self,
         batch: &[u8],
@@ -59,11 +58,8 @@ impl Partition {
         self.append_by(Writer::Producer, batch, acks, current_leader_epoch, now_ms)
     }
 
-    /// Says whether a transaction's coordinator has to be asked before its batch is appended here, and with which guard
-    /// the batch is to come back.
-    ///
-    /// # Errors
-    /// This broker does not lead the partition, or the producer has been fenced.
+    /// Returns the guard to append with after the transaction coordinator has verified the transaction, or `None` if no
+    /// verification is needed. Fails if this broker is not the leader, or the producer is fenced.
     pub fn begin_verification(
         &self,
         opening: &Opening,
@@ -77,8 +73,8 @@ impl Partition {
         Ok(log.begin_verification(opening, now_ms)?)
     }
 
-    /// Whether a producer's transaction has records here, or was verified with `guard` and has not ended since: for a
-    /// coordinator that decides before it writes.
+    /// Checks that a producer's transaction has records here, or was verified with `guard` and has not ended since. For
+    /// coordinators, which check before they write.
     pub fn check_verified(
         &self,
         producer: (ProducerId, ProducerEpoch),

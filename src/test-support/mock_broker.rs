@@ -1,4 +1,4 @@
-//! A broker for tests that answers from a script, in this process. The crates above include this file in their tests.
+//! An in-process mock broker that responds to requests from a script.
 
 use std::io;
 use std::net::SocketAddr;
@@ -18,9 +18,8 @@ use klamm_types::Boxed;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, UnixListener, UnixStream};
 
-/// One request that came.
 pub struct Asked {
-    /// Which connection, from 0.
+    /// The index of the connection, starting at 0.
     pub connection: usize,
     pub header: RequestHeader,
     body: Decoder,
@@ -42,7 +41,7 @@ impl Asked {
         Reply::Bytes(frame::join(&pieces).unwrap())
     }
 
-    /// ApiVersions as a Kafka 4.3 answers them.
+    /// Responds to ApiVersions like Kafka 4.3.
     pub fn answer_api_versions(&self) -> Reply {
         self.answer(&api_versions())
     }
@@ -64,7 +63,8 @@ const KAFKA_2_4: [i16; 48] = [
     1, 1, 1, 2, 1, 1, 1, 2, 2, 1, 0, 0, 0,
 ];
 
-/// A Kafka 2.4 of one broker, 1, with topic `t` of one partition; `script` answers all but ApiVersions and Metadata.
+/// A single Kafka 2.4 broker with id 1, and topic `t` with one partition. `script` handles everything but ApiVersions
+/// and Metadata.
 pub fn kafka_2_4(script: impl Fn(Asked) -> Reply + Send + Sync + 'static) -> Arc<dyn Dial> {
     Fake::dialled(move |asked| match asked.key() {
         ApiKey::ApiVersions => {
@@ -102,7 +102,6 @@ pub fn kafka_2_4(script: impl Fn(Asked) -> Reply + Send + Sync + 'static) -> Arc
     })
 }
 
-/// What a script says to one request.
 pub enum Reply {
     Bytes(Bytes),
     Nothing,
@@ -111,7 +110,6 @@ pub enum Reply {
 
 type Script = dyn Fn(Asked) -> Reply + Send + Sync;
 
-/// The broker.
 pub struct Fake {
     script: Arc<Script>,
     connections: AtomicUsize,
@@ -134,7 +132,7 @@ impl Fake {
     }
 }
 
-/// Answers whoever connects to `path`, for as long as the runtime lives.
+/// Serves connections on the Unix socket `path` until the runtime shuts down.
 pub fn listen(path: &Path, script: impl Fn(Asked) -> Reply + Send + Sync + 'static) {
     let listener = UnixListener::bind(path).unwrap();
     let script: Arc<Script> = Arc::new(script);
@@ -146,7 +144,7 @@ pub fn listen(path: &Path, script: impl Fn(Asked) -> Reply + Send + Sync + 'stat
     });
 }
 
-/// Answers whoever connects to the address that is returned, for as long as the runtime lives.
+/// Serves connections on the returned loopback address until the runtime shuts down.
 pub async fn listen_tcp(script: impl Fn(Asked) -> Reply + Send + Sync + 'static) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (address, script) = (listener.local_addr().unwrap(), Arc::new(script) as Arc<Script>);

@@ -1,5 +1,4 @@
-//! The one door to time. Everything that waits or stamps goes through a [`Clock`], so that a test or a
-//! simulator moves time and nothing sleeps.
+//! All timestamps and timers go through a [`Clock`], so that tests and simulations can advance time without sleeping.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -9,36 +8,33 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-/// Wall time for stamps, monotonic time for timers.
+/// Wall-clock time for timestamps, and monotonic time for timers.
 pub trait Clock: Send + Sync + 'static {
-    /// Milliseconds since the Unix epoch. May jump, as the system's clock may.
+    /// Milliseconds since the Unix epoch. May jump with the system clock.
     fn now_ms(&self) -> i64;
 
-    /// Time since this clock was made; never goes back.
+    /// The monotonic time since this clock was created.
     fn elapsed(&self) -> Duration;
 
-    /// [`Clock::elapsed`] in milliseconds.
     fn elapsed_ms(&self) -> i64 {
         i64::try_from(self.elapsed().as_millis()).unwrap_or(i64::MAX)
     }
 
-    /// Resolves when [`Clock::elapsed`] has reached `deadline`; at once where it has already.
+    /// Resolves when [`Clock::elapsed`] reaches `deadline`, or immediately if it already has.
     fn wait_until(&self, deadline: Duration) -> Pin<Box<dyn Future<Output = ()> + Send + '_>>;
 
-    /// Resolves after `duration`.
     fn wait(&self, duration: Duration) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
         self.wait_until(self.elapsed().saturating_add(duration))
     }
 }
 
-/// The machine's clock, with tokio's timers.
+/// The system clock, with tokio's timers.
 #[derive(Debug)]
 pub struct SystemClock {
     start: Instant,
 }
 
 impl SystemClock {
-    /// A clock whose monotonic side starts at zero now.
     #[must_use]
     pub fn new() -> Arc<Self> {
         Arc::new(Self { start: Instant::now() })
@@ -56,13 +52,13 @@ impl Clock for SystemClock {
     }
 
     fn wait_until(&self, deadline: Duration) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
-        // Beyond tokio's range a timer never fires; a day is re-armed by nobody, so it is capped far out.
+        // Cap the deadline at 30 years, which is effectively never and cannot overflow an `Instant`.
         let far = Duration::from_secs(3600 * 24 * 365 * 30);
         Box::pin(tokio::time::sleep_until((self.start + deadline.min(far)).into()))
     }
 }
 
-/// A clock that stands still until a test moves it.
+/// A clock that advances only when a test tells it to.
 #[derive(Debug)]
 pub struct ManualClock {
     now_ms: Mutex<i64>,
@@ -70,19 +66,18 @@ pub struct ManualClock {
 }
 
 impl ManualClock {
-    /// A clock that shows `now_ms` and has run for no time.
     #[must_use]
     pub fn new(now_ms: i64) -> Arc<Self> {
         Arc::new(Self { now_ms: Mutex::new(now_ms), elapsed: watch::Sender::new(Duration::ZERO) })
     }
 
-    /// Moves wall and monotonic time forward together and wakes every timer that is due.
+    /// Advances wall-clock and monotonic time together, and fires the timers that are due.
     pub fn advance(&self, by: Duration) {
         *self.now_ms.lock() += i64::try_from(by.as_millis()).unwrap_or(i64::MAX);
         self.elapsed.send_modify(|elapsed| *elapsed += by);
     }
 
-    /// Lets the wall clock jump, as NTP or an administrator does; timers stay.
+    /// Steps the wall clock, as NTP or an administrator might. Timers are not affected.
     pub fn set_now_ms(&self, now_ms: i64) {
         *self.now_ms.lock() = now_ms;
     }

@@ -1,4 +1,4 @@
-//! Integers with a meaning: two of them never fit in each other's place by accident.
+//! Newtypes for Kafka's integer ids, so that one cannot be passed in place of another.
 
 use std::fmt;
 use std::ops::{Add, Sub};
@@ -36,12 +36,13 @@ macro_rules! number {
 }
 
 number! {
-    /// The position of a record in its partition. Grows by one a record; never reused.
+    /// The position of a record in its partition.
     Offset(i64)
 }
 
 number! {
-    /// Counts the leaders of a partition (or of the quorum). A batch carries the epoch it was appended in.
+    /// Increases with each leader change of a partition or the quorum. A batch carries the epoch in which it was
+    /// appended.
     LeaderEpoch(i32)
 }
 
@@ -51,22 +52,21 @@ number! {
 }
 
 number! {
-    /// Names a producer across its sequence of batches (KIP-98).
+    /// Identifies an idempotent or transactional producer (KIP-98).
     ProducerId(i64)
 }
 
 number! {
-    /// Fences older incarnations of one producer id.
+    /// Fences older instances of a producer id.
     ProducerEpoch(i16)
 }
 
 impl Offset {
-    /// The first offset of a partition that never lost a record.
     pub const ZERO: Self = Self(0);
     /// Kafka's "no such offset", -1.
     pub const UNKNOWN: Self = Self(-1);
 
-    /// The offset after this one; stays at `i64::MAX` there.
+    /// Saturates at `i64::MAX`.
     #[must_use]
     pub fn next(self) -> Self {
         Self(self.0.saturating_add(1))

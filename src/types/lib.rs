@@ -1,8 +1,7 @@
-//! The words every layer shares: newtypes that must not be swapped, units that parse and print one way,
-//! and the [`Clock`] through which all time is read.
+//! The types that all crates share: id newtypes, units with one syntax for parsing and printing, and the [`Clock`].
 //!
-//! Nothing here knows a file, a socket or a message. Only `clock.rs` touches real time, only
-//! `random.rs` the randomness of the system, and only `task.rs` the runtime.
+//! This crate has no files, sockets or protocol messages. Only `clock.rs` reads the system time, only `random.rs` the
+//! system's randomness, and only `task.rs` uses the runtime.
 
 mod clock;
 mod ids;

@@ -1,10 +1,10 @@
-//! Randomness of the operating system: the one place that draws ids, seeds and secrets.
+//! The only source of random ids, seeds and secrets, backed by the operating system.
 //!
-//! Where the system has none, the process ends: Rust's own hash maps need it as well, so none gets this far.
+//! If the system provides no randomness, the process panics. Rust's hash maps need it too, so it would have failed
+//! earlier.
 
 use crate::Uuid;
 
-/// `N` random bytes.
 #[must_use]
 pub fn bytes<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
@@ -12,19 +12,20 @@ pub fn bytes<const N: usize>() -> [u8; N] {
     bytes
 }
 
-/// A word that nobody can guess, in hexadecimal digits: the nonce of a SCRAM login, which a comma would end.
+/// A SCRAM nonce. It is hexadecimal, because a comma would end it.
 #[must_use]
 pub fn nonce() -> String {
     bytes::<16>().iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// What a generator of pseudo-random numbers begins with.
+/// A seed for a pseudo-random generator.
 #[must_use]
 pub fn seed() -> u64 {
     u64::from_ne_bytes(bytes())
 }
 
-/// A new id by Kafka's rules: not a reserved one, and none whose text would be taken for an option.
+/// A new id by Kafka's rules: never a reserved one, and never starting with `-`, which would look like a command-line
+/// option.
 #[must_use]
 pub fn id() -> Uuid {
     loop {

@@ -1,39 +1,36 @@
-//! How much has happened in the last seconds, held against a limit.
+//! A sampled rate for quotas, like Kafka's `Rate`.
 //!
-//! It is added up in samples: Kafka's `quota.window.num` of them, each `quota.window.size.seconds` long.
+//! The window consists of `quota.window.num` samples of `quota.window.size.seconds` each.
 
 use std::collections::VecDeque;
 
-/// How far it is looked back.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct RateWindow {
-    /// How many samples count; at least one.
+    /// The number of samples; at least one.
     pub samples: i64,
-    /// How long each of them lasts.
     pub sample_ms: i64,
 }
 
 impl RateWindow {
-    /// How long it is.
     #[must_use]
     pub fn length_ms(self) -> i64 {
         self.samples.saturating_mul(self.sample_ms)
     }
 
-    /// What comes in the whole window at `rate` a second.
+    /// The total for the whole window at `rate` per second.
     #[must_use]
     pub fn amount(self, rate: f64) -> f64 {
         rate * self.length_ms() as f64 / 1_000.0
     }
 
-    /// What may come at once without being above `rate` a second, if nothing came before.
+    /// The largest burst after an idle period that does not exceed `rate` per second.
     #[must_use]
     pub fn burst(self, rate: f64) -> f64 {
         Self { samples: self.samples - 1, ..self }.amount(rate)
     }
 }
 
-/// What has happened in the time of one [`RateWindow`].
+/// The amounts recorded within one [`RateWindow`].
 #[derive(Clone, Debug, Default)]
 pub struct Rate {
     samples: VecDeque<Sample>,
@@ -47,7 +44,6 @@ struct Sample {
 }
 
 impl Rate {
-    /// Adds what has happened now.
     pub fn record(&mut self, window: RateWindow, now_ms: i64, amount: f64) {
         while self.samples.front().is_some_and(|sample| sample.is_over(window, now_ms)) {
             self.samples.pop_front();
@@ -61,7 +57,7 @@ impl Rate {
         }
     }
 
-    /// What counts now, and how long ago it began.
+    /// The total of the current samples, and the milliseconds since the first one started.
     #[must_use]
     pub fn recent(&self, window: RateWindow, now_ms: i64) -> Option<(f64, i64)> {
         let mut counts = self.samples.iter().filter(|sample| !sample.is_over(window, now_ms)).peekable();
@@ -69,14 +65,14 @@ impl Rate {
         Some((counts.map(|sample| sample.amount).sum(), lasted_ms))
     }
 
-    /// After how many milliseconds without anything the rate is `limit` a second; 0 where it is not above. As in Kafka,
-    /// samples that are missing before the first one count as empty, so that a client may begin with a burst.
+    /// The throttle time: how many idle milliseconds bring the rate down to `limit` per second, or 0 if it is not
+    /// above. As in Kafka, missing samples before the first count as empty, which allows an initial burst.
     #[must_use]
     pub fn excess_ms(&self, window: RateWindow, now_ms: i64, limit: f64) -> i64 {
         let Some((amount, lasted_ms)) = self.recent(window, now_ms) else { return 0 };
         let missing = (window.samples - 1 - lasted_ms / window.sample_ms).max(0);
         let allowed_ms = (lasted_ms + missing * window.sample_ms) as f64;
-        // A limit of zero allows nothing, ever: the conversion ends at the largest number.
+        // A limit of zero gives infinity, which the cast saturates.
         (amount / limit * 1_000.0 - allowed_ms).max(0.0).round() as i64
     }
 }

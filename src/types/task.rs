@@ -1,11 +1,11 @@
-//! Tasks that share their code. tokio's own functions are compiled anew for each future that they get, some 5 KB each time.
+//! Spawns tasks as boxed futures. tokio's functions are instantiated for each future type, at about 5 KB of code each.
 
 use std::future::Future;
 use std::pin::Pin;
 
 use tokio::task::JoinHandle;
 
-/// A future that is compiled once, where it is made. That of an `async fn` is compiled in each crate that waits for it.
+/// A boxed future is compiled once, where it is created. An `async fn` is compiled in every crate that awaits it.
 pub type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// [`tokio::spawn`].

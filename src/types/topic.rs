@@ -1,4 +1,4 @@
-//! Topic names and partitions, checked once at the door.
+//! Validated topic names, and topic partitions.
 
 use std::fmt;
 use std::sync::Arc;
@@ -7,34 +7,28 @@ use thiserror::Error;
 
 /// A legal Kafka topic name: 1 to 249 characters of `[a-zA-Z0-9._-]`, not `.` and not `..`.
 ///
-/// Cheap to clone. Safe as part of a folder name: it holds no separator and no NUL.
+/// Cheap to clone. Safe in a directory name, because it contains no separator and no NUL.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TopicName(Arc<str>);
 
-/// Why a string is no topic name, in Kafka's own categories.
+/// Why a topic name is invalid, in Kafka's categories.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum InvalidTopicName {
-    /// The empty string.
     #[error("the topic name is empty")]
     Empty,
     #[error("the topic name cannot be {0:?}")]
     Dots(String),
-    /// Longer than [`TopicName::LENGTH_MAX`].
     #[error("the topic name is {0} characters long; {max} is the longest allowed", max = TopicName::LENGTH_MAX)]
     TooLong(usize),
-    /// A character outside `[a-zA-Z0-9._-]`.
     #[error("the topic name {0:?} is illegal: it may contain only ASCII letters, digits, '.', '_' and '-'")]
     IllegalCharacter(String),
 }
 
 impl TopicName {
-    /// The longest legal name, in characters: with `-<partition>.<uuid>-delete` it still fits a folder name.
+    /// Kafka's limit, which leaves room for `-<partition>` in a directory name of 255 bytes.
     pub const LENGTH_MAX: usize = 249;
 
-    /// Checks `name` by Kafka's rules.
-    ///
-    /// # Errors
-    /// [`InvalidTopicName`], with a message for the user.
+    /// Validates `name` by Kafka's rules.
     pub fn new(name: &str) -> Result<Self, InvalidTopicName> {
         if name.is_empty() {
             return Err(InvalidTopicName::Empty);
@@ -51,13 +45,12 @@ impl TopicName {
         Ok(Self(name.into()))
     }
 
-    /// The name as it was given.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// One of Kafka's own topics: `__consumer_offsets`, `__transaction_state`, `__share_group_state`.
+    /// Whether this is one of Kafka's internal topics.
     #[must_use]
     pub fn is_internal(&self) -> bool {
         matches!(self.as_str(), "__consumer_offsets" | "__transaction_state" | "__share_group_state")
@@ -82,22 +75,21 @@ impl fmt::Debug for TopicName {
     }
 }
 
-/// One partition of one topic; prints as Kafka does, `topic-partition`.
+/// Prints as `topic-partition`, like Kafka.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct TopicPartition {
     pub topic: TopicName,
-    /// The partition's number, 0 or more.
     pub partition: i32,
 }
 
 impl TopicPartition {
-    /// Puts the two together; `partition` is taken as it is.
+    /// Does not validate `partition`.
     #[must_use]
     pub fn new(topic: TopicName, partition: i32) -> Self {
         Self { topic, partition }
     }
 
-    /// Reads a folder name `<topic>-<partition>`; `None` where it is not one.
+    /// Parses a directory name of the form `<topic>-<partition>`.
     #[must_use]
     pub fn from_dir_name(name: &str) -> Option<Self> {
         let (topic, digits) = name.rsplit_once('-')?;

@@ -1,4 +1,4 @@
-//! Sizes, durations and times as people write them. One grammar for every flag and file.
+//! Parses and prints sizes, durations and times, with one syntax for all flags and files.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -8,11 +8,9 @@ use std::time::Duration;
 use jiff::{Timestamp, civil, tz::TimeZone};
 use thiserror::Error;
 
-/// What was wrong with a size, duration or time.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{given:?} is not a {what}: {expected}")]
 pub struct UnitError {
-    /// The text as it was given.
     pub given: String,
     /// `size`, `duration` or `time`.
     pub what: &'static str,
@@ -83,10 +81,7 @@ impl fmt::Display for ByteSize {
     }
 }
 
-/// Reads `250ms`, `15m`, `1.5h`, `7d`, `90` (seconds where no unit stands).
-///
-/// # Errors
-/// [`UnitError`] where it is none of these, negative, or too long for a `Duration`.
+/// Parses `250ms`, `15m`, `1.5h`, `7d`, or `90` (seconds). Negative and overflowing values are errors.
 pub fn parse_duration(text: &str) -> Result<Duration, UnitError> {
     let error = || UnitError {
         given: text.to_owned(),
@@ -108,7 +103,7 @@ pub fn parse_duration(text: &str) -> Result<Duration, UnitError> {
     Duration::try_from_secs_f64(number * seconds_per_unit).map_err(|_| error())
 }
 
-/// Prints a duration with the largest unit that says it in at most one decimal: `250ms`, `1.5s`, `15m`.
+/// Prints a duration in the largest fitting unit, with at most one decimal: `250ms`, `1.5s`, `15m`.
 #[must_use]
 pub fn print_duration(duration: Duration) -> String {
     let seconds = duration.as_secs_f64();
@@ -124,11 +119,10 @@ pub fn print_duration(duration: Duration) -> String {
     format!("{rounded}{unit}")
 }
 
-/// The forms of a time, for messages.
 const TIME_FORMS: &str = "a date (2026-01-01), a time today (09:30), both (2026-01-01T09:30:00), in UTC unless \
     an offset follows (+01:00); seconds or milliseconds since 1970; now, or relative to it (-15m)";
 
-/// A number that begins with one of these years is meant as a date, not as a moment shortly after 1970.
+/// A number that starts with one of these years is a date, not a time shortly after 1970.
 const YEARS: RangeInclusive<i16> = 2001..=2099;
 
 const DAY_MS: i64 = 86_400_000;
@@ -165,7 +159,8 @@ fn parse_iso(text: &str) -> Option<i64> {
     Some(civil.ok()?.to_zoned(TimeZone::UTC).ok()?.timestamp().as_millisecond())
 }
 
-/// A date without separators, else a time since the epoch. Part of a date (`2027`, `202701`) or of a time (`0930`) is neither.
+/// Parses a date without separators, or else a time since the epoch. A partial date (`2027`, `202701`) or a time of day
+/// (`0930`) is rejected.
 fn parse_digits(digits: &str) -> Option<i64> {
     let year = digits.get(..4).and_then(|year| year.parse::<i16>().ok());
     let has_year = year.is_some_and(|year| YEARS.contains(&year));
@@ -183,7 +178,7 @@ fn parse_digits(digits: &str) -> Option<i64> {
     }
 }
 
-/// Whether `text` begins with `H:MM` or `HH:MM`, be the numbers in range or not.
+/// Whether `text` starts with `H:MM` or `HH:MM`, even if the numbers are out of range.
 fn begins_with_time_of_day(text: &str) -> bool {
     let digits = |text: &str| text.bytes().take_while(u8::is_ascii_digit).count();
     text.split_once(':').is_some_and(|(hour, rest)| {
@@ -191,7 +186,7 @@ fn begins_with_time_of_day(text: &str) -> bool {
     })
 }
 
-/// That time on the day which it is now where the time is meant: at its offset, else in UTC.
+/// That time on the current day at its UTC offset, or in UTC if it has none.
 fn parse_time_of_day(text: &str, now_ms: i64) -> Option<i64> {
     let padding = if text.find(':') == Some(1) { "0" } else { "" };
     let zone = text.find(['+', '-']).map_or("Z", |at| &text[at..]);
@@ -200,7 +195,7 @@ fn parse_time_of_day(text: &str, now_ms: i64) -> Option<i64> {
     parse_iso(&format!("1970-01-01T{padding}{text}"))?.checked_add(days.checked_mul(DAY_MS)?)
 }
 
-/// Milliseconds as requests and settings count them, with a sign. Fewer than none are no time.
+/// Converts the signed milliseconds of requests and configs. A negative value becomes zero.
 #[must_use]
 pub fn duration_of_ms(ms: impl Into<i64>) -> Duration {
     Duration::from_millis(ms.into().max(0).unsigned_abs())

@@ -19,10 +19,10 @@ pub struct InvalidUuid(pub String);
 impl Uuid {
     /// All zeros: "no id".
     pub const ZERO: Self = Self([0; 16]);
-    /// The topic id of `__cluster_metadata`; as a directory id, "one, not known which".
+    /// The topic id of `__cluster_metadata`. As a directory id, it means unknown.
     pub const ONE: Self = Self([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
 
-    /// A version-4 id from 16 random bytes. [`crate::random::id`] draws one.
+    /// A version 4 UUID from 16 random bytes. See [`crate::random::id`].
     #[must_use]
     pub fn from_random_bytes(mut bytes: [u8; 16]) -> Self {
         bytes[6] = (bytes[6] & 0x0f) | 0x40;
@@ -30,13 +30,12 @@ impl Uuid {
         Self(bytes)
     }
 
-    /// Kafka keeps the ids whose first 15 bytes are zero and whose value is below 100 for itself.
+    /// Kafka reserves the ids below 100.
     #[must_use]
     pub fn is_reserved(self) -> bool {
         self.0[..15].iter().all(|&b| b == 0) && self.0[15] < 100
     }
 
-    /// Whether this is the "no id" of Kafka's messages.
     #[must_use]
     pub fn is_zero(self) -> bool {
         self == Self::ZERO

@@ -1,8 +1,8 @@
-//! Writes the Rust of the messages: per message a module with its structs, their defaults, `read`, `write` and
-//! the table of fields.
+//! Generates the Rust code of the messages: one module per message, with its structs, defaults, `read`, `write` and
+//! field table.
 //!
-//! The generated code is straight lines of calls into `protocol::codec`: no generics, no early returns, version
-//! checks against constants, so that two hundred messages compile in seconds.
+//! The generated code is a straight sequence of calls into `codec`, without generics or early returns and with constant
+//! version checks, so that two hundred messages compile in seconds.
 
 use std::fmt::Write as _;
 
@@ -16,7 +16,6 @@ macro_rules! line {
     }};
 }
 
-/// The whole file.
 pub fn messages(messages: &[Message]) -> String {
     let mut out = String::new();
     for message in messages {
@@ -83,7 +82,7 @@ impl Emitter<'_> {
         self.message.flexible_from <= self.message.versions.highest
     }
 
-    /// Rust for "this version is flexible".
+    /// The expression for "this version is flexible".
     fn flexible(&self, field: &Field) -> &'static str {
         if field.plain || !self.is_flexible_ever() {
             "false"
@@ -103,7 +102,7 @@ impl Emitter<'_> {
         self.is_flexible_ever() && self.message.flexible_from > self.message.versions.lowest
     }
 
-    /// Rust for "the version is one of these", seen from `outer`; `None` if it always is.
+    /// The expression for "the version is in `versions`", given that it is in `outer`; `None` if that is always true.
     fn condition(&self, versions: Versions, outer: Versions) -> Option<String> {
         let Versions { lowest, highest } = versions;
         match (lowest <= outer.lowest, highest >= outer.highest) {
@@ -115,7 +114,7 @@ impl Emitter<'_> {
         }
     }
 
-    /// Rust for "this field may be null in this version".
+    /// The expression for "this field may be null in this version".
     fn may_be_null(&self, field: &Field) -> String {
         if field.nullable.is_empty() {
             return "false".to_owned();
@@ -247,7 +246,8 @@ impl Emitter<'_> {
         line!(out, "}}");
     }
 
-    /// `written` where the version has the field; elsewhere the field must have its default or be ignorable.
+    /// Emits `written` for the versions that have the field. In other versions, the field must have its default or be
+    /// ignorable.
     fn write_if(&self, out: &mut String, field: &Field, condition: Option<String>, written: &str) {
         match (condition, field.ignorable) {
             (None, _) => line!(out, "{written}"),
@@ -284,7 +284,7 @@ impl Emitter<'_> {
             line!(out, "e.unknown_tags_between(&self.unknown_tags, {low}, {tag});");
             let written = self.write_value(field);
             line!(out, "if has{tag} {{ let start = e.begin_tag({tag}); {written} e.end_tag(start); }}");
-            // A version that does not know the tag keeps it among the unknown ones.
+            // A version that does not define the tag keeps it among the unknown tags.
             low = *tag;
         }
         line!(out, "e.unknown_tags_between(&self.unknown_tags, {low}, u32::MAX);");
@@ -309,7 +309,7 @@ impl Emitter<'_> {
                     format!("e.{method}({flexible}, &{place});")
                 }
             }
-            // It may be raised once the length of the message is known.
+            // The throttle time may be raised once the size of the message is known.
             Holds::Scalar(_) if field.name == "ThrottleTimeMs" => format!("e.throttle_time_ms({place});"),
             Holds::Scalar(scalar) => format!("e.{}({place});", method(*scalar)),
             Holds::ScalarArray(scalar) => {
@@ -464,7 +464,7 @@ fn schema_type(holds: &Holds) -> String {
     }
 }
 
-/// Kafka's default: null only where the table says so; a nullable field without one is empty, not null.
+/// Kafka's default. A nullable field defaults to null only if the table says so, and otherwise to empty.
 fn default(field: &Field) -> String {
     let value = field.default.as_deref();
     if field.holds == Holds::Scalar(Scalar::Records) || value == Some("null") {
@@ -493,7 +493,7 @@ fn has_rust_default(field: &Field) -> bool {
     }
 }
 
-/// Rust for "the field has its default".
+/// The expression for "the field has its default".
 fn is_default(field: &Field) -> String {
     let place = format!("self.{}", snake(&field.name));
     match default(field).as_str() {

@@ -1,7 +1,7 @@
-//! Makes the structs of Kafka's messages from the tables in `messages/*.txt`.
+//! The build script: generates the structs of Kafka's messages from the tables in `messages/*.txt`.
 //!
-//! `table` reads the tables, `names` turns Kafka's names into Rust's, `emit` writes
-//! `$OUT_DIR/messages.rs`. A row that cannot be understood stops the build with its file and line.
+//! `table` parses the tables, `names` converts Kafka's names, and `emit` writes `$OUT_DIR/messages.rs`. An invalid row
+//! fails the build with its file and line.
 #![allow(clippy::print_stdout, reason = "cargo reads a build script's standard output")]
 
 mod emit;

@@ -1,6 +1,6 @@
-//! Kafka's names as Rust's.
+//! Converts Kafka's names to Rust's conventions.
 
-/// Rust's words that a field may not be named.
+/// Rust keywords, which cannot be field names.
 const KEYWORDS: &[&str] = &[
     "as", "box", "else", "enum", "fn", "for", "if", "impl", "in", "let", "loop", "match", "mod", "move",
     "mut", "pub", "ref", "return", "self", "static", "struct", "super", "trait", "type", "use", "where",

@@ -1,6 +1,6 @@
-//! Reads a table of messages.
+//! Parses a table of message definitions.
 //!
-//! One message a block; blank lines between; `#` begins a comment line.
+//! Each message is one block, and blocks are separated by blank lines. `#` starts a comment line.
 //! ```text
 //! KIND NAME [key=N] versions=A-B flexible=none|A+
 //!   FIELD TYPE VERSIONS [nullable=VERSIONS] [tag=N@VERSIONS] [default=V] [key] [ignorable] [entity=KIND] [flexible=none]
@@ -11,13 +11,12 @@
 
 use std::collections::BTreeMap;
 
-/// Why a table cannot be read.
 pub struct TableError {
     pub line: usize,
     pub why: String,
 }
 
-/// An inclusive range of versions; `i16::MAX` has no end.
+/// An inclusive range of versions; `i16::MAX` is unbounded.
 #[derive(Clone, Copy, PartialEq)]
 pub struct Versions {
     pub lowest: i16,
@@ -125,7 +124,7 @@ impl Holds {
 pub struct Field {
     pub name: String,
     pub holds: Holds,
-    /// Within the message's versions; fields with none of them are dropped.
+    /// Limited to the message's versions. A field with none of them is dropped.
     pub versions: Versions,
     /// Within `versions`.
     pub nullable: Versions,
@@ -166,7 +165,6 @@ pub const KINDS: &[&str] = &[
     "data",
 ];
 
-/// The messages of one table.
 pub fn read(family: &str, text: &str) -> Result<Vec<Message>, TableError> {
     let mut messages: Vec<Message> = Vec::new();
     let mut open: Option<Block> = None;
@@ -193,7 +191,7 @@ pub fn read(family: &str, text: &str) -> Result<Vec<Message>, TableError> {
     Ok(messages)
 }
 
-/// A message being read: what stands at each depth of indentation takes the fields that follow deeper.
+/// The message being parsed. A field belongs to the struct that is open at the next lower indentation.
 struct Block {
     message: Message,
     /// Structs that are open, by depth; depth 0 is the message.
@@ -249,7 +247,7 @@ impl Block {
             return self.open_struct(name);
         }
         let field = parse_field(&words, self.message.versions)?;
-        // What stands deeper than a field are the fields of its struct.
+        // More deeply indented lines are the fields of this field's struct.
         let inner = field.holds.struct_name().unwrap_or_default().to_owned();
         let owner = self.path.last().cloned().unwrap_or_default();
         self.path.push(inner);
@@ -328,7 +326,7 @@ fn parse_field(words: &[&str], message: Versions) -> Result<Field, String> {
             "default" => field.default = Some(value.to_owned()),
             "ignorable" => field.ignorable = true,
             "flexible" if value == "none" => field.plain = true,
-            // Facts for readers: neither changes what stands on the wire.
+            // Informational only; neither affects the wire format.
             "key" | "entity" => {}
             _ => return Err(format!("unknown attribute {word}")),
         }

@@ -1,8 +1,8 @@
-//! [`Decoder`]: Kafka's primitive types out of bytes that a stranger sent.
+//! [`Decoder`] reads Kafka's primitive types from untrusted bytes.
 //!
-//! Holds: no length is believed before it is compared with the bytes that are left; a collection is allocated
-//! only after its elements are paid for out of the frame's allowance; after the first fault every read yields
-//! nothing, so no loop runs on. Never panics.
+//! Every length is checked against the remaining bytes. A collection is allocated only after its size is deducted from
+//! the frame's memory allowance. After the first error, every read returns a default value, so loops terminate. It
+//! never panics.
 
 use bytes::Bytes;
 use klamm_types::Uuid;
@@ -12,95 +12,60 @@ use super::Records;
 use super::tags::{Tags, UnknownTags};
 use crate::text::Str;
 
-/// What is wrong with the bytes.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum DecodeFault {
-    /// The message has no such version.
     #[error("the message does not exist in this version")]
     UnsupportedVersion,
-    /// A value reaches beyond the end.
+    /// A value extends past the end.
     #[error("the message is truncated: {wanted} more bytes are needed, {left} are left")]
-    UnexpectedEnd {
-        /// How many bytes the value has.
-        wanted: usize,
-        left: usize,
-    },
-    /// A length that is negative, or more than its type allows.
+    UnexpectedEnd { wanted: usize, left: usize },
+    /// A length that is negative, or too large for its type.
     #[error("{field} has the invalid length {length}")]
-    InvalidLength {
-        /// The field's name.
-        field: &'static str,
-        length: i64,
-    },
-    /// A length or count that the rest of the bytes cannot hold.
+    InvalidLength { field: &'static str, length: i64 },
+    /// A length or count that exceeds the remaining bytes.
     #[error("{field} has the invalid length {claimed}, but only {left} bytes are left")]
     LengthBeyondEnd {
-        /// The field's name.
         field: &'static str,
-        /// Bytes, or elements of at least one byte.
+        /// Bytes, or elements of at least one byte each.
         claimed: usize,
-        /// How many bytes there are.
         left: usize,
     },
-    /// Null where the version allows none.
+    /// Null in a version where the field is not nullable.
     #[error("{field} must not be null")]
-    Null {
-        /// The field's name.
-        field: &'static str,
-    },
-    /// Text that is not UTF-8.
+    Null { field: &'static str },
     #[error("{field} is not UTF-8")]
-    NotUtf8 {
-        /// The field's name.
-        field: &'static str,
-    },
-    /// A variable-length integer of more than 32 bits.
+    NotUtf8 { field: &'static str },
     #[error("a varint is longer than 32 bits")]
     InvalidVarint,
-    /// Tagged fields must come in growing order, each once.
+    /// Tags must be strictly increasing.
     #[error("tag {tag} comes after tag {previous}")]
-    TagOrder {
-        /// The tag that is out of order, or there again.
-        tag: u32,
-        /// The one before it.
-        previous: u32,
-    },
-    /// A tagged field whose value is shorter than it says.
+    TagOrder { tag: u32, previous: u32 },
+    /// A tagged field whose value is shorter than its declared size.
     #[error("{left} bytes follow the value of tag {tag}")]
-    TagSize {
-        tag: u32,
-        /// How many bytes too many it claims.
-        left: usize,
-    },
-    /// More elements than a frame of this size, or any, may hold.
+    TagSize { tag: u32, left: usize },
+    /// A collection that exceeds the frame's memory allowance, or Kafka's element limit.
     #[error("{count} elements of {field} are more than a message of this size may hold")]
-    TooManyElements {
-        /// The field's name.
-        field: &'static str,
-        /// How many elements it claims.
-        count: usize,
-    },
-    /// Bytes after the end of the message.
+    TooManyElements { field: &'static str, count: usize },
     #[error("{left} bytes follow the end of the message")]
     TrailingBytes { left: usize },
 }
 
-/// Memory that decoded collections may take for each byte of input: honest messages stay well below it
-/// (20 for a configuration entry, 6 for a partition of Metadata).
+/// The memory allowance per byte of input. Legitimate messages stay well below it: 20 for a config entry, 6 for a
+/// Metadata partition.
 const MEMORY_PER_BYTE: usize = 32;
-/// What every message may take, however small.
+/// The allowance of even the smallest message.
 const MEMORY_MIN: usize = 64 * 1024;
-/// The input size up to which [`MEMORY_PER_BYTE`] counts; what is larger is mostly records, which share the
-/// frame's buffer.
+/// The input size up to which [`MEMORY_PER_BYTE`] applies. Larger input is mostly records, which share the frame's
+/// buffer.
 const DENSE_BYTES_MAX: usize = 8 * 1024 * 1024;
-/// Memory for each further byte.
+/// The allowance per byte beyond that.
 const MEMORY_PER_FURTHER_BYTE: usize = 4;
 
-/// The most elements of an array, and the most tagged fields of a struct, that Kafka's readers take.
+/// Kafka's limits on the elements of an array and the tagged fields of a struct.
 const ELEMENTS_MAX: usize = 1_000_000;
 const TAGGED_FIELDS_MAX: u32 = 10_000;
 
-/// The longest text, in bytes; compact lengths could say more, but Kafka refuses it.
+/// The longest string, in bytes. Compact lengths could encode more, but Kafka rejects that.
 pub(super) const STRING_LENGTH_MAX: usize = i16::MAX as usize;
 
 /// Reads Kafka's primitive types from one frame.
@@ -108,30 +73,30 @@ pub(super) const STRING_LENGTH_MAX: usize = i16::MAX as usize;
 pub struct Decoder {
     bytes: Bytes,
     position: usize,
-    /// Where reading must stop: the end of the bytes, or of the tagged field being read.
+    /// The end of the input, or of the tagged field being read.
     end: usize,
-    /// Memory that further collections may take.
+    /// The memory left for collections.
     allowance: usize,
     fault: Option<(usize, DecodeFault)>,
 }
 
 impl Decoder {
-    /// Reads from the start of `bytes`, with the allowance of elements that a frame of this size has.
+    /// Uses the default allowance for a frame of this size.
     #[must_use]
     pub fn new(bytes: Bytes) -> Self {
         let allowance = Self::allowance_for(bytes.len());
         Self::with_allowance(bytes, allowance)
     }
 
-    /// Reads from the start of `bytes`; decoded collections may take `allowance` bytes of memory.
+    /// Decoded collections may use `allowance` bytes of memory.
     #[must_use]
     pub fn with_allowance(bytes: Bytes, allowance: usize) -> Self {
         let end = bytes.len();
         Self { bytes, position: 0, end, allowance, fault: None }
     }
 
-    /// How much memory the collections decoded from a frame of `len` bytes may take: 64 KiB, and 32 bytes a
-    /// byte up to 8 MiB, 4 a byte beyond.
+    /// The memory allowance for a frame of `len` bytes: 64 KiB, plus 32 bytes per byte up to 8 MiB, and 4 per byte
+    /// beyond.
     #[must_use]
     pub fn allowance_for(len: usize) -> usize {
         let dense = len.min(DENSE_BYTES_MAX);
@@ -139,36 +104,34 @@ impl Decoder {
             .saturating_add((len - dense).saturating_mul(MEMORY_PER_FURTHER_BYTE))
     }
 
-    /// Bytes not read yet.
     #[must_use]
     pub fn remaining(&self) -> usize {
         self.end - self.position
     }
 
-    /// Bytes read so far.
     #[must_use]
     pub fn position(&self) -> usize {
         self.position
     }
 
-    /// The bytes not read yet, shared; the decoder is then at its end.
+    /// Consumes the remaining bytes, without copying.
     #[must_use]
     pub fn take_remaining(&mut self) -> Bytes {
         self.slice(self.remaining())
     }
 
-    /// Whether a fault was met and not yet taken.
+    /// Whether an error is pending.
     #[must_use]
     pub fn failed(&self) -> bool {
         self.fault.is_some()
     }
 
-    /// The first fault and its position, if there was one. The decoder is at its end then.
+    /// Takes the first error and its position. After an error, the decoder is at its end.
     pub fn take_fault(&mut self) -> Option<(usize, DecodeFault)> {
         self.fault.take()
     }
 
-    /// Records the fault, unless there is one already; nothing can be read from here on.
+    /// Records an error, unless one is pending. Nothing can be read afterward.
     #[cold]
     #[inline(never)]
     pub fn fail(&mut self, fault: DecodeFault) {
@@ -205,47 +168,39 @@ impl Decoder {
         self.bytes.slice(from..from + len)
     }
 
-    /// `int8`.
     pub fn int8(&mut self) -> i8 {
         i8::from_be_bytes(self.array_of())
     }
 
-    /// `bool`: every byte but 0 is true.
+    /// Any nonzero byte is true.
     pub fn bool(&mut self) -> bool {
         self.int8() != 0
     }
 
-    /// `int16`.
     pub fn int16(&mut self) -> i16 {
         i16::from_be_bytes(self.array_of())
     }
 
-    /// `uint16`.
     pub fn uint16(&mut self) -> u16 {
         u16::from_be_bytes(self.array_of())
     }
 
-    /// `int32`.
     pub fn int32(&mut self) -> i32 {
         i32::from_be_bytes(self.array_of())
     }
 
-    /// `uint32`.
     pub fn uint32(&mut self) -> u32 {
         u32::from_be_bytes(self.array_of())
     }
 
-    /// `int64`.
     pub fn int64(&mut self) -> i64 {
         i64::from_be_bytes(self.array_of())
     }
 
-    /// `float64`.
     pub fn float64(&mut self) -> f64 {
         f64::from_be_bytes(self.array_of())
     }
 
-    /// `uuid`.
     pub fn uuid(&mut self) -> Uuid {
         Uuid(self.array_of())
     }
@@ -268,8 +223,8 @@ impl Decoder {
         0
     }
 
-    /// A length in front of text (`short`: 16 bits) or bytes; compact: one more than the length, 0 is null.
-    /// What is returned is not more than the bytes that are left.
+    /// Reads the length of a string (`short`: 16 bits) or of bytes; `None` is null. A compact length is stored plus
+    /// one, with 0 for null. The result never exceeds the remaining bytes.
     fn length(&mut self, flexible: bool, short: bool, field: &'static str) -> Option<usize> {
         let length = if flexible {
             i64::from(self.unsigned_varint()) - 1
@@ -294,7 +249,7 @@ impl Decoder {
         }
     }
 
-    /// Null is what came; where it is not allowed, that is a fault.
+    /// Returns null, and records an error unless `nullable`.
     fn null<T>(&mut self, nullable: bool, field: &'static str) -> Option<T> {
         if !nullable && !self.failed() {
             self.fail(DecodeFault::Null { field });
@@ -302,12 +257,10 @@ impl Decoder {
         None
     }
 
-    /// `string`.
     pub fn string(&mut self, flexible: bool, field: &'static str) -> Str {
         self.string_opt(flexible, false, field).unwrap_or_default()
     }
 
-    /// `string` that may be null if `nullable`.
     pub fn string_opt(&mut self, flexible: bool, nullable: bool, field: &'static str) -> Option<Str> {
         let Some(length) = self.length(flexible, true, field) else { return self.null(nullable, field) };
         if length > STRING_LENGTH_MAX {
@@ -322,12 +275,10 @@ impl Decoder {
         text
     }
 
-    /// `bytes`.
     pub fn bytes(&mut self, flexible: bool, field: &'static str) -> Bytes {
         self.bytes_opt(flexible, false, field).unwrap_or_default()
     }
 
-    /// `bytes` that may be null if `nullable`.
     pub fn bytes_opt(&mut self, flexible: bool, nullable: bool, field: &'static str) -> Option<Bytes> {
         match self.length(flexible, false, field) {
             Some(length) => Some(self.slice(length)),
@@ -335,12 +286,11 @@ impl Decoder {
         }
     }
 
-    /// `records`.
     pub fn records(&mut self, flexible: bool, nullable: bool, field: &'static str) -> Option<Records> {
         self.bytes_opt(flexible, nullable, field).map(Records::Inline)
     }
 
-    /// Whether a struct that may be null is there: its first byte is negative if not.
+    /// Whether a nullable struct is present. A negative first byte means null.
     pub fn present(&mut self, nullable: bool, field: &'static str) -> bool {
         if self.int8() < 0 {
             self.null::<()>(nullable, field);
@@ -349,13 +299,13 @@ impl Decoder {
         !self.failed()
     }
 
-    /// The same inside a tagged field, where Kafka marks null with an unsigned zero.
+    /// The same inside a tagged field, where Kafka encodes null as an unsigned zero.
     pub fn present_in_tag(&mut self) -> bool {
         self.unsigned_varint() != 0 && !self.failed()
     }
 
-    /// The number of elements of an array, each of at least `wire_size` bytes here and `memory_size` bytes in
-    /// memory, paid for out of the allowance.
+    /// Reads an array length and deducts it from the allowance. Each element takes at least `wire_size` bytes of input,
+    /// and `memory_size` bytes of memory.
     pub(crate) fn count(
         &mut self,
         flexible: bool,
@@ -378,7 +328,6 @@ impl Decoder {
         Some(count)
     }
 
-    /// An array of structs.
     pub fn structs<T>(
         &mut self,
         flexible: bool,
@@ -389,7 +338,6 @@ impl Decoder {
         self.structs_opt(flexible, false, version, field, read).unwrap_or_default()
     }
 
-    /// An array of structs that may be null if `nullable`.
     pub fn structs_opt<T>(
         &mut self,
         flexible: bool,
@@ -425,32 +373,26 @@ impl Decoder {
         }
     }
 
-    /// An array of `int8`.
     pub fn int8s(&mut self, flexible: bool, nullable: bool, field: &'static str) -> Option<Vec<i8>> {
         self.scalars(flexible, nullable, 1, field, Self::int8)
     }
 
-    /// An array of `int16`.
     pub fn int16s(&mut self, flexible: bool, nullable: bool, field: &'static str) -> Option<Vec<i16>> {
         self.scalars(flexible, nullable, 2, field, Self::int16)
     }
 
-    /// An array of `int32`.
     pub fn int32s(&mut self, flexible: bool, nullable: bool, field: &'static str) -> Option<Vec<i32>> {
         self.scalars(flexible, nullable, 4, field, Self::int32)
     }
 
-    /// An array of `int64`.
     pub fn int64s(&mut self, flexible: bool, nullable: bool, field: &'static str) -> Option<Vec<i64>> {
         self.scalars(flexible, nullable, 8, field, Self::int64)
     }
 
-    /// An array of `uuid`.
     pub fn uuids(&mut self, flexible: bool, nullable: bool, field: &'static str) -> Option<Vec<Uuid>> {
         self.scalars(flexible, nullable, 16, field, Self::uuid)
     }
 
-    /// An array of `string`.
     pub fn strings(&mut self, flexible: bool, nullable: bool, field: &'static str) -> Option<Vec<Str>> {
         let Some(count) = self.count(flexible, if flexible { 1 } else { 2 }, size_of::<Str>(), field) else {
             return self.null(nullable, field);
@@ -465,7 +407,7 @@ impl Decoder {
         Some(items)
     }
 
-    /// The start of the tagged fields: none where the version is not flexible.
+    /// Starts reading the tagged fields. A version that is not flexible has none.
     pub fn tags(&mut self, flexible: bool) -> Tags {
         let count = if flexible { self.unsigned_varint() } else { 0 };
         if count > TAGGED_FIELDS_MAX {
@@ -474,7 +416,7 @@ impl Decoder {
         Tags::new(count, self.end)
     }
 
-    /// The next tag; reading stops at the end of its value. The value of the tag before must be read whole.
+    /// Returns the next tag, and limits reading to its value. The previous value must have been read completely.
     pub fn next_tag(&mut self, tags: &mut Tags) -> Option<u32> {
         if let Some(tag) = tags.current.filter(|_| self.fault.is_none() && self.remaining() > 0) {
             self.fail(DecodeFault::TagSize { tag, left: self.remaining() });
@@ -506,7 +448,7 @@ impl Decoder {
         Some(tag)
     }
 
-    /// Keeps the value of a tag that this version does not know.
+    /// Stores the value of a tag that this version does not define.
     pub fn keep_tag(&mut self, tag: u32, unknown: &mut UnknownTags) {
         match self.allowance.checked_sub(UnknownTags::ENTRY_SIZE) {
             Some(rest) => self.allowance = rest,
@@ -519,7 +461,7 @@ impl Decoder {
         unknown.push(tag, value);
     }
 
-    /// The tagged fields of a struct that knows none.
+    /// Reads the tagged fields of a struct that defines none.
     pub fn unknown_tags(&mut self, flexible: bool) -> UnknownTags {
         let mut unknown = UnknownTags::default();
         let mut tags = self.tags(flexible);

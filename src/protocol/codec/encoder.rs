@@ -1,7 +1,7 @@
-//! [`Encoder`]: Kafka's primitive types into pieces of bytes, with gaps where records stand elsewhere.
+//! [`Encoder`] writes Kafka's primitive types as a list of pieces, with gaps for records that are sent from a file.
 //!
-//! Holds: what it writes, [`super::Decoder`] reads back. Large record batches are not copied: they become
-//! pieces of their own.
+//! [`super::Decoder`] can read everything that it writes. Large record batches are not copied, but become separate
+//! pieces.
 
 use bytes::Bytes;
 use klamm_types::Uuid;
@@ -15,43 +15,33 @@ use crate::text::Str;
 /// Why a message cannot be written in a version.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum EncodeFault {
-    /// The message has no such version.
     #[error("the message does not exist in this version")]
     UnsupportedVersion,
-    /// A field is set that this version does not have, and that may not be left out.
+    /// A non-ignorable field is set that this version does not have.
     #[error("{field} is set, but this version cannot carry it")]
-    FieldNotInVersion {
-        /// The field's name.
-        field: &'static str,
-    },
-    /// Null where the version allows none.
+    FieldNotInVersion { field: &'static str },
+    /// Null in a version where the field is not nullable.
     #[error("{field} must not be null")]
-    Null {
-        /// The field's name.
-        field: &'static str,
-    },
-    /// Text over 32,767 bytes, or a collection or bytes over 2 GiB.
+    Null { field: &'static str },
+    /// A string over 32,767 bytes, or a collection or byte array over 2 GiB.
     #[error("a value of {length} bytes or elements is too long")]
     TooLong { length: usize },
-    /// Records that stand elsewhere, where plain bytes were asked for.
+    /// The message has external records, but contiguous bytes were requested.
     #[error("the records are stored outside of the message")]
     RecordsOutside,
 }
 
-/// A stretch of an encoded message.
+/// A part of an encoded message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum EncodedPiece {
-    /// These bytes.
     Bytes(Bytes),
-    /// Records that the caller sends from elsewhere ([`Records::Outside`]), in the order of the message.
+    /// Records that the caller sends from elsewhere ([`Records::Outside`]), in message order.
     Gap {
-        /// How many bytes.
         len: usize,
     },
 }
 
 impl EncodedPiece {
-    /// How many bytes.
     #[must_use]
     pub fn len(&self) -> usize {
         match self {
@@ -60,36 +50,34 @@ impl EncodedPiece {
         }
     }
 
-    /// Whether it is of no length.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 }
 
-/// From this size on, bytes become a piece of their own instead of being copied.
+/// Byte arrays of at least this size become separate pieces instead of being copied.
 const SHARED_BYTES_MIN: usize = 1024;
 
-/// A first buffer that holds most messages.
+/// Enough for most messages.
 const FIRST_CAPACITY: usize = 256;
 
-/// Bytes that are not in the buffer, and where in it they belong.
+/// A piece that is not in the buffer, and its position in it.
 #[derive(Debug)]
 struct Cut {
     at: usize,
     piece: EncodedPiece,
 }
 
-/// Writes Kafka's primitive types.
 #[derive(Debug, Default)]
 pub struct Encoder {
     buffer: Vec<u8>,
     cuts: Vec<Cut>,
-    /// How many tagged fields are open: their bytes move when they close, so nothing is cut out of them.
+    /// The number of open tagged fields. Their bytes move when they are closed, so no piece is split off inside one.
     open_tags: u32,
-    /// Where the message says for how long its reader is held back.
+    /// The position of `throttle_time_ms`.
     throttle_at: Option<usize>,
-    /// What cannot be said in the version is left out instead of being a fault.
+    /// Omit what the version cannot carry, instead of failing.
     lenient: bool,
     fault: Option<EncodeFault>,
 }
@@ -103,36 +91,32 @@ pub(crate) fn put_unsigned_varint(out: &mut Vec<u8>, mut value: u32) {
 }
 
 impl Encoder {
-    /// An empty message.
     #[must_use]
     pub fn new() -> Self {
         Self::with_capacity(FIRST_CAPACITY)
     }
 
-    /// An empty message, with room for `capacity` bytes.
     #[must_use]
     pub fn with_capacity(capacity: usize) -> Self {
         Self { buffer: Vec::with_capacity(capacity), ..Self::default() }
     }
 
-    /// Leaves out what the version cannot carry: for printing.
+    /// Omits what the version cannot carry, for printing.
     pub(super) fn lenient() -> Self {
         Self { lenient: true, ..Self::new() }
     }
 
-    /// How many bytes the message has so far, gaps counted.
+    /// The size so far, including gaps.
     #[must_use]
     pub fn len(&self) -> usize {
         self.buffer.len() + self.cuts.iter().map(|cut| cut.piece.len()).sum::<usize>()
     }
 
-    /// Whether nothing was written.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.buffer.is_empty() && self.cuts.is_empty()
     }
 
-    /// The message.
     #[must_use]
     pub fn finish(self) -> Vec<EncodedPiece> {
         let bytes = Bytes::from(self.buffer);
@@ -151,7 +135,7 @@ impl Encoder {
         pieces
     }
 
-    /// The message in one piece.
+    /// Concatenates the pieces. Fails if there is a gap.
     pub fn into_bytes(self) -> Result<Bytes, EncodeFault> {
         if self.cuts.iter().any(|cut| matches!(cut.piece, EncodedPiece::Gap { .. })) {
             return Err(EncodeFault::RecordsOutside);
@@ -159,7 +143,7 @@ impl Encoder {
         Ok(self.into_bytes_with_empty_gaps())
     }
 
-    /// The message in one piece, with nothing where records stand elsewhere: shorter than its lengths say.
+    /// Concatenates the pieces and omits the gaps, so the result is shorter than its length fields declare.
     pub(super) fn into_bytes_with_empty_gaps(self) -> Bytes {
         if self.cuts.is_empty() {
             return Bytes::from(self.buffer);
@@ -173,19 +157,18 @@ impl Encoder {
         Bytes::from(whole)
     }
 
-    /// The first fault, if there was one.
     pub fn take_fault(&mut self) -> Option<EncodeFault> {
         self.fault.take()
     }
 
-    /// Records the fault, unless there is one already.
+    /// Records an error, unless one is pending.
     #[cold]
     #[inline(never)]
     pub fn fail(&mut self, fault: EncodeFault) {
         self.fault.get_or_insert(fault);
     }
 
-    /// A field that the version does not have must have its default.
+    /// Checks that a field missing from this version has its default value.
     pub fn absent(&mut self, is_default: bool, field: &'static str) {
         if !is_default && !self.lenient {
             self.fail(EncodeFault::FieldNotInVersion { field });
@@ -199,14 +182,14 @@ impl Encoder {
         }
     }
 
-    /// `int32`: for how long the reader is held back. [`Encoder::raise_throttle_time`] may raise it.
+    /// Writes `throttle_time_ms`, which [`Encoder::raise_throttle_time`] may raise later.
     pub fn throttle_time_ms(&mut self, value: i32) {
         self.throttle_at = Some(self.buffer.len());
         self.int32(value);
     }
 
-    /// Holds the reader back for `min_throttle_ms`, if the message does not for longer: for how long it does then. A version
-    /// without a field for it says nothing of it.
+    /// Raises `throttle_time_ms` to at least the given value, and returns the result. A version without that field is
+    /// unchanged.
     pub(crate) fn raise_throttle_time(&mut self, min_throttle_ms: i32) -> i32 {
         let Some(at) = self.throttle_at else { return min_throttle_ms };
         let current =
@@ -216,57 +199,47 @@ impl Encoder {
         throttle_ms
     }
 
-    /// `int8`.
     pub fn int8(&mut self, value: i8) {
         self.buffer.extend_from_slice(&value.to_be_bytes());
     }
 
-    /// `bool`.
     pub fn bool(&mut self, value: bool) {
         self.buffer.push(u8::from(value));
     }
 
-    /// `int16`.
     pub fn int16(&mut self, value: i16) {
         self.buffer.extend_from_slice(&value.to_be_bytes());
     }
 
-    /// `uint16`.
     pub fn uint16(&mut self, value: u16) {
         self.buffer.extend_from_slice(&value.to_be_bytes());
     }
 
-    /// `int32`.
     pub fn int32(&mut self, value: i32) {
         self.buffer.extend_from_slice(&value.to_be_bytes());
     }
 
-    /// `uint32`.
     pub fn uint32(&mut self, value: u32) {
         self.buffer.extend_from_slice(&value.to_be_bytes());
     }
 
-    /// `int64`.
     pub fn int64(&mut self, value: i64) {
         self.buffer.extend_from_slice(&value.to_be_bytes());
     }
 
-    /// `float64`.
     pub fn float64(&mut self, value: f64) {
         self.buffer.extend_from_slice(&value.to_be_bytes());
     }
 
-    /// `uuid`.
     pub fn uuid(&mut self, value: Uuid) {
         self.buffer.extend_from_slice(&value.0);
     }
 
-    /// An unsigned variable-length integer.
     pub fn unsigned_varint(&mut self, value: u32) {
         put_unsigned_varint(&mut self.buffer, value);
     }
 
-    /// A length in front of text (`short`: 16 bits), bytes or elements; `None` is null.
+    /// Writes the length of a string (`short`: 16 bits), byte array or collection; `None` is null.
     fn length(&mut self, flexible: bool, short: bool, length: Option<usize>) {
         let max = if short { STRING_LENGTH_MAX } else { i32::MAX as usize };
         let length = match length {
@@ -283,7 +256,7 @@ impl Encoder {
         }
     }
 
-    /// Null, where it is allowed.
+    /// Writes null, and records an error unless `nullable`.
     fn null(&mut self, flexible: bool, short: bool, nullable: bool, field: &'static str) {
         let length = if nullable {
             None
@@ -296,13 +269,11 @@ impl Encoder {
         self.length(flexible, short, length);
     }
 
-    /// `string`.
     pub fn string(&mut self, flexible: bool, text: &Str) {
         self.length(flexible, true, Some(text.len()));
         self.buffer.extend_from_slice(text.as_bytes());
     }
 
-    /// `string` that may be null if `nullable`.
     pub fn string_opt(&mut self, flexible: bool, nullable: bool, text: Option<&Str>, field: &'static str) {
         match text {
             Some(text) => self.string(flexible, text),
@@ -318,13 +289,11 @@ impl Encoder {
         }
     }
 
-    /// `bytes`.
     pub fn bytes(&mut self, flexible: bool, bytes: &Bytes) {
         self.length(flexible, false, Some(bytes.len()));
         self.raw(bytes);
     }
 
-    /// `bytes` that may be null if `nullable`.
     pub fn bytes_opt(&mut self, flexible: bool, nullable: bool, bytes: Option<&Bytes>, field: &'static str) {
         match bytes {
             Some(bytes) => self.bytes(flexible, bytes),
@@ -332,7 +301,6 @@ impl Encoder {
         }
     }
 
-    /// `records`.
     pub fn records(
         &mut self,
         flexible: bool,
@@ -344,7 +312,7 @@ impl Encoder {
             Some(Records::Inline(bytes)) => self.bytes(flexible, bytes),
             Some(Records::Outside { len }) => {
                 assert!(self.open_tags == 0, "no tagged field of Kafka's holds records");
-                // Printing shows no records; the length must then be that of nothing.
+                // Printing omits the records, so their length must be zero.
                 let len = if self.lenient { 0 } else { *len };
                 self.length(flexible, false, Some(len));
                 if len > 0 {
@@ -355,7 +323,7 @@ impl Encoder {
         }
     }
 
-    /// The byte in front of a struct that may be null; whether the struct follows.
+    /// Writes the byte that precedes a nullable struct.
     pub fn present(&mut self, present: bool, nullable: bool, field: &'static str) {
         if !present && !nullable && !self.lenient {
             self.fail(EncodeFault::Null { field });
@@ -363,12 +331,11 @@ impl Encoder {
         self.int8(if present { 1 } else { -1 });
     }
 
-    /// The same inside a tagged field, where Kafka marks null with an unsigned zero.
+    /// The same inside a tagged field, where Kafka encodes null as an unsigned zero.
     pub fn present_in_tag(&mut self, present: bool) {
         self.unsigned_varint(u32::from(present));
     }
 
-    /// An array of structs.
     pub fn structs<T>(&mut self, flexible: bool, version: i16, items: &[T], write: fn(&T, &mut Self, i16)) {
         self.length(flexible, false, Some(items.len()));
         for item in items {
@@ -376,7 +343,6 @@ impl Encoder {
         }
     }
 
-    /// An array of structs that may be null if `nullable`.
     pub fn structs_opt<T>(
         &mut self,
         flexible: bool,
@@ -408,32 +374,26 @@ impl Encoder {
         }
     }
 
-    /// An array of `int8`.
     pub fn int8s(&mut self, flexible: bool, nullable: bool, items: Option<&Vec<i8>>, field: &'static str) {
         self.scalars(flexible, nullable, items, field, i8::to_be_bytes);
     }
 
-    /// An array of `int16`.
     pub fn int16s(&mut self, flexible: bool, nullable: bool, items: Option<&Vec<i16>>, field: &'static str) {
         self.scalars(flexible, nullable, items, field, i16::to_be_bytes);
     }
 
-    /// An array of `int32`.
     pub fn int32s(&mut self, flexible: bool, nullable: bool, items: Option<&Vec<i32>>, field: &'static str) {
         self.scalars(flexible, nullable, items, field, i32::to_be_bytes);
     }
 
-    /// An array of `int64`.
     pub fn int64s(&mut self, flexible: bool, nullable: bool, items: Option<&Vec<i64>>, field: &'static str) {
         self.scalars(flexible, nullable, items, field, i64::to_be_bytes);
     }
 
-    /// An array of `uuid`.
     pub fn uuids(&mut self, flexible: bool, nullable: bool, items: Option<&Vec<Uuid>>, field: &'static str) {
         self.scalars(flexible, nullable, items, field, |id| id.0);
     }
 
-    /// An array of `string`.
     pub fn strings(&mut self, flexible: bool, nullable: bool, items: Option<&Vec<Str>>, field: &'static str) {
         let Some(items) = items else { return self.null(flexible, false, nullable, field) };
         self.length(flexible, false, Some(items.len()));
@@ -442,7 +402,7 @@ impl Encoder {
         }
     }
 
-    /// The tagged fields of a struct that knows none.
+    /// Writes the tagged fields of a struct that defines none.
     pub fn unknown_tags(&mut self, flexible: bool, unknown: &UnknownTags) {
         if flexible {
             self.unsigned_varint(unknown.len() as u32);
@@ -450,7 +410,7 @@ impl Encoder {
         }
     }
 
-    /// The unknown tagged fields from `low` to below `high` (`u32::MAX` included as the last).
+    /// Writes the unknown tags in `low..high`. If `high` is `u32::MAX`, it is included.
     pub fn unknown_tags_between(&mut self, unknown: &UnknownTags, low: u32, high: u32) {
         if unknown.is_empty() {
             return;
@@ -463,14 +423,14 @@ impl Encoder {
         }
     }
 
-    /// Begins a tagged field, before its value; what is returned goes to [`Encoder::end_tag`].
+    /// Starts a tagged field. Pass the result to [`Encoder::end_tag`] after writing the value.
     pub fn begin_tag(&mut self, tag: u32) -> usize {
         self.unsigned_varint(tag);
         self.open_tags += 1;
         self.buffer.len()
     }
 
-    /// Ends the tagged field that began at `start`: puts its length in front of its value.
+    /// Ends the tagged field that started at `start`, by inserting its length before its value.
     pub fn end_tag(&mut self, start: usize) {
         self.open_tags -= 1;
         let value_end = self.buffer.len();

@@ -1,8 +1,8 @@
-//! How messages become bytes and bytes messages: [`Decoder`] and [`Encoder`] know Kafka's primitive types,
-//! [`Message`] is what every generated struct of the top level can do.
+//! Serialization of messages. [`Decoder`] and [`Encoder`] handle Kafka's primitive types, and every generated top-level
+//! struct implements [`Message`].
 //!
-//! Both keep the first fault and carry on harmlessly (reads yield zeros and empty collections), so that the
-//! generated code is straight lines; [`Message::decode`] and [`Message::encode`] report the fault at the end.
+//! Both store the first error and continue harmlessly (reads return zeros and empty collections), so the generated code
+//! has no branches for errors. [`Message::decode`] and [`Message::encode`] report the error at the end.
 
 mod decoder;
 mod encoder;
@@ -20,27 +20,24 @@ use thiserror::Error;
 use super::apis::ApiKey;
 use super::schema::{self, Schema};
 
-/// Bytes that are no message of their kind: what was being read, where it went wrong, and why.
+/// A malformed message.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{message} version {version}, byte {position}: {fault}")]
 pub struct DecodeError {
     /// Kafka's name of the message.
     pub message: &'static str,
-    /// The version it was read as.
     pub version: i16,
-    /// How many bytes into the decoder's input.
+    /// The byte position in the decoder's input.
     pub position: usize,
-    /// What is wrong there.
     pub fault: DecodeFault,
 }
 
-/// A message that cannot be written in this version: a mistake of the caller.
+/// A message that cannot be written in this version, which is a bug in the caller.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{message} version {version}: {fault}")]
 pub struct EncodeError {
     /// Kafka's name of the message.
     pub message: &'static str,
-    /// The version it was to be written in.
     pub version: i16,
     pub fault: EncodeFault,
 }
@@ -48,17 +45,14 @@ pub struct EncodeError {
 /// Record batches in a message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Records {
-    /// The batches as they stand in the message.
     Inline(Bytes),
-    /// Batches that stand elsewhere, in a file say: encoding leaves a gap of this length.
+    /// Batches stored elsewhere, such as in a file. Encoding leaves a gap of this length.
     Outside {
-        /// How many bytes the batches have.
         len: usize,
     },
 }
 
 impl Records {
-    /// How many bytes the batches have.
     #[must_use]
     pub fn len(&self) -> usize {
         match self {
@@ -67,13 +61,11 @@ impl Records {
         }
     }
 
-    /// Whether there is no batch.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// The bytes, if they are here.
     #[must_use]
     pub fn inline(&self) -> Option<&Bytes> {
         match self {
@@ -85,45 +77,37 @@ impl Records {
 
 /// A message of the tables in `messages/*.txt`.
 pub trait Message: Default {
-    /// Kafka's name, without the `Data` that its Java classes end with.
+    /// Kafka's name, without the `Data` suffix of its Java classes.
     const NAME: &'static str;
-    /// The API key; the record type for a log record; -1 where there is none.
+    /// The API key, or the type of a log record; otherwise -1.
     const TYPE: i16;
     /// The versions that can be read and written.
     const VERSIONS: RangeInclusive<i16>;
-    /// The first version with compact lengths and tagged fields; `i16::MAX` where there is none.
+    /// The first version with compact lengths and tagged fields; `i16::MAX` if there is none.
     const FLEXIBLE_FROM: i16;
     /// The fields as a table.
     const SCHEMA: &'static Schema;
 
-    /// Reads the fields; faults stay in the decoder. [`Message::decode`] is what callers want.
+    /// Leaves errors in the decoder. Callers should use [`Message::decode`].
     fn read(decoder: &mut Decoder, version: i16) -> Self;
 
-    /// Writes the fields; faults stay in the encoder. [`Message::encode`] is what callers want.
+    /// Leaves errors in the encoder. Callers should use [`Message::encode`].
     fn write(&self, encoder: &mut Encoder, version: i16);
 
-    /// Reads one message. Bytes after it stay in the decoder: see [`Decoder::remaining`].
-    ///
-    /// # Errors
-    /// [`DecodeError`]: unknown version, bytes that end early, lengths that lie, null where none is allowed,
-    /// text that is not UTF-8, tags out of order, more elements than a frame of this size may hold.
+    /// Reads one message. Any bytes after it remain in the decoder: see [`Decoder::remaining`].
     fn decode(decoder: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         check_version(Self::SCHEMA, decoder, version);
         let message = Self::read(decoder, version);
         check_decoded(Self::SCHEMA, decoder, version).map(|()| message)
     }
 
-    /// Writes the message.
-    ///
-    /// # Errors
-    /// [`EncodeError`]: a version that does not exist, a field that this version cannot carry and that may not
-    /// be left out, null where none is allowed, text over 32,767 bytes. What was written by then is of no use.
+    /// Writes the message. After an error, the encoder's content is unusable.
     fn encode(&self, encoder: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         <dyn AnyMessage>::encode_into(self, encoder, version)
     }
 
-    /// Kafka's JSON form: camelCase names, bytes in base64, record batches as an empty string, tagged fields
-    /// left out where they have their default. Fields that the version does not carry are left out.
+    /// Kafka's JSON form: camelCase names, bytes in base64, and record batches as an empty string. Omits tagged fields
+    /// that have their default, and fields that the version does not have.
     fn to_json(&self, version: i16) -> serde_json::Value {
         let mut encoder = Encoder::lenient();
         self.write(&mut encoder, version);
@@ -144,12 +128,11 @@ fn check_decoded(schema: &Schema, decoder: &mut Decoder, version: i16) -> Result
     }
 }
 
-/// A [`Message`] of any type, to be written: who takes it is compiled once, not for each of two hundred messages.
+/// An object-safe [`Message`] for writing, so that a function that takes one is compiled once instead of for each of
+/// two hundred messages.
 pub trait AnyMessage {
-    /// [`Message::SCHEMA`].
     fn schema(&self) -> &'static Schema;
 
-    /// [`Message::write`].
     fn write_fields(&self, encoder: &mut Encoder, version: i16);
 }
 
@@ -175,28 +158,21 @@ impl dyn AnyMessage + '_ {
     }
 }
 
-/// A request: knows its API and what answers it.
+/// A request, with its API key and response type.
 pub trait Request: Message {
-    /// The API.
     const KEY: ApiKey;
-    /// What answers it, in the same version.
+    /// The response, which has the same version.
     type Response: Message;
 }
 
-/// The message as bytes, where no records stand outside.
-///
-/// # Errors
-/// As [`Message::encode`]; and [`EncodeFault::RecordsOutside`].
+/// Encodes a message into contiguous bytes. Fails if it has [`Records::Outside`].
 pub fn encode_to_bytes(message: &dyn AnyMessage, version: i16) -> Result<Bytes, EncodeError> {
     let mut encoder = Encoder::new();
     message.encode_into(&mut encoder, version)?;
     encoder.into_bytes().map_err(|fault| EncodeError { message: message.schema().name, version, fault })
 }
 
-/// A message that is all that the decoder still holds.
-///
-/// # Errors
-/// As [`Message::decode`]; and [`DecodeFault::TrailingBytes`].
+/// Decodes a message that must consume all remaining bytes.
 pub fn decode_whole<M: Message>(decoder: &mut Decoder, version: i16) -> Result<M, DecodeError> {
     let message = M::decode(decoder, version)?;
     match decoder.remaining() {

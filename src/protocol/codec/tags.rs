@@ -1,4 +1,4 @@
-//! Tagged fields: the ones that a version does not know are kept, so that a message leaves as it came.
+//! Tagged fields. Unknown ones are preserved, so that a message is re-encoded as it was received.
 
 use bytes::Bytes;
 
@@ -12,7 +12,7 @@ pub struct UnknownTags(Option<Box<Entries>>);
 struct Entries(Vec<(u32, Bytes)>);
 
 impl UnknownTags {
-    /// What an entry costs in memory, the growth of the list included.
+    /// The memory per entry, allowing for the growth of the vector.
     pub(super) const ENTRY_SIZE: usize = 2 * size_of::<(u32, Bytes)>();
 
     #[must_use]
@@ -36,13 +36,13 @@ impl UnknownTags {
     }
 }
 
-/// Where the decoder is in a struct's tagged fields.
+/// The decoder's position in a struct's tagged fields.
 #[derive(Debug)]
 pub struct Tags {
     pub(super) left: u32,
     /// The tag whose value is being read.
     pub(super) current: Option<u32>,
-    /// Where reading must stop once the tagged fields are over.
+    /// The end of the input to restore after the last tagged field.
     pub(super) outer_end: usize,
 }
 

@@ -1,9 +1,9 @@
-//! Kafka's messages, one module each: [`produce_request::ProduceRequest`], [`topic_record::TopicRecord`]. The
-//! structs are made by `build.rs` from the tables beside this file, one table a family.
+//! Kafka's messages, one module each: [`produce_request::ProduceRequest`], [`topic_record::TopicRecord`]. The build
+//! script generates them from the tables in this directory, one table per family.
 //!
-//! Names are Kafka's in Rust's spelling (`TimeoutMs` is `timeout_ms`; a keyword gets an underscore: `type_`).
-//! `Default` gives Kafka's defaults: a nullable field is null only where Kafka says so, else empty. Construct
-//! with `..Default::default()`. Flexible messages keep tagged fields that they do not know.
+//! Names are Kafka's in Rust's spelling (`TimeoutMs` is `timeout_ms`; a keyword gets an underscore: `type_`). `Default`
+//! gives Kafka's defaults, so a nullable field is empty unless Kafka specifies null. Construct messages with
+//! `..Default::default()`. Flexible messages preserve unknown tagged fields.
 
 use super::codec::Message;
 use super::schema::{Kind, Schema};
@@ -21,14 +21,13 @@ mod prelude {
     pub(super) use crate::text::Str;
 }
 
-/// What does something with the type of each message.
+/// Visits the type of each message.
 pub trait Visitor {
-    /// Called once a message.
     fn message<M: Message>(&mut self);
 }
 
-/// The table of the message of this kind, type and family (its file's name, without `.txt`): a coordinator's record
-/// types are numbered per topic, so they need the family.
+/// Looks up a message's schema. Coordinator record types are numbered per topic, so they also need the family: the
+/// table's file name without `.txt`.
 #[must_use]
 pub fn find(kind: Kind, type_key: i16, family: Option<&str>) -> Option<&'static Schema> {
     ALL.iter().copied().find(|schema| {

@@ -1,4 +1,5 @@
-//! Compressing a whole piece: what Java's clients read, and for lz4 and snappy the very framing they write.
+//! Compresses the records of a batch in the formats that the Java client reads. The LZ4 and Snappy framing is identical
+//! to Java's.
 
 use bytes::Bytes;
 use flate2::{Compress, Compression as DeflateLevel, Crc, FlushCompress, Status};
@@ -8,10 +9,10 @@ use zstd::zstd_safe::{CCtx, CParameter, compress_bound, get_error_name};
 use super::super::error::BatchError;
 use super::{Codec, Compression, lz4, snappy};
 
-/// Header of a gzip member as Java writes it: no name, no time, no operating system.
+/// The gzip member header that Java writes: no name, time or operating system.
 const GZIP_HEADER: [u8; 10] = [0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0];
 
-/// One codec at one level, with the state it keeps between pieces. Made once, used for many batches.
+/// A codec at one level, with state that is reused across batches.
 pub struct Compressor {
     compression: Compression,
     state: State,
@@ -32,7 +33,6 @@ impl std::fmt::Debug for Compressor {
 }
 
 impl Compressor {
-    /// Sets the codec up.
     #[must_use]
     pub fn new(compression: Compression) -> Self {
         let level = compression.level();
@@ -45,7 +45,7 @@ impl Compressor {
             Codec::Snappy => State::Snappy(Box::new(snap::raw::Encoder::new())),
             Codec::Lz4 => State::Lz4(Box::new(CompressTable::large())),
             Codec::Zstd => State::Zstd(CCtx::try_create().map(|mut context| {
-                // A level out of range is clamped by zstd itself; it cannot fail otherwise.
+                // zstd clamps an out-of-range level, so this cannot fail.
                 let _ = context.set_parameter(CParameter::CompressionLevel(level));
                 context
             })),
@@ -53,16 +53,12 @@ impl Compressor {
         Self { compression, state }
     }
 
-    /// What it was made with.
     #[must_use]
     pub fn compression(&self) -> Compression {
         self.compression
     }
 
-    /// Appends the compressed form of `input` to `out`.
-    ///
-    /// # Errors
-    /// `Decompression` with the codec's own words; none is known to happen short of memory running out.
+    /// Appends the compressed `input` to `out`. Fails only if the codec runs out of memory.
     pub fn compress_into(&mut self, input: &[u8], out: &mut Vec<u8>) -> Result<(), BatchError> {
         match &mut self.state {
             State::None => out.extend_from_slice(input),
@@ -75,7 +71,7 @@ impl Compressor {
     }
 }
 
-/// Compresses one piece with a context of its own.
+/// Compresses `input` with a new [`Compressor`].
 pub fn compress(compression: Compression, input: &[u8]) -> Result<Bytes, BatchError> {
     let mut out = Vec::new();
     Compressor::new(compression).compress_into(input, &mut out)?;
@@ -127,7 +123,7 @@ fn write_lz4_frame(table: &mut CompressTable, input: &[u8], out: &mut Vec<u8>) -
         out.resize(block_at + get_maximum_output_size(block.len()), 0);
         let size = compress_into_with_table(block, &mut out[block_at..], table)
             .map_err(|error| Codec::Lz4.corrupt(error.to_string()))?;
-        // What did not shrink is stored as it is, as the frame format asks for.
+        // The frame format requires a block that did not shrink to be stored uncompressed.
         let (size, length) = if size < block.len() {
             (size, size as u32)
         } else {

@@ -1,5 +1,4 @@
-//! Gzip (RFC 1952) over raw deflate: several members one after another, as Java reads them, each held against
-//! its CRC-32 and length.
+//! Decompresses gzip (RFC 1952). Like Java, it accepts concatenated members, and checks the CRC-32 and length of each.
 
 use flate2::{Crc, Decompress, FlushDecompress, Status};
 
@@ -13,7 +12,7 @@ const EXTRA: u8 = 1 << 2;
 const NAME: u8 = 1 << 3;
 const COMMENT: u8 = 1 << 4;
 
-/// The inflate state, about 40 KiB, kept between batches.
+/// The inflate state, about 40 KiB, reused across batches.
 #[derive(Default)]
 pub(super) struct Context {
     inflate: Option<Decompress>,
@@ -24,7 +23,7 @@ pub(super) struct Stream<'s> {
     inflate: &'s mut Decompress,
     crc: Crc,
     inside_member: bool,
-    /// One member at least: an empty piece is broken, not empty.
+    /// At least one is required: empty input is corrupt.
     members: u32,
 }
 
@@ -95,7 +94,7 @@ impl<'s> Stream<'s> {
     }
 }
 
-/// What follows a member's header; `None` where there is no whole one.
+/// The bytes after a member's header; `None` if the header is invalid or incomplete.
 fn header_rest(input: &[u8]) -> Option<&[u8]> {
     let (fixed, mut rest) = input.split_first_chunk::<FIXED_HEADER_SIZE>()?;
     let [0x1f, 0x8b, 8, flags, ..] = *fixed else { return None };

@@ -1,5 +1,5 @@
-//! The LZ4 frame as Kafka reads it: independent blocks, header checksum checked, block checksums checked where
-//! they are set, the content checksum passed over (the batch has its own CRC).
+//! Decompresses an LZ4 frame as Kafka does. Blocks must be independent. The header checksum and any block checksums are
+//! verified; the content checksum is skipped, because the batch has its own CRC.
 
 use twox_hash::XxHash32;
 
@@ -9,16 +9,16 @@ use super::{Codec, SpillBuffer};
 /// Frame magic, flags (version 1, independent blocks, no checksums), 64 KiB blocks, header checksum: the seven
 /// bytes that Java's producer writes too.
 pub(super) const FRAME_HEADER: [u8; 7] = [0x04, 0x22, 0x4d, 0x18, 0x60, 0x40, 0x82];
-/// Bytes of one block in what we write.
+/// The block size for writing.
 pub(super) const BLOCK_SIZE: usize = 64 * 1024;
-/// Set in a block's length where the block is stored as it is.
+/// Set in the length of an uncompressed block.
 pub(super) const STORED_BIT: u32 = 1 << 31;
 /// A block of length zero ends the frame.
 pub(super) const END_MARK: [u8; 4] = [0; 4];
 
 const FRAME_MAGIC: [u8; 4] = [0x04, 0x22, 0x4d, 0x18];
 
-/// A block that did not fit the window.
+/// Buffers a block that does not fit the window.
 #[derive(Default)]
 pub(super) struct Context {
     spill: SpillBuffer,
@@ -59,7 +59,7 @@ impl<'s> Stream<'s> {
             0x70 => 4 << 20,
             _ => return Err(corrupt("the frame has an unknown block size")),
         };
-        // The content size, where there is one, is a claim that nobody needs.
+        // The optional content size is untrusted and not needed.
         let described = if flags & 0x08 == 0 { 6 } else { 14 };
         let (header, rest) =
             input.split_at_checked(described + 1).ok_or_else(|| corrupt("the frame header ends early"))?;
@@ -102,7 +102,7 @@ impl<'s> Stream<'s> {
         }
     }
 
-    /// The next block and whether it is stored as it is; `None` at the end mark.
+    /// The next block and whether it is uncompressed; `None` at the end mark.
     fn next_block(&mut self) -> Result<Option<(&'s [u8], bool)>, BatchError> {
         let length = self.take_u32().ok_or_else(|| Codec::Lz4.corrupt("it ends early"))?;
         if length == 0 {
@@ -138,8 +138,8 @@ impl<'s> Stream<'s> {
     }
 }
 
-/// `frame` with the header checksum that it should have: Kafka's clients took that of message format 0 over the frame's
-/// magic as well.
+/// Corrects the header checksum of `frame`. In message format v0, Kafka's clients wrongly included the frame's magic in
+/// it.
 pub(crate) fn fix_header_checksum(frame: &[u8]) -> Vec<u8> {
     let mut frame = frame.to_vec();
     let described = if frame.get(4).is_some_and(|flags| flags & 0x08 != 0) { 14 } else { 6 };

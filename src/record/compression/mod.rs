@@ -1,8 +1,8 @@
-//! The five codecs: names, levels, compressing a whole piece, and inflating under a cap.
+//! The compression codecs: names, levels, compression, and size-limited decompression.
 //!
-//! Inflating never trusts a declared size: every codec streams into a window that the caller owns, and the sum
-//! of what came out is held against a cap. What a codec needs between calls lives in [`Scratch`], so that a
-//! connection that walks a million batches sets each codec up once.
+//! Decompression never trusts a declared size. Every codec streams into a window owned by the caller, and the total
+//! output is checked against a limit. Codec state lives in [`Scratch`], so a connection initializes each codec only
+//! once.
 
 mod compressor;
 mod gzip;
@@ -19,14 +19,14 @@ pub(super) use window::Window;
 
 use super::error::BatchError;
 
-/// How the records of a batch are compressed; the id stands in the low three attribute bits.
+/// A batch's compression codec, stored in the low three attribute bits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub enum Codec {
     #[default]
     None,
     /// RFC 1952.
     Gzip,
-    /// Snappy in xerial's framing; a bare raw block is read as well.
+    /// Snappy in xerial's framing. A single raw block is accepted too.
     Snappy,
     /// An LZ4 frame of independent blocks.
     Lz4,
@@ -38,13 +38,12 @@ impl Codec {
     /// Every codec, by id.
     pub const ALL: [Self; 5] = [Self::None, Self::Gzip, Self::Snappy, Self::Lz4, Self::Zstd];
 
-    /// The attribute bits.
     #[must_use]
     pub fn id(self) -> u8 {
         self as u8
     }
 
-    /// The codec of these attribute bits; `None` for 5 and above.
+    /// Returns `None` for 5 and above.
     #[must_use]
     pub fn from_id(id: u8) -> Option<Self> {
         Self::ALL.get(usize::from(id)).copied()
@@ -62,7 +61,6 @@ impl Codec {
         }
     }
 
-    /// The codec of this name.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|codec| codec.name() == name)
@@ -79,20 +77,17 @@ impl std::fmt::Display for Codec {
     }
 }
 
-/// A level that its codec does not have.
+/// A compression level outside its codec's range.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{codec} has no compression level {level}; {least} to {most} are allowed")]
 pub struct InvalidLevel {
     pub codec: Codec,
-    /// The level that was asked for.
     pub level: i32,
-    /// The lowest it has.
     pub least: i32,
-    /// The highest it has.
     pub most: i32,
 }
 
-/// A codec and how hard it tries.
+/// A codec and its level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Compression {
     codec: Codec,
@@ -100,7 +95,6 @@ pub struct Compression {
 }
 
 impl Compression {
-    /// No compression.
     pub const NONE: Self = Self { codec: Codec::None, level: 0 };
 
     /// `codec` at Kafka's default level: gzip -1 (zlib's own choice), lz4 9, zstd 3.
@@ -115,8 +109,8 @@ impl Compression {
         Self { codec, level }
     }
 
-    /// `codec` at `level`, within Kafka's ranges: gzip 1 to 9 or -1, lz4 1 to 17, zstd -131072 to 22. Codecs
-    /// without levels take any and ignore it. lz4 is written at one speed here, whatever its level.
+    /// `codec` at `level`, within Kafka's ranges: gzip 1 to 9 or -1, lz4 1 to 17, zstd -131072 to 22. Codecs without
+    /// levels ignore it. lz4 always compresses at the same speed here.
     pub fn with_level(codec: Codec, level: i32) -> Result<Self, InvalidLevel> {
         let (least, most) = match codec {
             Codec::None | Codec::Snappy => return Ok(Self::new(codec)),
@@ -131,7 +125,6 @@ impl Compression {
         }
     }
 
-    /// The codec.
     #[must_use]
     pub fn codec(self) -> Codec {
         self.codec
@@ -150,11 +143,11 @@ impl From<Codec> for Compression {
     }
 }
 
-/// zstd knows no smaller window, and no producer's level asks for a larger one.
+/// zstd's smallest window, and the largest that any compression level uses.
 const ZSTD_WINDOW_LOG_LEAST: u32 = 10;
 const ZSTD_WINDOW_LOG_MOST: u32 = 27;
 
-/// How far a compressed piece may inflate before it counts as a bomb: the larger of a floor and a ratio.
+/// The limit against decompression bombs: the larger of a fixed size and a ratio.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct InflateLimits {
     /// Always allowed, in bytes.
@@ -164,28 +157,28 @@ pub struct InflateLimits {
 }
 
 impl Default for InflateLimits {
-    /// 64 MiB, or a hundred times the compressed size where that is more.
+    /// 64 MiB, or 100 times the compressed size if that is more.
     fn default() -> Self {
         Self { floor_bytes: 64 << 20, ratio: 100 }
     }
 }
 
 impl InflateLimits {
-    /// The cap for a piece of `compressed` bytes.
+    /// The limit for `compressed` input bytes.
     #[must_use]
     pub fn cap_bytes(&self, compressed: usize) -> u64 {
         self.floor_bytes.max(self.ratio.saturating_mul(compressed as u64))
     }
 
-    /// The largest window a zstd frame may ask for, as a power of two: twice the floor, and never more than the
-    /// 128 MiB of zstd's highest level.
+    /// The largest window that a zstd frame may request, as a power of two: twice the floor, and at most the 128 MiB of
+    /// zstd's highest level.
     fn zstd_window_log_max(&self) -> u32 {
         self.floor_bytes.saturating_mul(2).max(1).ilog2().clamp(ZSTD_WINDOW_LOG_LEAST, ZSTD_WINDOW_LOG_MOST)
     }
 }
 
-/// What walking and reading compressed batches keeps between batches: codec contexts and the window. Empty,
-/// and without any allocation, until a compressed batch comes by. One a connection or thread.
+/// Codec contexts and the decompression window, reused across batches. Allocates nothing until the first compressed
+/// batch. Use one per connection or thread.
 #[derive(Default)]
 pub struct Scratch {
     decoders: Decoders,
@@ -193,13 +186,12 @@ pub struct Scratch {
 }
 
 impl Scratch {
-    /// Nothing yet.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// A stream over `compressed`, into this scratch's window.
+    /// Starts decompressing `compressed` into the window.
     pub(super) fn window<'s>(
         &'s mut self,
         codec: Codec,
@@ -217,7 +209,7 @@ impl std::fmt::Debug for Scratch {
     }
 }
 
-/// The contexts of each codec, made when first needed.
+/// The context of each codec, created on first use.
 #[derive(Default)]
 struct Decoders {
     gzip: gzip::Context,
@@ -226,7 +218,7 @@ struct Decoders {
     zstd: zstandard::Context,
 }
 
-/// One compressed piece on its way out, under a cap.
+/// A decompression stream with an output limit.
 pub(super) struct Decompressor<'s> {
     codec: Codec,
     stream: Stream<'s>,
@@ -262,8 +254,8 @@ impl<'s> Decompressor<'s> {
         Ok(Self { codec, stream, produced: 0, cap })
     }
 
-    /// Inflates into the front of `out`, which must not be empty, and says how much. 0: the piece has ended,
-    /// and nothing follows it.
+    /// Decompresses into `out`, which must not be empty, and returns the number of bytes. 0 means that the input has
+    /// ended, with no trailing bytes.
     fn fill(&mut self, out: &mut [u8]) -> Result<usize, BatchError> {
         debug_assert!(!out.is_empty());
         let count = match &mut self.stream {
@@ -280,7 +272,7 @@ impl<'s> Decompressor<'s> {
     }
 }
 
-/// A block that was inflated aside because the caller's window had no room for all of it.
+/// Holds a decompressed block that does not fit the caller's window.
 #[derive(Default)]
 struct SpillBuffer {
     block: Vec<u8>,
@@ -289,7 +281,7 @@ struct SpillBuffer {
 }
 
 impl SpillBuffer {
-    /// What is kept between pieces; a block that one odd piece blew up is given back.
+    /// A buffer that grew beyond this is freed between batches.
     const KEPT_SIZE_MAX: usize = 1 << 20;
 
     fn clear(&mut self) {
@@ -299,7 +291,7 @@ impl SpillBuffer {
         (self.start, self.end) = (0, 0);
     }
 
-    /// Room for a block of up to `len` bytes; [`SpillBuffer::hold`] says how many it became.
+    /// Returns space for up to `len` bytes. Call [`SpillBuffer::hold`] with the number used.
     fn reserve(&mut self, len: usize) -> &mut [u8] {
         if self.block.len() < len {
             self.block.resize(len, 0);
@@ -311,7 +303,7 @@ impl SpillBuffer {
         (self.start, self.end) = (0, len);
     }
 
-    /// Moves what is held, as far as `out` has room.
+    /// Moves as much as fits into `out`.
     fn drain(&mut self, out: &mut [u8]) -> usize {
         let count = out.len().min(self.end - self.start);
         out[..count].copy_from_slice(&self.block[self.start..self.start + count]);
@@ -320,10 +312,7 @@ impl SpillBuffer {
     }
 }
 
-/// Inflates a whole compressed piece into one buffer that grows with what really comes out.
-///
-/// # Errors
-/// `Decompression` where the piece is broken, `InflatesTooFar` beyond the cap of `limits`.
+/// Decompresses into one buffer, which grows with the actual output. Fails if the input is corrupt or exceeds `limits`.
 pub fn inflate_to_vec(
     codec: Codec,
     compressed: &[u8],
@@ -342,7 +331,7 @@ pub fn inflate_to_vec(
     Ok(out)
 }
 
-/// [`inflate_to_vec`] with a scratch of its own, as shared bytes.
+/// Like [`decompress_to_vec`], with its own [`Scratch`].
 pub(super) fn decompress_to_bytes(
     codec: Codec,
     compressed: &[u8],

@@ -1,7 +1,7 @@
-//! Snappy in xerial's framing, as Java writes it, and as one bare raw block, as others do.
+//! Decompresses Snappy, in xerial's framing as Java writes it, or as one raw block as other clients do.
 //!
-//! A raw block declares its inflated length up front. Snappy's densest element turns 3 bytes into 64, so a
-//! block that claims more than that can be is refused before anything is allocated.
+//! A raw block declares its decompressed length. Snappy expands 3 bytes to at most 64, so a block that declares more is
+//! rejected before anything is allocated.
 
 use super::super::error::BatchError;
 use super::{Codec, SpillBuffer};
@@ -9,7 +9,7 @@ use super::{Codec, SpillBuffer};
 /// Xerial's magic, version and lowest compatible version.
 pub(super) const XERIAL_HEADER: [u8; 16] =
     [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0, 0, 0, 0, 1, 0, 0, 0, 1];
-/// Inflated bytes of one block in what we write, as in Java.
+/// The uncompressed block size for writing, as in Java.
 pub(super) const BLOCK_SIZE: usize = 32 * 1024;
 
 const XERIAL_MAGIC: [u8; 8] = [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0];
@@ -67,7 +67,7 @@ impl<'s> Stream<'s> {
         if !self.is_framed {
             return Ok(Some(std::mem::take(&mut self.input)));
         }
-        // Streams may be concatenated: a header stands where a length would.
+        // Streams may be concatenated, so a header can appear in place of a length.
         while self.input.starts_with(&XERIAL_MAGIC) {
             self.input = after_header(self.input)?;
         }
@@ -83,7 +83,7 @@ impl<'s> Stream<'s> {
         Ok(Some(block))
     }
 
-    /// The length that `block` declares, once it is known to be possible.
+    /// The length that `block` declares, if it is plausible and within the limit.
     fn inflated_len(&self, block: &[u8]) -> Result<usize, BatchError> {
         let len = snap::raw::decompress_len(block).map_err(|e| Codec::Snappy.corrupt(e.to_string()))?;
         if len as u64 > self.cap {

@@ -1,13 +1,13 @@
-//! A sliding view on an inflating stream. It stays at its starting size for whoever skips through records, and
-//! grows, with bytes that really came, for whoever needs a whole record in one piece.
+//! A sliding window over a decompression stream. It keeps its initial size while records are skipped, and grows only
+//! with actual output when a whole record is needed.
 
 use super::super::error::{BatchError, RecordFault};
 use super::super::varint::{VARLONG_SIZE_MAX, take_varint, take_varlong};
 use super::Decompressor;
 
-/// Two LZ4 blocks of the size that Java writes: there is room for a whole one beside what is left.
+/// Two of Java's LZ4 blocks, so that a whole block fits next to the unconsumed bytes.
 const WINDOW_SIZE: usize = 128 * 1024;
-/// What is kept between batches; a window that a giant record blew up shrinks back.
+/// A window that grew beyond this shrinks back between batches.
 const KEPT_SIZE_MAX: usize = 1024 * 1024;
 
 pub(crate) struct Window<'s> {
@@ -15,7 +15,7 @@ pub(crate) struct Window<'s> {
     buffer: &'s mut Vec<u8>,
     start: usize,
     end: usize,
-    /// Bytes of the stream that lie before `buffer[0]`.
+    /// The stream position of `buffer[0]`.
     passed: u64,
     ended: bool,
 }
@@ -32,27 +32,26 @@ impl<'s> Window<'s> {
         Self { decompressor, buffer, start: 0, end: 0, passed: 0, ended: false }
     }
 
-    /// What is inflated and not yet consumed.
+    /// The decompressed bytes that are not yet consumed.
     #[inline]
     pub(crate) fn available(&self) -> &[u8] {
         &self.buffer[self.start..self.end]
     }
 
-    /// Moves past `count` of the available bytes.
     #[inline]
     pub(crate) fn consume(&mut self, count: usize) {
         debug_assert!(count <= self.end - self.start);
         self.start += count;
     }
 
-    /// Where in the stream the first available byte stands.
+    /// The stream position of the first available byte.
     #[inline]
     pub(crate) fn position(&self) -> u64 {
         self.passed + self.start as u64
     }
 
-    /// Makes more bytes available, without growing; false at the end of the stream. The window must not be full
-    /// of unconsumed bytes: who needs them in one piece calls [`Window::hold`].
+    /// Decompresses more without growing; `false` at the end of the stream. The window must not be full: use
+    /// [`Window::hold`] to get more contiguous bytes.
     pub(crate) fn refill(&mut self) -> Result<bool, BatchError> {
         if self.ended {
             return Ok(false);
@@ -65,8 +64,7 @@ impl<'s> Window<'s> {
         Ok(!self.ended)
     }
 
-    /// Makes at least `count` bytes available in one piece, growing as they come; false where the stream ends
-    /// before.
+    /// Makes at least `count` contiguous bytes available, growing as needed; `false` if the stream ends first.
     pub(crate) fn hold(&mut self, count: usize) -> Result<bool, BatchError> {
         while self.end - self.start < count {
             if self.end - self.start == self.buffer.len() {
@@ -80,12 +78,12 @@ impl<'s> Window<'s> {
         Ok(true)
     }
 
-    /// Whether nothing is left. Reads on if need be, so that what follows the piece is looked at too.
+    /// Reads on if necessary, which also detects trailing bytes after the compressed data.
     pub(crate) fn is_at_end(&mut self) -> Result<bool, BatchError> {
         Ok(self.available().is_empty() && !self.refill()?)
     }
 
-    /// Moves past `count` bytes of the stream, inflating them as far as need be.
+    /// Skips `count` bytes of the stream; `false` if it ends first.
     pub(crate) fn skip(&mut self, mut count: u64) -> Result<bool, BatchError> {
         loop {
             let here = (self.end - self.start) as u64;
@@ -101,13 +99,11 @@ impl<'s> Window<'s> {
         }
     }
 
-    /// Takes a varint off the front of the stream.
     #[inline]
     pub(crate) fn varint(&mut self) -> Result<Result<i32, RecordFault>, BatchError> {
         self.take(take_varint)
     }
 
-    /// Takes a varlong off the front of the stream.
     #[inline]
     pub(crate) fn varlong(&mut self) -> Result<Result<i64, RecordFault>, BatchError> {
         self.take(take_varlong)
@@ -127,7 +123,7 @@ impl<'s> Window<'s> {
         Ok(taken)
     }
 
-    /// Brings the unconsumed bytes to the front, so that the rest is room.
+    /// Moves the unconsumed bytes to the start of the buffer.
     fn slide(&mut self) {
         if self.start == 0 {
             return;

@@ -1,11 +1,11 @@
-//! Zstandard frames, one after another. The window a frame asks for is bounded, as Kafka bounds it.
+//! Decompresses concatenated Zstandard frames. The window size that a frame may request is limited, as in Kafka.
 
 use zstd::zstd_safe::{DCtx, DParameter, InBuffer, OutBuffer, ResetDirective, get_error_name};
 
 use super::super::error::BatchError;
 use super::Codec;
 
-/// A context that one odd batch made larger than this is not kept.
+/// A context that grew beyond this is not reused.
 const KEPT_SIZE_MAX: usize = 16 << 20;
 
 #[derive(Default)]

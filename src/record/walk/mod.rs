@@ -1,8 +1,8 @@
-//! The walk that every produced batch takes before its partition's lock is taken: header, bounds, CRC, then
-//! record by record. It answers as Kafka does, and finds what a broker has to rewrite.
+//! Validates a produced batch before its partition is locked (Kafka's `LogValidator`): header, size, CRC, and then each
+//! record. It returns the same error codes as Kafka, and determines what the broker must rewrite.
 //!
-//! An uncompressed batch is walked where it lies, without an allocation; a compressed one streams through the
-//! scratch's window, which does not grow however long a record is.
+//! An uncompressed batch is validated in place, without allocation. A compressed one streams through the window in
+//! [`Scratch`], which does not grow with the record size.
 
 use std::fmt;
 
@@ -16,10 +16,10 @@ use super::header::{BatchFrame, BatchHeader, FRAME_SIZE, NO_TIMESTAMP, Timestamp
 use super::rewrite::Rewrite;
 use super::varint::{short_varint, take_varint, take_varlong, unzigzag, unzigzag_32};
 
-/// What a partition asks of the batches that producers send to it.
+/// A partition's requirements for produced batches.
 #[derive(Debug, Clone, Copy)]
 pub struct WalkRules {
-    /// The broker's time: the middle of the allowed timestamps, and the LogAppendTime.
+    /// The broker's time: the reference for the allowed timestamps, and the LogAppendTime.
     pub now_ms: i64,
     /// `message.timestamp.type`.
     pub timestamp_type: TimestampType,
@@ -27,17 +27,16 @@ pub struct WalkRules {
     pub timestamp_before_max_ms: i64,
     /// `message.timestamp.after.max.ms`.
     pub timestamp_after_max_ms: i64,
-    /// The topic is compacted: a record without a key could never be replaced.
+    /// The topic is compacted.
     pub key_required: bool,
-    /// `compression.type`; `None` is `producer`: the batch keeps its codec.
+    /// `compression.type`. `None` is `producer`, which keeps the batch's codec.
     pub compression: Option<Compression>,
-    /// Whether the request's version knows zstd (Produce 7 and later).
+    /// Whether the request version supports zstd (Produce 7 and later).
     pub zstd_allowed: bool,
-    /// `max.message.bytes`, of the batch as it came and as it is stored.
+    /// `max.message.bytes`, for the batch both as received and as stored.
     pub batch_bytes_max: usize,
-    /// `max.decompressed.message.bytes`, of one record of a compressed batch.
+    /// `max.decompressed.message.bytes`, for one record of a compressed batch.
     pub record_bytes_max: u64,
-    /// How far a compressed batch may inflate.
     pub inflate: InflateLimits,
 }
 
@@ -59,60 +58,55 @@ impl Default for WalkRules {
     }
 }
 
-/// A batch that may be appended, and what is to be changed before.
+/// A batch that may be appended, and the changes that it needs first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ValidatedBatch {
-    /// The header as it came.
+    /// As received.
     pub header: BatchHeader,
-    /// The codec as it came.
+    /// As received.
     pub codec: Codec,
-    /// The type the batch gets.
+    /// The type to store.
     pub timestamp_type: TimestampType,
-    /// The max timestamp the batch gets.
+    /// The value to store.
     pub max_timestamp_ms: i64,
-    /// The first record with the largest timestamp, relative to the base offset; under LogAppendTime, where
-    /// all are equal, the last record.
+    /// The offset delta of the first record with the largest timestamp; under LogAppendTime, of the last record.
     pub offset_delta_of_max_timestamp: i32,
-    /// Bytes of the records, inflated.
     pub decompressed_bytes: u64,
     pub rewrite: Rewrite,
 }
 
-/// The Kafka error a refused batch is answered with.
+/// The Kafka error code for a rejected batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum WalkErrorKind {
-    /// 2: bytes were damaged on the way.
+    /// CORRUPT_MESSAGE (2): the bytes were damaged in transit.
     CorruptMessage,
-    /// 87: the producer made a batch that no log may hold.
+    /// INVALID_RECORD (87): the producer built an invalid batch.
     InvalidRecord,
-    /// 32: a timestamp beyond what the topic allows.
+    /// INVALID_TIMESTAMP (32): a timestamp is outside the topic's limits.
     InvalidTimestamp,
-    /// 76: a codec that this version of the request does not know.
+    /// UNSUPPORTED_COMPRESSION_TYPE (76): the request version does not support the codec.
     UnsupportedCompressionType,
-    /// 10: larger than `max.message.bytes`.
+    /// MESSAGE_TOO_LARGE (10): larger than `max.message.bytes`.
     RecordTooLarge,
 }
 
-/// One record that is to blame.
+/// An invalid record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RecordError {
-    /// Its place in the batch, from 0.
+    /// Its index in the batch.
     pub index: i32,
-    /// What is wrong with it.
     pub message: String,
 }
 
-/// Why a batch is refused.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WalkError {
-    /// What the producer is answered.
     pub kind: WalkErrorKind,
     pub message: String,
-    /// The records to blame, where single ones are: the first [`RECORD_ERRORS_MAX`].
+    /// The first [`RECORD_ERRORS_MAX`] invalid records, if individual records are at fault.
     pub record_errors: Vec<RecordError>,
 }
 
-/// The most records that are named in one answer: a producer that got it all wrong must not cost memory.
+/// Limits the memory for a batch in which every record is invalid.
 pub const RECORD_ERRORS_MAX: usize = 100;
 
 impl fmt::Display for WalkError {
@@ -151,10 +145,7 @@ impl From<BatchError> for WalkError {
     }
 }
 
-/// Checks what a producer sent for one partition: exactly one batch that a log may hold.
-///
-/// # Errors
-/// [`WalkError`], with Kafka's answer and a message for people.
+/// Validates a produce request's records for one partition, which must be exactly one batch.
 pub fn walk(bytes: &[u8], rules: &WalkRules, scratch: &mut Scratch) -> Result<ValidatedBatch, WalkError> {
     let batch = single_batch(bytes)?;
     let codec = check_header(&batch, rules)?;
@@ -169,8 +160,7 @@ pub fn walk(bytes: &[u8], rules: &WalkRules, scratch: &mut Scratch) -> Result<Va
     Ok(conclude(&tally, codec, decompressed_bytes, rules))
 }
 
-/// The batch, if `bytes` are one whole batch of magic 2. A few bytes behind it are passed over, as Kafka does: they are
-/// too few to be the head of another one.
+/// Parses exactly one batch of magic 2. Like Kafka, ignores trailing bytes that are too few to start another batch.
 fn single_batch(bytes: &[u8]) -> Result<BatchRef<'_>, WalkError> {
     if bytes.is_empty() {
         return Err(WalkError::invalid("a partition was sent without a record batch; exactly one is needed"));
@@ -187,7 +177,7 @@ fn single_batch(bytes: &[u8]) -> Result<BatchRef<'_>, WalkError> {
     }))
 }
 
-/// What the header alone can be refused for; the codec, where nothing is.
+/// Runs the checks that need only the header, and returns the codec.
 fn check_header(batch: &BatchRef<'_>, rules: &WalkRules) -> Result<Codec, WalkError> {
     let header = &batch.header;
     let codec = header.codec()?;
@@ -203,7 +193,7 @@ fn check_header(batch: &BatchRef<'_>, rules: &WalkRules) -> Result<Codec, WalkEr
     Ok(codec)
 }
 
-/// Holds the size of a batch against `max.message.bytes`.
+/// Checks `max.message.bytes`.
 pub(super) fn check_size(size: usize, rules: &WalkRules) -> Result<(), WalkError> {
     let most = rules.batch_bytes_max;
     if size <= most {
@@ -235,21 +225,21 @@ fn check_counts(header: &BatchHeader) -> Result<(), WalkError> {
     Ok(())
 }
 
-/// What one record's grammar yields; its bytes were stepped over.
+/// The fields of a skipped record that validation needs.
 pub(super) struct Stepped {
     pub(super) timestamp_delta: i64,
     pub(super) offset_delta: i32,
     pub(super) has_key: bool,
 }
 
-/// What has been seen of the records so far.
+/// The validation state across the records of a batch.
 struct Tally<'r> {
     header: BatchHeader,
     rules: &'r WalkRules,
     next_index: i32,
     max_timestamp_ms: i64,
     max_timestamp_delta: i32,
-    /// Allowed timestamps; the widest range where the broker's time is what counts.
+    /// The allowed timestamps; unlimited under LogAppendTime.
     earliest_ms: i64,
     latest_ms: i64,
     errors: Vec<RecordError>,
@@ -280,7 +270,7 @@ impl<'r> Tally<'r> {
         }
     }
 
-    /// Takes over the usual records at the front of the batch, unless one of them may be to blame; returns their size.
+    /// Skips the leading records by the fast path, unless one of them may be invalid. Returns their size.
     #[inline(never)]
     fn fast_path(&mut self, records: &[u8]) -> usize {
         let fast_path = step_fast_path(records, self.header.record_count);
@@ -336,7 +326,8 @@ impl<'r> Tally<'r> {
     }
 
     fn finish(&mut self) -> Result<(), WalkError> {
-        // Where the topic's type is CreateTime, the batch gets that, as in Kafka: copies of another log come so.
+        // If the topic uses CreateTime, the batch is converted to it, as in Kafka. Batches copied from another log
+        // arrive like this.
         let is_stamped = self.header.timestamp_type() == TimestampType::LogAppendTime;
         if is_stamped && self.rules.timestamp_type == TimestampType::LogAppendTime {
             let message = "a producer may not set the timestamp type to LogAppendTime";
@@ -356,7 +347,7 @@ impl<'r> Tally<'r> {
     }
 }
 
-/// `one hour`, `90 minutes`: in the largest unit that divides it.
+/// Formats a duration in the largest unit that divides it: `one hour`, `90 minutes`.
 fn span_in_words(ms: i64) -> String {
     let units = [("day", 86_400_000), ("hour", 3_600_000), ("minute", 60_000), ("second", 1_000)];
     let (unit, length) =
@@ -364,7 +355,7 @@ fn span_in_words(ms: i64) -> String {
     if ms == length { format!("one {unit}") } else { plural(ms / length, unit) }
 }
 
-/// Walks the records where they lie.
+/// Validates uncompressed records in place.
 fn validate_plain(mut rest: &[u8], tally: &mut Tally<'_>) -> Result<u64, WalkError> {
     let size = rest.len() as u64;
     let count = tally.header.record_count;
@@ -386,8 +377,8 @@ pub(super) fn step(rest: &mut &[u8]) -> Result<Stepped, RecordFault> {
     step_any(rest)
 }
 
-/// The size of a record whose numbers have one or two bytes each, nearly all there are: its first four come with one load.
-/// `None` of any other, and of one that is broken.
+/// Skips a record whose varints have at most two bytes, reading the first four fields with one load. Returns `None` for
+/// any other record, including a malformed one.
 #[inline(always)]
 fn step_short(rest: &[u8]) -> Option<(usize, Stepped)> {
     let (length, word, length_size) = short_varint(u64::from_le_bytes(*rest.first_chunk()?))?;
@@ -402,12 +393,12 @@ fn step_short(rest: &[u8]) -> Option<(usize, Stepped)> {
     Some((size, Stepped { timestamp_delta, offset_delta: unzigzag_32(offset), has_key: key & 1 == 0 }))
 }
 
-/// The length of a key or a value that begins at `at`, as it is written, and where the field ends.
+/// The zigzag length of the key or value at `at`, and the field's end position.
 #[inline(always)]
 fn short_field(record: &[u8], at: usize) -> Option<(u32, usize)> {
     let word = u32::from_le_bytes(*record.get(at..)?.first_chunk()?);
     let (length, _, length_size) = short_varint(word.into())?;
-    // An odd one is negative: null.
+    // An odd zigzag value is negative, which means null.
     let size = if length & 1 == 0 { (length >> 1) as usize } else { 0 };
     Some((length, at + length_size + size))
 }
@@ -418,7 +409,7 @@ fn step_any(rest: &mut &[u8]) -> Result<Stepped, RecordFault> {
     let size = usize::try_from(length).map_err(|_| RecordFault::InvalidLength(length))?;
     let (mut body, after) = rest.split_at_checked(size).ok_or(RecordFault::OutOfBytes)?;
     *rest = after;
-    // The attributes of a record mean nothing yet; Kafka reads past them.
+    // Record attributes are unused, and Kafka ignores them.
     skip(&mut body, 1)?;
     let timestamp_delta = take_varlong(&mut body)?;
     let offset_delta = take_varint(&mut body)?;
@@ -443,14 +434,14 @@ fn skip(rest: &mut &[u8], length: i32) -> Result<(), RecordFault> {
     Ok(())
 }
 
-/// Whether `bytes` are a count and so many headers, and nothing else.
+/// Whether `bytes` is exactly a header count followed by that many headers.
 #[inline(never)]
 pub(super) fn are_headers(mut bytes: &[u8]) -> bool {
     take_varint(&mut bytes).and_then(|count| step_headers(&mut bytes, count)).is_ok() && bytes.is_empty()
 }
 
 fn step_headers(rest: &mut &[u8], count: i32) -> Result<(), RecordFault> {
-    // A header takes two bytes at the least.
+    // A header takes at least two bytes.
     if count < 0 || count as usize > rest.len() / 2 {
         return Err(RecordFault::InvalidHeaderCount(count));
     }
@@ -466,7 +457,7 @@ fn step_headers(rest: &mut &[u8], count: i32) -> Result<(), RecordFault> {
     Ok(())
 }
 
-/// Walks the records of a compressed batch as they stream by.
+/// Validates compressed records as they are decompressed.
 fn validate_window(mut window: Window<'_>, tally: &mut Tally<'_>) -> Result<u64, WalkError> {
     let count = tally.header.record_count;
     for index in 0..count {
@@ -485,7 +476,7 @@ fn validate_window(mut window: Window<'_>, tally: &mut Tally<'_>) -> Result<u64,
     if window.is_at_end()? { Ok(size) } else { Err(BatchError::TrailingBytes { count }.into()) }
 }
 
-/// Steps over the next record: in one piece where the window holds it, else field by field.
+/// Skips the next record: in one step if it is in the window, otherwise field by field.
 #[inline]
 pub(super) fn step_window(window: &mut Window<'_>) -> Result<Result<Stepped, RecordFault>, BatchError> {
     let available = window.available();
@@ -495,11 +486,11 @@ pub(super) fn step_window(window: &mut Window<'_>) -> Result<Result<Stepped, Rec
         window.consume(count);
         return Ok(Ok(stepped));
     }
-    // Cut by the window's edge, or broken: the streaming form tells which.
+    // The record crosses the window's end or is malformed; the streaming parser tells which.
     StreamStep { window, record_end: 0 }.run()
 }
 
-/// Unwraps a fault to the caller of a function that returns `Result<Result<_, RecordFault>, BatchError>`.
+/// Like `?`, for both levels of a `Result<Result<_, RecordFault>, BatchError>`.
 macro_rules! fault {
     ($result:expr) => {
         match $result? {
@@ -509,10 +500,10 @@ macro_rules! fault {
     };
 }
 
-/// One record, field by field from a window that refills itself.
+/// Parses one record field by field, refilling the window as needed.
 struct StreamStep<'w, 's> {
     window: &'w mut Window<'s>,
-    /// Where the stream will stand after the record.
+    /// The stream position after the record.
     record_end: u64,
 }
 

@@ -1,4 +1,5 @@
-//! Appending as a partition's leader: who may, who is told, and what the acknowledgement waits for.
+//! Appends as the partition's leader: checks the role and the minimum ISR, wakes delayed operations, and determines
+//! what the acknowledgement waits for.
 
 use std::borrow::Cow;
 
@@ -9,7 +10,7 @@ use super::{Accepted, Acks, Durability, Partition, PartitionError};
 use crate::role::{Locked, PartitionState, Role};
 use crate::writer::Writer;
 
-/// A leader's consent to an append.
+/// The result of the leader's checks before an append.
 #[derive(Clone, Copy)]
 struct Admission {
     leader_epoch: LeaderEpoch,
@@ -18,8 +19,8 @@ struct Admission {
 }
 
 impl Partition {
-    /// Appends one walked batch as leader; its offsets and epoch are written on the way. When this returns it is in
-    /// the page cache, and visible unless the log is flushed first or other replicas must have it.
+    /// Appends one validated batch as leader, and assigns its offsets and epoch. On return it is in the page cache. It
+    /// is also visible, unless it must first be flushed or replicated.
     pub fn append_by(
         &self,
         writer: Writer,
@@ -35,8 +36,8 @@ impl Partition {
         Ok(self.accepted(admission, &appended))
     }
 
-    /// [`Partition::append`] of several batches with one write. `None` where they have to come one by one: nothing was
-    /// appended then.
+    /// Appends several batches with one write. Returns `None`, and appends nothing, if they must be appended
+    /// individually.
     pub fn append_joined(
         &self,
         batches: &[Cow<'_, [u8]>],
@@ -68,7 +69,7 @@ impl Partition {
         Ok(Admission { leader_epoch: leader.epoch(), is_alone, acks })
     }
 
-    /// Releases the lock, and tells who waits for the `size` bytes that were appended.
+    /// Advances the high watermark, releases the lock, and wakes the requests that wait for the `size` appended bytes.
     fn notify_append(&self, mut locked: Locked<'_>, admission: Admission, writer: Writer, size: usize) {
         let is_visible = self.maybe_increment_high_watermark(&mut locked);
         let high_watermark = locked.log.high_watermark();
@@ -77,12 +78,12 @@ impl Partition {
             self.replication.notify_bytes(size);
             self.complete_delayed_operations(is_visible, high_watermark);
         } else if is_visible {
-            // With a marker all of its transaction becomes stable, however small it is.
+            // A marker is small, but makes its whole transaction visible.
             self.waiters.notify_bytes(if writer.ends_transactions() { usize::MAX } else { size });
         }
     }
 
-    /// Counts a batch, and says what its writer is told.
+    /// Updates the traffic counts, and builds the result for the producer.
     fn accepted(&self, admission: Admission, appended: &Appended) -> Accepted {
         self.traffic.produced(appended);
         Accepted {

@@ -1,9 +1,8 @@
-//! One partition that has a replica here: its log and this broker's role around it behind a lock, and who waits for
-//! it to move.
+//! A partition with a replica on this broker: its log and role under one lock, and the requests that wait for it.
 //!
-//! The high watermark of a leader without followers is the log end offset, or with `flush.messages=1` the flushed
-//! offset, so that nobody reads what a power cut can take back; with followers it is what all replicas in sync have
-//! (`leader`), and a follower's is what its leader said. Waiters are told after the lock is released.
+//! Without followers, the high watermark is the log end offset, or the flushed offset with `flush.messages=1`, so that
+//! consumers never read what a power failure could lose. With followers, it is the lowest log end offset in the ISR
+//! (see `leader`). A follower takes it from its leader. Waiters are woken after the lock is released.
 
 mod append;
 pub(crate) mod read;
@@ -29,172 +28,140 @@ use super::surroundings::Surroundings;
 use super::traffic::Traffic;
 use super::waiters::{Waiter, Waiters};
 
-/// Why a partition did not do what it was asked.
 #[derive(Debug, Error)]
 pub enum PartitionError {
-    /// The client knows an older leader epoch than the partition's.
+    /// The request has an older leader epoch than the partition.
     #[error("leader epoch {requested} is older than {current}")]
-    FencedLeaderEpoch {
-        /// What the client said.
-        requested: i32,
-        /// What holds.
-        current: LeaderEpoch,
-    },
-    /// The client knows a leader epoch that has not come here yet.
+    FencedLeaderEpoch { requested: i32, current: LeaderEpoch },
+    /// The request has a leader epoch that this broker has not seen yet.
     #[error("leader epoch {requested} is newer than {current}")]
-    UnknownLeaderEpoch {
-        /// What the client said.
-        requested: i32,
-        /// What holds.
-        current: LeaderEpoch,
-    },
-    /// This broker does not lead the partition.
+    UnknownLeaderEpoch { requested: i32, current: LeaderEpoch },
     #[error("this broker is not the partition's leader")]
     NotLeader,
-    /// acks=all, and too few replicas are in sync: nothing was appended.
+    /// The ISR is too small for acks=all. Nothing was appended.
     #[error("{in_sync} replicas are in sync, fewer than min.insync.replicas={min}")]
-    TooFewInSync {
-        /// How many are.
-        in_sync: usize,
-        /// How many have to be.
-        min: i32,
-    },
-    /// acks=all, and too few replicas were in sync when the others had it.
+    TooFewInSync { in_sync: usize, min: i32 },
+    /// The ISR shrank below the minimum after an acks=all append.
     #[error("the record was appended, but too few replicas are in sync now")]
     TooFewAfterAppend,
-    /// Its topic has been deleted.
     #[error("the topic has been deleted")]
     Deleted,
-    /// Its log directory has failed.
     #[error("the log directory of the partition is offline")]
     Offline,
-    /// No such offset.
     #[error("offset {requested} is out of range: {start} to {end}")]
     OffsetOutOfRange {
-        /// What was asked for.
         requested: Offset,
         /// The log start offset.
         start: Offset,
         /// The high watermark.
         end: Offset,
     },
-    /// The log took nothing.
     #[error(transparent)]
     Append(#[from] AppendError),
-    /// The log gave nothing.
     #[error(transparent)]
     Read(#[from] ReadError),
-    /// The disk failed.
     #[error(transparent)]
     Storage(#[from] StorageError),
 }
 
-/// Which records a reader may see.
+/// The `isolation.level` of a read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Isolation {
-    /// All below the high watermark (read_uncommitted).
+    /// Records below the high watermark (read_uncommitted).
     Uncommitted,
-    /// Those below the last stable offset (read_committed).
+    /// Records below the last stable offset (read_committed).
     Committed,
 }
 
-/// What a fetch asks of one partition.
+/// The fetch parameters for one partition.
 #[derive(Debug, Clone, Copy)]
 pub struct ReadSpec {
-    /// The offset to begin at.
     pub from: Offset,
-    /// How much to return.
     pub max_bytes: usize,
     /// Whether the first batch is returned even if it is larger.
     pub at_least_one: bool,
-    /// What may be seen.
     pub isolation: Isolation,
-    /// The leader epoch the client believes current, or -1.
+    /// The leader epoch that the client knows, or -1.
     pub current_leader_epoch: i32,
     /// The epoch of the client's last record, or -1.
     pub last_fetched_epoch: i32,
-    /// Whether a follower may not answer.
+    /// Whether only the leader may serve the read.
     pub leader_only: bool,
 }
 
-/// What a partition gives to a fetch: offsets and records of one moment.
+/// The records and offsets of one read, as a consistent snapshot.
 #[derive(Debug, Clone)]
 pub struct ReadOutcome {
-    /// The records, if there are any.
     pub region: Option<Region>,
-    /// Bytes of a batch that did not fit whole, and are not sent. Who waits for so many bytes counts them.
+    /// Bytes of a partial batch that were omitted. They still count toward the fetch's `min_bytes`.
     pub left_out: usize,
     pub high_watermark: Offset,
     pub last_stable_offset: Offset,
     pub log_start_offset: Offset,
-    /// Where the client's log leaves ours: the largest epoch at or below its own, and that epoch's end.
+    /// The diverging epoch: the largest local epoch at or below the client's, and its end offset.
     pub diverging: Option<(LeaderEpoch, Offset)>,
-    /// Producer and first offset of the aborted transactions among the records; with read_committed only.
+    /// The producer id and first offset of each aborted transaction in the records; only with read_committed.
     pub aborted: Option<Vec<(ProducerId, Offset)>>,
-    /// A replica that lies nearer to the consumer: it is to read there.
+    /// The preferred read replica, which is closer to the consumer.
     pub preferred_replica: Option<i32>,
 }
 
 impl ReadOutcome {
-    /// Bytes of records.
     #[must_use]
     pub fn len(&self) -> usize {
         self.region.as_ref().map_or(0, Region::len)
     }
 
-    /// Whether there are no records.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 }
 
-/// On how many replicas a batch has to be before it counts.
+/// Which replicas must have a batch before it is acknowledged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Acks {
-    /// The leader's own (acks=1, and acks=0).
+    /// Only the leader (acks=1 and acks=0).
     Leader,
-    /// All that are in sync, and enough of them (acks=all).
+    /// The whole ISR, of at least `min.insync.replicas` (acks=all).
     All,
 }
 
-/// How safe a part of a leader's log has to be before it is acknowledged ([`Partition::is_durable`]).
+/// The condition for acknowledging an append ([`Partition::is_durable`]).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Durability {
-    /// The epoch in which it was appended: once another leader was elected, it may be gone.
+    /// The epoch of the append. After a leader change, the records may be truncated.
     pub leader_epoch: LeaderEpoch,
-    /// Everything below this offset.
+    /// The condition applies to everything below this offset.
     pub end_offset: Offset,
-    /// It has to be on this broker's disk (`flush.messages`).
+    /// The records must be flushed on this broker (`flush.messages`).
     pub must_flush: bool,
-    /// It has to be committed: all replicas in sync have it.
+    /// The records must be below the high watermark.
     pub must_commit: bool,
 }
 
 impl Durability {
-    /// Whether nothing has to be waited for.
+    /// Whether there is nothing to wait for.
     #[must_use]
     pub fn is_immediate(&self) -> bool {
         !self.must_flush && !self.must_commit
     }
 
-    /// Whether it is reached wherever `other` is.
+    /// Whether satisfying `other` also satisfies this.
     #[must_use]
     pub fn follows_from(&self, other: &Self) -> bool {
         self.end_offset <= other.end_offset && *other == Self { end_offset: other.end_offset, ..*self }
     }
 }
 
-/// A batch that is in the log.
+/// An appended batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Accepted {
-    /// The offset of its first record; that of the first time if it came before.
+    /// For a duplicate, the base offset of the original.
     pub base_offset: Offset,
-    /// The broker's time, with LogAppendTime.
+    /// Set under LogAppendTime.
     pub log_append_time_ms: Option<i64>,
-    /// The log start offset at that moment.
     pub log_start_offset: Offset,
-    /// What its acknowledgement waits for.
     pub durability: Durability,
 }
 
@@ -202,7 +169,6 @@ const ONLINE: u8 = 0;
 const OFFLINE: u8 = 1;
 const DELETED: u8 = 2;
 
-/// A partition with a replica here.
 #[derive(Debug)]
 pub struct Partition {
     this: Weak<Self>,
@@ -213,24 +179,24 @@ pub struct Partition {
     state: AtomicU8,
     config: ArcSwap<TopicConfig>,
     log: Mutex<PartitionState>,
-    /// Readers wait for bytes to become visible, acknowledgements for the flushed offset.
+    /// Consumers waiting for visible bytes, and acknowledgements waiting for the flushed offset.
     waiters: Waiters,
-    /// Followers wait for bytes to be appended, acknowledgements for the high watermark.
+    /// Followers waiting for appended bytes, and acknowledgements waiting for the high watermark.
     replication: Waiters,
-    /// DeleteRecords waits for the low watermark.
+    /// DeleteRecords requests waiting for the low watermark.
     delete_records_waiters: Waiters,
     flush_state: FlushState,
-    /// Held while a flush is on its way, and taken before `log`: two flushes at once would write the same
-    /// epoch file, and one of a folder that is being renamed would look like a failed disk.
+    /// Held during a flush, and taken before `log`. Concurrent flushes would write the same leader epoch checkpoint,
+    /// and a flush during a directory rename would look like a disk failure.
     pub(super) flushing: Mutex<()>,
     directory: ArcSwap<PathBuf>,
-    /// The log on its way into another directory; taken after `flushing` and before `log`.
+    /// The future log of a move between log directories. Taken after `flushing` and before `log`.
     pub(super) future: Mutex<Option<Box<Log>>>,
     traffic: Traffic,
 }
 
 impl Partition {
-    /// Holds `log`, and has no part in it before [`Partition::assume`] is called.
+    /// The partition is neither leader nor follower until [`Partition::become_leader_or_follower`] is called.
     #[must_use]
     pub fn new(
         id: TopicPartition,
@@ -265,8 +231,8 @@ impl Partition {
         Locked::new(self, self.log.lock())
     }
 
-    /// [`Partition::lock`] for a request: the partition must be online, and the client must not believe in another
-    /// leader epoch than the current one.
+    /// Locks the partition for a request, after checking that it is online and that the request's leader epoch is
+    /// current.
     pub(super) fn lock_in_epoch(&self, current_leader_epoch: i32) -> Result<Locked<'_>, PartitionError> {
         self.check_online()?;
         let locked = self.lock();
@@ -274,8 +240,8 @@ impl Partition {
         Ok(locked)
     }
 
-    /// Takes the role that the metadata gives this broker; `true` where it is another one than before. An older
-    /// registration changes nothing.
+    /// Applies the partition's metadata, and returns whether the leader epoch changed. An older registration is
+    /// ignored.
     pub fn assume(&self, registration: &PartitionRegistration) -> bool {
         let mut locked = self.lock();
         let in_sync_before = locked.in_sync();
@@ -302,13 +268,13 @@ impl Partition {
         is_new
     }
 
-    /// Leads from here on. The epoch's start is noted before anything is written in it (KAFKA-7415).
+    /// Records the epoch's start offset before anything is appended in it (KAFKA-7415).
     fn make_leader(&self, locked: &mut PartitionState, registration: &PartitionRegistration) {
         let end = locked.log.log_end_offset();
         locked.log.assign_epoch_start(registration.epoch(), end);
         let leader = Leader::new(self.surroundings.node().0, registration, end, self.surroundings.now_ms());
         if leader.is_alone() {
-            // What a stop left behind is in the log: with no other replica, it is committed.
+            // Without other replicas, everything recovered after a shutdown is committed.
             locked.log.advance_high_watermark(end);
         }
         locked.role = Role::Leader(leader);
@@ -322,8 +288,8 @@ impl Partition {
         self.surroundings.isr_params(self.config.load().min_insync_replicas)
     }
 
-    /// Moves the high watermark as far as the role allows; `true` where it moved. A follower's moves by what its
-    /// leader says alone.
+    /// Advances a leader's high watermark as far as possible, and returns whether it moved. A follower's advances only
+    /// with fetch responses.
     pub(super) fn maybe_increment_high_watermark(&self, locked: &mut PartitionState) -> bool {
         let Role::Leader(leader) = &locked.role else { return false };
         let end = if leader.is_alone() {
@@ -335,7 +301,7 @@ impl Partition {
         locked.log.advance_high_watermark(end)
     }
 
-    /// Tells who waited for the high watermark, where it has moved.
+    /// Wakes the requests that wait for the high watermark, if it has advanced.
     pub(super) fn complete_delayed_operations(&self, is_visible: bool, high_watermark: Offset) {
         if is_visible {
             self.notify_visible();
@@ -343,58 +309,54 @@ impl Partition {
         }
     }
 
-    /// How many bytes became visible is not counted here: whoever waits looks again.
+    /// Wakes all waiting consumers, because the number of newly visible bytes is unknown.
     pub(super) fn notify_visible(&self) {
         self.waiters.notify_bytes(usize::MAX);
     }
 
-    /// Whoever waits for an acknowledgement looks again.
+    /// Makes all waiting acknowledgements check again.
     pub(super) fn notify_committing(&self) {
         self.replication.notify_offset(Offset(i64::MAX));
     }
 
-    /// Whoever waits for replicas to follow a log start looks again.
+    /// Makes all waiting DeleteRecords requests check again.
     pub(super) fn notify_low_watermark(&self) {
         self.delete_records_waiters.notify_offset(Offset(i64::MAX));
     }
 
-    /// Topic and number.
     #[must_use]
     pub fn id(&self) -> &TopicPartition {
         &self.id
     }
 
-    /// The log directory that its log is in.
+    /// The log directory that contains its log.
     #[must_use]
     pub fn directory(&self) -> Arc<PathBuf> {
         self.directory.load_full()
     }
 
-    /// The topic's id.
     #[must_use]
     pub fn topic_id(&self) -> Uuid {
         self.topic_id
     }
 
-    /// The epoch of the partition's leader, here or elsewhere.
     #[must_use]
     pub fn leader_epoch(&self) -> LeaderEpoch {
         LeaderEpoch(self.leader_epoch.load(Ordering::Acquire))
     }
 
-    /// What passed through it.
     #[must_use]
     pub fn traffic(&self) -> &Traffic {
         &self.traffic
     }
 
-    /// The topic's configuration in force.
+    /// The topic's effective configuration.
     #[must_use]
     pub fn config(&self) -> Arc<TopicConfig> {
         self.config.load_full()
     }
 
-    /// What a produced batch has to keep to.
+    /// The rules for validating a produced batch.
     #[must_use]
     pub fn walk_rules(&self, now_ms: i64) -> WalkRules {
         let config = self.config.load();
@@ -414,7 +376,7 @@ impl Partition {
         }
     }
 
-    /// The log, for questions that need several answers of one moment.
+    /// Runs `query` under the lock, after checking the partition's state and leader epoch.
     pub fn with_log<T>(
         &self,
         current_leader_epoch: i32,
@@ -424,24 +386,24 @@ impl Partition {
         query(&mut locked.log)
     }
 
-    /// The log as it is now, whatever the partition's state: for checkpoints and metrics.
+    /// Reads the log regardless of the partition's state, for checkpoints and metrics.
     pub fn look<T>(&self, look: impl FnOnce(&Log) -> T) -> T {
         look(&self.lock().log)
     }
 
-    /// The log, whatever the partition's state.
+    /// Modifies the log regardless of the partition's state.
     pub fn with_log_anyway<T>(&self, action: impl FnOnce(&mut Log) -> T) -> T {
         action(&mut self.lock().log)
     }
 
-    /// The log while no flush of it is on its way: for closing it and renaming its folder.
+    /// Modifies the log while no flush is in progress, to close it or rename its directory.
     pub fn with_log_alone<T>(&self, action: impl FnOnce(&mut Log) -> T) -> T {
         let _no_flush = self.flushing.lock();
         action(&mut self.lock().log)
     }
 
-    /// Puts a log that is complete in the place of this partition's, under all of its locks; returns the one
-    /// that was there.
+    /// Replaces the log with a caught-up future log, and returns the old one. The caller holds all of the partition's
+    /// locks.
     pub(super) fn replace_log(&self, locked: &mut PartitionState, next: Log) -> Log {
         self.directory.store(next.directory());
         let before = std::mem::replace(&mut locked.log, next);
@@ -449,18 +411,15 @@ impl Partition {
         before
     }
 
-    /// Tells everybody who waits for anything here to look again.
+    /// Wakes all waiting requests.
     pub(super) fn notify_all(&self) {
         self.waiters.notify_all();
         self.replication.notify_all();
         self.delete_records_waiters.notify_all();
     }
 
-    /// Makes everything below `offset` unreachable; the segments go later. `None` is the high watermark.
-    /// Returns the log start offset.
-    ///
-    /// # Errors
-    /// [`PartitionError::OffsetOutOfRange`] beyond the high watermark.
+    /// Advances the log start offset to `offset`, or to the high watermark if it is `None`, and returns it. The
+    /// segments are deleted later. An offset above the high watermark is out of range.
     pub fn delete_records_before(&self, offset: Option<Offset>) -> Result<Offset, PartitionError> {
         self.check_online()?;
         let mut locked = self.lock();
@@ -476,17 +435,17 @@ impl Partition {
         Ok(log.log_start_offset())
     }
 
-    /// `waiter` is told about bytes that become visible here.
+    /// Wakes `waiter` when bytes become visible to consumers.
     pub fn wait_for_bytes(&self, waiter: &Waiter) {
         self.waiters.wait_for_bytes(waiter);
     }
 
-    /// `waiter` is told about bytes that are appended here, visible or not: a follower's.
+    /// Wakes a follower's `waiter` when bytes are appended, visible or not.
     pub fn wait_for_append(&self, waiter: &Waiter) {
         self.replication.wait_for_bytes(waiter);
     }
 
-    /// `waiter` is told when [`Partition::is_durable`] may have another answer.
+    /// Wakes `waiter` when the result of [`Partition::is_durable`] may have changed.
     pub fn wait_until_durable(&self, waiter: &Waiter, wanted: &Durability) {
         if wanted.must_flush {
             self.waiters.wait_for_offset(waiter, wanted.end_offset);
@@ -496,23 +455,20 @@ impl Partition {
         }
     }
 
-    /// `waiter` is told when the low watermark may have moved.
+    /// Wakes `waiter` when the low watermark may have advanced.
     pub fn wait_for_low_watermark(&self, waiter: &Waiter) {
         self.delete_records_waiters.wait_for_offset(waiter, Offset::ZERO);
     }
 
-    /// Has the log synced soon, by a thread of the broker's.
+    /// Queues the log for a flusher thread.
     pub fn flush_soon(&self) {
         if self.flush_state.request() {
             self.surroundings.flushes().put(Weak::clone(&self.this));
         }
     }
 
-    /// Syncs what has been appended so far, without holding the lock meanwhile: one sync serves every
-    /// append before it.
-    ///
-    /// # Errors
-    /// The disk failed; its directory is to be taken offline.
+    /// Flushes everything appended so far, without holding the log's lock during the sync. After an error, the caller
+    /// must take the log directory offline.
     pub fn flush(&self) -> Result<(), StorageError> {
         let _one_at_a_time = self.flushing.lock();
         self.flush_state.begin();
@@ -539,7 +495,6 @@ impl Partition {
         Ok(())
     }
 
-    /// Gives a partition new settings.
     pub fn set_config(&self, config: Arc<TopicConfig>, options: LogOptions) {
         self.config.store(config);
         self.set_future_options(options);
@@ -552,19 +507,18 @@ impl Partition {
         self.notify_committing();
     }
 
-    /// Its log directory has failed: everything from now on is refused.
+    /// Rejects all further requests, because the log directory has failed.
     pub fn set_offline(&self) {
         self.state.store(OFFLINE, Ordering::Release);
         self.notify_all();
     }
 
-    /// Its topic is gone: everything from now on is refused.
+    /// Rejects all further requests, because the replica was deleted.
     pub fn set_deleted(&self) {
         self.state.store(DELETED, Ordering::Release);
         self.notify_all();
     }
 
-    /// Whether it answers.
     pub fn check_online(&self) -> Result<(), PartitionError> {
         match self.state.load(Ordering::Acquire) {
             ONLINE => Ok(()),

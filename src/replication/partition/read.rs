@@ -1,5 +1,5 @@
-//! Reading a partition: offsets and records of one moment. A reader that has to wait for the disk holds neither the
-//! partition's lock nor a thread of the runtime meanwhile.
+//! Reads from a partition. A read that must wait for the disk holds neither the partition's lock nor a runtime worker
+//! thread.
 
 use klamm_net::backlog::wait_for_disk;
 use klamm_storage::{Log, ReadStart};
@@ -10,7 +10,7 @@ use crate::divergence::{Relation, relation};
 use crate::role::{Locked, Role};
 
 impl Partition {
-    /// Reads what a consumer may see. Followers serve it too, unless `spec` says otherwise.
+    /// Reads the records that a consumer may see. Followers serve this too, unless `spec.leader_only`.
     pub fn read(&self, spec: &ReadSpec) -> Result<ReadOutcome, PartitionError> {
         let end = match spec.isolation {
             Isolation::Uncommitted => Log::high_watermark,
@@ -25,7 +25,7 @@ impl Partition {
         outcome
     }
 
-    /// Locks the partition once the page cache has the place where a read begins. `end` says how far its reader may see.
+    /// Locks the partition once the start of the read is in the page cache. `end` returns the reader's upper limit.
     pub(crate) fn lock_to_read(
         &self,
         spec: &ReadSpec,
@@ -43,7 +43,7 @@ impl Partition {
     }
 }
 
-/// Reads up to `end`, all offsets of one moment.
+/// Reads up to `end`, and takes a consistent snapshot of the log's offsets.
 pub(crate) fn read_log(
     log: &Log,
     spec: &ReadSpec,
@@ -78,7 +78,7 @@ pub(crate) fn read_log(
     Ok(outcome)
 }
 
-/// Whether the reader's log, whose last record is of `last_fetched_epoch`, is not a prefix of ours (KIP-595).
+/// The diverging epoch, if the client's log is not a prefix of this one (KIP-595).
 fn diverging(log: &Log, spec: &ReadSpec) -> Result<Option<(LeaderEpoch, Offset)>, PartitionError> {
     let requested = LeaderEpoch(spec.last_fetched_epoch);
     let known = log.epoch_end_offset(requested);

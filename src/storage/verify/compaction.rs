@@ -1,4 +1,4 @@
-//! Which gaps between segments compaction can explain: those in the part of a log that a cleaner has been through.
+//! Decides which gaps between segments compaction can explain: those in the part of a log that has been cleaned.
 
 use klamm_record::{BatchHeader, NO_TIMESTAMP};
 use klamm_types::{Offset, TopicPartition};
@@ -7,18 +7,17 @@ use super::context::State;
 use super::facts::{Facts, Known};
 use super::finding::Severity;
 
-/// What a log directory and its metadata log say about the compaction of one partition.
+/// What the log directory and the metadata log show about the compaction of a partition.
 #[derive(Debug, Clone, Copy)]
 pub struct Compaction {
-    /// The topic is compacted, or was once; `None` where nothing says.
+    /// Whether the topic is or was compacted; `None` if unknown.
     pub is_compacted: Option<bool>,
     cleaned_to: Offset,
-    /// How bad a gap is that lies behind that.
+    /// The severity of a gap after `cleaned_to`.
     beyond: Option<Severity>,
 }
 
 impl Compaction {
-    /// Of `partition` in the directory of `facts`.
     #[must_use]
     pub fn of(partition: Option<&TopicPartition>, facts: Option<&Facts>, known: Option<&Known>) -> Self {
         let cleaned = facts.and_then(|facts| facts.cleaned.as_ref()?.get(partition?).copied());
@@ -28,7 +27,7 @@ impl Compaction {
         } else {
             policy
         };
-        // A follower takes over its leader's gaps, whatever its own cleaner has done.
+        // A follower replicates its leader's gaps, regardless of its own cleaner's progress.
         let is_alone = known.is_some_and(|known| known.brokers.len() == 1);
         let beyond = match facts.map(Facts::state) {
             _ if is_compacted != Some(true) => Some(Severity::Damage),
@@ -40,19 +39,19 @@ impl Compaction {
         Self { is_compacted, cleaned_to: cleaned.unwrap_or(Offset::ZERO), beyond }
     }
 
-    /// The same for a log in which a cleaning has left its files: it may have stopped anywhere.
+    /// For a log with leftover cleaner files: the cleaning may have stopped anywhere.
     pub(super) fn interrupted(self) -> Self {
         Self { is_compacted: Some(true), beyond: None, ..self }
     }
 
-    /// How bad a gap is that ends before `end`; `None` where compaction explains it. `traces_to` is where the last
-    /// segment ends that shows traces of a cleaning.
+    /// The severity of a gap that ends before `end`; `None` if compaction explains it. `traces_to` is the end of the
+    /// last segment with signs of cleaning.
     #[must_use]
     pub fn judge(&self, end: Offset, traces_to: Offset) -> Option<Severity> {
         self.beyond.filter(|_| end > self.cleaned_to.max(traces_to))
     }
 
-    /// Whether a cleaner has written this batch. The empty batches of a repair have no timestamp.
+    /// Whether a cleaner wrote this batch. The empty batches from a repair have no timestamp.
     #[must_use]
     pub fn shows_in(header: &BatchHeader) -> bool {
         let is_of_repair = header.record_count == 0 && header.max_timestamp_ms == NO_TIMESTAMP;
@@ -61,7 +60,7 @@ impl Compaction {
     }
 }
 
-/// Kafka compacts these whatever its configuration says.
+/// Kafka compacts these topics regardless of its configuration.
 fn is_compacted_by_kafka(partition: &TopicPartition) -> bool {
     matches!(partition.topic.as_str(), "__consumer_offsets" | "__transaction_state" | "__share_group_state")
 }

@@ -1,4 +1,5 @@
-//! What is known of a log before its batches are read: its files, what stands beside them, how its directory was left.
+//! What is known about a log before its batches are read: its files, its checkpoints, and the state of its log
+//! directory.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -11,21 +12,22 @@ use crate::METADATA_TOPIC;
 use crate::disk::Disk;
 use crate::place::{Suffix, file_name};
 
-/// How a log directory was left.
+/// The state of a log directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum State {
-    /// Its last broker stopped in order: everything must be as it should be.
+    /// The last broker shut down cleanly, so everything must be consistent.
     Clean,
-    /// It was not marked clean: the next start recovers it.
+    /// There is no clean shutdown file; the next startup recovers the logs.
     Unclean,
-    /// A broker holds its lock: what is read may change meanwhile.
+    /// A broker holds the lock, so files may change while they are read.
     Running,
-    /// It is no broker's: a copy of some folders. What a copy of a directory in use has is normal.
+    /// A copy of some partition directories, without a broker's own files. What a copy of a live directory contains is
+    /// normal.
     Copy,
 }
 
 impl State {
-    /// As the summary says it.
+    /// The name in the summary.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -37,7 +39,6 @@ impl State {
     }
 }
 
-/// One segment's files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct SegmentFiles {
     pub(super) base: Offset,
@@ -50,21 +51,20 @@ pub(super) struct Context {
     pub(super) folder: PathBuf,
     pub(super) partition: Option<TopicPartition>,
     pub(super) state: State,
-    /// In order of their base offsets.
+    /// Sorted by base offset.
     pub(super) segments: Vec<SegmentFiles>,
-    /// Offsets of producer snapshots, in order.
+    /// The offsets of the producer snapshots, sorted.
     pub(super) snapshots: Vec<Offset>,
-    /// From `leader-epoch-checkpoint`; `None` where there is none to go by.
+    /// From `leader-epoch-checkpoint`; `None` if that is missing, empty or unusable.
     pub(super) epochs: Option<Vec<(LeaderEpoch, Offset)>>,
-    /// The first offset that counts.
     pub(super) log_start: Offset,
     pub(super) recovery_point: Option<Offset>,
-    /// The topic is compacted, or was once.
+    /// The topic is or was compacted.
     pub(super) is_compacted: bool,
     pub(super) compaction: Compaction,
-    /// The metadata log says that the partition has no other replica.
+    /// The partition has no other replica, according to the metadata log.
     pub(super) is_only_copy: bool,
-    /// The log's neighbours and checkpoints are there to be held against it.
+    /// The log's other files and checkpoints are available for comparison.
     pub(super) is_whole: bool,
 }
 
@@ -73,7 +73,6 @@ impl Context {
         self.folder.join(file_name(base, suffix))
     }
 
-    /// Whether it is the metadata log.
     pub(super) fn is_metadata_log(&self) -> bool {
         self.partition.as_ref().is_some_and(|partition| partition.topic.as_str() == METADATA_TOPIC)
     }
@@ -82,24 +81,23 @@ impl Context {
         self.segments.get(slot + 1).map(|segment| segment.base)
     }
 
-    /// Whether a start takes the segment as it is: all of it was flushed, or the directory was left in order.
+    /// Whether startup skips recovery of the segment: it was completely flushed, or the shutdown was clean.
     pub(super) fn is_flushed(&self, slot: usize) -> bool {
         let flushed = self.recovery_point.unwrap_or(Offset::ZERO);
         self.state == State::Clean || self.next_base(slot).is_some_and(|next| next <= flushed)
     }
 
-    /// How bad it is that something beside the log of a segment says what is not so. Recovery makes it anew where it
-    /// reads the log; a copy sees no recovery.
+    /// The severity of a wrong index entry. Recovery rebuilds the indexes of the segments that it scans, but a copy is
+    /// never recovered.
     pub(super) fn severity_of_index(&self, slot: usize) -> Severity {
         if self.is_flushed(slot) || self.state == State::Copy { Severity::Damage } else { Severity::Note }
     }
 
-    /// How bad it is that an index was not finished.
     pub(super) fn severity_of_unfinished_index(&self, slot: usize) -> Severity {
         if self.is_flushed(slot) { Severity::Damage } else { Severity::Note }
     }
 
-    /// How bad it is that a file of the folder is not what a broker wrote.
+    /// The severity of a malformed small file in the partition's directory.
     pub(super) fn severity_of_files(&self) -> Severity {
         match self.state {
             State::Clean | State::Copy => Severity::Damage,
@@ -107,13 +105,13 @@ impl Context {
         }
     }
 
-    /// How bad bytes behind the last whole batch are.
+    /// The severity of bytes after the last complete batch.
     pub(super) fn severity_of_tail(&self) -> Severity {
         if self.state == State::Clean { Severity::Damage } else { Severity::Note }
     }
 
-    /// The epoch that the checkpoint has for offsets `base` to `last`, as far as they count; `None` where it has
-    /// none, or more than one.
+    /// The checkpoint's epoch for the offsets `base` to `last`, ignoring those before the log start offset; `None` if
+    /// it has none or several.
     pub(super) fn listed_epoch(&self, base: Offset, last: Offset) -> Option<LeaderEpoch> {
         let entries = self.epochs.as_deref()?;
         let after =

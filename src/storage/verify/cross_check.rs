@@ -1,9 +1,9 @@
-//! The log directories of one node, held against each other, and against what the metadata log in one of them says
-//! lies in them: whose they are, which partitions are missing, in two of them, or about to be erased.
+//! Checks a node's log directories against each other and against the metadata log: their ids, and partitions that are
+//! missing, duplicated or about to be deleted.
 //!
-//! What is not certain is a note: a directory that was offline when its broker registered, a partition that may never
-//! have been made here, directories without a metadata log among them. Of directories in use nothing is said: what
-//! lies in them changes under the reader.
+//! Uncertain findings are notes: a directory that was offline when its broker registered, a partition that may never
+//! have been created here, or directories without a metadata log. Directories in use are skipped, because their content
+//! changes during the check.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -25,25 +25,24 @@ const ONE_CLUSTER: &str = "all directories of a node have the same cluster.id an
 const UNIQUE_ID: &str =
     "each directory has an id of its own: write by hand the one that its broker is registered with";
 
-/// What a log directory holds, by names.
+/// The partition directories and own files of one log directory.
 #[derive(Debug)]
 pub struct Surveyed {
     facts: Facts,
     folders: Vec<PartitionFolder>,
-    /// Of folders that were put away: the topic's id that is in them.
+    /// The topic ids in the `-delete` directories.
     topic_ids: BTreeMap<PathBuf, Uuid>,
 }
 
-/// The given directories of one node.
+/// The log directories of one node that were passed to `verify`.
 #[derive(Debug, Default)]
 pub struct Node {
-    /// The first has the metadata log, where one has it.
+    /// If one has the metadata log, it is first.
     members: Vec<Surveyed>,
     has_metadata: bool,
 }
 
 impl Surveyed {
-    /// Looks at the names in `path`, and at the directory's own files.
     pub fn read(disk: &dyn Disk, path: &Path) -> io::Result<Self> {
         let facts = Facts::read(disk, path, None)?;
         let mut entries = disk.list(path)?;
@@ -63,13 +62,11 @@ impl Surveyed {
         Ok(Self { facts, folders, topic_ids })
     }
 
-    /// Where it is.
     #[must_use]
     pub fn path(&self) -> &Path {
         self.facts.path()
     }
 
-    /// Whether the metadata log is in it.
     #[must_use]
     pub fn has_metadata(&self) -> bool {
         self.folders.iter().any(|folder| folder.partition.topic.as_str() == METADATA_TOPIC)
@@ -87,21 +84,21 @@ impl Surveyed {
         self.facts.meta.as_ref()?.directory_id
     }
 
-    /// Partitions that are in place.
+    /// The current logs, without the metadata log.
     fn current(&self) -> impl Iterator<Item = &PartitionFolder> {
         self.folders.iter().filter(|folder| {
             folder.kind == FolderKind::Current && folder.partition.topic.as_str() != METADATA_TOPIC
         })
     }
 
-    /// Whether a broker keeps partitions in it; not a directory that is for the metadata log alone.
+    /// Whether it is used for partitions, as opposed to only the metadata log.
     fn is_broker_directory(&self) -> bool {
         self.facts.state() == State::Clean
             || self.facts.recovery_points.is_some()
             || self.current().next().is_some()
     }
 
-    /// Whether a checkpoint of it has the partition.
+    /// Whether one of its checkpoints lists the partition.
     fn lists(&self, partition: &TopicPartition) -> bool {
         let files = [&self.facts.recovery_points, &self.facts.high_watermarks];
         files.into_iter().flatten().any(|offsets| offsets.contains_key(partition))
@@ -113,8 +110,8 @@ impl Surveyed {
 }
 
 impl Node {
-    /// Sorts directories by their nodes: each node has one metadata log, and each directory without one belongs to the
-    /// node that its properties name; where only one metadata log is given, to its node.
+    /// Groups directories by node. Each node has one metadata log. A directory without one joins the node in its
+    /// `meta.properties` or, if only one metadata log is given, that node.
     #[must_use]
     pub fn all(surveyed: Vec<Surveyed>) -> Vec<Self> {
         let (heads, others): (Vec<_>, Vec<_>) = surveyed.into_iter().partition(Surveyed::has_metadata);
@@ -137,31 +134,29 @@ impl Node {
         nodes
     }
 
-    /// Its directories.
     pub fn directories(&self) -> impl Iterator<Item = &Path> {
         self.members.iter().map(Surveyed::path)
     }
 
-    /// The directory with its metadata log.
     #[must_use]
     pub fn metadata_directory(&self) -> Option<&Path> {
         self.members.first().filter(|_| self.has_metadata).map(Surveyed::path)
     }
 
-    /// The ids that its directories have.
+    /// The ids of its directories.
     #[must_use]
     pub fn claimed(&self) -> BTreeSet<Uuid> {
         self.members.iter().filter_map(Surveyed::directory_id).collect()
     }
 
-    /// The partitions that the metadata log has in one of its directories, and that are in none.
+    /// The partitions that are assigned to one of its directories, but exist in none.
     #[must_use]
     pub fn missing_partitions(&self, known: &Known) -> BTreeSet<TopicPartition> {
         self.missing(known).into_iter().map(|(_, missing)| missing.partition).collect()
     }
 
-    /// Those that were not only just assigned, with the directory that they are assigned to; but none of a directory
-    /// in use.
+    /// The missing partitions with their assigned directories. Excludes replicas that a reassignment is still adding,
+    /// and directories in use.
     fn missing(&self, known: &Known) -> Vec<(&Surveyed, Missing)> {
         let Some(node_id) = self.members.first().and_then(Surveyed::node_id) else { return Vec::new() };
         let places = self.places();
@@ -185,13 +180,13 @@ impl Node {
         found
     }
 
-    /// Its directories, but for one that says another node's name.
+    /// Its directories, except those with another node id.
     fn own_members(&self) -> impl Iterator<Item = &Surveyed> {
         let node_id = self.members.first().and_then(Surveyed::node_id);
         self.members.iter().filter(move |one| one.node_id() == node_id)
     }
 
-    /// The folders of each partition, whatever they are there for.
+    /// All directories of each partition, including future, deleted and stray ones.
     fn places(&self) -> BTreeMap<&TopicPartition, Vec<(&Surveyed, &PartitionFolder)>> {
         let mut places: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for one in self.own_members() {
@@ -202,7 +197,7 @@ impl Node {
         places
     }
 
-    /// What is wrong, by the directory that it is found in.
+    /// Returns each finding with the log directory that it belongs to.
     #[must_use]
     pub fn check(&self, known: Option<&Known>) -> Vec<(PathBuf, Finding)> {
         let known = known.filter(|known| !known.is_unreadable);
@@ -230,11 +225,11 @@ impl<'a> CrossCheck<'a> {
         self.findings.push((directory.path().to_owned(), finding));
     }
 
-    /// Holds a directory's properties against those before it.
+    /// Compares a directory's `meta.properties` with those of the earlier directories.
     fn check_properties(&mut self, index: usize) {
         let Some((one, before)) = self.node.members[..=index].split_last() else { return };
         let Some(first) = before.first() else { return };
-        // Without a metadata log among them, nobody knows that they belong together.
+        // Without a metadata log, it is uncertain that they belong to one node.
         let severity = if self.node.has_metadata { Severity::Damage } else { Severity::Note };
         let at =
             |what: String, remedy| Finding::damage(one.properties(), what, remedy).with_severity(severity);
@@ -255,7 +250,7 @@ impl<'a> CrossCheck<'a> {
             |other: &&Surveyed| one.directory_id().is_some() && other.directory_id() == one.directory_id();
         if let Some(other) = before.iter().find(same) {
             let id = one.directory_id().unwrap_or(Uuid::ZERO);
-            // The one whose partitions are assigned to that id has it by right.
+            // The id belongs to the directory whose partitions are assigned to it.
             let is_ones = self.assigned_ids(one).contains(&id) && !self.assigned_ids(other).contains(&id);
             let (wrong, right) = if is_ones { (other, one) } else { (one, other) };
             let what = format!("directory.id is {id}, and so is that of {}", right.path().display());
@@ -269,8 +264,8 @@ impl<'a> CrossCheck<'a> {
         broker.zip(directory).is_some_and(|(broker, id)| broker.directories.contains(&id))
     }
 
-    /// Holds a directory's properties against its broker's last registration. That names the directories that were
-    /// online then: what is not among them may be right all the same.
+    /// Compares a directory's `meta.properties` with its broker's last registration. That lists only the directories
+    /// that were online, so an unlisted one may still be valid.
     fn registration(&mut self, index: usize) {
         let one = &self.node.members[index];
         let (Some(known), Some(meta)) = (self.known, &one.facts.meta) else { return };
@@ -305,15 +300,15 @@ impl<'a> CrossCheck<'a> {
         self.push(one, finding);
     }
 
-    /// The directories that the metadata log has the partitions in, which are in place here.
+    /// The directory ids that this directory's current partitions are assigned to.
     fn assigned_ids(&self, one: &Surveyed) -> BTreeSet<Uuid> {
         let (Some(known), Some(node_id)) = (self.known, one.node_id()) else { return BTreeSet::new() };
         let partitions = one.current().filter_map(|folder| known.partition(&folder.partition));
         partitions.filter_map(|partition| partition.directory_on(node_id)).collect()
     }
 
-    /// The id that a directory should have: no other given one has it, and its partitions are assigned to it, or it is
-    /// the one that is left.
+    /// The id that a directory should have: unused by the others, and either assigned to its partitions or the only one
+    /// left.
     fn due_id(&self, one: &Surveyed) -> Option<Uuid> {
         let others = self.node.members.iter().filter(|other| other.path() != one.path());
         let taken: BTreeSet<Uuid> = others.filter_map(Surveyed::directory_id).collect();
@@ -337,8 +332,8 @@ impl<'a> CrossCheck<'a> {
         due().map_or(Remedy::Person(UNIQUE_ID), |properties| Remedy::WriteProperties(Box::new(properties)))
     }
 
-    /// Partitions that are in place in two directories: Kafka's start refuses them, klamm's keeps the one that the
-    /// metadata log names. A kill amid a move leaves such.
+    /// Reports partitions that exist in two directories, as after a kill during a move. Kafka refuses to start then;
+    /// klamm keeps the log that the metadata log names.
     fn check_duplicates(&mut self) {
         const ADVICE: &str =
             "Kafka does not start with both: move the one with the lower end out of its directory";
@@ -370,7 +365,7 @@ impl<'a> CrossCheck<'a> {
         }
     }
 
-    /// Partitions that the metadata log has here, and that are in none of the directories, or on their way out.
+    /// Reports assigned partitions that are missing, or exist only as a `-delete` directory.
     fn assigned(&mut self) {
         const RENAME: &str = "rename the folder to its partition before the next start, which deletes it";
         const LOST: &str = "restore the folder from a backup before the next start, which refuses to begin or creates an empty one";
@@ -408,8 +403,7 @@ impl<'a> CrossCheck<'a> {
         }
     }
 
-    /// Partitions that the metadata log has in a directory of this node that is not among the given ones. It may only
-    /// not have been named.
+    /// Reports partitions assigned to a directory of this node that was not given. The user may simply have omitted it.
     fn absent_directories(&mut self) {
         const ADVICE: &str = "name all directories of the node; if one is missing or empty, mount its disk";
         let (Some(known), Some(first)) = (self.known, self.node.members.first()) else { return };
@@ -439,7 +433,7 @@ impl<'a> CrossCheck<'a> {
         }
     }
 
-    /// A node that ran has a metadata log, in one of its directories.
+    /// A node that has run has a metadata log in one of its directories.
     fn metadata(&mut self) {
         const ADVICE: &str = "name the directory that has it too; if this node has none, use the folder of a backup \
         or of another controller";
@@ -456,7 +450,7 @@ impl<'a> CrossCheck<'a> {
     }
 }
 
-/// A partition that the metadata log has in a directory, and that is not in place.
+/// An assigned partition without a current log.
 struct Missing {
     partition: TopicPartition,
     others: Vec<i32>,

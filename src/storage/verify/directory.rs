@@ -1,4 +1,4 @@
-//! A log directory: the logs in it, and what its checkpoints say of them.
+//! Lists the logs of a log directory, and checks its checkpoints against them.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -23,25 +23,25 @@ use crate::kept::KEPT_SUFFIX;
 use crate::place::{Suffix, file_name};
 use crate::reader::{FolderKind, PartitionFolder};
 
-/// What is to be read of one directory.
+/// The logs to verify in one directory.
 #[derive(Debug)]
 pub struct Plan {
-    /// The directory's own files; `None` for a folder that stands alone.
+    /// The log directory's own files; `None` for a partition directory outside a log directory.
     pub facts: Option<Facts>,
     pub logs: Vec<LogCheck>,
-    /// Of names, and of files that no log has.
+    /// Findings about file names, and about files that belong to no log.
     pub findings: Findings,
-    /// Whether all partitions of the directory are among the logs.
+    /// Whether `logs` covers every partition of the directory.
     pub is_whole: bool,
-    /// Partitions that are here, on their way in and out too.
+    /// All partitions with a directory here, including future and deleted ones.
     present: BTreeSet<TopicPartition>,
-    /// One of them, at least, is neither on its way nor the metadata log.
+    /// At least one of them is a current log other than the metadata log.
     has_partitions: bool,
-    /// Their folders, until they are looked into.
+    /// The partition directories that are not planned yet.
     folders: Vec<PartitionFolder>,
 }
 
-/// Whether files of a log directory itself are in `path`.
+/// Whether `path` contains the files of a log directory.
 pub fn is_log_directory(disk: &dyn Disk, path: &Path) -> io::Result<bool> {
     for name in [META_PROPERTIES_FILE, RECOVERY_POINT_FILE, HIGH_WATERMARK_FILE, LOCK_FILE] {
         if disk.stat(&path.join(name))?.is_some() {
@@ -52,7 +52,7 @@ pub fn is_log_directory(disk: &dyn Disk, path: &Path) -> io::Result<bool> {
 }
 
 impl Plan {
-    /// Everything in a log directory, or in a folder of partitions' folders.
+    /// Plans all logs of a log directory, or of any directory that contains partition directories.
     pub fn directory(disk: &Arc<dyn Disk>, path: &Path, known: Option<&Known>) -> io::Result<Self> {
         let mut plan = Self::files(disk, path, known)?;
         let Some(facts) = plan.facts.take() else { return Ok(plan) };
@@ -63,7 +63,7 @@ impl Plan {
         Ok(plan)
     }
 
-    /// The own files of a log directory, and the names in it.
+    /// Checks only the log directory's own files and entry names.
     pub fn files(disk: &Arc<dyn Disk>, path: &Path, known: Option<&Known>) -> io::Result<Self> {
         let facts = Facts::read(&**disk, path, known)?;
         let mut plan = Self {
@@ -102,7 +102,7 @@ impl Plan {
         Ok(plan)
     }
 
-    /// One partition's folder; its directory is consulted, if it is in one.
+    /// Plans one partition, using the checkpoints of its log directory if it is in one.
     pub fn partition(disk: &Arc<dyn Disk>, path: &Path, known: Option<&Known>) -> io::Result<Self> {
         let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
         let facts = match parent {
@@ -124,13 +124,12 @@ impl Plan {
         })
     }
 
-    /// How the directory was left.
     #[must_use]
     pub fn state(&self) -> State {
         self.facts.as_ref().map_or(State::Copy, Facts::state)
     }
 
-    /// How many files of the directory itself were looked at.
+    /// The number of the log directory's own files that were checked.
     #[must_use]
     pub fn own_files(&self) -> u64 {
         self.facts.as_ref().filter(|_| self.is_whole).map_or(0, |facts| facts.files)
@@ -170,7 +169,7 @@ impl Plan {
         }
         match LogCheck::plan(Arc::clone(disk), &path, Some(partition), kind, Some(facts), known) {
             Ok(log) => self.logs.push(log),
-            // Renamed meanwhile, on its way out.
+            // The broker renamed it for deletion in the meantime.
             Err(error) if error.kind() == io::ErrorKind::NotFound && facts.state() == State::Running => {}
             Err(error) => return Err(error),
         }
@@ -204,13 +203,12 @@ impl Plan {
         }
     }
 
-    /// Takes the logs out, to be read.
     #[must_use]
     pub fn take_logs(&mut self) -> Vec<LogCheck> {
         std::mem::take(&mut self.logs)
     }
 
-    /// What the checkpoints say of a log that was read, held against it.
+    /// Checks the checkpoints against a log that has been read.
     #[must_use]
     pub fn conclude(&self, log: &LogOutcome, known: Option<&Known>) -> Findings {
         let mut findings = Findings::default();
@@ -221,7 +219,7 @@ impl Plan {
         findings
     }
 
-    /// What was found in no log: names, and the directory's own files.
+    /// The findings about entry names and the log directory's own files.
     #[must_use]
     pub fn own_findings(&self, known: Option<&Known>) -> Findings {
         let mut findings = self.findings.clone();
@@ -235,7 +233,7 @@ impl Plan {
         findings
     }
 
-    /// Checkpoints that a stop in order writes, where there are partitions.
+    /// Reports missing checkpoints, which a clean shutdown always writes if there are partitions.
     fn missing(&self, facts: &Facts, findings: &mut Findings) {
         if !self.has_partitions {
             return;
@@ -244,14 +242,14 @@ impl Plan {
             [(RECOVERY_POINT_FILE, &facts.recovery_points), (HIGH_WATERMARK_FILE, &facts.high_watermarks)];
         for (name, offsets) in files {
             let path = facts.path().join(name);
-            // One that cannot be read was reported.
+            // An unreadable one is already reported.
             if offsets.is_none() && !findings.list().iter().any(|finding| finding.file == path) {
                 findings.push(Finding::damage(path, "it is missing", Remedy::WriteCheckpoint));
             }
         }
     }
 
-    /// Partitions that a checkpoint has, and the directory has not; but for those that it should have.
+    /// Reports checkpoint entries without a partition directory, except for partitions already reported as missing.
     fn unknown_partitions(&self, facts: &Facts, known: Option<&Known>, findings: &mut Findings) {
         let files: [(&str, &Offsets); 4] = [
             (RECOVERY_POINT_FILE, &facts.recovery_points),
@@ -271,7 +269,7 @@ impl Plan {
     }
 }
 
-/// One log, held against the checkpoints.
+/// Checks one log against the checkpoints.
 struct CheckpointCheck<'a> {
     facts: &'a Facts,
     log: &'a LogOutcome,
@@ -291,7 +289,7 @@ impl CheckpointCheck<'_> {
                     &format!("{point}, but the log ends at {}", log.end),
                 );
             }
-            // What was flushed is gone: no recovery brings it back.
+            // Flushed records are missing, and recovery cannot restore them.
             Some(Some(point)) if point > log.end => {
                 let what = format!("{partition} was flushed up to {point}, but the log ends at {}", log.end);
                 let path = facts.path().join(RECOVERY_POINT_FILE);
@@ -336,10 +334,10 @@ impl CheckpointCheck<'_> {
         }
     }
 
-    /// A log that was cut between two batches, or has lost its last segments, has no damage in its own bytes.
+    /// Detects a log that was truncated at a batch boundary or lost its last segments, which its own bytes do not show.
     fn last_segments(&mut self, flushed: Option<Offset>, high_watermark: Option<Offset>) {
         let (log, state) = (self.log, self.facts.state());
-        // A power cut may leave the high watermark behind the log's end, but it leaves the log a segment.
+        // After a power failure the high watermark may exceed the log end offset, but the log still has a segment.
         let is_gone = log.last_segment.is_none() && log.is_only_copy && state != State::Running;
         let flushed = flushed.max(high_watermark.filter(|_| is_gone));
         let Some(flushed) = flushed.filter(|flushed| *flushed > log.end) else { return };
@@ -349,15 +347,15 @@ impl CheckpointCheck<'_> {
             log.end,
             flushed + -1
         );
-        // Where the other checkpoint agrees with the log, it is the recovery point that is wrong.
+        // If the high watermark checkpoint agrees with the log, the recovery point is what is wrong.
         let is_contradicted = state == State::Clean && high_watermark == Some(log.end);
         let remedy = Remedy::of_lost(log.end..flushed, log.is_only_copy && !is_contradicted);
         let finding = Finding::damage(log.folder.join(file_name(base, Suffix::Log)), what, remedy);
         self.findings.push(finding.at(bytes).of(log.end));
     }
 
-    /// Retention moves the start of the first leader epoch with the log's. Where that is still before the first
-    /// segment, something else has taken segments away.
+    /// Retention advances the first leader epoch with the log start offset. If that epoch starts before the first
+    /// segment, something else removed segments.
     fn first_segments(&mut self, listed: Option<Offset>, known: Option<&Known>) {
         let log = self.log;
         let (Some(first), Some(start)) = (log.first_base, log.first_epoch_start.max(listed)) else { return };
@@ -370,7 +368,8 @@ impl CheckpointCheck<'_> {
         }
     }
 
-    /// A log start is listed where the first segment's name does not say it; the first epoch begins there.
+    /// A log start offset is checkpointed only if it is above the first base offset, and the first epoch must start
+    /// there.
     fn log_start(&mut self, listed: Option<Offset>) {
         let log = self.log;
         if log.is_tiered {
@@ -394,7 +393,7 @@ impl CheckpointCheck<'_> {
         }
     }
 
-    /// The last epoch began in the log, and is not younger than the cluster knows.
+    /// The last epoch must start within the log, and must not exceed the epoch in the metadata log.
     fn latest_epoch(&mut self, known: Option<LeaderEpoch>) {
         let Some((epoch, start)) = self.log.latest_epoch else { return };
         let what = match known {
@@ -416,7 +415,7 @@ impl CheckpointCheck<'_> {
     }
 }
 
-/// The partition's folder that a file is in.
+/// The partition directory that contains a file.
 #[must_use]
 pub fn folder_of(file: &Path) -> Option<PathBuf> {
     let absolute = std::path::absolute(file).ok()?;

@@ -1,4 +1,4 @@
-//! Entries of an index file, one after another, with one of look-ahead and a few KiB of memory.
+//! Streams the entries of an index file, with one entry of lookahead and a few KiB of memory.
 
 use std::io;
 use std::path::Path;
@@ -8,16 +8,14 @@ use klamm_types::Offset;
 
 use crate::disk::{Access, Disk, DiskFile};
 
-/// Entries read at once.
+/// Entries per read.
 const PIECE_ENTRIES: usize = 512;
 
-/// What an index entry of either kind is made of.
 pub(super) trait Entry: Copy {
-    /// Reads one; `base` is the segment's.
+    /// `base` is the segment's base offset.
     fn parse(bytes: &[u8], base: Offset) -> Self;
 }
 
-/// An entry of an `.index`.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct OffsetEntry {
     pub(super) offset: Offset,
@@ -27,13 +25,12 @@ pub(super) struct OffsetEntry {
 impl Entry for OffsetEntry {
     fn parse(bytes: &[u8], base: Offset) -> Self {
         let field = |at: usize| i32::from_be_bytes([bytes[at], bytes[at + 1], bytes[at + 2], bytes[at + 3]]);
-        // Read as Java reads them: what is negative leads nowhere.
+        // Signed, as in Java. A negative position points nowhere.
         let position = u64::try_from(field(4)).unwrap_or(u64::MAX);
         Self { offset: base + i64::from(field(0)), position }
     }
 }
 
-/// An entry of a `.timeindex`.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct TimeEntry {
     pub(super) timestamp_ms: i64,
@@ -57,24 +54,24 @@ pub(super) enum Tail {
     Zeros {
         bytes: u64,
     },
-    /// Zeros, and something behind them.
+    /// Zeros followed by other bytes.
     DataAfterZeros {
         position: u64,
     },
-    /// Fewer bytes than an entry takes.
+    /// A partial entry.
     Torn {
         bytes: u64,
     },
 }
 
-/// A run of slots of one index file.
+/// A range of slots of one index file.
 #[derive(Debug)]
 pub(super) struct Entries<T, const N: usize> {
     file: Arc<dyn DiskFile>,
     base: Offset,
-    /// Of the file as it was when it was opened.
+    /// The file's length when it was opened.
     len: u64,
-    /// The next slot to be given out, and the first that is not ours.
+    /// The next slot, and the exclusive end of the range.
     slot: u64,
     end: u64,
     piece: Vec<u8>,
@@ -82,13 +79,11 @@ pub(super) struct Entries<T, const N: usize> {
     _entry: std::marker::PhantomData<T>,
 }
 
-/// `.index`.
 pub(super) type OffsetEntries = Entries<OffsetEntry, 8>;
-/// `.timeindex`.
 pub(super) type TimeEntries = Entries<TimeEntry, 12>;
 
 impl<T: Entry, const N: usize> Entries<T, N> {
-    /// Opens all slots of the file; `None` where there is no file.
+    /// Returns `None` if the file is missing.
     pub(super) fn open(disk: &dyn Disk, path: &Path, base: Offset) -> io::Result<Option<Self>> {
         let file = match disk.open(path, Access::Read) {
             Ok(file) => file,
@@ -109,12 +104,11 @@ impl<T: Entry, const N: usize> Entries<T, N> {
         }))
     }
 
-    /// The file's length.
     pub(super) fn len(&self) -> u64 {
         self.len
     }
 
-    /// Where the entry that [`Self::peek`] gives stands in the file.
+    /// The file position of the entry that [`Self::peek`] returns.
     pub(super) fn position(&self) -> u64 {
         self.slot * N as u64
     }
@@ -123,12 +117,10 @@ impl<T: Entry, const N: usize> Entries<T, N> {
         self.slot
     }
 
-    /// Goes on at `slot`.
     pub(super) fn seek(&mut self, slot: u64) {
         self.slot = slot;
     }
 
-    /// Gives out no slot from `end` on.
     pub(super) fn stop_at(&mut self, end: u64) {
         self.end = self.end.min(end);
     }
@@ -137,12 +129,12 @@ impl<T: Entry, const N: usize> Entries<T, N> {
         self.slot += 1;
     }
 
-    /// The next entry; `None` behind the last, and where zeros begin: no entry is all zeros.
+    /// The next entry; `None` at the end or at the zero tail. No valid entry is all zeros.
     pub(super) fn peek(&mut self) -> io::Result<Option<T>> {
         self.at(self.slot)
     }
 
-    /// The one behind it.
+    /// The entry after the next.
     pub(super) fn peek_second(&mut self) -> io::Result<Option<T>> {
         self.at(self.slot + 1)
     }
@@ -171,12 +163,12 @@ impl<T: Entry, const N: usize> Entries<T, N> {
         Ok(self.piece.get(at..at + N))
     }
 
-    /// The first slot whose entry does not satisfy `before`; entries are taken to grow.
+    /// The first slot whose entry does not satisfy `before`. Assumes sorted entries.
     pub(super) fn partition_point(&mut self, before: impl Fn(&T) -> bool) -> io::Result<u64> {
         let (mut low, mut high) = (0, self.end);
         while low < high {
             let middle = low + (high - low) / 2;
-            // Read alone, not piece by piece.
+            // Read one entry, not a whole chunk.
             let mut entry = [0; N];
             let filled = self.file.read_at(&mut entry, middle * N as u64)?;
             let is_entry = filled == N && entry != [0; N];
@@ -189,7 +181,7 @@ impl<T: Entry, const N: usize> Entries<T, N> {
         Ok(low)
     }
 
-    /// What stands at the slot where [`Self::peek`] found no entry, to the end of the file.
+    /// Classifies the rest of the file, once [`Self::peek`] has returned `None`.
     pub(super) fn tail(&mut self) -> io::Result<Tail> {
         let from = self.slot * N as u64;
         let mut position = from;

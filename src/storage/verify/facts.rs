@@ -1,5 +1,5 @@
-//! A log directory's own files: whose it is, how it was left, what its checkpoints say; and what the cluster's
-//! metadata says of it, where the caller knows that.
+//! Reads and checks a log directory's own files (`meta.properties`, the clean shutdown file, the checkpoints), and
+//! defines the cluster metadata that they are compared with.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -16,109 +16,101 @@ use crate::checkpoint::{
 };
 use crate::disk::{Disk, read_small};
 
-/// No file of these is larger: a checkpoint has a line a partition.
+/// The size limit for these files. A checkpoint has one line per partition.
 const SMALL_FILE_BYTES_MAX: u64 = 256 << 20;
 
-/// What a cluster's metadata says of a topic.
 #[derive(Debug, Clone, Default)]
 pub struct KnownTopic {
     pub id: Uuid,
-    /// Its `cleanup.policy` has `compact` in it.
+    /// Its `cleanup.policy` includes `compact`.
     pub is_compacted: bool,
-    /// Its records may be in remote storage, and nowhere else.
+    /// Some of its records may exist only in remote storage.
     pub is_tiered: bool,
     pub partitions: BTreeMap<i32, KnownPartition>,
 }
 
-/// What a cluster's metadata says of a partition.
 #[derive(Debug, Clone, Default)]
 pub struct KnownPartition {
-    /// The brokers that it is on, and in which of their directories; a reserved id where that is not known.
+    /// Each replica's broker and directory id. The id is a reserved one if the directory is unknown.
     pub assigned: Vec<(i32, Uuid)>,
-    /// Those among them that it is still on its way to.
+    /// The replicas that a reassignment is still adding.
     pub adding: Vec<i32>,
-    /// Something was decided about it since it was made.
+    /// The partition has changed since its creation.
     pub has_changed: bool,
     pub leader_epoch: LeaderEpoch,
 }
 
 impl KnownPartition {
-    /// The directory that it has on a broker, where that is known.
+    /// The partition's directory id on a broker, if known.
     pub(super) fn directory_on(&self, node_id: i32) -> Option<Uuid> {
         let (_, directory) = self.assigned.iter().find(|(node, _)| *node == node_id)?;
         (!directory.is_reserved()).then_some(*directory)
     }
 }
 
-/// What a cluster's metadata says of a broker.
 #[derive(Debug, Clone, Default)]
 pub struct KnownBroker {
-    /// Of its last registration.
+    /// The epoch of its last registration.
     pub epoch: i64,
     /// The ids of its log directories.
     pub directories: Vec<Uuid>,
 }
 
-/// What a metadata log says of the quorum that it belongs to.
+/// The KRaft quorum according to the metadata log.
 #[derive(Debug, Clone, Default)]
 pub struct KnownQuorum {
-    /// Who votes, as the log says it last.
+    /// The latest voter set.
     pub voters: Option<Vec<i32>>,
-    /// Who voted at some time.
+    /// Every node that was ever a voter.
     pub ever: BTreeSet<i32>,
-    /// The newest epoch that a leader began in the log, and who that was.
+    /// The latest epoch in the log, and its leader.
     pub leader: Option<(LeaderEpoch, i32)>,
 }
 
-/// What the cluster agreed on, as far as a log directory can be held against it.
+/// The cluster metadata that a log directory can be checked against.
 #[derive(Debug, Clone, Default)]
 pub struct Known {
     pub topics: BTreeMap<String, KnownTopic>,
-    /// Brokers by node id.
     pub brokers: BTreeMap<i32, KnownBroker>,
-    /// Who leads and votes.
     pub quorum: KnownQuorum,
-    /// The metadata cannot be read as a whole: topics and brokers are not known.
+    /// The metadata could not be replayed, so topics and brokers are unknown.
     pub is_unreadable: bool,
-    /// The ids of the directories that are looked at together.
+    /// The ids of the directories that are verified together.
     pub claimed: BTreeSet<Uuid>,
-    /// Partitions that should be in one of these, and are in none.
+    /// Partitions that are assigned to one of these directories, but exist in none.
     pub missing: BTreeSet<TopicPartition>,
 }
 
 impl Known {
-    /// What it says of a topic.
     #[must_use]
     pub fn topic(&self, partition: &TopicPartition) -> Option<&KnownTopic> {
         self.topics.get(partition.topic.as_str())
     }
 
-    /// Whether nothing is lost when a node forgets whom it voted for: it is the only voter, or none.
+    /// Whether the node can safely lose its vote, because it is the only voter or an observer.
     pub(super) fn needs_no_vote(&self, node_id: Option<i32>) -> bool {
         let (Some(voters), Some(node_id)) = (&self.quorum.voters, node_id) else { return false };
         *voters == [node_id] || !voters.contains(&node_id)
     }
 
-    /// What it says of a partition.
     #[must_use]
     pub fn partition(&self, partition: &TopicPartition) -> Option<&KnownPartition> {
         self.topic(partition)?.partitions.get(&partition.partition)
     }
 
-    /// All partitions, with the names of their topics.
     pub(super) fn partitions(&self) -> impl Iterator<Item = (&str, i32, &KnownPartition)> {
         self.topics.iter().flat_map(|(name, topic)| {
             topic.partitions.iter().map(|(number, partition)| (name.as_str(), *number, partition))
         })
     }
 
-    /// Whether a partition is in this directory of a broker.
+    /// Whether any partition is assigned to this directory of a broker.
     pub(super) fn assigns_to(&self, node_id: i32, directory: Uuid) -> bool {
         self.partitions().any(|(_, _, partition)| partition.directory_on(node_id) == Some(directory))
     }
 }
 
-/// An offset checkpoint; `None` where it is missing, or none.
+/// An offset checkpoint; `None` if it is missing or malformed.
 pub(super) type Offsets = Option<BTreeMap<TopicPartition, Offset>>;
 
 #[derive(Debug)]
@@ -135,7 +127,6 @@ pub struct Facts {
 }
 
 impl Facts {
-    /// Reads the directory's own files.
     pub fn read(disk: &dyn Disk, path: &Path, known: Option<&Known>) -> io::Result<Self> {
         let mut facts = Self {
             path: path.to_owned(),
@@ -158,19 +149,17 @@ impl Facts {
         Ok(facts)
     }
 
-    /// How the directory was left.
     #[must_use]
     pub fn state(&self) -> State {
         self.state
     }
 
-    /// Where it is.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// The partitions that have had records here, as the checkpoint of recovery points says.
+    /// The partitions that have had records here, according to the recovery point checkpoint.
     pub fn partitions(&self) -> impl Iterator<Item = &TopicPartition> {
         let points = self.recovery_points.iter().flatten();
         points.filter(|(_, point)| **point > Offset::ZERO).map(|(partition, _)| partition)
@@ -182,7 +171,7 @@ impl Facts {
         self.recovery_points.as_ref()?.get(partition).copied()
     }
 
-    /// The offset that a partition's log begins with, where it is listed.
+    /// The checkpointed log start offset, if any.
     #[must_use]
     pub fn log_start(&self, partition: &TopicPartition) -> Option<Offset> {
         self.log_starts.as_ref()?.get(partition).copied()
@@ -204,15 +193,15 @@ impl Facts {
         let path = self.path.join(name);
         let Some(bytes) = read_bounded(disk, &path)? else { return Ok(None) };
         self.files += 1;
-        // Kafka makes them empty; it writes to the cleaner's with the first cleaning, to that of high watermarks with
-        // the first partition, and to the others later or at a stop.
+        // Kafka creates the checkpoints empty. It first writes the cleaner's after a cleaning, the high watermarks with
+        // the first partition, and the others later or at shutdown.
         let is_lazy = name == CLEANER_OFFSET_FILE || name == HIGH_WATERMARK_FILE;
         if bytes.is_empty() && (is_lazy || self.state != State::Clean) {
             return Ok(Some(BTreeMap::new()));
         }
         let ParsedFile { value, fault } = text::offsets(&bytes);
         if let Some(fault) = fault {
-            // No recovery can tell which records were deleted.
+            // Recovery cannot tell which records were deleted.
             let severity = if name == LOG_START_OFFSET_FILE { Severity::Damage } else { self.severity() };
             self.findings.push(Finding::damage(path, fault, Remedy::WriteCheckpoint).with_severity(severity));
         }
@@ -221,7 +210,7 @@ impl Facts {
 
     fn read_meta(&mut self, disk: &dyn Disk, known: Option<&Known>) -> io::Result<()> {
         let path = self.path.join(META_PROPERTIES_FILE);
-        // No recovery mends it: a start refuses the directory, or takes it for another's.
+        // Recovery cannot repair this: startup rejects the directory, or treats it as a different one.
         let Some(bytes) = read_bounded(disk, &path)? else {
             if self.state != State::Copy {
                 let what = "it is missing: the owner of this directory is unknown";
@@ -250,7 +239,7 @@ impl Facts {
         let node = self.meta.as_ref().and_then(|meta| meta.node_id);
         let broker = node.and_then(|node| known?.brokers.get(&node));
         let registered = broker.map(|broker| broker.epoch);
-        // A directory that was not there when its broker registered last has the mark of an earlier run.
+        // A directory that was absent at the broker's last registration has the clean shutdown file of an earlier run.
         let id = self.meta.as_ref().and_then(|meta| meta.directory_id);
         let is_of_last_run = broker.is_none_or(|broker| {
             broker.directories.is_empty() || id.is_some_and(|id| broker.directories.contains(&id))
@@ -287,7 +276,7 @@ impl Facts {
     }
 }
 
-/// What `meta.properties` should say: from those of its lines that are whole, and from the broker's registration.
+/// Reconstructs `meta.properties` from its intact lines and the broker's registration.
 pub(super) fn properties_remedy(bytes: &[u8], known: Option<&Known>) -> Remedy {
     const MANUAL_FIX: &str = "write version=1, cluster.id, node.id and directory.id by hand; another directory of this \
                            broker has the first three, the broker's registration in the metadata log the last";
@@ -315,7 +304,7 @@ pub(super) fn properties_remedy(bytes: &[u8], known: Option<&Known>) -> Remedy {
     find().map_or(Remedy::Person(MANUAL_FIX), |properties| Remedy::WriteProperties(Box::new(properties)))
 }
 
-/// How a log directory was left, at this moment.
+/// The current state of a log directory.
 pub fn state_of(disk: &dyn Disk, path: &Path) -> io::Result<State> {
     if disk.is_locked(&path.join(LOCK_FILE))? {
         return Ok(State::Running);
@@ -329,7 +318,7 @@ pub fn state_of(disk: &dyn Disk, path: &Path) -> io::Result<State> {
     Ok(if is_broker_directory { State::Unclean } else { State::Copy })
 }
 
-/// A small file; one that is far too large is an error, not memory.
+/// Reads a small file. An implausibly large one is an error, so that it cannot exhaust memory.
 pub(super) fn read_bounded(disk: &dyn Disk, path: &Path) -> io::Result<Option<Vec<u8>>> {
     match disk.stat(path)? {
         None => Ok(None),

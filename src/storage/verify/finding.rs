@@ -1,4 +1,4 @@
-//! What a check has to say: one fact, where it is, and what becomes of it.
+//! The findings of a verification: what is wrong, where, how severe it is, and its remedy.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -7,20 +7,18 @@ use klamm_types::{LeaderEpoch, Offset, Uuid};
 
 use crate::checkpoint::MetaProperties;
 
-/// Findings of one log that are kept one by one; a log that is broken all over costs no more memory than that.
+/// The most findings stored per log, which bounds the memory for a thoroughly corrupt log.
 pub const FINDINGS_MAX: usize = 1_000;
 
-/// How bad it is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Severity {
-    /// What a stop without order or a running broker leaves, and the next start mends in silence.
+    /// The normal result of an unclean shutdown or a running broker, which the next startup repairs silently.
     Note,
-    /// What no start mends, or does not mend in silence; in a directory that was marked clean, anything.
+    /// Anything that startup does not repair silently. In a directory marked clean, every inconsistency.
     Damage,
 }
 
 impl Severity {
-    /// `note` or `damage`.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -30,73 +28,67 @@ impl Severity {
     }
 }
 
-/// What a start's recovery or `--repair` makes of a finding.
+/// What recovery or `--repair` does about a finding.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Remedy {
     Nothing,
-    /// Recovery would cut off sound batches here: that is for a person to decide.
+    /// Recovery would truncate intact batches here, so the operator must decide.
     NeedsOperator,
-    /// Something else in the folder is for a person to decide, and the folder is left alone as a whole.
+    /// Another finding in the partition needs the operator, so the whole partition is left unchanged.
     DirectorySkipped,
-    /// There is nothing to do: it goes by itself.
     FixedAtStartup,
-    /// Nothing is wrong: it is where nothing here looks.
+    /// Not an error: the data is in a place that is not checked.
     Unread,
-    /// The log ends here: what follows is no batch.
+    /// The log is truncated here, because no batch follows.
     Truncate,
-    /// Sound batches follow the bad bytes, which recovery would cut off too. The bytes up to `end` go; the
-    /// offsets that they held, `first` to `last`, get an empty batch.
+    /// Intact batches follow the invalid bytes, and recovery would truncate them too. The bytes up to `end` are
+    /// removed, and an empty batch covers their offsets.
     RemoveRange {
-        /// Where the next sound batch begins, or the file ends.
+        /// The position of the next intact batch, or the end of the file.
         end: u64,
-        /// The first offset that is lost.
+        /// The first lost offset.
         first: Offset,
-        /// The last one; before `first` where none is.
+        /// The last lost offset; below `first` if none is lost.
         last: Offset,
     },
-    /// No file has these offsets, and no other replica: they get a segment of empty batches.
+    /// Neither a file nor another replica has these offsets. A segment of empty batches covers them.
     Fill {
-        /// The first offset that is lost.
         first: Offset,
         last: Offset,
     },
-    /// A segment is a symbolic link to nothing. Its records may be on a disk that is not mounted.
+    /// A segment is a dangling symbolic link. Its records may be on a disk that is not mounted.
     BrokenLink,
-    /// Both neighbours say what the base offset was.
+    /// Both adjacent batches agree on the base offset.
     SetBaseOffset(Offset),
-    /// Both neighbours and the checkpoint say what the epoch was.
+    /// Both adjacent batches and the checkpoint agree on the epoch.
     SetLeaderEpoch(LeaderEpoch),
-    /// The index follows from the log.
     RebuildIndex,
-    /// Leader epochs follow from the batches.
     RebuildEpochs,
-    /// Producers are read from the log.
+    /// The producer state is rebuilt from the log.
     DropSnapshot,
-    /// The checkpoint follows from the logs.
     WriteCheckpoint,
-    /// The cluster's metadata says what the id is.
+    /// The topic id comes from the cluster metadata.
     WriteTopicId(Uuid),
-    /// The directory says what its mark should say.
+    /// The clean shutdown file is rewritten with this broker epoch.
     WriteMark(i64),
-    /// The file is put aside: nobody needs it, for the reason given.
+    /// The file is not needed, for the given reason.
     RenameToKept(&'static str),
-    /// What is left of the file and the metadata log say whose directory it is.
+    /// Reconstructed from the rest of the file and the metadata log.
     WriteProperties(Box<MetaProperties>),
-    /// Nothing here: this is what a person can do.
+    /// No automatic repair; the text advises the operator.
     Person(&'static str),
-    /// Decisions of the metadata log that no snapshot holds.
+    /// Lost metadata records that no snapshot covers.
     LostMetadata {
-        /// The first offset that is lost.
         first: Offset,
         last: Offset,
     },
 }
 
 impl Remedy {
-    /// For offsets that are missing.
     pub(super) const RESTORE: Self = Self::Person("restore them from a backup or another replica");
 
-    /// For offsets that no segment has. A replica must not hold empty batches where the others have records.
+    /// The remedy for offsets that no segment has. A replica must not get empty batches where other replicas have
+    /// records.
     pub(super) fn of_lost(offsets: std::ops::Range<Offset>, is_only_copy: bool) -> Self {
         let fits_a_segment = offsets.end - offsets.start <= i64::from(i32::MAX);
         match is_only_copy && fits_a_segment {
@@ -105,7 +97,6 @@ impl Remedy {
         }
     }
 
-    /// Whether `--repair` mends it.
     #[must_use]
     pub fn mends(&self) -> bool {
         let is_left = matches!(
@@ -119,7 +110,8 @@ impl Remedy {
         !is_left && !matches!(self, Self::Person(_) | Self::LostMetadata { .. } | Self::BrokenLink)
     }
 
-    /// Whether its folder is left alone as a whole: recovery would cut off what a person has to decide on.
+    /// Whether the whole partition must be left unchanged, because recovery would truncate data that the operator has
+    /// to decide about.
     #[must_use]
     pub(super) fn blocks_repair(&self) -> bool {
         matches!(self, Self::NeedsOperator | Self::LostMetadata { .. } | Self::BrokenLink)
@@ -176,51 +168,42 @@ impl fmt::Display for Remedy {
     }
 }
 
-/// One thing that is not as it should be.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Finding {
-    /// How bad it is.
     pub severity: Severity,
-    /// In which file or folder.
+    /// A file or a directory.
     pub file: PathBuf,
-    /// Where in the file.
     pub position: Option<u64>,
-    /// At which offset of the log.
     pub offset: Option<Offset>,
     pub what: String,
-    /// What becomes of it.
     pub remedy: Remedy,
 }
 
 impl Finding {
-    /// Damage in `file`, of which nothing more is known.
     #[must_use]
     pub fn damage(file: impl Into<PathBuf>, what: impl Into<String>, remedy: Remedy) -> Self {
         let (file, what) = (file.into(), what.into());
         Self { severity: Severity::Damage, file, position: None, offset: None, what, remedy }
     }
 
-    /// No file, where one belongs.
+    /// A directory or special file where a regular file is expected.
     pub(super) fn no_file(path: PathBuf, is_folder: bool) -> Self {
         let what = if is_folder { "a folder where a file is expected" } else { "not a regular file" };
         Self::damage(path, what, Remedy::RenameToKept("no broker can read it"))
     }
 
-    /// The same, as bad as `severity`.
     #[must_use]
     pub fn with_severity(mut self, severity: Severity) -> Self {
         self.severity = severity;
         self
     }
 
-    /// The same, at a position.
     #[must_use]
     pub fn at(mut self, position: u64) -> Self {
         self.position = Some(position);
         self
     }
 
-    /// The same, at an offset.
     #[must_use]
     pub fn of(mut self, offset: Offset) -> Self {
         self.offset = Some(offset);
@@ -242,7 +225,7 @@ impl fmt::Display for Finding {
     }
 }
 
-/// Findings of one log, the first of them one by one.
+/// The findings of one log. Only the first [`FINDINGS_MAX`] are stored; the rest are counted.
 #[derive(Debug, Default, Clone)]
 pub struct Findings {
     list: Vec<Finding>,
@@ -251,7 +234,6 @@ pub struct Findings {
 }
 
 impl Findings {
-    /// Adds one.
     pub fn push(&mut self, finding: Finding) {
         self.damage += u64::from(finding.severity == Severity::Damage);
         if self.list.len() < FINDINGS_MAX {
@@ -261,7 +243,6 @@ impl Findings {
         }
     }
 
-    /// Adds all of `other`.
     pub fn append(&mut self, other: Self) {
         let counted = other.list.iter().filter(|one| one.severity == Severity::Damage).count() as u64;
         other.list.into_iter().for_each(|finding| self.push(finding));
@@ -269,30 +250,28 @@ impl Findings {
         self.damage += other.damage - counted;
     }
 
-    /// Those that were kept.
     #[must_use]
     pub fn list(&self) -> &[Finding] {
         &self.list
     }
 
-    /// Those that were kept, to be changed; not in how bad they are.
+    /// Callers must not change the severity.
     pub(super) fn list_mut(&mut self) -> &mut [Finding] {
         &mut self.list
     }
 
-    /// Takes them out.
     #[must_use]
     pub fn into_list(self) -> Vec<Finding> {
         self.list
     }
 
-    /// How many were not kept.
+    /// The number of findings that were not stored.
     #[must_use]
     pub fn hidden(&self) -> u64 {
         self.hidden
     }
 
-    /// How many are damage.
+    /// The number of findings with the severity `Damage`.
     #[must_use]
     pub fn damage(&self) -> u64 {
         self.damage
@@ -303,7 +282,7 @@ impl Findings {
         self.list.is_empty()
     }
 
-    /// Keeps those that `keep` wants. What is hidden stays hidden.
+    /// Findings that were not stored remain counted.
     pub fn retain(&mut self, keep: impl Fn(&Finding) -> bool) {
         let dropped = |one: &Finding| one.severity == Severity::Damage && !keep(one);
         self.damage -= self.list.iter().filter(|one| dropped(one)).count() as u64;

@@ -1,4 +1,4 @@
-//! The two indexes of a segment, held against its batches as they come by: every entry, in one pass.
+//! Checks every entry of a segment's offset index and time index against its batches, in one pass.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -12,26 +12,25 @@ use super::finding::{Finding, Findings, Remedy, Severity};
 use super::unit::Unit;
 use crate::place::Suffix;
 
-/// One entry of a `.timeindex`.
 const TIME_ENTRY_SIZE: u64 = 12;
 
-/// What a unit found in the indexes.
 #[derive(Debug, Default)]
 pub(super) struct IndexReport {
     pub(super) findings: Findings,
     pub(super) entries: u64,
-    /// Slots of the time index that were looked at.
+    /// The range of time index slots that was checked.
     pub(super) time_slots: Option<(u64, u64)>,
     pub(super) first_time: Option<TimeEntry>,
     pub(super) last_time: Option<TimeEntry>,
-    /// The time index was left preallocated, and rightly: it lacks the entry that closing adds.
+    /// The time index is legitimately still preallocated, and lacks its final entry.
     pub(super) is_unclosed: bool,
-    /// Entries that stand for an append of several batches, and the first of them.
+    /// The number of entries that cover a multi-batch append, and the first of them.
     pub(super) grouped: u64,
     pub(super) first_grouped: Option<Finding>,
 }
 
-/// The wrong entries of one index: the first, and their number. An index is rebuilt as a whole.
+/// The first wrong entry of an index, and how many there are. One finding is enough, because an index is rebuilt as a
+/// whole.
 #[derive(Default)]
 struct WrongEntries(Option<(Finding, u64)>);
 
@@ -51,10 +50,11 @@ impl WrongEntries {
 
 pub(super) struct IndexCheck {
     severity: Severity,
-    /// Of what was not finished.
+    /// The severity of an index that was not finished.
     unfinished_severity: Severity,
     is_first: bool,
-    /// Kafka from 4.4 on leaves the last indexes of the metadata log preallocated, also when it stops in order.
+    /// From version 4.4 on, Kafka leaves the last indexes of the metadata log preallocated, even after a clean
+    /// shutdown.
     may_end_in_zeros: bool,
     offsets: Option<OffsetEntries>,
     offset_path: PathBuf,
@@ -62,7 +62,7 @@ pub(super) struct IndexCheck {
     time_path: PathBuf,
     /// The largest timestamp of the unit so far.
     largest_ms: i64,
-    /// The first batch is of one record from 1970: its time entry is all zeros.
+    /// The first batch is one record with timestamp 0, so its time index entry is all zeros.
     begins_in_1970: bool,
     wrong_offsets: WrongEntries,
     wrong_times: WrongEntries,
@@ -112,7 +112,7 @@ impl IndexCheck {
         })
     }
 
-    /// The next batch of the log.
+    /// Checks the entries that point to the next batch of the log.
     #[inline]
     pub(super) fn batch(
         &mut self,
@@ -132,7 +132,7 @@ impl IndexCheck {
         let Some(offsets) = &mut self.offsets else { return Ok(()) };
         while let Some(entry) = offsets.peek()? {
             let at = offsets.position();
-            // One that leads beyond its successor would hide all that come between.
+            // Skip an entry that points past its successor, because it would hide all entries in between.
             let is_disordered = entry.position > position
                 && offsets.peek_second()?.is_some_and(|next| next.position <= entry.position);
             if entry.position > position && !is_disordered {
@@ -208,7 +208,7 @@ impl IndexCheck {
         Ok(())
     }
 
-    /// The log's bytes up to `end`, and offsets up to `base`, are lost: entries that lead there say nothing.
+    /// Skips the entries that point into a corrupt range, which ends at position `end` and offset `base`.
     pub(super) fn skip(&mut self, end: u64, base: Option<Offset>) -> io::Result<()> {
         if let Some(offsets) = &mut self.offsets {
             while offsets.peek()?.is_some_and(|entry| entry.position < end || base.is_none()) {
@@ -224,12 +224,12 @@ impl IndexCheck {
                 times.next();
             }
         }
-        // The largest timestamp may have been among what is lost.
+        // The largest timestamp may have been in the corrupt range.
         self.largest_ms = i64::MIN;
         Ok(())
     }
 
-    /// The unit is over, and with `is_at_end` the log: what is left of the indexes leads nowhere.
+    /// Ends the unit. With `is_at_end`, the log ends too, and any remaining index entries point past it.
     pub(super) fn finish(mut self, is_at_end: bool, is_growing: bool) -> io::Result<IndexReport> {
         if let (Some(times), Some((from, _))) = (&self.times, self.report.time_slots) {
             self.report.time_slots = Some((from, times.slot()));
@@ -258,7 +258,7 @@ impl IndexCheck {
     }
 }
 
-/// What stands in an index behind the last entry that leads into the log.
+/// Checks what follows the last index entry that points into the log.
 fn left_over<T: Entry, const N: usize>(
     entries: &mut Entries<T, N>,
     path: &Path,
@@ -274,7 +274,7 @@ fn left_over<T: Entry, const N: usize>(
         report.entries += 1;
         entries.next();
     }
-    // A broker appends to the log first: what it added since is none of ours.
+    // A running broker may have added entries for batches appended after the scan.
     if let Some((first, count)) = beyond.filter(|_| !is_growing) {
         let what = match count {
             1 => "an entry has a position beyond the end of the log".to_owned(),
@@ -304,7 +304,7 @@ fn left_over<T: Entry, const N: usize>(
     Ok(())
 }
 
-/// Whether `offset` is the first record of the batch with this time: so Kafka before 3.7 wrote its entries.
+/// Whether `offset` is the batch's first record with this timestamp, which is what Kafka indexed before 3.7.
 fn is_first_with(batch: Option<&BatchRef<'_>>, offset: Offset, timestamp_ms: i64) -> bool {
     let Some(batch) = batch else { return true };
     let mut scratch = Scratch::new();

@@ -1,4 +1,5 @@
-//! One partition's folder: what is in it, the units that it is read in, and what they come to.
+//! Verifies one partition: checks its file names and small files, splits its segments into units, and collects the
+//! result.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -27,12 +28,12 @@ use crate::place::{CLEANED_SUFFIX, DELETED_SUFFIX, SWAP_SUFFIX, Suffix, parse_fi
 use crate::producer_snapshot;
 use crate::reader::FolderKind;
 
-/// Segments that are larger are read in pieces, so that several cores work on one.
+/// Larger segments are split into units of this size, so that several cores can read one segment.
 const UNIT_BYTES: u64 = 8 << 20;
-/// The id of the topic of the metadata log.
+/// The topic id of the metadata log.
 const METADATA_TOPIC_ID: Uuid = Uuid::ONE;
 
-/// A partition's log, to be read unit by unit, on as many threads as there are.
+/// The verification of one log. Its units can be read concurrently.
 #[derive(Debug)]
 pub struct LogCheck {
     context: Context,
@@ -40,55 +41,54 @@ pub struct LogCheck {
     is_tiered: bool,
     units: Vec<Unit>,
     files: u64,
-    /// Of the folder's small files and names.
+    /// Findings about the small files and file names.
     findings: Findings,
-    /// Of the metadata log alone.
+    /// Only for the metadata log.
     metadata: Option<MetadataSnapshots>,
     merge: Mutex<Merger>,
 }
 
-/// What became of one log.
+/// The result of verifying one log.
 #[derive(Debug)]
 pub struct LogOutcome {
     pub folder: PathBuf,
     pub partition: Option<TopicPartition>,
-    /// What the folder is there for.
     pub kind: FolderKind,
-    /// The first offset that counts.
+    /// The log start offset.
     pub start: Offset,
-    /// What came before the first segment may be in remote storage; its epochs and its start are in the checkpoints.
+    /// Records before the first segment may be in remote storage. The checkpoints have their epochs and start offset.
     pub is_tiered: bool,
-    /// The metadata log says that the partition has no other replica.
+    /// The partition has no other replica, according to the metadata log.
     pub is_only_copy: bool,
     /// The base offset of the first segment.
     pub first_base: Option<Offset>,
-    /// The base offset and the size of the last one.
+    /// The base offset and size of the last segment.
     pub last_segment: Option<(Offset, u64)>,
-    /// The offset behind the last sound batch.
+    /// The offset after the last intact batch.
     pub end: Offset,
-    /// Where the first epoch begins that is listed.
+    /// The start offset of the first checkpointed epoch.
     pub first_epoch_start: Option<Offset>,
-    /// The last epoch that is listed, and where it begins.
+    /// The last checkpointed epoch and its start offset.
     pub latest_epoch: Option<(LeaderEpoch, Offset)>,
     pub counts: Counts,
-    /// Files that were looked at.
+    /// The number of files checked.
     pub files: u64,
     pub findings: Findings,
 }
 
 impl LogOutcome {
-    /// Recovery would begin such a log anew.
+    /// Recovery would restart such a log empty.
     pub(super) fn ends_before_its_start(&self) -> bool {
         self.end < self.start
     }
 
-    /// Recovery would forget what only other files say: offsets that a start would begin anew behind, and the epochs
-    /// of records in remote storage, which Kafka then deletes.
+    /// Whether recovery would discard information that exists only in other files: the offsets of a log that it
+    /// restarts empty, or the epochs of records in remote storage, which Kafka would then delete.
     pub(super) fn is_unrepairable(&self) -> bool {
         self.ends_before_its_start() || self.is_tiered
     }
 
-    /// Where a repair leaves the folder alone as a whole, no finding in it says that it would be mended.
+    /// If a repair would skip the whole partition, changes the remedies so that no finding promises one.
     pub fn leave_with_folder(&self, findings: &mut Findings) {
         let is_left = findings.list().iter().any(|finding| finding.remedy.blocks_repair());
         if !is_left && !self.is_unrepairable() {
@@ -101,7 +101,7 @@ impl LogOutcome {
     }
 }
 
-/// The names in a folder, sorted out.
+/// The files of a partition, by kind.
 #[derive(Default)]
 struct Names {
     segments: Vec<SegmentFiles>,
@@ -113,7 +113,7 @@ struct Names {
 }
 
 impl LogCheck {
-    /// Looks at the folder's names and small files.
+    /// Checks the file names and small files, and plans the units.
     pub fn plan(
         disk: Arc<dyn Disk>,
         folder: &Path,
@@ -124,7 +124,7 @@ impl LogCheck {
     ) -> io::Result<Self> {
         let mut findings = Findings::default();
         let state = match facts.map_or(State::Copy, Facts::state) {
-            // It was put away by a start that did not recover it first: the clean mark does not speak for it.
+            // The startup that renamed it did not recover it first, so the clean shutdown file does not apply to it.
             State::Clean if kind == FolderKind::Stray => State::Unclean,
             state => state,
         };
@@ -160,7 +160,7 @@ impl LogCheck {
         if let Some((_, start)) = context.epochs.as_ref().and_then(|epochs| epochs.first())
             && state != State::Clean
         {
-            // Records were deleted, and the checkpoint that says so was not written any more.
+            // Records were deleted, but the log start offset was not checkpointed before the crash.
             context.log_start = context.log_start.max(*start);
         }
         check_snapshots(&context, &mut findings)?;
@@ -181,7 +181,8 @@ impl LogCheck {
             plan_units(&context, slot, &mut units)?;
         }
         let metadata = is_quorum.then_some(snapshots);
-        // Kafka lists the start of a tiered log always, and that of others only where no segment begins there.
+        // Kafka always checkpoints the start offset of a tiered log, and that of other logs only if no segment starts
+        // there.
         let is_unknown = known.is_none_or(|known| known.is_unreadable);
         let is_clean = state == State::Clean;
         let suggests_tiering = |start| start < first_base || start == first_base && is_clean;
@@ -194,7 +195,6 @@ impl LogCheck {
         Ok(Self { context, kind, is_tiered, units, files, findings, metadata, merge: Mutex::default() })
     }
 
-    /// How many units there are.
     #[must_use]
     pub fn unit_count(&self) -> usize {
         self.units.len()
@@ -206,23 +206,21 @@ impl LogCheck {
         self.context.segments.iter().map(|segment| segment.bytes).sum()
     }
 
-    /// Where it is.
     #[must_use]
     pub fn folder(&self) -> &Path {
         &self.context.folder
     }
 
-    /// How many units were joined so far, in order. Whoever reads units far ahead of it fills memory with their
-    /// reports.
+    /// The number of units merged so far. Reading far ahead of it accumulates reports in memory.
     #[must_use]
     pub fn joined(&self) -> usize {
         self.merge.lock().next_unit
     }
 
-    /// Reads a unit. Any thread may read any unit, each once.
+    /// Any thread may read any unit, but each only once.
     pub fn read(&self, unit: usize, buffers: &mut Tools, progress: &(dyn Fn(u64) + Sync)) -> io::Result<()> {
         let read = read_unit(&self.context, &self.units[unit], buffers, progress);
-        // What cannot be read must not hold up those that come behind it.
+        // An unreadable unit must not block the merge of later ones.
         let (report, failed) = match read {
             Ok(report) => (report, Ok(())),
             Err(error) => (UnitReport::gone(&self.units[unit]), Err(error)),
@@ -230,7 +228,7 @@ impl LogCheck {
         failed.and(self.merge.lock().take(&self.context, &self.units, unit, report, buffers))
     }
 
-    /// What the log came to, once all units were read.
+    /// Call this after all units were read.
     #[must_use]
     pub fn finish(self) -> LogOutcome {
         let Self { context, kind, is_tiered, files, mut findings, metadata, merge, .. } = self;
@@ -285,7 +283,7 @@ impl Names {
                                 Remedy::BrokenLink,
                             ));
                         }
-                        // It was removed by a running broker.
+                        // A running broker deleted it.
                         None => {}
                     },
                     Suffix::Snapshot => names.snapshots.push(base),
@@ -306,7 +304,7 @@ impl Names {
         if let Some(Content::MetadataSnapshot(offset, epoch)) = Content::of(name) {
             self.metadata_snapshots.push((offset, epoch, path));
         } else if matches!(name, LEADER_EPOCH_FILE | PARTITION_METADATA_FILE | quorum::STATE_FILE) {
-            // Read by themselves.
+            // These are checked separately.
         } else if name.ends_with(CLEANED_SUFFIX) || name.ends_with(SWAP_SUFFIX) {
             self.has_cleaned = true;
             if state != State::Running {
@@ -329,7 +327,7 @@ impl Names {
 
 fn read_epochs(context: &Context, findings: &mut Findings) -> io::Result<Option<Vec<(LeaderEpoch, Offset)>>> {
     let path = context.folder.join(LEADER_EPOCH_FILE);
-    // Kafka makes the file empty and writes it with the first epoch.
+    // Kafka creates the file empty, and writes it with the first epoch.
     let Some(bytes) = read_bounded(&*context.disk, &path)?.filter(|bytes| !bytes.is_empty()) else {
         return Ok(None);
     };
@@ -345,7 +343,7 @@ fn read_epochs(context: &Context, findings: &mut Findings) -> io::Result<Option<
 fn check_snapshots(context: &Context, findings: &mut Findings) -> io::Result<()> {
     for &offset in &context.snapshots {
         let path = context.path(offset, Suffix::Snapshot);
-        // Removed meanwhile by a running broker.
+        // A running broker may have deleted it.
         let Some(bytes) = read_bounded(&*context.disk, &path)? else { continue };
         if let Err(why) = producer_snapshot::parse(&bytes) {
             let finding = Finding::damage(path, why, Remedy::DropSnapshot).of(offset);
@@ -355,14 +353,14 @@ fn check_snapshots(context: &Context, findings: &mut Findings) -> io::Result<()>
     Ok(())
 }
 
-/// A stop in order leaves a snapshot of the producers where the log ends. Without any, Kafka's next start takes
-/// producers for forgotten, and their next batches for wrong or new.
+/// A clean shutdown leaves a producer snapshot at the log end offset. Without one, Kafka's next startup forgets the
+/// producers, and treats their next batches as out of order or new.
 fn check_last_snapshot(context: &Context, end: Offset, findings: &mut Findings) {
     let has_batches = context.segments.iter().any(|segment| segment.bytes > 0);
     if context.state == State::Clean && has_batches && context.snapshots.last() != Some(&end) {
         let what = "the producer snapshot at the end of the log is missing";
         let path = context.path(end, Suffix::Snapshot);
-        // Of a log whose end is damaged, more is said already.
+        // A corrupt tail is already reported, and explains this.
         if !findings.list().iter().any(|finding| matches!(finding.remedy, Remedy::Truncate)) {
             findings.push(Finding::damage(path, what, Remedy::DropSnapshot).of(end));
         }
@@ -388,10 +386,10 @@ fn check_orphans(context: &Context, names: &Names, findings: &mut Findings) {
         missing.insert(base);
     }
     for base in missing {
-        // What retention deletes may leave indexes before the first segment, where a kill came between.
+        // A kill during retention may leave indexes before the first segment.
         let was_flushed =
             base >= context.log_start && context.recovery_point.is_some_and(|point| point > base);
-        // Nor does a crash leave a metadata log without any segment.
+        // No crash leaves a metadata log without any segment.
         let is_all = context.is_metadata_log() && context.segments.is_empty();
         // A segment is created before its indexes get entries.
         let was_written = base >= context.log_start
@@ -427,14 +425,14 @@ fn check_topic_id(context: &Context, known: Option<Uuid>, findings: &mut Finding
     if let (Some(found), Some(due)) = (value, due)
         && found != due
     {
-        // A start takes the folder for that of another topic, and puts it away.
+        // Startup would treat the directory as another topic's, and rename it as stray.
         let what = format!("the topic's id is {found}, in the metadata log it is {due}");
         findings.push(Finding::damage(path, what, remedy));
     }
     Ok(())
 }
 
-/// The units of one segment. Where a large one may be parted is taken from its index.
+/// Splits a segment into units, at positions from its offset index.
 fn plan_units(context: &Context, slot: usize, units: &mut Vec<Unit>) -> io::Result<()> {
     let SegmentFiles { base, bytes } = context.segments[slot];
     let whole = Unit {

@@ -1,4 +1,4 @@
-//! Units of one log, joined in order: what only the whole log can tell.
+//! Merges the reports of a log's units in order, and runs the checks that need the whole log.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -18,37 +18,36 @@ use crate::producer_snapshot;
 
 #[derive(Debug, Default)]
 pub(super) struct Merger {
-    /// The unit that is joined next; those behind it wait here.
+    /// The next unit to merge. Reports of later units wait in `waiting`.
     pub(super) next_unit: usize,
     waiting: BTreeMap<usize, UnitReport>,
     joined: MergeState,
 }
 
-/// What is known of the log so far.
 #[derive(Debug, Default)]
 struct MergeState {
-    /// Where the last unit ended, in its segment, and the offset behind it.
+    /// The segment and position where the last unit ended, and the next offset.
     slot: usize,
     stopped_at: u64,
     next: Option<Offset>,
     findings: Findings,
-    /// What cleaning explains: kept apart until it is known whether the log was cleaned.
+    /// Findings that compaction would explain. They are reported only if the log was never cleaned.
     unless_cleaned: Findings,
     is_cleaned: bool,
-    /// Gaps between segments, by the offsets behind them, and where the last segment with traces of a cleaning ends.
+    /// Gaps between segments, by end offset, and the end of the last segment with signs of cleaning.
     between: Vec<(Offset, Finding)>,
     traces_to: Offset,
     is_damaged: bool,
     epochs: EpochTally,
     segment: SegmentTimes,
     producers: Producers,
-    /// Every producer's past is known.
+    /// The history of every producer is known.
     is_complete: bool,
     transactions: Option<Transactions>,
     counts: Counts,
 }
 
-/// The time index of the segment that is being joined.
+/// The time index of the segment being merged.
 #[derive(Debug, Default)]
 struct SegmentTimes {
     is_damaged: bool,
@@ -59,7 +58,6 @@ struct SegmentTimes {
     is_unclosed: bool,
 }
 
-/// What a whole log came to.
 #[derive(Debug, Default)]
 pub(super) struct MergedLog {
     pub(super) findings: Findings,
@@ -68,8 +66,8 @@ pub(super) struct MergedLog {
 }
 
 impl Merger {
-    /// Takes a unit's report, and joins it and those behind it as far as they are there. Reads again what a unit
-    /// began at the wrong place.
+    /// Adds a unit's report, and merges all reports that are now in order. A unit that started at the wrong position is
+    /// read again.
     pub(super) fn take(
         &mut self,
         context: &Context,
@@ -90,14 +88,13 @@ impl Merger {
         Ok(())
     }
 
-    /// The log is over.
     pub(super) fn finish(&mut self, context: &Context) -> MergedLog {
         std::mem::take(&mut self.joined).finish(context)
     }
 }
 
 impl MergeState {
-    /// The report, if its unit began where the one before it ended; else that of the unit read anew from there.
+    /// Returns the report if its unit started where the previous one ended. Otherwise reads the unit again from there.
     fn placed(
         &mut self,
         context: &Context,
@@ -122,7 +119,7 @@ impl MergeState {
 
     fn join(&mut self, context: &Context, unit: &Unit, mut report: UnitReport) -> io::Result<()> {
         if report.is_gone {
-            // Retention was faster.
+            // Retention deleted the segment in the meantime.
             self.next = None;
             self.is_complete = false;
             return Ok(());
@@ -135,7 +132,8 @@ impl MergeState {
         self.stopped_at = report.stopped_at;
         self.next = Some(report.next);
         self.is_cleaned |= report.is_compacted;
-        // Compaction leaves gaps and empty segments too, but so does loss: they count where it is known to have run.
+        // Data loss also leaves gaps and empty segments, so they are signs of cleaning only in a log known to be
+        // compacted.
         let is_compacted = context.is_compacted || self.traces_to > Offset::ZERO;
         let next_base = context.next_base(unit.slot);
         let has_holes = !report.gaps.is_empty() || (unit.file_end == 0 && next_base.is_some());
@@ -178,7 +176,7 @@ impl MergeState {
         Ok(())
     }
 
-    /// Whether the unit's offsets go on where those before it ended.
+    /// Checks that the unit's offsets continue those of the previous unit.
     fn chain(&mut self, context: &Context, unit: &Unit, report: &UnitReport) {
         let Some(next) = self.next else { return };
         let path = context.path(context.segments[unit.slot].base, Suffix::Log);
@@ -197,7 +195,8 @@ impl MergeState {
         }
     }
 
-    /// Offsets are missing before the segment in `slot`: a segment is missing, or the one before it was cut or emptied.
+    /// Reports missing offsets before the segment in `slot`: a segment is missing, or the previous one was truncated or
+    /// emptied.
     fn gap_before(&mut self, context: &Context, slot: usize, missing: std::ops::Range<Offset>) {
         let (from, last) = (missing.start, missing.end + -1);
         let before = context.segments[slot.saturating_sub(1)];
@@ -263,8 +262,8 @@ impl MergeState {
         self.join_grouped(context, unit, report);
     }
 
-    /// Followers of before Kafka 4.1 wrote one entry an append, for the last offset of all its batches: look-ups work
-    /// with it. One such entry alone is a damaged one.
+    /// Before Kafka 4.1, followers wrote one entry per append, with the last offset of all its batches. Lookups work
+    /// with such entries, but a single one indicates corruption.
     fn join_grouped(&mut self, context: &Context, unit: &Unit, report: &mut UnitReport) {
         let Some(first) = report.index_check.first_grouped.take() else { return };
         if report.index_check.grouped == 1 {
@@ -284,7 +283,7 @@ impl MergeState {
         for event in events {
             match event {
                 Event::Run(run) => {
-                    // Behind bytes that are lost, sequences are as well.
+                    // After corrupt bytes, sequence gaps are expected.
                     if let Some(anomaly) = self.producers.run(&run).filter(|_| !self.is_damaged) {
                         let finding = Finding::damage(&*path, anomaly.what, Remedy::Nothing);
                         self.unless_cleaned.push(finding.at(anomaly.position).of(anomaly.offset));
@@ -323,7 +322,7 @@ impl MergeState {
         }
         let path = context.path(offset, Suffix::Snapshot);
         let bytes = read_small(&*context.disk, &path)?.unwrap_or_default();
-        // One that cannot be read was reported with the folder's files.
+        // An unreadable snapshot was already reported with the partition's other files.
         let Ok(entries) = producer_snapshot::parse(&bytes) else { return Ok(()) };
         let first_base = context.segments.first().map_or(Offset::ZERO, |first| first.base);
         if let Some(what) = self.producers.compare(&entries, first_base) {
@@ -365,7 +364,7 @@ impl MergeState {
         for (end, finding) in std::mem::take(&mut self.between) {
             match context.compaction.judge(end, self.traces_to) {
                 Some(Severity::Damage) => self.findings.push(finding),
-                // What may be the cleaner's work is not filled.
+                // Do not fill a gap that the cleaner may have caused.
                 Some(severity) => {
                     self.findings.push(Finding { severity, remedy: Remedy::RESTORE, ..finding });
                 }

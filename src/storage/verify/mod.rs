@@ -1,19 +1,18 @@
-//! Proving a log directory sound: every byte of every file is read, in one pass, and held against everything else that
-//! says the same. Reads only (but for [`mend_folder`] and [`mend_checkpoints`]), by pread, takes no lock, and works
-//! beside a running broker.
+//! Verifies a log directory for `klamm verify`: reads every byte of every file once, and cross-checks all redundant
+//! information. It uses pread, takes no lock, and works next to a running broker. Only the `repair_*` functions write.
 //!
-//! A [`Plan`] lists the logs of a directory; each [`LogCheck`] is read unit by unit (a segment, or a piece of a large
-//! one) on as many threads as the caller has; its [`LogOutcome`] says what was found. [`Plan::conclude`] holds the
-//! directory's checkpoints against the outcomes. Memory: a window a thread, plus the largest sound batch; a few bytes
-//! for each producer and transaction of the units that are under way; findings up to [`FINDINGS_MAX`] a log.
+//! A [`Plan`] lists the logs of a directory. Each [`LogCheck`] is read in units (a segment, or part of a large one) on
+//! the caller's threads, and yields a [`LogOutcome`]. [`Plan::conclude`] checks the directory's checkpoints against the
+//! outcomes. Memory use is one window per thread, the largest intact batch, a few bytes per producer and transaction of
+//! the units in progress, and up to [`FINDINGS_MAX`] findings per log.
 //!
-//! What is damage and what is not: damage is what no start mends, or does not mend in silence, and in a directory that
-//! was marked clean anything that is not as a broker leaves it. In one that was not, or that is in use, what the next
-//! start mends in silence is a note: bytes behind the last whole batch, zero tails of preallocated indexes, checkpoints
-//! that lag. Nothing sound may follow such bytes, though: what recovery would cut off with them is damage.
+//! Damage is anything that startup does not repair silently and, in a directory marked clean, any deviation from what a
+//! broker leaves. In a directory that is unclean or in use, what startup repairs silently is only a note: bytes after
+//! the last complete batch, the zero tails of preallocated indexes, and stale checkpoints. But an intact batch after
+//! such bytes is damage, because recovery would truncate it.
 //!
-//! What cannot be seen: a base offset that was changed in a log that was compacted, if the order of offsets is kept; and
-//! whole entries that an index lacks (when one is due depends on settings of the time): look-ups read further.
+//! Two things cannot be detected: a changed base offset in a compacted log that keeps the offsets in order, and missing
+//! index entries, whose spacing depends on past settings. The latter only make lookups scan farther.
 
 mod compaction;
 mod context;

@@ -1,21 +1,20 @@
-//! Whether the offsets of a log fit together. Base offsets stand outside a batch's checksum, so that only the
-//! neighbours of a batch can tell whether one is right: a batch that does not begin where the one before it ended is
-//! judged when the next one is known.
+//! Checks that the offsets of a log are contiguous. The CRC does not cover a base offset, so only the adjacent batches
+//! can confirm it. A batch that does not start where the previous one ended is therefore classified when the next one
+//! is seen.
 
 use klamm_types::Offset;
 
-/// What was found at one batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Misplaced {
-    /// Offsets `from` up to `to` are not there: cleaned away, or lost.
+    /// The offsets `from..to` are missing: compacted or lost.
     Gap { from: Offset, to: Offset },
-    /// Neighbours agree that this batch begins at `due`.
+    /// The adjacent batches agree that this batch should start at `due`.
     Wrong { base: Offset, due: Offset },
-    /// It reaches back before the end of the one before, or beyond the beginning of the next.
+    /// It overlaps the previous batch or the next one.
     Overlaps { base: Offset, expected: Offset },
 }
 
-/// A batch that does not begin where it was expected to.
+/// A batch with an unexpected base offset.
 #[derive(Debug, Clone, Copy)]
 struct Suspect {
     position: u64,
@@ -25,7 +24,7 @@ struct Suspect {
 }
 
 impl Suspect {
-    /// Where the next batch begins if this one begins where it should.
+    /// Where the next batch starts if this one really starts at `expected`.
     fn shifted_end(&self) -> Offset {
         self.expected + (self.last - self.base) + 1
     }
@@ -38,12 +37,11 @@ pub(super) struct Order {
 }
 
 impl Order {
-    /// The first batch should begin at `expected`.
     pub(super) fn new(expected: Offset) -> Self {
         Self { next: expected, suspect: None }
     }
 
-    /// The smallest offset that may come.
+    /// The lowest offset allowed next.
     pub(super) fn next(&self) -> Offset {
         match self.suspect {
             Some(suspect) if suspect.last >= suspect.expected => suspect.last.next(),
@@ -51,7 +49,7 @@ impl Order {
         }
     }
 
-    /// Takes the next batch. What is said may be about the one before it.
+    /// Adds the next batch. The result may concern the previous one.
     pub(super) fn batch(&mut self, position: u64, base: Offset, last: Offset) -> Option<(u64, Misplaced)> {
         let verdict = self.resolve_suspect(Some(base));
         if base == self.next {
@@ -62,14 +60,14 @@ impl Order {
         verdict
     }
 
-    /// Takes note that the bytes up to the batch at `base` are lost and were reported.
+    /// Skips a corrupt range, already reported, up to the batch at `base`.
     pub(super) fn skip_to(&mut self, base: Offset) -> Option<(u64, Misplaced)> {
         let verdict = self.resolve_suspect(Some(base));
         self.next = base;
         verdict
     }
 
-    /// No batch follows; `next` is where the next segment begins, or where the log should end.
+    /// Ends the scan. `next` is the next segment's base offset, or the expected log end offset.
     pub(super) fn end(&mut self, next: Option<Offset>) -> Option<(u64, Misplaced)> {
         self.resolve_suspect(next)
     }

@@ -1,8 +1,8 @@
-//! Producers across a whole log: sequences, epochs, transactions.
+//! Checks producer sequence numbers, epochs and transactions across a whole log.
 //!
-//! Units of a log are read side by side, so that a unit writes down, in few words, what its batches say of producers
-//! ([`ProducerEvents`]); a log's trails are then followed in order ([`Producers`]). A trail grows with producers and
-//! transactions, not with batches: batches that continue each other are one run.
+//! Units are read concurrently, so each one records a compact summary of its batches ([`ProducerEvents`]). The
+//! summaries are then replayed in order ([`Producers`]). Consecutive batches form one run, so a summary grows with
+//! producers and transactions, not with batches.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -13,13 +13,13 @@ use klamm_types::{Offset, ProducerEpoch, ProducerId};
 
 use crate::producer_snapshot::SnapshotEntry;
 
-/// Producers of one log that are remembered: beyond that the oldest are forgotten, and asked for nothing.
+/// The most producers tracked per log. Beyond that, the oldest are dropped and no longer checked.
 const PRODUCERS_MAX: usize = 200_000;
-/// A producer that was silent for so long may have been forgotten by its broker, which then takes any sequence:
-/// half of what `producer.id.expiration.ms` is by default.
+/// After this idle time the broker may have expired a producer, and then accepts any sequence number. It is half the
+/// default `producer.id.expiration.ms`.
 const SILENCE_MS_MAX: i64 = 12 * 3_600_000;
 
-/// Batches of one producer in one epoch, each continuing the sequence of the one before.
+/// Batches of one producer epoch with consecutive sequence numbers.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Run {
     producer_id: ProducerId,
@@ -33,7 +33,7 @@ pub(super) struct Run {
     last_timestamp_ms: i64,
 }
 
-/// The end of a transaction.
+/// A transaction marker.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct End {
     pub(super) producer_id: ProducerId,
@@ -44,22 +44,20 @@ pub(super) struct End {
     timestamp_ms: i64,
 }
 
-/// What happened, in the order of the log.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Event {
     Run(Run),
-    /// A batch of a transaction, the first of its unit.
+    /// The first batch of a transaction within a unit.
     Open {
         producer_id: ProducerId,
         offset: Offset,
         has_records: bool,
     },
     End(End),
-    /// Everything so far lies before the offset of a producer snapshot.
+    /// All earlier events precede this producer snapshot.
     Snapshot(Offset),
 }
 
-/// One unit's events.
 #[derive(Debug, Default)]
 pub(super) struct ProducerEvents {
     events: Vec<Event>,
@@ -74,7 +72,7 @@ struct ProducerCursor {
 }
 
 impl ProducerEvents {
-    /// Takes a batch that is sound.
+    /// Adds an intact batch.
     #[inline]
     pub(super) fn batch(&mut self, position: u64, batch: &BatchRef<'_>, scratch: &mut Scratch) {
         let header = &batch.header;
@@ -85,7 +83,7 @@ impl ProducerEvents {
             self.control(position, batch, scratch);
             return;
         }
-        // Most batches continue what the last one of the same producer began.
+        // Most batches continue the run of the previous batch.
         if let Some((id, run)) = self.last
             && id == header.producer_id
             && self.continues(run, batch)
@@ -158,7 +156,7 @@ impl ProducerEvents {
         }));
     }
 
-    /// The next batch begins at or behind `offset`, for which there is a producer snapshot.
+    /// Records a producer snapshot at `offset`. The next batch starts at or after it.
     pub(super) fn snapshot(&mut self, offset: Offset) {
         self.events.push(Event::Snapshot(offset));
         self.producers.values_mut().for_each(|cursor| cursor.run = None);
@@ -170,7 +168,8 @@ impl ProducerEvents {
     }
 }
 
-/// Whether a control batch aborts; `None` where it holds no marker: cleaned away, or of the quorum's.
+/// Whether a control batch is an abort marker; `None` if it has no marker, because it was compacted away or is a KRaft
+/// control batch.
 #[must_use]
 pub fn read_marker(batch: &BatchRef<'_>, scratch: &mut Scratch) -> Option<bool> {
     let mut records = batch.records(&InflateLimits::default(), scratch).ok()?;
@@ -190,25 +189,24 @@ struct ProducerEntry {
     last_offset: Offset,
     last_timestamp_ms: i64,
     open_since: Option<Offset>,
-    /// The open transaction has records in the log: no cleaning has been there.
+    /// The open transaction has records in the log, so it has not been cleaned.
     has_records: bool,
-    /// What is known was read in this log, not in a snapshot alone.
+    /// The producer was seen in this log, not only in a snapshot.
     was_seen: bool,
 }
 
-/// An abort marker that ends a transaction.
+/// An abort marker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Aborted {
     pub(super) producer_id: ProducerId,
-    /// Where the transaction began; `None` where nothing of it is in the log.
+    /// `None` if nothing of the transaction is in the log.
     pub(super) first_offset: Option<Offset>,
-    /// Its records are in the log: cleaning takes those of aborted transactions away.
+    /// Its records are in the log. The cleaner removes those of aborted transactions.
     pub(super) has_records: bool,
     pub(super) marker: Offset,
     pub(super) last_stable_offset: Offset,
 }
 
-/// What is odd about a producer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct ProducerAnomaly {
     pub(super) position: u64,
@@ -216,7 +214,7 @@ pub(super) struct ProducerAnomaly {
     pub(super) what: String,
 }
 
-/// Producers as the log shows them, batch after batch.
+/// The producer state replayed from the log.
 #[derive(Debug, Default)]
 pub(super) struct Producers {
     known: HashMap<ProducerId, ProducerEntry>,
@@ -225,7 +223,7 @@ pub(super) struct Producers {
 }
 
 impl Producers {
-    /// Takes over what a snapshot says at the log's beginning.
+    /// Loads the snapshot at the start of the log.
     pub(super) fn begin_with(&mut self, entries: &[SnapshotEntry]) {
         for entry in entries {
             self.known.insert(
@@ -246,7 +244,7 @@ impl Producers {
         }
     }
 
-    /// Follows a run; what is odd about its beginning.
+    /// Applies a run, and checks its first sequence number and epoch.
     pub(super) fn run(&mut self, run: &Run) -> Option<ProducerAnomaly> {
         let known = self.known.get(&run.producer_id).copied();
         let anomaly = known.and_then(|known| sequence_anomaly(&known, run));
@@ -267,7 +265,7 @@ impl Producers {
         anomaly.map(|what| ProducerAnomaly { position: run.position, offset: run.first_offset, what })
     }
 
-    /// A batch of a transaction came.
+    /// Applies the first batch of a transaction.
     pub(super) fn opened(&mut self, producer_id: ProducerId, offset: Offset, has_records: bool) {
         let fresh = ProducerEntry {
             epoch: ProducerEpoch::NONE,
@@ -286,7 +284,7 @@ impl Producers {
         }
     }
 
-    /// A marker came; what is odd about it, and the transaction that it aborted.
+    /// Applies a marker. Returns any anomaly, and the transaction that it aborts.
     pub(super) fn ended(&mut self, end: &End) -> (Option<ProducerAnomaly>, Option<Aborted>) {
         let known = self.known.get(&end.producer_id).copied();
         let anomaly = known.filter(|known| end.epoch < known.epoch).map(|known| ProducerAnomaly {
@@ -299,7 +297,7 @@ impl Producers {
         });
         let first_offset = known.and_then(|known| known.open_since);
         first_offset.map(|first| self.open.remove(&first));
-        // A marker in a later epoch forgets the sequences of the one before.
+        // A marker with a higher epoch resets the sequence numbers.
         let kept = known.filter(|known| known.epoch == end.epoch);
         self.insert(
             end.producer_id,
@@ -323,7 +321,7 @@ impl Producers {
         (anomaly, end.is_abort.then_some(aborted))
     }
 
-    /// How a snapshot that was taken here differs from what the log says.
+    /// Describes the first difference between a snapshot at this point and the replayed state.
     pub(super) fn compare(&self, entries: &[SnapshotEntry], first_base: Offset) -> Option<String> {
         entries.iter().find_map(|entry| {
             let known = self.known.get(&entry.producer_id);
@@ -352,7 +350,7 @@ impl Producers {
         self.known.insert(id, known);
     }
 
-    /// Forgets the half that wrote last the longest ago, but for those with an open transaction.
+    /// Drops the least recently active half of the producers, except those with an open transaction.
     fn forget_old(&mut self) {
         let mut offsets: Vec<Offset> = self.known.values().map(|known| known.last_offset).collect();
         let middle = offsets.len() / 2;
@@ -363,14 +361,13 @@ impl Producers {
     }
 }
 
-/// What is odd about a run that begins after what is known.
 fn sequence_anomaly(known: &ProducerEntry, run: &Run) -> Option<String> {
     let id = run.producer_id;
     if run.epoch < known.epoch {
         return Some(format!("producer {id} has epoch {} after epoch {}", run.epoch, known.epoch));
     }
     let is_silent = run.first_timestamp_ms.saturating_sub(known.last_timestamp_ms) > SILENCE_MS_MAX;
-    // A coordinator's own writes carry no sequences.
+    // A coordinator's own writes have no sequence numbers.
     if run.first_sequence == NO_SEQUENCE || is_silent || known.epoch == ProducerEpoch::NONE {
         return None;
     }

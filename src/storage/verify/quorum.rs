@@ -1,4 +1,4 @@
-//! The files of the metadata log that no other log has: `quorum-state`, and snapshots of the metadata.
+//! Checks the files that only the metadata log has: `quorum-state` and metadata snapshots.
 
 use std::io;
 use std::path::Path;
@@ -16,10 +16,9 @@ use super::window::{Buffer, TRUSTED_SIZE_MAX, Window};
 use crate::METADATA_TOPIC;
 use crate::disk::{Access, Disk};
 
-/// The file's name.
 pub(super) const STATE_FILE: &str = "quorum-state";
 
-/// Checks `quorum-state` of this node; how many files that were.
+/// Checks `quorum-state`, and returns the number of files checked.
 pub(super) fn check_state(
     context: &Context,
     node_id: Option<i32>,
@@ -51,16 +50,14 @@ pub(super) fn check_state(
     Ok(1)
 }
 
-/// Snapshots of the metadata in the folder, looked at.
 #[derive(Debug, Default)]
 pub(super) struct MetadataSnapshots {
-    /// Where those end that are sound.
+    /// The end offsets of the intact snapshots.
     sound: Vec<Offset>,
     damaged: Vec<(Offset, Finding)>,
 }
 
 impl MetadataSnapshots {
-    /// Looks at one.
     pub(super) fn check(
         &mut self,
         disk: &dyn Disk,
@@ -74,8 +71,8 @@ impl MetadataSnapshots {
         Ok(())
     }
 
-    /// Once the log is known, which goes from `first_base` to `log_end`: what else says the same as a damaged
-    /// snapshot, and as bytes of the log that are lost.
+    /// Chooses remedies once the log's range is known: whether other files cover a corrupt snapshot, or a corrupt range
+    /// of the log.
     pub(super) fn conclude(self, first_base: Option<Offset>, log_end: Offset, findings: &mut Findings) {
         const LATER: &str = "a later snapshot has all of it";
         const LOG: &str = "the log, with an earlier snapshot if there is one, has the same records";
@@ -121,7 +118,7 @@ pub(super) fn check_bootstrap(disk: &dyn Disk, path: &Path, findings: &mut Findi
     Ok(())
 }
 
-/// What is wrong with the file; `latest` is the last epoch of the log, `quorum` what its control records say.
+/// `latest` is the log's last epoch, and `quorum` comes from its control records.
 fn state_fault(bytes: &[u8], latest: Option<LeaderEpoch>, quorum: &KnownQuorum) -> Result<(), String> {
     let json: Value = serde_json::from_slice(bytes).map_err(|error| format!("not JSON: {error}"))?;
     let integer =
@@ -185,7 +182,7 @@ fn state_fault(bytes: &[u8], latest: Option<LeaderEpoch>, quorum: &KnownQuorum) 
     Ok(())
 }
 
-/// What `quorum-state` says; -1 where it names no node.
+/// The content of `quorum-state`; -1 means no node.
 struct QuorumState {
     leader: i64,
     epoch: i64,
@@ -193,9 +190,9 @@ struct QuorumState {
 }
 
 impl QuorumState {
-    /// Compares the leader, its epoch and the vote with the log. A node may know of a leader before it has a batch of
-    /// it, and may have forgotten whom it knew; but in an epoch that began in the log there is one leader, and only
-    /// voters vote and are voted for.
+    /// Compares the leader, epoch and vote with the log. A node may know a leader before it has any of its batches, and
+    /// may have forgotten a leader. But an epoch in the log has exactly one leader, and only voters vote or are
+    /// elected.
     fn check_with_log(&self, quorum: &KnownQuorum, latest: Option<LeaderEpoch>) -> Result<(), String> {
         let Self { leader, epoch, voted } = *self;
         if let Some((begun, due)) = quorum.leader
@@ -216,8 +213,8 @@ impl QuorumState {
     }
 }
 
-/// What is wrong with a snapshot of the metadata, or `bootstrap.checkpoint`: batches without a gap from offset 0 on, all
-/// of the snapshot's epoch, from its header to its footer.
+/// Checks a metadata snapshot or `bootstrap.checkpoint`: contiguous batches from offset 0, all in the snapshot's epoch,
+/// from header to footer.
 fn snapshot_fault(disk: &dyn Disk, path: &Path, epoch: i32) -> io::Result<Option<Finding>> {
     let file = match disk.open(path, Access::Read) {
         Ok(file) => file,
@@ -234,7 +231,7 @@ fn snapshot_fault(disk: &dyn Disk, path: &Path, epoch: i32) -> io::Result<Option
         match check.batch(&mut window, position)? {
             Ok(size) => position += size,
             Err((offset, what)) => {
-                // A snapshot is written whole and renamed: nothing of it is torn by a crash.
+                // A snapshot is renamed into place when complete, so a crash cannot tear it.
                 let finding = Finding::damage(path, what, Remedy::Nothing).at(position);
                 return Ok(Some(offset.map_or(finding.clone(), |offset| finding.of(offset))));
             }
@@ -248,7 +245,7 @@ fn snapshot_fault(disk: &dyn Disk, path: &Path, epoch: i32) -> io::Result<Option
 struct SnapshotCheck {
     epoch: LeaderEpoch,
     next: Offset,
-    /// What the last batch begins with, where it is of control records.
+    /// The type of the last batch's first record, if it is a control batch.
     last: Option<ControlType>,
     scratch: Scratch,
 }

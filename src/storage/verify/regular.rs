@@ -1,4 +1,4 @@
-//! A disk on which only files can be opened: a pipe or a device of a file's name would hold up its reader forever.
+//! A disk that opens only regular files, because a pipe or device with a segment's name would block the reader forever.
 
 use std::io;
 use std::path::Path;
@@ -7,12 +7,11 @@ use std::sync::Arc;
 use crate::disk::{Access, DirectoryEntry, Disk, DiskFile, DiskLock, DiskSpace, FileStat, LockError};
 use crate::disk_stats::DiskStats;
 
-/// See the module. What is no file is as good as missing to who opens it.
+/// Opening anything but a regular file fails with `NotFound`.
 #[derive(Debug)]
 pub struct RegularFiles(Arc<dyn Disk>);
 
 impl RegularFiles {
-    /// The files on `disk`.
     #[must_use]
     pub fn on(disk: Arc<dyn Disk>) -> Arc<Self> {
         Arc::new(Self(disk))

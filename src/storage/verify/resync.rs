@@ -1,4 +1,4 @@
-//! Finding the next sound batch behind bytes that are none, so that one bad batch does not hide the rest of its file.
+//! Finds the next intact batch after invalid bytes, so that one corrupt batch does not hide the rest of its file.
 
 use std::io;
 use std::ops::Range;
@@ -10,14 +10,13 @@ use klamm_types::Offset;
 use super::window::{Buffer, TRUSTED_SIZE_MAX, Window};
 use crate::disk::DiskFile;
 
-/// Where the magic stands in a batch.
+/// The position of the magic byte in a batch.
 const MAGIC_AT: u64 = 16;
-/// The magic that is looked for.
 const MAGIC_BYTE: u8 = 2;
-/// The attribute bits that mean something.
+/// The defined attribute bits.
 const KNOWN_ATTRIBUTES: i16 = 0b111_1111;
 
-/// [`find_intact`] for a reader with a buffer of its own: the position, in `bytes` of a file, which begin with the bad ones.
+/// [`find_intact`] with its own buffer. `bytes` is the range of the file to search, and starts with the invalid bytes.
 pub(crate) fn next_intact(
     file: &Arc<dyn DiskFile>,
     bytes: Range<u64>,
@@ -29,8 +28,8 @@ pub(crate) fn next_intact(
     Ok(find_intact(&mut window, bytes.start, expected, limit)?.map(|(position, _)| position))
 }
 
-/// The first sound batch behind `bad` whose offsets are at least `expected` and below `limit`: its position and base
-/// offset. First where the bad batch's own length leads, then byte by byte.
+/// The position and base offset of the first intact batch after `bad`, with offsets from `expected` on and below
+/// `limit`. Tries the position given by the corrupt batch's length first, then searches byte by byte.
 pub(super) fn find_intact(
     window: &mut Window<'_>,
     bad: u64,
@@ -62,7 +61,7 @@ pub(super) fn find_intact(
     Ok(None)
 }
 
-/// The base offset of the sound batch at `position`, if there is one.
+/// The base offset of the batch at `position`, if it is intact.
 fn intact_at(
     window: &mut Window<'_>,
     position: u64,

@@ -1,5 +1,5 @@
-//! Kafka's small text files, to the letter: what a broker would read all the same (another space, a leading zero, a
-//! missing newline) no broker wrote.
+//! Strict checks of Kafka's small text files. A broker tolerates an extra space, a leading zero or a missing newline,
+//! but never writes one, so each indicates corruption.
 
 use std::collections::BTreeMap;
 
@@ -10,17 +10,16 @@ use crate::checkpoint::{
     render_partition_metadata, shown,
 };
 
-/// A text file that was read, and what is odd about it.
 #[derive(Debug)]
 pub(super) struct ParsedFile<T> {
-    /// What a broker would read; `None` where it would refuse the file.
+    /// What a broker would read; `None` if it would reject the file.
     pub(super) value: Option<T>,
-    /// Why it is not what a broker writes.
+    /// How the file differs from what a broker writes.
     pub(super) fault: Option<String>,
 }
 
 impl<T> ParsedFile<T> {
-    /// Reads as a broker does, then to the letter.
+    /// Parses like a broker, then applies the strict check.
     fn read(lenient: Result<T, CheckpointError>, strict: impl FnOnce() -> Result<(), String>) -> Self {
         match lenient {
             Err(error) => Self { value: None, fault: Some(error.to_string()) },
@@ -29,7 +28,7 @@ impl<T> ParsedFile<T> {
     }
 }
 
-/// `leader-epoch-checkpoint`: epochs and offsets grow.
+/// `leader-epoch-checkpoint`: epochs and offsets must increase.
 pub(super) fn epochs(bytes: &[u8]) -> ParsedFile<Vec<(LeaderEpoch, Offset)>> {
     let mut text = ParsedFile::read(parse_epochs(bytes), || {
         lines(bytes, |words| matches!(words, [epoch, start] if is_number(epoch) && is_number(start)))
@@ -41,7 +40,7 @@ pub(super) fn epochs(bytes: &[u8]) -> ParsedFile<Vec<(LeaderEpoch, Offset)>> {
     text
 }
 
-/// One of the four offset checkpoints. Kafka makes the files before it has anything to write there.
+/// One of the four offset checkpoints. Kafka creates them empty.
 pub(super) fn offsets(bytes: &[u8]) -> ParsedFile<BTreeMap<TopicPartition, Offset>> {
     if bytes.is_empty() {
         return ParsedFile { value: Some(BTreeMap::new()), fault: None };
@@ -73,7 +72,7 @@ pub(super) fn topic_id(bytes: &[u8]) -> ParsedFile<Uuid> {
     })
 }
 
-/// `meta.properties`: comments and keys of others are passed over.
+/// `meta.properties`: comments and unknown keys are ignored.
 pub(super) fn meta_properties(bytes: &[u8]) -> ParsedFile<MetaProperties> {
     ParsedFile::read(MetaProperties::parse(bytes), || {
         let text = std::str::from_utf8(bytes).map_err(|error| error.to_string())?;
@@ -104,7 +103,8 @@ pub(super) fn meta_properties(bytes: &[u8]) -> ParsedFile<MetaProperties> {
     })
 }
 
-/// Lines `0`, the number of entries, then entries, each ended by a newline, words one space apart.
+/// Checks the layout: `0`, the entry count, then the entries, each ending in a newline, with single spaces between
+/// fields.
 fn lines(bytes: &[u8], is_entry: impl Fn(&[&str]) -> bool) -> Result<(), String> {
     let text = std::str::from_utf8(bytes).map_err(|error| error.to_string())?;
     let Some(text) = text.strip_suffix('\n') else { return Err("its last line has no line feed".to_owned()) };

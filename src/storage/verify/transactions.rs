@@ -1,4 +1,4 @@
-//! A segment's `.txnindex`, held against the abort markers of its log as they come by.
+//! Checks a segment's `.txnindex` against the abort markers in its log.
 
 use std::io;
 use std::path::PathBuf;
@@ -12,17 +12,16 @@ use crate::place::Suffix;
 use crate::transaction_index::AbortedTransaction;
 
 const ENTRY_SIZE: usize = 34;
-/// Entries read at once.
+/// Entries per read.
 const PIECE_ENTRIES: usize = 120;
 
-/// What was found at a marker.
 #[derive(Debug, Default)]
 pub(super) struct MarkerFindings {
     pub(super) findings: Vec<Finding>,
     pub(super) unless_cleaned: Vec<Finding>,
 }
 
-/// See the module. A file that is missing has no entries.
+/// A missing file has no entries.
 #[derive(Debug)]
 pub(super) struct Transactions {
     path: PathBuf,
@@ -35,7 +34,6 @@ pub(super) struct Transactions {
 }
 
 impl Transactions {
-    /// Opens that of a segment.
     pub(super) fn open(context: &Context, slot: usize) -> io::Result<Option<Self>> {
         let path = context.path(context.segments[slot].base, Suffix::TransactionIndex);
         let file = match context.disk.open(&path, Access::Read) {
@@ -48,7 +46,7 @@ impl Transactions {
         Ok(Some(Self { path, severity, file, len, position: 0, piece: Vec::new(), piece_at: 0 }))
     }
 
-    /// A marker that aborts came by.
+    /// Checks an abort marker against the next entries.
     pub(super) fn aborted(&mut self, aborted: &Aborted, is_certain: bool) -> io::Result<MarkerFindings> {
         let mut result = MarkerFindings::default();
         loop {
@@ -75,7 +73,7 @@ impl Transactions {
         }
     }
 
-    /// No entry is for this marker.
+    /// Reports a marker without an entry.
     fn missing(&self, aborted: &Aborted, is_certain: bool, result: &mut MarkerFindings) {
         if aborted.first_offset.is_none() || !is_certain {
             return;
@@ -106,7 +104,7 @@ impl Transactions {
                 .findings
                 .push(finding(format!("an entry has first offset {first} and last stable offset {stable}")));
         } else if aborted.first_offset.is_some_and(|first| first < entry.first_offset) {
-            // Cleaning takes records away, and adds none.
+            // Compaction only removes records, so the log cannot have an earlier batch than the entry.
             let what = format!(
                 "an entry has first offset {}, but the transaction has an earlier batch",
                 entry.first_offset
@@ -128,7 +126,7 @@ impl Transactions {
         }
     }
 
-    /// The segment is over: what is left names markers that are not there.
+    /// At the end of the segment, reports the entries without a marker.
     pub(super) fn left_over(&mut self, context: &Context) -> io::Result<Vec<Finding>> {
         let mut found = Vec::new();
         while let Some(entry) = self.peek(&mut found)? {
@@ -149,7 +147,7 @@ impl Transactions {
         Finding::damage(&*self.path, what, Remedy::RebuildIndex).with_severity(self.severity)
     }
 
-    /// The next entry. What is none ends the file.
+    /// The next entry. An invalid one ends the file.
     fn peek(&mut self, found: &mut Vec<Finding>) -> io::Result<Option<AbortedTransaction>> {
         let Some(file) = self.file.clone().filter(|_| self.position < self.len) else { return Ok(None) };
         let held = self.piece_at..self.piece_at + self.piece.len() as u64;

@@ -1,7 +1,7 @@
-//! One unit of work: a segment, or a piece of a large one, read once from front to back, with the indexes beside it.
+//! Reads one unit of work, a segment or part of a large one, sequentially and together with its indexes.
 //!
-//! Units know nothing of each other. Where one begins is taken from the index; if that was wrong, the unit before it
-//! ends elsewhere, and the fold ([`super::merge`]) reads the rest of the segment again.
+//! Units are independent. A unit's start position comes from the offset index. If that was wrong, the previous unit
+//! ends elsewhere, and [`super::merge`] reads the rest of the segment again.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -24,29 +24,28 @@ use super::window::{Buffer, TRUSTED_SIZE_MAX, Window};
 use crate::disk::{Access, DiskFile};
 use crate::place::Suffix;
 
-/// A batch that a broker took may inflate far; nothing of it is kept.
+/// A stored batch may decompress to a large size. It is streamed, so the limit can be high.
 const LIMITS: InflateLimits = InflateLimits { floor_bytes: 4 << 30, ratio: 1_000 };
-/// Messages of before Kafka 0.11 are inflated in one piece.
+/// Messages from before Kafka 0.11 are decompressed in one piece.
 const LEGACY_LIMITS: InflateLimits = InflateLimits { floor_bytes: 64 << 20, ratio: 100 };
-/// Progress is told about that often.
+/// Progress is reported about once per this many bytes.
 const PROGRESS_BYTES: u64 = 1 << 20;
 
-/// What to read.
 #[derive(Debug, Clone)]
 pub(super) struct Unit {
-    /// Which segment of the log.
+    /// The index of the segment.
     pub(super) slot: usize,
     pub(super) start: u64,
     pub(super) end: u64,
-    /// Where the segment's file ended when the units were planned.
+    /// The segment's size when the units were planned.
     pub(super) file_end: u64,
     /// The slots of the offset index that point into this unit.
     pub(super) entries: (u64, u64),
-    /// The last offset of the unit's first batch, as the index has it; `None` at the segment's beginning.
+    /// The last offset of the unit's first batch according to the index; `None` at the start of a segment.
     pub(super) first_last_offset: Option<Offset>,
-    /// Where its first batch should begin, where that is known.
+    /// The expected base offset of its first batch, if known.
     pub(super) due: Option<Offset>,
-    /// Index entries that lead before it say nothing: what they lead to is damaged.
+    /// Ignore the index entries before `start`, because they point into a corrupt range.
     pub(super) skips_entries: bool,
 }
 
@@ -60,14 +59,14 @@ impl Unit {
     }
 }
 
-/// What a thread keeps from unit to unit.
+/// Buffers that a thread reuses across units.
 #[derive(Debug, Default)]
 pub struct Tools {
     buffer: Buffer,
     scratch: Scratch,
 }
 
-/// A batch whose epoch is not the checkpoint's.
+/// A batch whose leader epoch differs from the checkpoint.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct WrongEpoch {
     pub(super) position: u64,
@@ -76,29 +75,28 @@ pub(super) struct WrongEpoch {
     pub(super) listed: Option<LeaderEpoch>,
 }
 
-/// What the epochs of a unit's batches come to.
+/// A summary of the leader epochs in a unit.
 #[derive(Debug, Default)]
 pub(super) struct EpochTally {
     pub(super) wrong: u64,
     pub(super) first_wrong: Option<WrongEpoch>,
     pub(super) first: Option<LeaderEpoch>,
-    /// The last batch, if it is wrong: the next one may show that it alone is.
+    /// The previous batch, if it is wrong. The next one may show that it is the only wrong one.
     pending: Option<WrongEpoch>,
     last_right: Option<LeaderEpoch>,
-    /// Batches that fit neither the checkpoint nor their neighbours.
+    /// Batches that match neither the checkpoint nor their neighbors.
     pub(super) blamed: Vec<WrongEpoch>,
-    /// The batch of the lowest epoch, and the highest epoch: whether epochs go back.
+    /// The batch with the lowest epoch, and the highest epoch, to detect decreases across units.
     pub(super) lowest: Option<WrongEpoch>,
     pub(super) highest: Option<LeaderEpoch>,
-    /// The first batch that is of an older epoch than one before it.
+    /// The first batch with a lower epoch than an earlier one.
     pub(super) went_back: Option<WrongEpoch>,
 }
 
-/// What was counted.
 #[derive(Debug, Default, Clone, Copy)]
 pub struct Counts {
     pub batches: u64,
-    /// Records, by the headers.
+    /// According to the batch headers.
     pub records: u64,
     /// Bytes of logs.
     pub bytes: u64,
@@ -107,7 +105,6 @@ pub struct Counts {
 }
 
 impl Counts {
-    /// Adds `other`.
     pub fn add(&mut self, other: &Self) {
         self.batches += other.batches;
         self.records += other.records;
@@ -116,21 +113,20 @@ impl Counts {
     }
 }
 
-/// What a unit found.
 #[derive(Debug, Default)]
 pub(super) struct UnitReport {
-    /// The file went away, as files of running brokers do.
+    /// A running broker deleted the file.
     pub(super) is_gone: bool,
     pub(super) stopped_at: u64,
-    /// Where the first batch was due, and where the next unit's is.
+    /// The expected base offsets of this unit's first batch, and of the next unit's.
     pub(super) expected: Offset,
     pub(super) next: Offset,
     pub(super) findings: Findings,
-    /// Holes between batches: position, first missing offset, the offset behind the last.
+    /// Gaps between batches: the position, and the half-open range of missing offsets.
     pub(super) gaps: Vec<(u64, Offset, Offset)>,
-    /// Fewer records than offsets, or a delete horizon: it was compacted.
+    /// A batch has fewer records than offsets, or a delete horizon.
     pub(super) is_compacted: bool,
-    /// The same, but for the empty batches of a repair.
+    /// The same, ignoring the empty batches of a repair.
     pub(super) has_traces: bool,
     pub(super) is_damaged: bool,
     pub(super) epochs: EpochTally,
@@ -141,13 +137,12 @@ pub(super) struct UnitReport {
 }
 
 impl UnitReport {
-    /// There is nothing to read.
+    /// The report of a unit whose file is missing or unreadable.
     pub(super) fn gone(unit: &Unit) -> Self {
         Self { is_gone: true, stopped_at: unit.end, ..Self::default() }
     }
 }
 
-/// Reads one unit.
 pub(super) fn read_unit(
     context: &Context,
     unit: &Unit,
@@ -166,11 +161,10 @@ pub(super) fn read_unit(
     Reader::new(context, unit, path, file, buffers)?.run(progress)
 }
 
-/// What stands at a position of a log.
 enum ScanResult {
-    /// A batch that was looked at, and the number of its bytes.
+    /// A checked batch.
     Batch { size: u64 },
-    /// Nothing that is sound.
+    /// Invalid bytes, and the error.
     Bad(String),
 }
 
@@ -183,7 +177,7 @@ struct Reader<'a> {
     order: Order,
     index_check: IndexCheck,
     producer_events: ProducerEvents,
-    /// Producer snapshots that are still to come by.
+    /// The producer snapshots that the scan has not reached yet.
     snapshots: &'a [Offset],
     report: UnitReport,
 }
@@ -223,7 +217,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Where the unit's first batch should begin.
+/// The expected base offset of the unit's first batch.
 fn expected_at(base: Offset, unit: &Unit, window: &mut Window<'_>) -> io::Result<Offset> {
     if let Some(due) = unit.due {
         return Ok(due);
@@ -251,7 +245,7 @@ impl Reader<'_> {
         self.finish(position)
     }
 
-    /// Looks at what begins at `position`, and notes it where it is a batch.
+    /// Checks the bytes at `position`, and records them if they are a batch.
     fn scan_at(&mut self, position: u64) -> io::Result<ScanResult> {
         let left = self.window.end() - position;
         let head = self.window.bytes(position, BATCH_HEADER_SIZE)?;
@@ -276,7 +270,7 @@ impl Reader<'_> {
         Ok(fault.map_or(ScanResult::Batch { size: size as u64 }, ScanResult::Bad))
     }
 
-    /// Why a batch of this size is not taken into memory.
+    /// Verifies the CRC of a large batch in chunks, so that a corrupt length cannot cause a huge allocation.
     fn check_large_batch(&mut self, position: u64, size: usize) -> io::Result<Option<String>> {
         let Ok(header) = BatchHeader::parse(self.window.bytes(position, BATCH_HEADER_SIZE)?) else {
             return Ok(Some(format!("a message of {size} bytes")));
@@ -351,7 +345,7 @@ impl Reader<'_> {
         if let Err(error) = message.for_each(&LEGACY_LIMITS, scratch, |_| records += 1) {
             return Ok(Some(error.to_string()));
         }
-        // A compressed set has the offset of its last message; where it begins is inside.
+        // A compressed message set has the offset of its last message. Its first offset is inside the compressed data.
         let base = if message.offset >= order.next() { order.next() } else { message.offset };
         let verdict = order.batch(position, base, message.offset);
         report.counts.batches += 1;
@@ -362,7 +356,7 @@ impl Reader<'_> {
         Ok(None)
     }
 
-    /// Says what is wrong at `position`, and goes to the next sound batch, or the end of the file.
+    /// Reports the invalid bytes at `position`, and skips to the next intact batch or the end of the file.
     fn skip_bad(&mut self, position: u64, why: &str) -> io::Result<u64> {
         let first = self.order.next();
         let limit = self.context.next_base(self.unit.slot);
@@ -395,7 +389,8 @@ impl Reader<'_> {
         Ok(end)
     }
 
-    /// Whether a broker wrote on since the file's end was asked for: a batch that is cut there is whole by now.
+    /// Whether a broker has appended since the units were planned, so that a partial batch at the end is complete by
+    /// now.
     fn is_being_written(&self) -> io::Result<bool> {
         Ok(self.context.state == State::Running && self.window.file_len()? > self.window.end())
     }
@@ -459,7 +454,7 @@ impl Reader<'_> {
     }
 }
 
-/// The bytes are those that were written: recovery leaves them, and so does a repair.
+/// The CRC matches, so neither recovery nor a repair changes the batch.
 fn broken_records(path: &Path, fault: &StoredFault) -> Finding {
     Finding::damage(path, format!("{fault}, but the CRC matches: it was written like this"), Remedy::Nothing)
 }
@@ -475,7 +470,7 @@ impl EpochTally {
         self.first.get_or_insert(found);
         self.note(batch);
         let Some(listed) = context.epochs.as_deref() else { return };
-        // What lies before the log's start is listed no more; what a broker has not flushed, not yet.
+        // The checkpoint no longer lists epochs before the log start offset, and may not yet list unflushed ones.
         let is_unlisted = last < context.log_start
             || (context.state != State::Clean && listed.last().is_none_or(|(latest, _)| *latest < found));
         if is_unlisted {
@@ -505,7 +500,7 @@ impl EpochTally {
         }
     }
 
-    /// Notes whether the batch is of an older epoch than one before it.
+    /// Records whether the batch has a lower epoch than an earlier one.
     pub(super) fn note(&mut self, batch: WrongEpoch) {
         if self.highest.is_some_and(|highest| batch.found < highest) && self.went_back.is_none() {
             self.went_back = Some(batch);

@@ -1,25 +1,24 @@
-//! A log file seen through a buffer that slides forward: every byte comes by pread, once, but for what is asked
-//! for again after a fault.
+//! A sliding read buffer over a log file. Each byte is read once with pread, except for rereads after an error.
 
 use std::io;
 use std::sync::Arc;
 
 use crate::disk::DiskFile;
 
-/// Small enough to stay in a core's cache between the copy, the checksum and the walk.
+/// Small enough to stay in a core's cache between the copy, the checksum and the record checks.
 const WINDOW_SIZE: usize = 128 << 10;
-/// A batch that is larger is believed only after its checksum was taken piece by piece.
+/// A larger batch is loaded only after its CRC has been verified in chunks.
 pub(super) const TRUSTED_SIZE_MAX: usize = 8 << 20;
 
-/// The buffer, kept by its thread from file to file.
+/// Reused by a thread across files.
 #[derive(Debug, Default)]
 pub(super) struct Buffer(Vec<u8>);
 
-/// See the module. Bytes at or behind `end` do not exist for it.
+/// Never reads at or after `end`.
 pub(super) struct Window<'a> {
     file: Arc<dyn DiskFile>,
     buffer: &'a mut Vec<u8>,
-    /// Position in the file of the first byte held, and how many are.
+    /// The file position and length of the buffered bytes.
     at: u64,
     filled: usize,
     end: u64,
@@ -39,12 +38,12 @@ impl<'a> Window<'a> {
         self.end
     }
 
-    /// How long the file is now: more than at first where a broker writes to it.
+    /// The current length, which exceeds `end` if a broker has appended.
     pub(super) fn file_len(&self) -> io::Result<u64> {
         self.file.len()
     }
 
-    /// The CRC-32C of `size` bytes at `position`, taken piece by piece; `None` where the file is shorter.
+    /// The CRC-32C of `size` bytes at `position`, computed in chunks; `None` if the file is shorter.
     pub(super) fn crc(&mut self, position: u64, size: u64) -> io::Result<Option<u32>> {
         let (mut crc, mut at) = (0, position);
         while at < position + size {
@@ -58,7 +57,7 @@ impl<'a> Window<'a> {
         Ok(Some(crc))
     }
 
-    /// `size` bytes at `position`; fewer only where the file ends, or was cut meanwhile.
+    /// `size` bytes at `position`; fewer only at the end of the file, or if it was truncated concurrently.
     pub(super) fn bytes(&mut self, position: u64, size: usize) -> io::Result<&[u8]> {
         let left = self.end.saturating_sub(position);
         if left == 0 {
@@ -73,7 +72,7 @@ impl<'a> Window<'a> {
         Ok(&self.buffer[from..(from + size).min(self.filled)])
     }
 
-    /// What is held from `position` on: at least one byte where there is one.
+    /// The buffered bytes from `position` on. Not empty unless the file ends there.
     pub(super) fn held_from(&mut self, position: u64) -> io::Result<&[u8]> {
         if self.bytes(position, 1)?.is_empty() {
             return Ok(&[]);

@@ -1,10 +1,10 @@
-//! What is in one file: what readers see, what the disk holds for sure, and in between every version of every
-//! sector that a power cut may leave behind.
+//! The content of one file: what reads return, what is durable, and every unsynced version of each sector that a power
+//! failure may leave.
 //!
 //! ```text
-//! live:     what a read gives (the page cache)
+//! live:     what a read returns (the page cache)
 //! unsynced: sector -> its versions since the last sync, oldest first; lengths likewise
-//! durable:  what a power cut leaves at least
+//! durable:  what survives any power failure
 //! ```
 
 use std::collections::BTreeMap;
@@ -13,14 +13,14 @@ use std::sync::Arc;
 use super::Survival;
 use super::random::Random;
 
-/// The unit that a disk writes whole.
+/// The unit of atomic disk writes.
 pub(super) const SECTOR: usize = 512;
 /// A page of the page cache, in sectors.
 const PAGE_SECTORS: u64 = 8;
 
 type Sector = Arc<[u8; SECTOR]>;
 
-/// Bytes with holes, which read as zeros.
+/// A sparse file image; holes read as zeros.
 #[derive(Debug, Clone, Default)]
 struct Image {
     len: u64,
@@ -50,7 +50,7 @@ impl Image {
         len
     }
 
-    /// Cuts off what lies behind `len`, so that a file that grows again reads zeros there.
+    /// Truncates to `len`, so that a file that grows again reads zeros there.
     fn cut(&mut self, len: u64) {
         self.len = len;
         self.sectors.split_off(&len.div_ceil(SECTOR as u64));
@@ -91,7 +91,7 @@ pub(super) struct Contents {
     durable: Image,
     unsynced: BTreeMap<u64, Vec<[u8; SECTOR]>>,
     unsynced_lens: Vec<u64>,
-    /// Where the newest write began and ended, while nothing was synced since.
+    /// The range of the latest write, if it is unsynced.
     last_write: Option<(u64, u64)>,
 }
 
@@ -145,14 +145,14 @@ impl Contents {
         self.forget_unsynced();
     }
 
-    /// What a failed sync does: the pages count as written, and are not.
+    /// The effect of a failed sync: the pages are marked clean without being written.
     pub(super) fn forget_unsynced(&mut self) {
         self.unsynced.clear();
         self.unsynced_lens.clear();
         self.last_write = None;
     }
 
-    /// Turns one bit over, on the disk and in memory.
+    /// Flips one bit, both on disk and in the page cache.
     pub(super) fn flip(&mut self, bit: u64) {
         let (index, within) = (bit / 8 / SECTOR as u64, (bit / 8 % SECTOR as u64) as usize);
         for image in [&mut self.live, &mut self.durable] {
@@ -162,7 +162,7 @@ impl Contents {
         }
     }
 
-    /// The file after a power cut.
+    /// The file after a power failure.
     pub(super) fn survive(&self, survival: Survival, random: &mut Random) -> Self {
         let image = match survival {
             Survival::Nothing => self.durable.clone(),
@@ -174,7 +174,7 @@ impl Contents {
         Self { live: image.clone(), durable: image, ..Self::default() }
     }
 
-    /// What was synced, without what lies behind the length as it is now.
+    /// The synced content, truncated to the current length.
     fn cut_durable(&self) -> Image {
         let mut image = self.durable.clone();
         if self.live.len < image.len {
@@ -183,7 +183,7 @@ impl Contents {
         image
     }
 
-    /// All of it, but for the end of the newest write.
+    /// Everything except the end of the latest write.
     fn torn(&self, random: &mut Random) -> Image {
         let mut image = self.live.clone();
         let Some((start, end)) = self.last_write.filter(|(start, end)| start < end) else { return image };
@@ -209,7 +209,7 @@ impl Contents {
         }
     }
 
-    /// Any version of each sector, and any length that the file has had since the last sync.
+    /// A random version of each sector, and a random length from those since the last sync.
     fn randomized(&self, random: &mut Random) -> Image {
         let mut image = self.durable.clone();
         let by_page = random.one_in(2);

@@ -1,12 +1,11 @@
-//! A disk in memory that is as bad as disks may be: the second implementation of the seam in [`super::disk`], for
-//! tests and simulations. Nothing here touches the machine.
+//! A fault-injecting in-memory implementation of [`Disk`], for tests and simulations.
 //!
-//! What was not synced is forgotten at a power cut, in any part: sectors, lengths, names ([`Survival`] says which).
-//! Any call can be made to fail ([`Failure`]); a sync that fails has dropped the pages, and the next one succeeds
-//! without them. All of it follows from seeds.
+//! A simulated power failure may lose any unsynced sectors, lengths and directory entries ([`Survival`] selects which).
+//! Any call can be made to fail ([`Failure`]). A failed sync drops its pages, and the next sync succeeds without them.
+//! All randomness comes from seeds.
 //!
-//! A workload runs once with [`HostileDisk::record`]; each of the [`Moment`]s that this gives is the file system as
-//! one call that changes something was on its way, and can be restarted from as often as one likes.
+//! Run a workload once after [`FaultyDisk::record`]. Each resulting [`CrashPoint`] is the file system during one
+//! modifying call, and can be restarted any number of times.
 
 mod contents;
 mod random;
@@ -28,44 +27,42 @@ use parking_lot::Mutex;
 use random::Random;
 use tree::{NodeId, Tree, errno};
 
-/// What of the unsynced is there after a power cut.
+/// Which unsynced changes survive a power failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Survival {
     Nothing,
-    /// All of it, as after a killed process.
+    /// All of them, as after a killed process.
     Everything,
-    /// Names and lengths; bytes behind what was synced are zeros.
+    /// Directory entries and lengths. Unsynced bytes read as zeros.
     Names,
-    /// The bytes of files whose names were synced.
+    /// The content of files whose directory entries were synced.
     Contents,
-    /// All but the end of each file's newest write.
+    /// Everything except the end of each file's latest write.
     Torn(u64),
-    /// Any choice of sectors, in any of their versions, of lengths, and of changes of names.
+    /// A random choice of sector versions, lengths and directory changes.
     Seeded(u64),
 }
 
-/// How a call goes wrong.
+/// An injected fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Failure {
-    /// The system's error number. A write has then been done in part; a sync has dropped what it was to write.
+    /// The call fails with this errno. A write is applied partially, and a sync drops its pages.
     Errno(i32),
-    /// A read gives fewer bytes than there are. Other calls go well.
+    /// A read returns fewer bytes than are available. Other calls succeed.
     ShortRead,
 }
 
 impl Failure {
-    /// The device does not answer.
     pub const EIO: Self = Self::Errno(libc::EIO);
-    /// There is no room.
     pub const ENOSPC: Self = Self::Errno(libc::ENOSPC);
 }
 
-/// The file system while one call was on its way.
+/// The file system during one modifying call.
 #[derive(Clone)]
 pub struct Moment {
-    /// How many calls had changed something, this one included.
+    /// The number of modifying calls, including this one.
     pub change: u64,
-    /// The call: what, and on which path.
+    /// The operation and its path.
     pub call: String,
     tree: Arc<Tree>,
 }
@@ -77,7 +74,7 @@ impl fmt::Debug for Moment {
 }
 
 impl Moment {
-    /// A disk as it comes back when the power failed at this moment.
+    /// The disk after a power failure at this point.
     #[must_use]
     pub fn restart(&self, survival: Survival) -> Arc<HostileDisk> {
         HostileDisk::over(self.tree.survive(survival))
@@ -99,7 +96,7 @@ struct State {
     failing: Option<(u64, Failure)>,
     /// The call that was made to fail.
     failed: Option<String>,
-    /// Everything that changes something below these paths fails.
+    /// Every modifying call under these paths fails with the errno.
     dead: Vec<(PathBuf, i32)>,
     locked: Vec<NodeId>,
     random: Random,
@@ -113,7 +110,6 @@ impl fmt::Debug for HostileDisk {
 }
 
 impl HostileDisk {
-    /// An empty one.
     #[must_use]
     pub fn new() -> Arc<Self> {
         Self::over(Tree::new())
@@ -136,12 +132,12 @@ impl HostileDisk {
         Arc::new(Self { state: Arc::new(Mutex::new(state)), stats: Arc::default(), now_ms: Arc::default() })
     }
 
-    /// From now on every change is remembered as a [`Moment`].
+    /// Starts recording a [`CrashPoint`] for every change.
     pub fn record(&self) {
         self.state.lock().moments.get_or_insert_default();
     }
 
-    /// Ends the recording. The last moment is the file system as it is now.
+    /// Stops recording. The last crash point is the current state.
     #[must_use]
     pub fn moments(&self) -> Vec<Moment> {
         let mut state = self.state.lock();
@@ -154,64 +150,62 @@ impl HostileDisk {
         moments
     }
 
-    /// A disk as it comes back when the power fails now. What is open on this one goes on as if nothing had been.
+    /// The disk after a power failure now. This disk and its open files are unaffected.
     #[must_use]
     pub fn restart(&self, survival: Survival) -> Arc<Self> {
         Self::over(self.state.lock().tree.survive(survival))
     }
 
-    /// How many calls have changed something so far.
+    /// The number of modifying calls so far.
     #[must_use]
     pub fn changes(&self) -> u64 {
         self.state.lock().changes
     }
 
-    /// How many calls there were so far.
     #[must_use]
     pub fn calls(&self) -> u64 {
         self.state.lock().calls
     }
 
-    /// How many syncs of files and folders were tried so far.
+    /// The number of attempted file and directory syncs so far.
     #[must_use]
     pub fn syncs(&self) -> u64 {
         self.state.lock().syncs
     }
 
-    /// Lets the call fail that comes as the `nth` from now on, from 1.
+    /// Makes the `nth` call from now fail, counting from 1.
     pub fn fail_call(&self, nth: u64, failure: Failure) {
         let mut state = self.state.lock();
         state.failing = Some((state.calls + nth, failure));
         state.failed = None;
     }
 
-    /// The call that was made to fail, once it came.
+    /// The call that failed, once it has happened.
     #[must_use]
     pub fn failed_call(&self) -> Option<String> {
         self.state.lock().failed.clone()
     }
 
-    /// What it says of its size; it takes what is written all the same.
+    /// Sets the reported size. Writes succeed regardless.
     pub fn set_space(&self, space: DiskSpace) {
         self.state.lock().space = space;
     }
 
-    /// Lets every call fail that changes something below `path`, until [`HostileDisk::revive`].
+    /// Makes every modifying call under `path` fail, until [`FaultyDisk::revive`].
     pub fn kill(&self, path: &Path, error_number: i32) {
         self.state.lock().dead.push((path.to_owned(), error_number));
     }
 
-    /// Ends what [`HostileDisk::kill`] began.
     pub fn revive(&self) {
         self.state.lock().dead.clear();
     }
 
-    /// The time that files are stamped with.
+    /// Sets the time used for modification times.
     pub fn set_now_ms(&self, now_ms: i64) {
         self.now_ms.store(now_ms, Ordering::Relaxed);
     }
 
-    /// Turns one bit of a file over, synced as it may be. `false` where there is no such bit.
+    /// Flips one bit of a file, synced or not. Returns `false` if the file has no such bit.
     pub fn flip_bit(&self, path: &Path, bit: u64) -> bool {
         let mut state = self.state.lock();
         let found = state.tree.find(path).ok().flatten();
@@ -225,7 +219,7 @@ impl HostileDisk {
         }
     }
 
-    /// All files below `folder`, in the order of their paths.
+    /// All files under a directory, sorted by path.
     #[must_use]
     pub fn files(&self, folder: &Path) -> Vec<PathBuf> {
         let state = self.state.lock();
@@ -243,7 +237,7 @@ impl HostileDisk {
 }
 
 impl State {
-    /// One call that only reads. What is to go wrong with it.
+    /// Counts a read-only call, and returns the fault to inject.
     fn read_call(&mut self, what: &str, path: &Path) -> io::Result<Option<Failure>> {
         self.calls += 1;
         if let Some((at, failure)) = self.failing
@@ -260,7 +254,7 @@ impl State {
         Ok(None)
     }
 
-    /// One call that changes something: the error it is to fail with.
+    /// Counts a modifying call, and returns the errno to inject.
     fn change(&mut self, what: &str, path: &Path) -> Result<(), i32> {
         self.calls += 1;
         self.changes += 1;
@@ -284,7 +278,7 @@ impl State {
         }
     }
 
-    /// A change of names that is done whole or not at all.
+    /// Applies an atomic change to directory entries.
     fn change_names<T>(
         &mut self,
         what: &str,
@@ -351,7 +345,7 @@ impl State {
             self.tree.file_mut(file.id)?.contents.forget_unsynced();
             return Err(errno(number));
         }
-        // While it is on its way, nothing is promised.
+        // Record the crash point before the sync takes effect.
         self.note("sync", &file.path);
         self.tree.file_mut(file.id)?.contents.sync();
         Ok(())
@@ -498,7 +492,7 @@ impl FaultyFile {
     fn read(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         let mut state = self.state.lock();
         let wanted = match state.read_call("read", &self.path)? {
-            // One byte at least: nothing is the file's end.
+            // At least one byte, because zero means the end of the file.
             Some(_) => (state.random.below(buffer.len() as u64) as usize).max(1).min(buffer.len()),
             None => buffer.len(),
         };

@@ -1,4 +1,4 @@
-//! Numbers from a seed, the same on every machine (SplitMix64).
+//! A portable seeded random number generator (SplitMix64).
 
 #[derive(Debug, Clone)]
 pub(super) struct Random {
@@ -18,7 +18,7 @@ impl Random {
         mixed ^ (mixed >> 31)
     }
 
-    /// Below `bound`; 0 where that is 0.
+    /// A number below `bound`, or 0 if `bound` is 0.
     pub(super) fn below(&mut self, bound: u64) -> u64 {
         self.next().checked_rem(bound).unwrap_or(0)
     }

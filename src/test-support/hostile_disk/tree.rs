@@ -1,5 +1,5 @@
-//! Folders, files and their names. A name is durable once its folder was synced; until then a power cut may take
-//! or leave each change of names by itself, but a rename is one change.
+//! The directory tree. An entry is durable once its directory is synced. Until then, a power failure may keep or lose
+//! each change independently; a rename is one atomic change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -28,22 +28,21 @@ struct Folder {
     durable: BTreeMap<String, NodeId>,
 }
 
-/// One file.
 #[derive(Debug, Clone, Default)]
 pub(super) struct File {
     pub(super) contents: Contents,
     pub(super) modified_ms: i64,
 }
 
-/// Names that change together: in which folder, which name, and what it means from then on.
+/// An atomic set of entry changes: the directory, the name, and its new target.
 type Change = Vec<(NodeId, String, Option<NodeId>)>;
 
-/// A whole file system; clones share what they have in common.
+/// A whole file system. Clones share unchanged nodes.
 #[derive(Debug, Clone)]
 pub(super) struct Tree {
     nodes: BTreeMap<NodeId, Arc<Node>>,
     next: NodeId,
-    /// Changes of names that no sync of their folder has covered, oldest first.
+    /// Unsynced entry changes, oldest first.
     unsynced: Vec<Arc<Change>>,
 }
 
@@ -88,7 +87,7 @@ impl Tree {
         }
     }
 
-    /// What `path` names; `None` where its folder is there and the name is not, or no such folder is.
+    /// Returns `None` if the entry or one of its parent directories is missing.
     pub(super) fn find(&self, path: &Path) -> io::Result<Option<NodeId>> {
         let mut id = ROOT;
         for name in names(path) {
@@ -115,7 +114,7 @@ impl Tree {
         self.folder(id).is_ok()
     }
 
-    /// Names in a folder, and which of them are folders.
+    /// Each entry's name, and whether it is a directory.
     pub(super) fn list(&self, path: &Path) -> io::Result<Vec<(String, bool)>> {
         let folder = self.folder(self.existing(path)?)?;
         Ok(folder.live.iter().map(|(name, id)| (name.clone(), self.is_folder(*id))).collect())
@@ -161,7 +160,7 @@ impl Tree {
         Ok(())
     }
 
-    /// Takes one name away; a folder's must be empty.
+    /// Removes an entry. A directory must be empty.
     pub(super) fn unlink(&mut self, path: &Path) -> io::Result<()> {
         let id = self.existing(path)?;
         if self.folder(id).is_ok_and(|folder| !folder.live.is_empty()) {
@@ -182,7 +181,7 @@ impl Tree {
         Ok(())
     }
 
-    /// What a failed sync of a folder does: its changes count as written, and are not.
+    /// The effect of a failed directory sync: its changes are marked clean without being written.
     pub(super) fn lose_names(&mut self, path: &Path) -> io::Result<()> {
         let id = self.existing(path)?;
         self.forget_unsynced_names(id);
@@ -198,7 +197,7 @@ impl Tree {
         self.unsynced.retain(|change| !change.is_empty());
     }
 
-    /// The file system after a power cut.
+    /// The file system after a power failure.
     pub(super) fn survive(&self, survival: Survival) -> Self {
         let mut random = Random::new(match survival {
             Survival::Torn(seed) | Survival::Seeded(seed) => seed,
@@ -230,7 +229,7 @@ impl Tree {
         match survival {
             Survival::Nothing | Survival::Contents => Vec::new(),
             Survival::Everything | Survival::Names | Survival::Torn(_) => all.clone(),
-            // As a journal leaves them, or in any choice.
+            // Either a prefix, as a journal leaves it, or any subset.
             Survival::Seeded(_) if random.one_in(3) => {
                 all[..random.below(all.len() as u64 + 1) as usize].to_vec()
             }

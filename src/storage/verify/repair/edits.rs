@@ -1,4 +1,4 @@
-//! Changes to the bytes of a `.log`: what is bad goes, into a file beside it; what is sound stays as it is.
+//! Edits `.log` files: invalid bytes are moved to a `.kept` file, and intact batches are retained.
 
 use std::io::{self, IoSlice};
 use std::path::Path;
@@ -13,10 +13,10 @@ use crate::kept::{copy, save_range, suffixed};
 use crate::place::{Suffix, file_name};
 use crate::verify::finding::{Finding, Remedy};
 
-/// Where a batch keeps its leader epoch.
+/// The position of the leader epoch in a batch.
 const LEADER_EPOCH_AT: u64 = 12;
 
-/// Bytes that go, and the offsets that get an empty batch in their place.
+/// Bytes to remove, and the offsets of the empty batch that replaces them.
 #[derive(Debug, Clone, Copy)]
 struct Hole {
     start: u64,
@@ -25,7 +25,7 @@ struct Hole {
     last: Offset,
 }
 
-/// Mends one `.log` as its findings say. `epochs` are those that the log's checkpoint lists.
+/// Repairs one `.log`. `epochs` come from the log's leader epoch checkpoint.
 pub(super) fn repair_log(
     disk: &dyn Disk,
     path: &Path,
@@ -82,8 +82,8 @@ pub(super) fn repair_log(
     Ok(done)
 }
 
-/// Writes the log anew without its holes, and puts it in the old one's place. Its indexes go first: a start makes
-/// missing ones from the log, and must not meet wrong ones.
+/// Rewrites the log without the holes, and replaces the original. The indexes are deleted first: startup rebuilds
+/// missing indexes, but would trust stale ones.
 fn rewrite(
     disk: &dyn Disk,
     file: &Arc<dyn DiskFile>,
@@ -109,7 +109,7 @@ fn rewrite(
     sync_folder(disk, path)
 }
 
-/// Gives the lost offsets `first` to `last` a segment of empty batches, unless a file with bytes has that name.
+/// Creates a segment of empty batches for the lost offsets `first` to `last`, unless a non-empty file has that name.
 pub(super) fn fill(
     disk: &dyn Disk,
     folder: &Path,

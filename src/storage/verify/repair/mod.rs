@@ -1,17 +1,16 @@
-//! Mending what was found, by the same means as a start's recovery, but for one: nothing that is sound is dropped.
+//! `verify --repair`. It works like recovery at startup, except that it never drops an intact batch.
 //!
-//! The caller holds the directory's lock, and has taken its clean mark away, so that whatever ends this halfway is
-//! followed by a recovery. Bytes that go are copied into `.kept` files beside their own, and synced, before anything
-//! is changed. A bad batch with sound ones behind it is taken out alone; the offsets it held get an empty batch, as
-//! cleaning leaves them. Indexes, epochs and producers' snapshots are made by recovery itself, from the whole log.
+//! The caller holds the directory's lock and has removed its clean shutdown file, so an interrupted repair is followed
+//! by recovery. Bytes to be removed are first copied to `.kept` files and synced. A corrupt batch between intact ones
+//! is removed alone, and an empty batch covers its offsets, as after compaction. Recovery itself then rebuilds the
+//! indexes, leader epochs and producer snapshots from the whole log.
 //!
-//! Offsets that the only copy of a partition has lost between segments or at its ends get empty batches too: the loss is
-//! accepted, and the offsets are not used again.
+//! Offsets that an unreplicated partition has lost between segments or at either end also get empty batches. This
+//! accepts the loss, and the offsets are not reused.
 //!
-//! Left alone: batches that are sound and do not fit between their neighbours (recovery would cut them off), offsets
-//! that a replica has lost, and holes in the metadata log that no snapshot covers: they are decisions that would be forgotten. What
-//! only the cluster knows (a damaged snapshot, whose directory it is, a vote) is mended where another file says the
-//! same; else the finding says what a person can do.
+//! Not repaired are intact batches that overlap their neighbors (recovery would truncate them), offsets lost by one of
+//! several replicas, and gaps in the metadata log that no snapshot covers. A corrupt snapshot, `meta.properties` or
+//! `quorum-state` is repaired if another file has the same information; otherwise the finding advises the operator.
 
 mod edits;
 
@@ -39,11 +38,10 @@ use crate::options::LogOptions;
 use crate::reader::{FolderKind, PartitionFolder};
 use crate::recovery::OpenHints;
 
-/// One thing that was changed.
+/// One change that a repair made.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Done {
     pub file: PathBuf,
-    /// What became of it.
     pub what: String,
 }
 
@@ -53,7 +51,7 @@ impl Done {
     }
 }
 
-/// Mends the log in `folder`, as far as its findings can be. The folder's partition must be known by its name.
+/// Repairs one partition as far as its findings allow. The directory must be named like a partition.
 pub fn mend_folder(
     disk: &Arc<dyn Disk>,
     folder: &Path,
@@ -78,8 +76,8 @@ pub fn mend_folder(
         cleaner_point: facts.and_then(|facts| facts.cleaned.as_ref()?.get(&partition).copied()),
         topic_id: None,
     };
-    // No producer is forgotten for its age: that is a running broker's to decide.
-    // A hole between segments is none of a repair's: what stands behind it is sound.
+    // Expiring producers is left to a running broker. `compact` makes recovery accept gaps between segments, because
+    // the batches after a gap are intact.
     let options = LogOptions { producer_id_expiration_ms: i64::MAX, compact: true, ..LogOptions::default() };
     let home = LogHome::new(Arc::clone(disk));
     let (mut opened, recovered) = Log::open(&home, folder, partition, options, hints, now_ms)?;
@@ -96,7 +94,7 @@ pub fn mend_folder(
     Ok(done)
 }
 
-/// Mends the `.log` files, puts away what is wrong beside them, and fills the gaps that are left.
+/// Repairs the `.log` files, replaces the corrupt small files, and fills the remaining gaps.
 fn repair_files(disk: &dyn Disk, folder: &Path, findings: &[&Finding]) -> io::Result<Vec<Done>> {
     let (gaps, findings): (Vec<&Finding>, Vec<&Finding>) =
         findings.iter().partition(|finding| matches!(finding.remedy, Remedy::Fill { .. }));
@@ -122,7 +120,7 @@ fn repair_files(disk: &dyn Disk, folder: &Path, findings: &[&Finding]) -> io::Re
     Ok(done)
 }
 
-/// Mends files of the log directory itself that no log says anything about: whose it is, and what it began with.
+/// Repairs `meta.properties` and `bootstrap.checkpoint`.
 pub fn mend_own(disk: &dyn Disk, directory: &Path, findings: &[Finding]) -> Result<Vec<Done>, StorageError> {
     let is_own = |finding: &&Finding| {
         finding.file.parent() == Some(directory)
@@ -132,7 +130,7 @@ pub fn mend_own(disk: &dyn Disk, directory: &Path, findings: &[Finding]) -> Resu
     replace_small_files(disk, &findings).map_err(StorageError::io("repair", directory))
 }
 
-/// Puts away the small files that are wrong; recovery makes them anew, but for the topic's id.
+/// Renames corrupt small files to `.kept`. Recovery recreates them, except for the ids, which are written here.
 fn replace_small_files(disk: &dyn Disk, findings: &[&Finding]) -> io::Result<Vec<Done>> {
     let mut done = Vec::new();
     let mut seen = BTreeSet::new();
@@ -167,8 +165,8 @@ fn replace_small_files(disk: &dyn Disk, findings: &[&Finding]) -> io::Result<Vec
     Ok(done)
 }
 
-/// Writes those of the directory's checkpoints anew that `findings` name, or that say something else of the logs in
-/// `repaired`. Logs of a directory that was clean, and those just mended, are flushed up to their ends.
+/// Rewrites the checkpoints that `findings` name, or that disagree with the repaired logs. Repaired logs, and all logs
+/// of a clean directory, are flushed up to their end offsets.
 pub fn mend_checkpoints(
     disk: &dyn Disk,
     facts: &Facts,
@@ -225,7 +223,7 @@ pub fn mend_checkpoints(
                 Some((*partition, entry(partition, log, old.get(partition).copied())?))
             })
             .collect();
-        // What it says of a partition that is lost stays: it says that there was one.
+        // Retain the entries of missing partitions, as evidence that they existed.
         let lost = known.iter().flat_map(|known| &known.missing).filter_map(|lost| old.get_key_value(lost));
         fresh.extend(lost.map(|(partition, offset)| (partition, *offset)));
         let is_same = fresh.len() == old.len()
