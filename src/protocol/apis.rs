@@ -70,7 +70,7 @@ const FORWARDED: bool = true;
 
 macro_rules! apis {
     ($($key:literal $name:ident $module:ident::$request:ident $lowest:literal..=$highest:literal
-        $listeners:ident $who:ident $answers:ident;)*) => {
+        $listeners:ident $who:ident $forwarded:ident;)*) => {
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[repr(i16)]
         #[allow(missing_docs, reason = "the names are Kafka's")]
@@ -89,7 +89,7 @@ macro_rules! apis {
                 flexible_from: <messages::$module::$request as Message>::FLEXIBLE_FROM,
                 listeners: Listeners::$listeners,
                 cluster_action: $who,
-                forwarded: $answers,
+                forwarded: $forwarded,
             },
         )*];
     };
@@ -225,15 +225,15 @@ impl fmt::Display for ApiKey {
 #[must_use]
 pub fn find(key: i16) -> Option<&'static Api> {
     /// The table index of each key; out of range for an unused key.
-    static PLACES: [u8; 128] = {
-        let (mut places, mut place) = ([u8::MAX; 128], 0);
-        while place < TABLE.len() {
-            places[TABLE[place].key as usize] = place as u8;
-            place += 1;
+    static INDEXES: [u8; 128] = {
+        let (mut indexes, mut index) = ([u8::MAX; 128], 0);
+        while index < TABLE.len() {
+            indexes[TABLE[index].key as usize] = index as u8;
+            index += 1;
         }
-        places
+        indexes
     };
-    TABLE.get(usize::from(*PLACES.get(usize::try_from(key).ok()?)?))
+    TABLE.get(usize::from(*INDEXES.get(usize::try_from(key).ok()?)?))
 }
 
 #[must_use]

@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn a_response_names_the_longer_time_for_which_its_client_is_held_back() {
+    fn a_response_carries_the_longer_throttle_time() {
         for (own, least, longer) in [(0, 0, 0), (0, 7, 7), (9, 7, 9), (5, 0, 5)] {
             for version in ApiKey::Produce.api().versions() {
                 let response = ProduceResponse { throttle_time_ms: own, ..Default::default() };
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_comes_back_with_its_header() {
+    fn a_request_round_trips_with_its_header() {
         let client = Str::from("klamm");
         for version in MetadataRequest::VERSIONS {
             let request = MetadataRequest::default();

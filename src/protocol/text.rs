@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_that_are_not_utf8_are_no_text() {
+    fn invalid_utf8_is_rejected() {
         assert_eq!(Str::from_utf8(Bytes::from_static(b"\xff")), None);
         assert_eq!(Str::from_utf8(Bytes::from_static("grün".as_bytes())).unwrap(), "grün");
     }

@@ -96,17 +96,17 @@ impl<'a> LegacyMessage<'a> {
         (self.magic == 1).then_some(kind)
     }
 
-    /// Calls `see` for each inner message, with its absolute offset and timestamp. An uncompressed message passes
+    /// Calls `visit` for each inner message, with its absolute offset and timestamp. An uncompressed message passes
     /// itself.
     pub fn for_each(
         &self,
         limits: &InflateLimits,
         scratch: &mut Scratch,
-        mut see: impl FnMut(&LegacyMessage<'_>),
+        mut visit: impl FnMut(&LegacyMessage<'_>),
     ) -> Result<(), BatchError> {
         let codec = self.codec()?;
         if codec == Codec::None {
-            see(self);
+            visit(self);
             return Ok(());
         }
         let packed = self.value.unwrap_or_default();
@@ -130,7 +130,7 @@ impl<'a> LegacyMessage<'a> {
             if self.timestamp_type() == Some(TimestampType::LogAppendTime) {
                 message.timestamp_ms = self.timestamp_ms;
             }
-            see(message);
+            visit(message);
         }
         Ok(())
     }

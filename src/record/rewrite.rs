@@ -104,7 +104,7 @@ mod tests {
     use crate::BatchBuilder;
 
     #[test]
-    fn a_batch_under_another_identity_is_the_same_batch() {
+    fn assigning_a_producer_changes_nothing_else() {
         let producer = ProducerState {
             id: ProducerId(77),
             epoch: ProducerEpoch(3),

@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn batches_of_every_codec_are_sound_and_a_flipped_bit_is_not() {
+    fn every_codec_passes_and_a_flipped_bit_fails() {
         for codec in Codec::ALL {
             let sound = batch(codec);
             check(&sound).unwrap();
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn counts_and_deltas_are_held_against_each_other_behind_a_right_crc() {
+    fn counts_and_deltas_are_checked_despite_a_valid_crc() {
         for codec in [Codec::None, Codec::Zstd] {
             let changed = |at: usize, value: i32| {
                 let mut bytes = batch(codec);

@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn a_varint_that_does_not_end_is_refused() {
+    fn an_overlong_varint_is_rejected() {
         assert_eq!(take_varint(&mut &[0xff; 5][..]), Err(RecordFault::VarintTooLong));
         assert_eq!(take_varlong(&mut &[0xff; 10][..]), Err(RecordFault::VarintTooLong));
         assert_eq!(take_varint(&mut &[0xff; 4][..]), Err(RecordFault::OutOfBytes));

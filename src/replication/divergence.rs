@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn kafka_2143_a_replica_ahead_of_its_leader_is_cut_at_the_leaders_end_not_to_nothing() {
+    fn kafka_2143_a_replica_ahead_of_its_leader_is_truncated_to_the_leaders_end_offset() {
         assert_eq!(resume(Offset(0), Offset(90), Offset(100)), Resume::TruncateTo(Offset(90)));
         assert_eq!(resume(Offset(50), Offset(90), Offset(40)), Resume::StartAt(Offset(50)));
         assert_eq!(resume(Offset(50), Offset(90), Offset(50)), Resume::GoOn);

@@ -427,7 +427,7 @@ mod tests {
     }
 
     #[test]
-    fn an_incremental_answer_names_only_what_is_new() {
+    fn an_incremental_response_has_only_changed_partitions() {
         let cache = SessionCache::new(10, 1);
         let id = opened(&cache);
         let context = begin(&cache, (id, 1), vec![]).unwrap();
@@ -449,7 +449,7 @@ mod tests {
     }
 
     #[test]
-    fn a_session_knows_its_epoch_and_its_way_of_naming_topics() {
+    fn a_session_checks_its_epoch_and_its_use_of_topic_ids() {
         let cache = SessionCache::new(10, 1);
         let id = opened(&cache);
         let refused = |result: Result<FetchContext, ErrorCode>| result.unwrap_err();
@@ -481,7 +481,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_cache_gives_up_only_what_is_long_unused() {
+    fn a_full_cache_evicts_only_idle_sessions() {
         let cache = SessionCache::new(1, 1);
         let id = opened(&cache);
         let open_at = |now_ms| {

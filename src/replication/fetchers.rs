@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_follower_becomes_what_its_leader_is_over_the_wire() {
+    async fn a_follower_replicates_its_leader_over_the_wire() {
         let folder = tempfile::tempdir().unwrap();
         let socket = folder.path().join("leader");
         let (leader, follower) = (replica(1, folder.path()), replica(2, folder.path()));
@@ -323,7 +323,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_follower_that_has_nothing_of_what_is_left_begins_where_its_leader_does() {
+    async fn a_follower_below_the_leaders_log_start_offset_restarts_there() {
         let folder = tempfile::tempdir().unwrap();
         let socket = folder.path().join("leader");
         let (leader, follower) = (replica(1, folder.path()), replica(2, folder.path()));
@@ -347,7 +347,7 @@ mod tests {
         fetchers.close().await;
     }
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_leader_of_a_new_epoch_does_not_wait_for_the_fetch_on_its_way() {
+    async fn a_leader_change_cancels_the_fetch_in_flight() {
         let folder = tempfile::tempdir().unwrap();
         let socket = folder.path().join("leader");
         let (leader, follower) = (replica(1, folder.path()), replica(2, folder.path()));

@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_asks_during_a_sync_is_queued_once_when_it_ends() {
+    fn a_request_during_a_flush_is_queued_once_when_it_ends() {
         let state = FlushState::default();
         assert!(state.request() && !state.request());
         state.begin();

@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_names_what_has_moved_and_takes_out_what_is_gone() {
+    fn a_request_lists_changed_and_forgotten_partitions() {
         let mut session = Session::default();
         (0..3).for_each(|partition| session.touch(key(partition)));
         let request = session.request(LEADER, |key| at(key, 5));
@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_session_begins_anew_with_everything() {
+    fn a_lost_session_restarts_with_a_full_fetch() {
         let mut session = Session::default();
         (0..2).for_each(|partition| session.touch(key(partition)));
         session.request(LEADER, |key| at(key, 5));

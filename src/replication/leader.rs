@@ -456,7 +456,7 @@ mod tests {
     }
 
     #[test]
-    fn the_high_watermark_is_what_every_replica_in_sync_has() {
+    fn the_high_watermark_is_the_lowest_log_end_offset_in_the_isr() {
         let mut leader = Leader::new(1, &registration(&[1, 2, 3], 0), Offset(5), 0);
         let at = offsets(9, 5);
         assert_eq!(leader.high_watermark(&at, &TERMS, &alive), Offset(5), "nobody has said anything yet");
@@ -495,7 +495,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_comes_in_when_it_has_all_and_goes_when_it_lags() {
+    fn the_isr_expands_when_a_replica_catches_up_and_shrinks_when_it_lags() {
         let mut leader = Leader::new(1, &registration(&[1, 2], 0), Offset(5), 0);
         let at = offsets(9, 6);
         leader.note_fetch(&fetch(3, 103, 4), &at, 0, &alive).unwrap();
@@ -520,7 +520,7 @@ mod tests {
     }
 
     #[test]
-    fn a_busy_leader_counts_who_keeps_up_with_the_fetch_before() {
+    fn a_follower_that_reaches_the_end_offset_of_its_previous_fetch_stays_in_sync() {
         let mut leader = Leader::new(1, &registration(&[1, 2], 0), Offset(0), 0);
         for step in 0..10 {
             let at = offsets(step * 10 + 10, 0);
@@ -530,7 +530,7 @@ mod tests {
     }
 
     #[test]
-    fn kafka_14139_an_older_incarnation_counts_for_nothing_and_does_not_come_in() {
+    fn kafka_14139_a_stale_broker_epoch_is_rejected_and_cannot_join_the_isr() {
         let mut leader = Leader::new(1, &registration(&[1, 2], 0), Offset(5), 0);
         let at = offsets(9, 6);
         let refused = leader.note_fetch(&fetch(3, 99, 9), &at, 0, &alive);
@@ -552,7 +552,7 @@ mod tests {
     }
 
     #[test]
-    fn kip_903_the_incarnation_that_caught_up_is_proposed_and_not_the_one_that_was_started_since() {
+    fn kip_903_the_broker_epoch_that_caught_up_is_proposed_not_a_later_one() {
         let mut leader = Leader::new(1, &registration(&[1, 2], 0), Offset(5), 0);
         let at = offsets(9, 6);
         leader.note_fetch(&fetch(3, 103, 6), &at, 0, &alive).unwrap();
@@ -566,7 +566,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_to_an_old_proposal_changes_nothing() {
+    fn a_response_to_an_old_proposal_changes_nothing() {
         let mut leader = Leader::new(1, &registration(&[1, 2, 3], 7), Offset(5), 0);
         let old = |leader_epoch, partition_epoch| Granted {
             leader_epoch: LeaderEpoch(leader_epoch),

@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_line_says_what_was_checked_and_what_was_lost() {
+    fn the_summary_reports_checked_and_truncated_bytes() {
         let mut all = Recoveries::default();
         let one = Recovered { segments_checked: 1, bytes_checked: 2 << 20, ..Recovered::default() };
         all.note(Path::new("/a"), &one);

@@ -105,14 +105,14 @@ impl Partition {
         }
     }
 
-    /// Copies the rest, swaps the two logs, and returns the one to delete. `settle` receives the future log's
+    /// Copies the rest, swaps the two logs, and returns the one to delete. `write_checkpoints` receives the future log's
     /// checkpoint entries after it has caught up and before it takes effect.
     ///
     /// After an I/O error the partition keeps its current log, but the next startup may find both.
     pub fn finish_move(
         &self,
         now_ms: i64,
-        settle: impl FnOnce(LogPoint),
+        write_checkpoints: impl FnOnce(LogPoint),
     ) -> Result<Option<Log>, StorageError> {
         let _no_flush = self.flushing.lock();
         let mut slot = self.future.lock();
@@ -125,7 +125,7 @@ impl Partition {
             }
         }
         future.adopt_state(&locked.log)?;
-        settle(future.point());
+        write_checkpoints(future.point());
         future.become_current()?;
         let Some(future) = slot.take() else { return Ok(None) };
         let before = self.replace_log(&mut locked, *future);

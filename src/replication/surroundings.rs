@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_checkpoint_hears_once_that_a_log_was_touched() {
+    fn each_checkpoint_is_marked_stale_once_per_change() {
         let surroundings = Surroundings::new(BrokerId(1), ManualClock::new(0));
         assert!(Checkpoint::ALL.into_iter().all(|it| surroundings.take_touched(it)), "at the start");
         assert!(!Checkpoint::ALL.into_iter().any(|it| surroundings.is_touched(it)));

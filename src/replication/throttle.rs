@@ -35,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_went_by_is_held_against_the_rate_until_enough_time_has_passed() {
+    fn recorded_bytes_exceed_the_quota_until_enough_time_has_passed() {
         let throttle = Throttle::new(RateWindow { samples: 11, sample_ms: 1_000 });
         assert!(!throttle.is_exceeded(0, 1_000));
         throttle.record(0, 1_000);

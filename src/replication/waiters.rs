@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn waiters_that_gave_up_do_not_pile_up() {
+    fn dropped_waiters_are_purged() {
         let waiters = Waiters::default();
         for _ in 0..1_000 {
             waiters.wait_for_bytes(&Waiter::new(1));

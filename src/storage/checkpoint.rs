@@ -254,13 +254,13 @@ mod tests {
     }
 
     #[test]
-    fn a_checkpoint_that_kafka_has_made_but_not_written_has_no_entries() {
+    fn an_empty_checkpoint_file_has_no_entries() {
         assert!(parse_offsets(b"").unwrap().is_empty());
         assert!(parse_epochs(b"").unwrap().is_empty());
     }
 
     #[test]
-    fn a_torn_or_foreign_checkpoint_is_refused_with_its_line() {
+    fn a_torn_or_malformed_checkpoint_is_rejected_with_its_line() {
         for (text, line) in [
             ("1\n0\n", 1),
             ("0\n", 2),
@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn the_clean_mark_keeps_the_broker_epoch() {
+    fn the_clean_shutdown_file_stores_the_broker_epoch() {
         assert_eq!(render_clean_shutdown(17), br#"{"version":0,"brokerEpoch":17}"#);
         assert_eq!(parse_clean_shutdown(&render_clean_shutdown(17)), 17);
         assert_eq!(parse_clean_shutdown(b""), -1);

@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_message_names_the_place_the_offsets_and_the_remedy() {
+    fn a_message_names_the_position_the_offsets_and_the_remedy() {
         let damage = Damage::new(DamageKind::Corrupt, Path::new("d/t-0"), Offset(5)..Offset(9), "bad bytes");
         assert_eq!(
             damage.in_file("d/t-0/0.log".into()).at(70).to_string(),

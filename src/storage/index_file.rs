@@ -333,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn every_entry_of_a_growing_index_is_found_wherever_it_stands() {
+    fn every_entry_of_a_growing_index_is_found() {
         let folder = tempfile::tempdir().unwrap();
         let file = RealDisk::new().open(&folder.path().join("0.index"), Access::Create).unwrap();
         let mut index = IndexFile::<8>::empty(file).unwrap();
@@ -354,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_of_another_length_is_no_index() {
+    fn a_file_with_a_partial_entry_is_rejected() {
         let folder = tempfile::tempdir().unwrap();
         let disk = RealDisk::new();
         let file = disk.open(&folder.path().join("0.index"), Access::Create).unwrap();

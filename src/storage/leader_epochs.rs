@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn kafka_6361_the_answer_is_the_largest_epoch_not_younger_than_asked() {
+    fn kafka_6361_the_result_is_the_largest_epoch_at_or_below_the_requested_one() {
         let known = epochs(&[(2, 10), (4, 20), (7, 30)]);
         let asked = |epoch| known.end_of(LeaderEpoch(epoch), Offset(40));
         assert_eq!(asked(-1), EpochEnd::UNKNOWN);
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn a_younger_leader_drops_what_contradicts_it() {
+    fn a_new_epoch_removes_conflicting_entries() {
         let mut known = epochs(&[(1, 0), (3, 10), (5, 20)]);
         assert!(!known.assign(LeaderEpoch(5), Offset(25)));
         assert!(known.assign(LeaderEpoch(6), Offset(10)));

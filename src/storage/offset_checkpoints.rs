@@ -290,7 +290,7 @@ mod tests {
     use crate::disk::RealDisk;
 
     #[test]
-    fn what_was_said_of_logs_that_are_made_anew_is_taken_back_with_one_write() {
+    fn entries_of_recreated_logs_are_removed_with_one_write() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join(RECOVERY_POINT_FILE);
         fs::write(&file, "0\n4\na 0 5\na 1 6\na 2 7\nb 0 8\n").unwrap();

@@ -134,7 +134,7 @@ mod tests {
     use crate::disk::{Access, Disk, RealDisk};
 
     #[test]
-    fn a_lookup_never_lands_behind_its_target() {
+    fn a_lookup_never_lands_after_its_target() {
         let folder = tempfile::tempdir().unwrap();
         let disk = RealDisk::new();
         let file = disk.open(&folder.path().join("100.index"), Access::Create).unwrap();

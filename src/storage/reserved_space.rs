@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn records_never_get_what_is_kept_for_the_node() {
+    fn records_never_use_the_reserved_space() {
         let budget = SpaceBudget::default();
         let mut usable = 100 * MIB;
         while budget.has(MIB, || space(usable / MIB)) {
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn the_disk_is_asked_now_and_then() {
+    fn free_space_is_checked_periodically() {
         let budget = SpaceBudget::default();
         let mut looks = 0;
         for _ in 0..1_000 {

@@ -140,7 +140,7 @@ mod tests {
     use crate::disk::{Access, Disk, RealDisk};
 
     #[test]
-    fn only_younger_timestamps_are_added_and_lookups_stay_before_their_target() {
+    fn only_newer_timestamps_are_added_and_lookups_stay_before_their_target() {
         let folder = tempfile::tempdir().unwrap();
         let disk = RealDisk::new();
         let file = disk.open(&folder.path().join("10.timeindex"), Access::Create).unwrap();

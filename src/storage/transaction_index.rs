@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn a_torn_or_unordered_file_is_no_index() {
+    fn a_torn_or_unordered_file_is_rejected() {
         assert!(parse(&[0; 33], Offset(0)).is_none());
         assert!(parse(&[1; 34], Offset(0)).is_none());
         assert!(parse(&aborted(1, 5).to_bytes(), Offset(6)).is_none());

@@ -91,7 +91,7 @@ mod tests {
     const WINDOW: RateWindow = RateWindow { samples: 11, sample_ms: 1_000 };
 
     #[test]
-    fn a_burst_is_free_and_what_is_above_it_takes_its_time() {
+    fn a_burst_is_allowed_and_the_excess_is_throttled() {
         let mut rate = Rate::default();
         assert_eq!((WINDOW.burst(100.0), WINDOW.amount(100.0)), (1_000.0, 1_100.0));
         rate.record(WINDOW, 0, 1_000.0);
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_waits_as_long_as_told_keeps_to_the_limit() {
+    fn a_client_that_honors_the_throttle_time_stays_within_the_limit() {
         for (samples, sample_ms) in [(11, 1_000), (3, 2_000), (1, 1_000)] {
             let window = RateWindow { samples, sample_ms };
             let (mut rate, mut now_ms, mut sum) = (Rate::default(), 0, 0.0);
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_long_ago_does_not_count() {
+    fn old_samples_expire() {
         let mut rate = Rate::default();
         rate.record(WINDOW, 0, 1e9);
         assert_eq!(rate.recent(WINDOW, 10_999), Some((1e9, 10_999)));
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn a_limit_of_nothing_allows_nothing() {
+    fn a_limit_of_zero_allows_nothing() {
         let mut rate = Rate::default();
         rate.record(WINDOW, 0, 1.0);
         assert_eq!(rate.excess_ms(WINDOW, 0, 0.0), i64::MAX);

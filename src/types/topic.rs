@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn folder_names_round_trip() {
+    fn directory_names_round_trip() {
         let parsed = TopicPartition::from_dir_name("my-topic-12").unwrap();
         assert_eq!((parsed.topic.as_str(), parsed.partition), ("my-topic", 12));
         assert_eq!(parsed.to_string(), "my-topic-12");

@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn a_field_that_the_version_has_not_is_an_error_unless_it_may_be_left_out() {
+    fn a_field_missing_from_the_version_is_an_error_unless_ignorable() {
         let mut request = ListOffsetsRequest { isolation_level: 1, timeout_ms: 500, ..Default::default() };
         let fault = encode_to_bytes(&request, 1).unwrap_err().fault;
         assert_eq!(fault, EncodeFault::FieldNotInVersion { field: "isolationLevel" });
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tagged_field_that_the_version_has_not_is_an_error_too() {
+    fn a_tagged_field_missing_from_the_version_is_an_error() {
         let mut request = FetchRequest::default();
         request.replica_state.replica_id = 7;
         let fault = encode_to_bytes(&request, 14).unwrap_err().fault;
@@ -290,13 +290,13 @@ mod tests {
     }
 
     #[test]
-    fn records_outside_are_no_plain_bytes() {
+    fn external_records_cannot_be_encoded_as_contiguous_bytes() {
         let error = encode_to_bytes(&produce(Records::Outside { len: 9 }), 9).unwrap_err();
         assert_eq!(error.fault, EncodeFault::RecordsOutside);
     }
 
     #[test]
-    fn unknown_tagged_fields_leave_as_they_came() {
+    fn unknown_tagged_fields_round_trip() {
         // Tag 0 is known from version 15 on; in version 12 it is kept with the others.
         let mut request = FetchRequest { cluster_id: Some("c".into()), ..Default::default() };
         request.unknown_tags.push(1, Bytes::from_static(b"one"));
@@ -329,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn faults_say_message_version_position_and_field() {
+    fn errors_name_message_version_position_and_field() {
         let bytes = Bytes::from_static(b"\0\0\0\0\0\0\0\x01\0\x09oops");
         let error = decode_whole::<CreateTopicsResponse>(&mut Decoder::new(bytes), 2).unwrap_err();
         assert_eq!(

@@ -145,7 +145,7 @@ fn limits_pieces_that_end_early_or_go_on_are_broken() {
 }
 
 #[test]
-fn lz4_blocks_that_depend_on_each_other_are_refused() {
+fn linked_lz4_blocks_are_rejected() {
     let mut frame = lz4::FRAME_HEADER;
     frame[4] = 0x40;
     let Err(BatchError::Decompression { why, .. }) = inflate(Codec::Lz4, &frame) else { panic!("accepted") };
@@ -153,7 +153,7 @@ fn lz4_blocks_that_depend_on_each_other_are_refused() {
 }
 
 #[test]
-fn a_window_grows_only_for_a_record_that_really_came_and_shrinks_back() {
+fn a_window_grows_only_with_actual_output_and_shrinks_back() {
     let mut scratch = Scratch::new();
     let limits = InflateLimits::default();
     let piece = compress(Codec::Zstd.into(), &sample(3 << 20)).unwrap();

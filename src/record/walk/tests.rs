@@ -51,7 +51,7 @@ fn kind(bytes: &[u8]) -> WalkErrorKind {
 }
 
 #[test]
-fn a_good_batch_stays_as_it_came_whatever_its_codec() {
+fn a_valid_batch_is_unchanged_in_every_codec() {
     let mut scratch = Scratch::new();
     for codec in Codec::ALL {
         for count in [1, 7, 3_000] {
@@ -101,7 +101,7 @@ fn limits_no_batch_and_two_batches_are_invalid() {
 }
 
 #[test]
-fn bytes_that_are_too_few_for_another_batch_are_passed_over() {
+fn trailing_bytes_too_short_for_a_batch_are_ignored() {
     for codec in [Codec::None, Codec::Zstd] {
         let alone = batch(codec, 2);
         let tailed = [&alone[..], &[0; 16]].concat();
@@ -114,7 +114,7 @@ fn bytes_that_are_too_few_for_another_batch_are_passed_over() {
 }
 
 #[test]
-fn a_batch_that_outgrows_max_message_bytes_in_the_topics_codec_is_refused() {
+fn a_batch_that_exceeds_max_message_bytes_in_the_topics_codec_is_rejected() {
     let bytes = batch(Codec::Zstd, 100);
     let plain = batch(Codec::None, 100).len();
     let mut scratch = Scratch::new();
@@ -256,7 +256,7 @@ fn limits_timestamps_beyond_the_limit_name_their_records() {
 }
 
 #[test]
-fn a_producer_that_gets_every_record_wrong_is_answered_briefly() {
+fn record_errors_are_limited_when_every_record_is_invalid() {
     let rules = WalkRules { key_required: true, ..rules() };
     let mut builder = BatchBuilder::new(Codec::Zstd.into());
     for _ in 0..5_000 {
@@ -316,7 +316,7 @@ fn limits_another_codec_than_the_topics_is_recompressed() {
 }
 
 #[test]
-fn a_sequence_is_needed_where_there_is_a_producer() {
+fn a_producer_id_requires_a_sequence_number() {
     let by = |base_sequence| {
         let producer = ProducerState {
             id: ProducerId(9),
@@ -333,7 +333,7 @@ fn a_sequence_is_needed_where_there_is_a_producer() {
 }
 
 #[test]
-fn old_requests_may_not_carry_zstd_and_no_request_more_than_the_topic_takes() {
+fn zstd_in_old_versions_and_oversized_batches_are_rejected() {
     let bytes = batch(Codec::Zstd, 2);
     let no_zstd = WalkRules { zstd_allowed: false, ..rules() };
     assert_eq!(refused(&bytes, &no_zstd).kind, WalkErrorKind::UnsupportedCompressionType);
@@ -408,7 +408,7 @@ fn spec() -> impl Strategy<Value = Spec> {
 
 proptest! {
     #[test]
-    fn whatever_is_built_is_walked_and_read_back(
+    fn built_batches_validate_and_round_trip(
         specs in proptest::collection::vec(spec(), 1..12), which in 0usize..5, base in 0i64..i64::MAX / 2,
     ) {
         let mut builder = BatchBuilder::new(Codec::ALL[which].into());
@@ -441,7 +441,7 @@ proptest! {
     }
 
     #[test]
-    fn no_bytes_make_walk_or_readers_panic(tail: Vec<u8>, which in 0u8..8, count in -2i32..5) {
+    fn no_input_makes_validation_or_readers_panic(tail: Vec<u8>, which in 0u8..8, count in -2i32..5) {
         let mut bytes = raw_batch(&tail, count);
         bytes[ATTRIBUTES_AT + 1] = which;
         seal(&mut bytes);
@@ -459,7 +459,7 @@ proptest! {
 }
 
 #[test]
-fn a_record_that_is_larger_than_allowed_once_decompressed_is_refused() {
+fn a_record_that_is_too_large_once_decompressed_is_rejected() {
     let mut builder = BatchBuilder::new(Compression::new(Codec::Zstd));
     builder.append(0, None, Some(b"small"), []);
     builder.append(0, None, Some(&vec![0; 10_000]), []);
@@ -484,7 +484,7 @@ fn both_ways(bytes: &[u8]) -> Option<[(usize, i64, i32, bool); 2]> {
 }
 
 #[test]
-fn a_record_is_the_same_by_the_short_way_whatever_byte_is_changed() {
+fn the_short_and_general_parsers_agree_whichever_byte_is_changed() {
     let mut taken = 0;
     for (time, key, value, header_count) in [
         (0, None, Some(100), 0),

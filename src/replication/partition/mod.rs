@@ -256,13 +256,13 @@ impl Partition {
         }
         self.surroundings.isr_changes().note(in_sync_before, locked.in_sync());
         self.leader_epoch.store(epoch.max(self.leader_epoch()).0, Ordering::Release);
-        let is_visible = self.maybe_increment_high_watermark(&mut locked);
+        let has_advanced = self.maybe_increment_high_watermark(&mut locked);
         let high_watermark = locked.log.high_watermark();
         drop(locked);
         if is_new {
             self.notify_all();
         } else {
-            self.complete_delayed_operations(is_visible, high_watermark);
+            self.complete_delayed_operations(has_advanced, high_watermark);
             self.notify_committing();
         }
         is_new
@@ -302,8 +302,8 @@ impl Partition {
     }
 
     /// Wakes the requests that wait for the high watermark, if it has advanced.
-    pub(super) fn complete_delayed_operations(&self, is_visible: bool, high_watermark: Offset) {
-        if is_visible {
+    pub(super) fn complete_delayed_operations(&self, has_advanced: bool, high_watermark: Offset) {
+        if has_advanced {
             self.notify_visible();
             self.replication.notify_offset(high_watermark);
         }
@@ -487,10 +487,10 @@ impl Partition {
         ticket.sync()?;
         let mut locked = self.lock();
         locked.log.mark_flushed(&ticket);
-        let is_visible = self.maybe_increment_high_watermark(&mut locked);
+        let has_advanced = self.maybe_increment_high_watermark(&mut locked);
         let (high_watermark, flushed) = (locked.log.high_watermark(), locked.log.flushed_offset());
         drop(locked);
-        self.complete_delayed_operations(is_visible, high_watermark);
+        self.complete_delayed_operations(has_advanced, high_watermark);
         self.waiters.notify_offset(flushed);
         Ok(())
     }

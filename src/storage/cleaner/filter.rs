@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_of_each_key_stays_where_it_was() {
+    fn the_latest_record_of_each_key_keeps_its_offset() {
         for codec in Codec::ALL {
             let source = batch(
                 codec,
@@ -337,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_producer_wrote_last_stays_as_an_empty_batch() {
+    fn a_producers_last_batch_is_retained_empty() {
         let source = batch(Codec::Gzip, 10, producer(7, 40, false), &[("a", Some("1")), ("a", Some("2"))]);
         let newest = [("a", 500)];
         assert_eq!(Bench::new(0, &newest).run(&source), b"");

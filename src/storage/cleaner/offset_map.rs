@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_holds_what_a_plain_map_holds() {
+    fn it_agrees_with_a_plain_map() {
         let mut map = OffsetMap::new(24 * 1_000, 0.9, u64::MAX / 4, [7; 16]);
         let mut plain = BTreeMap::new();
         for offset in 0..5_000_i64 {
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn everything_that_one_record_a_key_needs_fits() {
+    fn one_distinct_key_per_record_fits() {
         for records in 0..200_u64 {
             let mut map = OffsetMap::new(1 << 30, 0.9, records, [1; 16]);
             assert!((0..records).all(|key| map.put(&key.to_be_bytes(), Offset(key as i64))), "{records}");

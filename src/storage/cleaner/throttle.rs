@@ -28,7 +28,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rests_add_up_to_the_rate() {
+    fn delays_add_up_to_the_rate() {
         let mut throttle = Throttle::default();
         let mut now = Duration::from_secs(50);
         for _ in 0..10 {

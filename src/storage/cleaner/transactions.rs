@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn a_track_that_begins_late_forgets_what_ended_before() {
+    fn transactions_that_ended_before_the_start_are_ignored() {
         let mut txn_metadata = CleanedTransactionMetadata::new(&[aborted(7, 10, 20)], Offset(25));
         assert!(!txn_metadata.on_batch_read(&batch(7, 25, 2)));
         let mut inside = CleanedTransactionMetadata::new(&[aborted(7, 10, 30)], Offset(25));

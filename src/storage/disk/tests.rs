@@ -18,7 +18,7 @@ fn a_lock_is_refused_while_another_holds_it() {
 }
 
 #[test]
-fn a_lock_is_free_once_given_up_though_processes_are_being_started() {
+fn a_released_lock_is_free_even_while_processes_are_spawned() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join(".lock");
     let disk = RealDisk::new();

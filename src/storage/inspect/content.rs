@@ -128,7 +128,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_say_what_a_file_is() {
+    fn files_are_classified_by_name() {
         let cases = [
             ("00000000000000000042.log", Some(Content::Log(Offset(42)))),
             ("00000000000000000042.timeindex", Some(Content::TimeIndex(Offset(42)))),

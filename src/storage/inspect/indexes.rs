@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_broker_would_rebuild_is_named() {
+    fn sanity_check_failures_are_reported() {
         written(&[0xff; 12], |disk, path| {
             let offsets = OffsetIndexFile::read(disk, path, Offset(7)).unwrap();
             assert!(offsets.sanity_fault().unwrap().contains("before the segment's base"));

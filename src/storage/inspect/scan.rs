@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn zeros_are_no_batch() {
+    fn zeros_are_not_a_batch() {
         scan(&[0; 100], |scan| {
             assert!(matches!(scan.next(), Err(ScanFault::Lost { position: 0, length: 0 })));
             assert!(matches!(scan.next(), Ok(None)), "the scan is over");

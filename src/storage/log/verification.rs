@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn kafka_14402_the_answer_to_a_question_from_before_a_marker_opens_no_transaction() {
+    fn kafka_14402_a_verification_from_before_a_marker_opens_no_transaction() {
         let mut ground = Ground::new(false);
         let late = ground.begin(0, 0).unwrap();
         ground.end(0);
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_append_takes_the_guard_along() {
+    fn the_first_append_removes_the_guard() {
         let mut ground = Ground::new(false);
         let guard = ground.begin(0, 0).unwrap();
         ground.append(0, 0, guard).unwrap();
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn a_marker_of_the_transaction_before_leaves_the_next_ones_guard_where_each_has_an_epoch() {
+    fn the_previous_transactions_marker_keeps_the_guard_with_transaction_version_2() {
         let mut ground = Ground::new(true);
         let guard = ground.begin(0, 0).unwrap();
         ground.append(0, 0, guard).unwrap();
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn a_marker_takes_the_guard_of_a_producer_that_has_no_epoch_for_each_transaction_any_more() {
+    fn a_marker_removes_the_guard_after_a_downgrade_from_transaction_version_2() {
         let mut ground = Ground::new(true);
         ground.begin(0, 0).unwrap();
         ground.bumps_epoch = false;
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn a_producer_that_is_not_known_begins_at_zero_where_each_transaction_has_an_epoch() {
+    fn an_unknown_producer_starts_at_sequence_zero_with_transaction_version_2() {
         for bumps_epoch in [true, false] {
             let mut ground = Ground::new(bumps_epoch);
             let guard = ground.begin(0, 5).unwrap();
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn an_epoch_that_is_fenced_is_told_so_before_anything_is_asked() {
+    fn a_fenced_epoch_is_rejected_before_verification() {
         let mut ground = Ground::new(false);
         let guard = ground.begin(1, 0).unwrap();
         ground.append(1, 0, guard).unwrap();
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn questions_that_were_never_answered_expire_with_idle_producers() {
+    fn pending_verifications_expire_with_idle_producers() {
         let mut ground = Ground::new(false);
         let guard = ground.begin(0, 0).unwrap();
         let expiration_ms = ground.log.options().producer_id_expiration_ms;
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_takes_all_guards_for_there_may_have_been_a_marker() {
+    fn truncation_removes_all_guards() {
         let mut ground = Ground::new(false);
         let guard = ground.begin(0, 0).unwrap();
         ground.log.truncate_fully_and_start_at(Offset(10), 0).unwrap();

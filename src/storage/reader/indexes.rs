@@ -20,13 +20,14 @@ impl LogReader {
     /// The first record with a timestamp at or after `timestamp_ms`.
     pub fn offset_for_timestamp(&self, timestamp_ms: i64) -> Result<Option<TimestampOffset>, StorageError> {
         let start = self.log_start_offset()?;
-        let is_it = |record: &TimestampOffset| record.timestamp_ms >= timestamp_ms && record.offset >= start;
+        let matches =
+            |record: &TimestampOffset| record.timestamp_ms >= timestamp_ms && record.offset >= start;
         let mut found = None;
         self.visit_by_time(
             |entry_ms| entry_ms < timestamp_ms,
             |batch, bytes| {
                 if batch.max_timestamp_ms >= timestamp_ms {
-                    found = record_in(bytes, batch, &is_it);
+                    found = record_in(bytes, batch, &matches);
                 }
                 found.is_none()
             },

@@ -384,7 +384,7 @@ mod tests {
     }
 
     #[test]
-    fn folders_are_told_apart_by_their_suffix() {
+    fn partition_directories_are_classified_by_suffix() {
         let unique = "0123456789abcdef0123456789abcdef";
         let kind = |name: &str| {
             PartitionFolder::parse(Path::new(name)).map(|folder| (folder.partition.to_string(), folder.kind))
@@ -397,7 +397,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cursor_reads_whole_batches_across_segments_and_goes_on_later() {
+    fn a_cursor_reads_whole_batches_across_segments_and_resumes() {
         let first = [batch(0, 10, 1_000), batch(10, 10, 2_000)];
         let second = [batch(20, 5, 3_000)];
         let (folder, log) = log(&[(0, &first), (20, &second)]);
@@ -438,7 +438,7 @@ mod tests {
     }
 
     #[test]
-    fn whichever_bit_turns_over_each_offset_is_read_or_named() {
+    fn after_any_bit_flip_each_offset_is_read_or_reported() {
         let first = [batch(0, 2, 1), batch(2, 2, 1), batch(4, 2, 1)];
         let (folder, _) = log(&[]);
         let partition = TopicPartition::from_dir_name("t-0").unwrap();

@@ -44,7 +44,7 @@ impl Segment {
         location: &LogLocation,
         from: Offset,
         may_hold: impl Fn(&ScannedBatch) -> bool,
-        is_it: impl Fn(&TimestampOffset) -> bool,
+        matches: impl Fn(&TimestampOffset) -> bool,
     ) -> Result<Option<TimestampOffset>, StorageError> {
         if self.size == 0 {
             return Ok(None);
@@ -59,7 +59,7 @@ impl Segment {
                 continue;
             }
             let bytes = scanner.bytes(&scanned, &mut spill).map_err(StorageError::io("read", &path))?;
-            if let Some(found) = record_in(bytes, &scanned, &is_it) {
+            if let Some(found) = record_in(bytes, &scanned, &matches) {
                 return Ok(Some(found));
             }
         }
@@ -67,11 +67,11 @@ impl Segment {
     }
 }
 
-/// The first record of a batch that satisfies `is_it`. A batch of an old format is treated as one record.
+/// The first record of a batch that satisfies `matches`. A batch of an old format is treated as one record.
 pub(crate) fn record_in(
     bytes: &[u8],
     scanned: &ScannedBatch,
-    is_it: &impl Fn(&TimestampOffset) -> bool,
+    matches: &impl Fn(&TimestampOffset) -> bool,
 ) -> Option<TimestampOffset> {
     let Some(header) = scanned.header else {
         let whole = TimestampOffset {
@@ -79,7 +79,7 @@ pub(crate) fn record_in(
             offset: scanned.base_offset,
             leader_epoch: LeaderEpoch::UNKNOWN,
         };
-        return is_it(&whole).then_some(whole);
+        return matches(&whole).then_some(whole);
     };
     let mut scratch = Scratch::new();
     let batch = BatchRef { header, bytes };
@@ -90,7 +90,7 @@ pub(crate) fn record_in(
             offset: record.offset,
             leader_epoch: header.leader_epoch,
         };
-        if is_it(&found) {
+        if matches(&found) {
             return Some(found);
         }
     }

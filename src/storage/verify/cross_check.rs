@@ -159,7 +159,7 @@ impl Node {
     /// and directories in use.
     fn missing(&self, known: &Known) -> Vec<(&Surveyed, Missing)> {
         let Some(node_id) = self.members.first().and_then(Surveyed::node_id) else { return Vec::new() };
-        let places = self.places();
+        let locations = self.locations();
         let mut found = Vec::new();
         for (topic, number, registered) in known.partitions() {
             let here = registered.directory_on(node_id);
@@ -169,7 +169,7 @@ impl Node {
             let partition = TopicPartition::new(topic, number);
             let is_kept = |kind| matches!(kind, FolderKind::Current | FolderKind::Future);
             let is_here =
-                places.get(&partition).is_some_and(|all| all.iter().any(|(_, one)| is_kept(one.kind)));
+                locations.get(&partition).is_some_and(|all| all.iter().any(|(_, one)| is_kept(one.kind)));
             if is_here || registered.adding.contains(&node_id) || one.facts.state() == State::Running {
                 continue;
             }
@@ -187,14 +187,14 @@ impl Node {
     }
 
     /// All directories of each partition, including future, deleted and stray ones.
-    fn places(&self) -> BTreeMap<&TopicPartition, Vec<(&Surveyed, &PartitionFolder)>> {
-        let mut places: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    fn locations(&self) -> BTreeMap<&TopicPartition, Vec<(&Surveyed, &PartitionFolder)>> {
+        let mut locations: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for one in self.own_members() {
             let folders =
                 one.folders.iter().filter(|folder| folder.partition.topic.as_str() != METADATA_TOPIC);
-            folders.for_each(|folder| places.entry(&folder.partition).or_default().push((one, folder)));
+            folders.for_each(|folder| locations.entry(&folder.partition).or_default().push((one, folder)));
         }
-        places
+        locations
     }
 
     /// Returns each finding with the log directory that it belongs to.
@@ -337,9 +337,9 @@ impl<'a> CrossCheck<'a> {
     fn check_duplicates(&mut self) {
         const ADVICE: &str =
             "Kafka does not start with both: move the one with the lower end out of its directory";
-        for (partition, places) in self.node.places() {
+        for (partition, locations) in self.node.locations() {
             let current: Vec<_> =
-                places.iter().filter(|(_, folder)| folder.kind == FolderKind::Current).collect();
+                locations.iter().filter(|(_, folder)| folder.kind == FolderKind::Current).collect();
             let directories: Vec<&Surveyed> = current.iter().map(|(one, _)| *one).collect();
             let in_use = directories.iter().any(|one| one.facts.state() == State::Running);
             if current.len() < 2 || in_use || !self.node.has_metadata {
@@ -371,11 +371,11 @@ impl<'a> CrossCheck<'a> {
         const LOST: &str = "restore the folder from a backup before the next start, which refuses to begin or creates an empty one";
         const COPY: &str = "the next start creates it, and fetches the records from the leader";
         let Some(known) = self.known else { return };
-        let places = self.node.places();
+        let locations = self.node.locations();
         for (one, missing) in self.node.missing(known) {
             let partition = &missing.partition;
             let topic_id = known.topic(partition).map(|topic| topic.id);
-            let mut deleted = places.get(partition).into_iter().flatten();
+            let mut deleted = locations.get(partition).into_iter().flatten();
             let deleted = deleted.find(|(one, folder)| {
                 folder.kind == FolderKind::Deleted && one.topic_ids.get(&folder.path).copied() == topic_id
             });
@@ -408,13 +408,13 @@ impl<'a> CrossCheck<'a> {
         const ADVICE: &str = "name all directories of the node; if one is missing or empty, mount its disk";
         let (Some(known), Some(first)) = (self.known, self.node.members.first()) else { return };
         let Some(node_id) = first.node_id() else { return };
-        let (claimed, places) = (self.node.claimed(), self.node.places());
+        let (claimed, locations) = (self.node.claimed(), self.node.locations());
         let mut absent: BTreeMap<Uuid, Vec<TopicPartition>> = BTreeMap::new();
         for (topic, number, registered) in known.partitions() {
             let directory = registered.directory_on(node_id).filter(|id| !claimed.contains(id));
             let (Some(directory), Ok(topic)) = (directory, TopicName::new(topic)) else { continue };
             let partition = TopicPartition::new(topic, number);
-            if !places.contains_key(&partition) {
+            if !locations.contains_key(&partition) {
                 absent.entry(directory).or_default().push(partition);
             }
         }

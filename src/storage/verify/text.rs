@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn no_changed_byte_reads_as_the_same_value_in_silence() {
+    fn no_changed_byte_goes_unnoticed() {
         let none: [String; 0] = [];
         assert_eq!(unseen(b"0\n2\n0 0\n5 100\n", epochs), none);
         assert_eq!(unseen(b"0\n2\na 0 7\nmy-topic 12 100\n", offsets), none);
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn only_comments_and_blank_lines_of_properties_say_nothing() {
+    fn only_comments_and_blank_lines_of_properties_are_ignored() {
         let sound = b"#x\nnode.id=1\nversion=1\ncluster.id=ab\n";
         for text in unseen(sound, meta_properties) {
             let without_comment = text.lines().filter(|line| !line.starts_with('#') && !line.is_empty());
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_broker_would_read_is_told_apart_from_what_it_would_refuse() {
+    fn tolerated_deviations_differ_from_parse_errors() {
         let text = epochs(b"0\n1\n 3 07\n");
         assert_eq!(text.value, Some(vec![(LeaderEpoch(3), Offset(7))]));
         assert!(text.fault.is_some());

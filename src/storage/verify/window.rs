@@ -107,7 +107,7 @@ mod tests {
     use crate::disk::{Access, Disk, RealDisk};
 
     #[test]
-    fn bytes_come_once_and_in_any_size() {
+    fn each_byte_is_read_once_for_any_request_size() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("0.log");
         let content: Vec<u8> = (0..WINDOW_SIZE * 3 + 17).map(|at| (at * 7 + at / 251) as u8).collect();

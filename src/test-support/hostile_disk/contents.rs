@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sync_keeps_what_was_written_and_a_cut_what_was_synced() {
+    fn a_power_failure_keeps_what_was_synced() {
         let mut random = Random::new(1);
         let mut contents = Contents::default();
         contents.write(&[1; 700], 100);
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn a_drawn_file_is_made_of_versions_that_were_there() {
+    fn a_randomized_file_consists_of_versions_that_existed() {
         for seed in 0..200 {
             let mut random = Random::new(seed);
             let mut contents = Contents::default();
@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_failed_sync_dropped_is_read_and_gone_after_the_cut() {
+    fn pages_dropped_by_a_failed_sync_are_readable_until_a_power_failure() {
         let mut random = Random::new(1);
         let mut contents = Contents::default();
         contents.write(b"lost", 0);

@@ -577,7 +577,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_needs_its_own_sync_and_that_of_its_folder() {
+    fn a_file_needs_its_own_sync_and_that_of_its_directory() {
         let disk = HostileDisk::new();
         folder(&disk, "/a");
         let file = write(&disk, "/a/x", b"x");
@@ -613,7 +613,7 @@ mod tests {
     }
 
     #[test]
-    fn folders_are_removed_name_by_name() {
+    fn directories_are_removed_entry_by_entry() {
         let disk = HostileDisk::new();
         folder(&disk, "/a/b");
         for path in ["/a/b/x", "/a/b/y"] {
@@ -632,7 +632,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lock_is_held_once_and_given_up() {
+    fn a_lock_is_exclusive_until_released() {
         let disk = HostileDisk::new();
         folder(&disk, "/a");
         let path = Path::new("/a/.lock");
