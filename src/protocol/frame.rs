@@ -219,7 +219,7 @@ mod tests {
     use crate::messages::metadata_request::MetadataRequest;
     use crate::messages::produce_response::ProduceResponse;
 
-    /// What the client reads, where it is to be held back for `min_throttle_ms`.
+    /// The response that a client reads when it is throttled for `min_throttle_ms`.
     fn throttled<M: Message>(key: ApiKey, version: i16, response: &M, min_throttle_ms: i32) -> (M, i32) {
         let mut told_bytes = 0;
         let min_throttle_ms = |bytes| {

@@ -76,7 +76,7 @@ mod tests {
     use crate::walk::step;
     use crate::{BATCH_HEADER_SIZE, BatchBuilder, Codec, Compression};
 
-    /// The record count, the max timestamp delta with its first record, and whether a key is null, read by the general parser.
+    /// The count, the max timestamp delta and its first record, and whether a key is null, by the general parser.
     fn step_slowly(mut records: &[u8]) -> (i32, (i64, i32), bool) {
         let (mut count, mut latest, mut lacks_key) = (0, (0, 0), false);
         while !records.is_empty() {

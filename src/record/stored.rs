@@ -167,7 +167,7 @@ mod tests {
         for codec in Codec::ALL {
             let sound = batch(codec);
             check(&sound).unwrap();
-            // What lies before the magic is outside the CRC.
+            // The CRC does not cover the bytes before the magic.
             for bit in 16 * 8..sound.len() * 8 {
                 let mut flipped = sound.clone();
                 flipped[bit / 8] ^= 1 << (bit % 8);
@@ -187,7 +187,7 @@ mod tests {
             };
             assert_eq!(changed(23, -1), Err(StoredFault::LastOffsetDelta(-1)));
             assert_eq!(changed(23, 3), Err(StoredFault::Count { count: 5, offsets: 4 }));
-            // A hole at the end is what cleaning leaves.
+            // Compaction may leave a gap at the end.
             assert_eq!(changed(23, 9), Ok(()));
             assert_eq!(changed(57, 4), Err(BatchError::TrailingBytes { count: 4 }.into()));
             assert!(matches!(changed(57, -1), Err(StoredFault::Batch(BatchError::InvalidCount { .. }))));

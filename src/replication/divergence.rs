@@ -98,7 +98,7 @@ mod tests {
         // The same epoch: the shorter of the two.
         assert_eq!(truncation_point(end(3, 9), end(3, 12), Offset(12)), Offset(9));
         assert_eq!(truncation_point(end(3, 12), end(3, 9), Offset(20)), Offset(9));
-        // Ours has no epoch 3: everything behind the end of its 2 goes, and 2 is asked for next.
+        // The follower has no epoch 3: it truncates to the end of its epoch 2, and fetches with that epoch next.
         assert_eq!(truncation_point(end(3, 12), end(2, 7), Offset(20)), Offset(7));
         assert_eq!(truncation_point(end(3, 12), EpochEnd::UNKNOWN, Offset(8)), Offset(8));
     }

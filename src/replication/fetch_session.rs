@@ -416,7 +416,7 @@ mod tests {
         cache.begin(12, ids, items, &[], 0)
     }
 
-    /// A session over a-0 and b-0, both told.
+    /// A session over a-0 and b-0, after a full response.
     fn opened(cache: &SessionCache) -> i32 {
         let context = begin(cache, (0, 0), vec![item("a", 0, 0), item("b", 0, 0)]).unwrap();
         let (id, changed) =
@@ -502,7 +502,7 @@ mod tests {
             let context = cache.begin(12, (0, 0), items, &[], now_ms).unwrap();
             cache.finish(context, &outcomes, reader, now_ms).unwrap().0
         };
-        // Whether the session is there; the question is a use.
+        // Whether the session exists. The check itself counts as a use.
         let has = |id, now_ms| cache.inner.lock().touch(id, now_ms).is_some();
         let (small, large) = (open(Reader::Consumer, 1, 0), open(Reader::Consumer, 3, 0));
         assert_eq!(open(Reader::Consumer, 9, 1), NO_SESSION, "the others are young");
@@ -517,7 +517,7 @@ mod tests {
         assert_eq!(open(Reader::Consumer, 3, later), NO_SESSION, "no larger than the one that is there");
         let larger = open(Reader::Consumer, 4, later);
         assert!(larger != NO_SESSION && !has(large, later) && has(follower, later));
-        // A session is worth what it has grown to.
+        // A session's priority follows its current size.
         begin(&cache, (larger, 1), (4..8).map(|partition| item("t", partition, 0)).collect()).unwrap();
         assert_eq!(cache.inner.lock().sessions[&larger].priority, (Reader::Consumer, 8));
     }

@@ -168,7 +168,7 @@ mod tests {
         }
     }
 
-    /// Answers as a leader, without sessions and without waiting.
+    /// Responds as a leader, without sessions and without waiting.
     fn lead(partition: &Partition, mut asked: Asked) -> Reply {
         match asked.key() {
             ApiKey::ApiVersions => asked.answer_api_versions(),
@@ -285,7 +285,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let socket = folder.path().join("leader");
         let (leader, follower) = (replica(1, folder.path()), replica(2, folder.path()));
-        // What the follower wrote when it led is not what the leader has there.
+        // The records that the follower wrote as leader diverge from the new leader's.
         follower.assume(&registration(2, 1));
         append(&follower, &["mine", "mine as well"]);
         leader.assume(&registration(1, 2));
@@ -303,7 +303,7 @@ mod tests {
         fetchers.follow(&[Arc::clone(&follower)]);
         until(&leader, |log| log.high_watermark() == Offset(3)).await;
         until(&follower, |log| log.high_watermark() == Offset(3)).await;
-        // Behind the follower's back the leader's log begins later: it begins there, too.
+        // The leader's log start offset advances, and the follower's follows it.
         append(&leader, &["four"]);
         until(&leader, |log| log.high_watermark() == Offset(4)).await;
         leader.delete_records_before(Some(Offset(3))).unwrap();
@@ -315,7 +315,7 @@ mod tests {
             })
         };
         assert_eq!(bytes(&leader), bytes(&follower));
-        // It does not follow any more, and nothing is fetched.
+        // It is no longer a follower, so nothing is fetched.
         follower.assume(&registration(2, 3));
         fetchers.follow(&[Arc::clone(&follower)]);
         assert!(fetchers.inner.lock().workers.is_empty());

@@ -446,7 +446,7 @@ mod tests {
         ReplicaFetch { replica, broker_epoch, fetch_offset, log_start_offset }
     }
 
-    /// Every broker lives in epoch 100 plus its id.
+    /// Each broker's epoch is 100 plus its id.
     fn alive(id: i32) -> Option<Standing> {
         Some(Standing { epoch: 100 + i64::from(id), is_active: true })
     }
@@ -535,7 +535,7 @@ mod tests {
         let at = offsets(9, 6);
         let refused = leader.note_fetch(&fetch(3, 99, 9), &at, 0, &alive);
         assert_eq!(refused, Err(FollowerFetchError::StaleBrokerEpoch));
-        // The fetch came first and the news of the restart second.
+        // The fetch arrived before the metadata about the restart.
         leader.note_fetch(&fetch(3, 103, 9), &at, 0, &alive).unwrap();
         let restarted = |id| Some(Standing { epoch: 200 + i64::from(id), is_active: true });
         assert!(!leader.propose_expansion(3, &at, &restarted));

@@ -317,7 +317,7 @@ mod tests {
         };
         check(&index);
         index.write_out().unwrap();
-        // Left preallocated, as a killed process leaves it: the zeros do not count.
+        // Left preallocated, as a killed process leaves it: the zeros are ignored.
         let reopened = IndexFile::<8>::load(disk.open(&path, Access::Write).unwrap(), true).unwrap().unwrap();
         assert_eq!(reopened.entries(), 5_000);
         check(&reopened);
@@ -339,7 +339,7 @@ mod tests {
         let mut index = IndexFile::<8>::empty(file).unwrap();
         for n in 1..=4 * u64::from(BLOCK_ENTRIES) {
             index.push(&(n * 2).to_be_bytes(), 1 << 20).unwrap();
-            // Marks are made at the first look-up before the tail, and kept up from then on.
+            // Marks are loaded at the first lookup before the tail, and maintained from then on.
             if n.is_multiple_of(97) {
                 for slot in 0..n as u32 {
                     let target = u64::from(slot + 1) * 2;

@@ -4,7 +4,7 @@
 //! ```text
 //! KIND NAME [key=N] versions=A-B flexible=none|A+
 //!   FIELD TYPE VERSIONS [nullable=VERSIONS] [tag=N@VERSIONS] [default=V] [key] [ignorable] [entity=KIND] [flexible=none]
-//!     (the fields of a struct stand under the field that names it first, or under `struct NAME VERSIONS`)
+//!     (the fields of a struct are nested under the field that names it first, or under `struct NAME VERSIONS`)
 //! ```
 //! VERSIONS: `3`, `3-7`, `3+`. TYPE: `bool int8 int16 uint16 int32 uint32 int64 float64 uuid string bytes records`,
 //! a struct's name, or `[]` before one of these.

@@ -1,4 +1,4 @@
-//! Round trips through every codec, and bytes that lie.
+//! Round trips through every codec, and malformed input.
 
 use proptest::prelude::*;
 
@@ -134,7 +134,7 @@ fn limits_pieces_that_end_early_or_go_on_are_broken() {
         |codec, piece: &[u8]| inflate_to_vec(codec, piece, &InflateLimits::default(), &mut scratch).is_err();
     for codec in all() {
         let whole = compress(codec.into(), &sample(400)).unwrap();
-        // Snappy's framing has no end mark: a piece cut between two blocks is a shorter piece.
+        // Snappy's framing has no end mark: a stream truncated between two blocks is still valid.
         for len in (0..whole.len()).filter(|&len| codec != Codec::Snappy || len != 16) {
             assert!(refused(codec, &whole[..len]), "{codec} cut at {len}");
         }

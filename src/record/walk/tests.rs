@@ -1,4 +1,4 @@
-//! What Kafka answers to good and bad Produce batches, each case named after its row where it has one.
+//! Kafka's error codes for valid and invalid produced batches.
 
 use klamm_types::{LeaderEpoch, ProducerEpoch, ProducerId};
 use proptest::prelude::*;
@@ -25,7 +25,7 @@ fn batch(codec: Codec, count: i32) -> Vec<u8> {
     builder.build().unwrap().to_vec()
 }
 
-/// The batch with `bytes` put in at `at`, sealed again.
+/// The batch with `bytes` written at `at`, and a new CRC.
 fn patched(mut batch: Vec<u8>, at: usize, bytes: &[u8]) -> Vec<u8> {
     batch[at..at + bytes.len()].copy_from_slice(bytes);
     seal(&mut batch);
@@ -295,7 +295,7 @@ fn limits_log_append_time_is_stamped_in_place() {
     while let Some(record) = records.next() {
         assert_eq!(record.unwrap().timestamp_ms, NOW_MS);
     }
-    // And from a producer the bit is refused.
+    // The bit is rejected from a producer.
     assert_eq!(refused(&bytes, &rules).kind, WalkErrorKind::InvalidTimestamp);
 }
 
@@ -345,7 +345,7 @@ fn zstd_in_old_versions_and_oversized_batches_are_rejected() {
 
 #[test]
 fn limits_records_that_break_the_grammar_are_invalid() {
-    // length 6, attributes, deltas, null key, null value, no headers: the good one to bend.
+    // length 6, attributes, deltas, null key, null value, no headers: the valid baseline.
     let good = [0x0c, 0, 0, 0, 1, 1, 0];
     assert!(walk(&raw_batch(&good, 1), &rules(), &mut Scratch::new()).is_ok());
     let bent: &[(&str, &[u8])] = &[
@@ -474,7 +474,7 @@ fn a_record_that_is_too_large_once_decompressed_is_rejected() {
     assert!(error.to_string().contains("record 1 is 10"), "{error}");
 }
 
-/// What both ways through a record make of these bytes: what is left of them, and the fields.
+/// Parses these bytes with both parsers, which must agree on the rest and on the fields.
 fn both_ways(bytes: &[u8]) -> Option<[(usize, i64, i32, bool); 2]> {
     let (size, short) = step_short(bytes)?;
     let mut rest = bytes;

@@ -117,7 +117,7 @@ impl Locks {
         }
     }
 
-    /// Who is to own a new file at `path`, where that is not this process's user.
+    /// The owner for a new file at `path`, if it differs from this process's user.
     pub(super) fn owner_for(&self, path: &Path) -> Option<Owner> {
         let held = self.held.lock();
         let is_below = |lock: &Path| lock.parent().is_some_and(|directory| path.starts_with(directory));

@@ -168,7 +168,7 @@ mod tests {
         let mut ground = Ground::new(true);
         let guard = ground.begin(0, 0).unwrap();
         ground.append(0, 0, guard).unwrap();
-        // The producer was told its next epoch with the answer to EndTxn; markers come later.
+        // The EndTxn response gave the producer its next epoch; the markers arrive later.
         let next = ground.begin(1, 0).unwrap();
         ground.end(1);
         ground.append(1, 0, next).unwrap();

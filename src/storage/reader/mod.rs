@@ -458,7 +458,7 @@ mod tests {
             {
                 read.extend(offsets(&bytes));
             }
-            // The leader epoch stands outside the checksum.
+            // The CRC does not cover the leader epoch.
             let hit = (!(12..16).contains(&(bit / 8 % first[0].len())))
                 .then_some((bit / 8 / first[0].len() * 2) as i64);
             assert_eq!(

@@ -130,8 +130,8 @@ fn is_number(text: &str) -> bool {
 mod tests {
     use super::*;
 
-    /// Every single bit flipped, every byte doubled or left out: what is still read as the same value without a
-    /// complaint.
+    /// Flips each bit, and doubles or removes each byte. Returns the changes that still parse as the same value
+    /// without an error.
     fn unseen<T: PartialEq + std::fmt::Debug>(
         sound: &[u8],
         read: impl Fn(&[u8]) -> ParsedFile<T>,

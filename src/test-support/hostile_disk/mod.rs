@@ -651,7 +651,7 @@ mod tests {
         assert_eq!(file.len().unwrap(), 10);
         assert_eq!(file.sync().unwrap_err().raw_os_error(), Some(libc::EIO));
         assert_eq!(disk.failed_call().unwrap(), "sync /a/x");
-        // The next one says that all is well, and nothing is.
+        // The next sync succeeds, although the pages are lost.
         file.sync().unwrap();
         disk.sync_dir(Path::new("/a")).unwrap();
         assert_eq!(read(&disk.restart(Survival::Everything), "/a/x").as_deref(), Some(&b"0123456789"[..]));
