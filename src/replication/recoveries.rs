@@ -5,7 +5,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use klamm_storage::Recovered;
-use klamm_types::ByteSize;
+use klamm_types::{ByteSize, plural};
 
 /// The totals of one log directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -23,19 +23,14 @@ impl fmt::Display for Recovery {
             f,
             "{} in {} of {} checked",
             ByteSize(bytes_checked),
-            of(segments, "segment"),
-            of(logs, "log")
+            plural(segments, "segment"),
+            plural(logs, "log")
         )?;
         match bytes_cut {
             0 => write!(f, ", nothing truncated"),
-            _ => write!(f, ", {} truncated", of(bytes_cut, "byte")),
+            _ => write!(f, ", {} truncated", plural(bytes_cut, "byte")),
         }
     }
-}
-
-/// `1 log`, `2 logs`.
-fn of(count: u64, noun: &str) -> String {
-    if count == 1 { format!("{count} {noun}") } else { format!("{count} {noun}s") }
 }
 
 #[derive(Debug, Default)]

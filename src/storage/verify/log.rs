@@ -156,13 +156,7 @@ impl LogCheck {
             is_whole: true,
             partition,
         };
-        context.epochs = read_epochs(&context, &mut findings)?;
-        if let Some((_, start)) = context.epochs.as_ref().and_then(|epochs| epochs.first())
-            && state != State::Clean
-        {
-            // Records were deleted, but the log start offset was not checkpointed before the crash.
-            context.log_start = context.log_start.max(*start);
-        }
+        load_epochs(&mut context, &mut findings)?;
         check_snapshots(&context, &mut findings)?;
         check_orphans(&context, &names, &mut findings);
         check_topic_id(&context, topic.map(|topic| topic.id), &mut findings)?;
@@ -177,17 +171,11 @@ impl LogCheck {
             snapshots.check(&*context.disk, path, (*offset, *epoch))?;
         }
         let mut units = Vec::new();
-        for slot in 0..context.segments.len() {
-            plan_units(&context, slot, &mut units)?;
-        }
+        (0..context.segments.len()).try_for_each(|slot| plan_units(&context, slot, &mut units))?;
         let metadata = is_quorum.then_some(snapshots);
-        // Kafka always checkpoints the start offset of a tiered log, and that of other logs only if no segment starts
-        // there.
         let is_unknown = known.is_none_or(|known| known.is_unreadable);
-        let is_clean = state == State::Clean;
-        let suggests_tiering = |start| start < first_base || start == first_base && is_clean;
-        let is_listed = is_unknown && listed_start.is_some_and(suggests_tiering);
-        let is_tiered = is_listed || topic.is_some_and(|topic| topic.is_tiered);
+        let is_tiered = topic.is_some_and(|topic| topic.is_tiered)
+            || (is_unknown && listed_start.is_some_and(|start| suggests_tiering(start, first_base, state)));
         if is_tiered && first_base > listed_start.unwrap_or_default() {
             let what = format!("the records before offset {first_base} are in remote storage");
             findings.push(Finding::damage(folder, what, Remedy::Unread).with_severity(Severity::Note));
@@ -323,6 +311,22 @@ impl Names {
             }
         }
     }
+}
+
+/// Kafka always checkpoints the start offset of a tiered log, and that of other logs only if no segment starts there.
+fn suggests_tiering(listed_start: Offset, first_base: Offset, state: State) -> bool {
+    listed_start < first_base || (listed_start == first_base && state == State::Clean)
+}
+
+fn load_epochs(context: &mut Context, findings: &mut Findings) -> io::Result<()> {
+    context.epochs = read_epochs(context, findings)?;
+    if let Some((_, start)) = context.epochs.as_ref().and_then(|epochs| epochs.first())
+        && context.state != State::Clean
+    {
+        // Records were deleted, but the log start offset was not checkpointed before the crash.
+        context.log_start = context.log_start.max(*start);
+    }
+    Ok(())
 }
 
 fn read_epochs(context: &Context, findings: &mut Findings) -> io::Result<Option<Vec<(LeaderEpoch, Offset)>>> {

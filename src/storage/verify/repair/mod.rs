@@ -230,16 +230,20 @@ pub fn mend_checkpoints(
             && fresh.iter().all(|(partition, offset)| old.get(partition) == Some(offset));
         let is_named = findings.iter().any(|one| one.file == path && one.remedy == Remedy::WriteCheckpoint);
         if is_named || (!is_same && !repaired.is_empty()) {
-            let mut what = "rewritten".to_owned();
-            if let Some(bytes) = read_small(disk, &path).map_err(StorageError::io("read", &path))? {
-                let kept = suffixed(&path, KEPT_SUFFIX);
-                replace_file(disk, &kept, &bytes).map_err(StorageError::io("replace", &kept))?;
-                what = format!("rewritten; the old one is {}", kept.display());
-            }
-            let rendered = render_offsets(fresh.into_iter());
-            replace_file(disk, &path, &rendered).map_err(StorageError::io("replace", &path))?;
-            done.push(Done::new(&*path, what));
+            done.push(rewrite_checkpoint(disk, &path, &render_offsets(fresh.into_iter()))?);
         }
     }
     Ok(done)
+}
+
+/// Replaces a checkpoint, and saves the old one as a `.kept` file.
+fn rewrite_checkpoint(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> Result<Done, StorageError> {
+    let mut what = "rewritten".to_owned();
+    if let Some(old) = read_small(disk, path).map_err(StorageError::io("read", path))? {
+        let kept = suffixed(path, KEPT_SUFFIX);
+        replace_file(disk, &kept, &old).map_err(StorageError::io("replace", &kept))?;
+        what = format!("rewritten; the old one is {}", kept.display());
+    }
+    replace_file(disk, path, bytes).map_err(StorageError::io("replace", path))?;
+    Ok(Done::new(path, what))
 }
