@@ -1,21 +1,21 @@
-//! A broker on a directory that Apache Kafka served by a `server.properties` that nobody has shown us. What would
-//! delete records by a default that may not have been in force there is off until somebody says otherwise: in a
-//! file, by a flag, while the broker runs, or for the topic.
+//! Safe defaults for a log directory adopted from Apache Kafka without its `server.properties`. Defaults that delete
+//! records may not have applied there, so they are disabled until the operator sets them: in a file, with a flag,
+//! dynamically, or per topic.
 
 use super::authorizer::{CLASS, STANDARD_AUTHORIZER};
 use super::broker::BrokerConfig;
 use super::layers::BrokerLayers;
 
-/// Keys that delete by default, the value that deletes nothing, and the keys that say the same. Records are
-/// deleted by size, and compacted, only where somebody asks for it anyway.
+/// Each key that deletes by default, the value that deletes nothing, and its synonyms. Size-based retention and
+/// compaction are off by default anyway.
 const DELETING: &[(&str, &str, &[&str])] = &[
     ("log.retention.ms", "-1", &["log.retention.ms", "log.retention.minutes", "log.retention.hours"]),
     ("offsets.retention.minutes", "2147483647", &["offsets.retention.minutes"]),
 ];
 
 impl BrokerConfig {
-    /// The same broker with Kafka's authorizer, for a cluster that has access control entries. `None` where a file was given or
-    /// somebody says whether there is an authorizer: that holds.
+    /// This configuration with the standard authorizer, for a cluster that has ACLs. `None` if a file was given or
+    /// `authorizer.class.name` is set.
     #[must_use]
     pub fn with_unknown_authorizer(&self) -> Option<Self> {
         let mut layers = self.layers().clone();
@@ -26,8 +26,8 @@ impl BrokerConfig {
         self.rebuilt(layers)
     }
 
-    /// The same broker, deleting nothing by default; and the keys that this is true of. None where a file was
-    /// given.
+    /// This configuration with deletion by default disabled, and the keys that were changed. Changes nothing if a file
+    /// was given.
     #[must_use]
     pub fn with_unknown_file(self) -> (Self, Vec<&'static str>) {
         let mut layers = self.layers().clone();
@@ -47,7 +47,7 @@ impl BrokerConfig {
         }
     }
 
-    /// The same broker with other layers. What was there is legal, and so are the values that are put in: tests say so.
+    /// Rebuilds with other layers. The existing values are valid, and tests cover the inserted ones.
     pub(super) fn rebuilt(&self, layers: BrokerLayers) -> Option<Self> {
         let mut built = Self::build(layers).ok()?;
         built.log_dirs.clone_from(&self.log_dirs);

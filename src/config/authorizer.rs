@@ -1,25 +1,24 @@
-//! Whether somebody decides who may do what, and by which settings besides the access control entries.
+//! The authorizer's settings.
 
 use super::error::ConfigError;
 use super::layers::BrokerLayers;
 
-/// The one authorizer that there is, by the name of Kafka's class.
+/// The only supported authorizer, by its Kafka class name.
 pub const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
 pub(super) const CLASS: &str = "authorizer.class.name";
 pub(super) const SUPER_USERS: &str = "super.users";
 
-/// What Kafka's StandardAuthorizer is configured with.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct AuthorizerConfig {
-    /// `super.users`: principals as they are written, `User:anna`.
+    /// `super.users`, each in the form `User:anna`.
     pub super_users: Vec<String>,
     pub allow_everyone_if_no_acl_found: bool,
 }
 
 impl AuthorizerConfig {
     pub(super) fn resolve(layers: &BrokerLayers) -> Result<Option<Self>, ConfigError> {
-        // The row of the key takes no other class than the standard one.
+        // The key's row accepts only the standard authorizer.
         if layers.text(CLASS)?.is_none_or(|class| class.is_empty()) {
             return Ok(None);
         }

@@ -1,5 +1,5 @@
-//! What `klamm serve --tls` and `--user` stand for: certificates of the cluster's own, and listeners that ask for a
-//! login. Whatever the configuration says of these things itself holds.
+//! The settings that `klamm serve --tls` and `--user` imply: bootstrap certificates, SASL and the authorizer. Explicit
+//! settings take precedence.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -8,23 +8,22 @@ use super::authorizer::{CLASS, STANDARD_AUTHORIZER, SUPER_USERS};
 use super::broker::BrokerConfig;
 use super::sasl::INTER_BROKER_MECHANISM;
 
-/// Whom the certificates of nodes name, and as whom brokers log in to each other: one name for all, so that rights can be
-/// given to it.
+/// The common name of node certificates and the inter-broker user name. All nodes share it, so that it can be
+/// authorized once.
 pub const NODES: &str = "klamm-node";
 
-/// How brokers log in to each other.
 const NODE_MECHANISM: &str = "SCRAM-SHA-512";
 
-/// Certificates that klamm makes itself, as PEM.
+/// The PEM files that klamm generates.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OwnCertificates {
-    /// Who signs them: what the nodes of the cluster and their clients trust.
+    /// The certificate authority that the nodes and their clients trust.
     pub authority: PathBuf,
     /// This node's key and certificate.
     pub node: PathBuf,
 }
 
-/// Clients may show a certificate; controllers admit who has one.
+/// Client certificates are optional on client listeners and required on the controller listener.
 pub(super) fn add_certificates(fixed: &mut BTreeMap<String, String>, own: &OwnCertificates) {
     let mut add = |location: &str, kind: &str, text: &str, path: &Path| {
         if !fixed.contains_key(location) && !fixed.contains_key(text) {
@@ -39,8 +38,7 @@ pub(super) fn add_certificates(fixed: &mut BTreeMap<String, String>, own: &OwnCe
     fixed.entry(controllers).or_insert_with(|| "required".to_owned());
 }
 
-/// Clients log in by SCRAM, and these users may do everything. So may the nodes, where they know each other by certificates
-/// of their own.
+/// Enables SCRAM and makes these users super users, along with the nodes if they use bootstrap certificates.
 pub(super) fn add_users(
     fixed: &mut BTreeMap<String, String>,
     users: &[String],
@@ -55,19 +53,19 @@ pub(super) fn add_users(
     let users: Vec<String> = users.iter().map(|user| format!("User:{user}")).collect();
     add(SUPER_USERS, &users.join(";"));
     if has_bootstrap_certificates && let Some(all) = fixed.get_mut(SUPER_USERS) {
-        // By their login at brokers, and by their certificate at controllers.
+        // Nodes authenticate with SCRAM to brokers, and with their certificate to controllers.
         *all = format!("{all};User:{NODES};User:CN={NODES}");
     }
 }
 
 impl BrokerConfig {
-    /// Whether this node has to log in to other brokers, and nothing says as whom.
+    /// Whether the inter-broker listener requires SASL and no credentials are configured.
     #[must_use]
     pub fn lacks_login_of_nodes(&self) -> bool {
         self.inter_broker_credentials().is_some_and(|(_, has_line)| !has_line)
     }
 
-    /// The same node, which logs in to other brokers as [`NODES`] where nothing else is said. The password needs no
+    /// Authenticates to other brokers as [`NODE_USER`], unless credentials are configured. The password must need no
     /// quoting.
     #[must_use]
     pub fn with_login_of_nodes(self, password: &str) -> Self {
@@ -84,7 +82,7 @@ impl BrokerConfig {
         self.rebuilt(layers).unwrap_or(self)
     }
 
-    /// The listener that brokers log in at to each other, and whether there is a line that says how.
+    /// The inter-broker listener if it uses SASL, and whether it has a JAAS configuration.
     fn inter_broker_credentials(&self) -> Option<(&str, bool)> {
         let listener = self.replication.inter_broker_listener.as_deref()?;
         let login = self.sasl_calls.get(listener)?;

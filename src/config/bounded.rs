@@ -1,4 +1,4 @@
-//! A number that a group may set for itself, within bounds that the broker sets.
+//! Settings that a group may override within bounds that the broker sets.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ impl Bounded {
         Ok(Self { key, default: int("")?, min: int("min.")?, max: int("max.")? })
     }
 
-    /// What holds for a group with these settings: within the bounds, whatever they were when it was set.
+    /// The group's effective value, clamped to the current bounds, which may have changed since it was set.
     pub(super) fn of(&self, overrides: &BTreeMap<String, String>) -> i32 {
         self.set_in(overrides).map_or(self.default, |number| number.min(self.max).max(self.min))
     }
@@ -50,18 +50,18 @@ fn broker_key(key: &str, bound: &str) -> String {
     format!("group.{kind}.{bound}{name}")
 }
 
-/// What a group has set `key` to, where that can be read.
+/// A group's override of `key`, if it is valid.
 pub(super) fn override_value(overrides: &BTreeMap<String, String>, key: &str) -> Option<Value> {
     let text = overrides.get(key)?;
     table::find(Scope::Group, key)?.parse(text).ok()
 }
 
-/// The times that members keep to where the coordinator assigns: in consumer groups and in share groups.
+/// The member timeouts of consumer groups and share groups.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct MemberTimes {
     pub session_timeout_ms: i32,
     pub heartbeat_interval_ms: i32,
-    /// The least time between two assignments.
+    /// The minimum time between two target assignments.
     pub assignment_interval_ms: i32,
 }
 
@@ -82,7 +82,7 @@ impl BoundedTimeouts {
         }
     }
 
-    /// Each is within its bounds, and a session is longer than the beats that keep it.
+    /// Checks the bounds, and that the session timeout exceeds the heartbeat interval.
     pub(super) fn check(&self, overrides: &BTreeMap<String, String>) -> Result<(), ConfigError> {
         let Self { session_timeout: session, heartbeat_interval: beat, assignment_interval } = self;
         [session, beat, assignment_interval].iter().try_for_each(|time| time.check(overrides))?;

@@ -1,4 +1,5 @@
-//! A broker's configuration in force: the layers merged and checked, and what acts as typed fields.
+//! A broker's effective configuration: the layers merged and validated, with the settings that klamm uses as typed
+//! fields.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -32,27 +33,27 @@ use super::verification::VerificationConfig;
 #[derive(Clone, PartialEq, Debug)]
 pub struct BrokerConfig {
     layers: BrokerLayers,
-    /// `node.id` or `broker.id`, where one is set.
+    /// `node.id` or `broker.id`, if set.
     pub node_id: Option<i32>,
     /// `broker.rack`
     pub rack: Option<String>,
     /// `listeners`, the controller's included.
     pub listeners: Vec<Listener>,
-    /// `advertised.listeners`, or what follows from `listeners`.
+    /// `advertised.listeners`, or derived from `listeners`.
     pub advertised_listeners: Vec<AdvertisedListener>,
-    /// The listeners that speak TLS, by name: its own, and those by which it calls others.
+    /// TLS settings by listener name, for this node's listeners and for those it connects to.
     pub tls: BTreeMap<String, ListenerTls>,
-    /// The first of `controller.listener.names`: controllers are called by it.
+    /// The first of `controller.listener.names`, used to connect to controllers.
     pub controller_listener: Option<String>,
-    /// The listeners that ask for a login, by name.
+    /// The listeners that require SASL authentication, by name.
     pub sasl: BTreeMap<String, ListenerSasl>,
-    /// How this node logs in at listeners of others, by their names.
+    /// How this node authenticates to other nodes, by listener name.
     pub sasl_calls: BTreeMap<String, SaslMechanism>,
     /// `sasl.server.max.receive.size`
     pub sasl_receive_bytes_max: usize,
     /// `connection.failed.authentication.delay.ms`
     pub failed_authentication_delay_ms: u64,
-    /// `log.dirs` or `log.dir`; the first holds the metadata where `metadata.log.dir` is not set.
+    /// `log.dirs` or `log.dir`; the first stores the metadata log unless `metadata.log.dir` is set.
     pub log_dirs: Vec<PathBuf>,
     /// `metadata.log.dir`
     pub metadata_log_dir: PathBuf,
@@ -64,7 +65,7 @@ pub struct BrokerConfig {
     pub num_partitions: i32,
     /// `default.replication.factor`
     pub default_replication_factor: i16,
-    /// `offsets.topic.replication.factor`, where it is set.
+    /// `offsets.topic.replication.factor`, if set.
     pub offsets_topic_replication_factor: Option<i16>,
     /// `fetch.max.bytes`
     pub fetch_max_bytes: u32,
@@ -74,9 +75,9 @@ pub struct BrokerConfig {
     pub max_request_partition_size_limit: usize,
     /// `socket.request.max.bytes`
     pub socket_request_max_bytes: u32,
-    /// `socket.send.buffer.bytes`; `None` leaves it to the system.
+    /// `socket.send.buffer.bytes`; `None` uses the system default.
     pub socket_send_buffer_bytes: Option<u32>,
-    /// `socket.receive.buffer.bytes`; `None` leaves it to the system.
+    /// `socket.receive.buffer.bytes`; `None` uses the system default.
     pub socket_receive_buffer_bytes: Option<u32>,
     /// `socket.listen.backlog.size`
     pub socket_listen_backlog_size: u32,
@@ -88,7 +89,7 @@ pub struct BrokerConfig {
     pub max_connections_per_ip: usize,
     /// `max.connections.per.ip.overrides`
     pub max_connections_per_ip_overrides: BTreeMap<String, usize>,
-    /// `connections.max.idle.ms`; below zero is never.
+    /// `connections.max.idle.ms`; negative means no limit.
     pub connections_max_idle_ms: i64,
     /// `request.timeout.ms`
     pub request_timeout_ms: i64,
@@ -116,9 +117,7 @@ pub struct BrokerConfig {
     pub metadata_log_segment_ms: i64,
     pub log_tasks: LogTaskIntervals,
     pub metadata_log: MetadataLogConfig,
-    /// What group coordinators keep to.
     pub groups: GroupSettings,
-    /// What transaction coordinators keep to.
     pub transactions: TransactionSettings,
     /// `metadata.log.max.record.bytes.between.snapshots`
     pub metadata_log_max_record_bytes_between_snapshots: u64,
@@ -128,36 +127,30 @@ pub struct BrokerConfig {
     pub metadata_max_retention_bytes: i64,
     /// `metadata.max.retention.ms`; below zero is no limit.
     pub metadata_max_retention_ms: i64,
-    /// The log cleaner.
     pub cleaner: CleanerConfig,
-    /// The life of brokers.
     pub cluster: ClusterConfig,
-    /// The quorum of a node that is not alone.
+    /// `None` for a standalone node.
     pub quorum: Option<QuorumConfig>,
     /// The id that a new cluster gets (`--cluster-id`).
     pub cluster_id: Option<String>,
-    /// Over which time quotas are measured.
     pub quota_windows: QuotaWindows,
-    /// Replication.
     pub replication: ReplicationConfig,
-    /// Partitions that transactions come to.
     pub verification: VerificationConfig,
-    /// Who decides what a principal may do; nobody where everybody may do everything.
+    /// `None` if every request is authorized.
     pub authorizer: Option<AuthorizerConfig>,
-    /// Delegation tokens.
     pub tokens: TokenConfig,
     /// `klamm.metrics.listener`
     pub metrics_listener: Option<ListenAddress>,
     /// `telemetry.max.bytes`
     pub telemetry_max_bytes: i32,
-    /// What holds for a topic without settings of its own.
+    /// The configuration of a topic without overrides.
     pub topic_defaults: TopicConfig,
 }
 
 impl BrokerConfig {
-    /// The same broker with these dynamic settings instead of those it has: the cluster's default, and its
-    /// own. Keys that may not change while a broker runs do not count. A value that cannot be read, or does not go
-    /// with the others, costs itself alone: [`Self::passed_over`].
+    /// This configuration with its dynamic settings replaced by the cluster default and this broker's own. Read-only
+    /// keys have no effect. An invalid or conflicting value is ignored without affecting the others: see
+    /// [`Self::ignored_settings`].
     #[must_use]
     pub fn with_dynamic(
         &self,
@@ -194,18 +187,18 @@ impl BrokerConfig {
                 Some(source) if source != ConfigSource::StaticBrokerConfig => {
                     layers.passed_over.push((source, error));
                 }
-                // What it was started with was checked then: there is nothing left that could be wrong.
+                // The static configuration was validated at startup, so this is not expected.
                 _ => return self.clone(),
             }
         }
     }
 
-    /// The dynamic settings that are passed over, and why.
+    /// The dynamic settings that are ignored, with the reasons.
     pub fn passed_over(&self) -> impl Iterator<Item = &ConfigError> {
         self.layers.passed_over.iter().map(|(_, error)| error)
     }
 
-    /// The same broker, once its directory or a default has said which node it is.
+    /// Sets the node id once the log directory or a default has determined it.
     #[must_use]
     pub fn with_node_id(mut self, node_id: i32) -> Self {
         for key in ["node.id", "broker.id"] {
@@ -222,7 +215,7 @@ impl BrokerConfig {
         &mut self.layers
     }
 
-    /// The value in force of any key, as text; `None` where there is none or no such key.
+    /// The effective value of any key as text; `None` if it is unset or unknown.
     #[must_use]
     pub fn text(&self, name: &str) -> Option<String> {
         self.layers.text(name).ok().flatten()
@@ -316,22 +309,19 @@ impl BrokerConfig {
         })
     }
 
-    /// The listeners that serve clients.
     pub fn client_listeners(&self) -> impl Iterator<Item = &Listener> {
         self.listeners.iter().filter(|listener| !listener.controller)
     }
 
-    /// The listeners that serve the quorum.
     pub fn controller_listeners(&self) -> impl Iterator<Item = &Listener> {
         self.listeners.iter().filter(|listener| listener.controller)
     }
 }
 
 impl Default for BrokerConfig {
-    /// A broker nobody has configured.
     fn default() -> Self {
         let built = Self::build(BrokerLayers::default());
-        // Every default of the table parses: a test holds that.
+        // A test ensures that every default in the table parses.
         assert!(built.is_ok(), "the defaults in the table are valid");
         built.unwrap_or_else(|_| unreachable!("checked above"))
     }
@@ -380,7 +370,7 @@ fn listener_sasl(
         .collect()
 }
 
-/// The listener that brokers come to each other by, which has to be there; `None` is any that speaks plain text.
+/// The inter-broker listener, which must be advertised; `None` means any PLAINTEXT listener.
 fn inter_broker_listener(
     layers: &BrokerLayers,
     advertised: &[AdvertisedListener],
@@ -389,7 +379,7 @@ fn inter_broker_listener(
     const PROTOCOL: &str = "security.inter.broker.protocol";
     let clients: Vec<_> = advertised.iter().filter(|listener| !listener.controller).collect();
     let protocol = layers.set(PROTOCOL).and_then(|(text, _)| SecurityProtocol::from_name(text.trim()));
-    // Other machines do not come to a Unix socket.
+    // Other machines cannot connect to a Unix socket.
     let (far, near): (Vec<&AdvertisedListener>, Vec<_>) =
         clients.iter().copied().partition(|listener| !matches!(listener.address, ListenAddress::Unix(_)));
     let reached = if far.is_empty() { near } else { far };
@@ -398,7 +388,7 @@ fn inter_broker_listener(
         (Some(_), Some(_)) => {
             return Err(ConfigError::Conflict(format!("{NAME} and {PROTOCOL} are both set; set only one")));
         }
-        // A controller alone serves no brokers.
+        // A controller-only node has no inter-broker listener.
         _ if clients.is_empty() => return Ok(None),
         (Some(name), None) => {
             let found = clients.iter().copied().find(|listener| listener.name.eq_ignore_ascii_case(&name));
@@ -418,7 +408,7 @@ fn inter_broker_listener(
     }
 }
 
-/// Kafka's default of a key, or ours.
+/// The default of a key in klamm.
 pub(super) fn default_text(name: &str) -> String {
     match table::find(Scope::Broker, name).map(|key| key.fallback()) {
         Some(super::Fallback::Value(text)) => text.to_owned(),
@@ -441,7 +431,7 @@ fn metadata_log_dir(layers: &BrokerLayers, log_dirs: &[PathBuf]) -> Result<PathB
     }
 }
 
-/// A directory of this machine, not of the one that the file was written for.
+/// Rejects Windows paths, and paths mangled by unescaped backslashes.
 fn directory(key: &str, dir: String) -> Result<PathBuf, ConfigError> {
     let why = if matches!(dir.as_bytes(), [drive, b':', ..] if drive.is_ascii_alphabetic()) {
         "this is a Windows path; specify a directory on this machine"
@@ -460,7 +450,7 @@ fn directory(key: &str, dir: String) -> Result<PathBuf, ConfigError> {
 fn node_id(layers: &BrokerLayers) -> Result<Option<i32>, ConfigError> {
     let set = |name: &str| -> Result<Option<i32>, ConfigError> {
         let number = match layers.optional_integer(name)? {
-            // Kafka's default of `broker.id`: not set.
+            // Kafka's default of `broker.id`, meaning unset.
             Some(-1) => None,
             Some(number @ ..0) => {
                 return Err(ConfigError::InvalidValue {
@@ -512,8 +502,8 @@ fn connection_overrides(layers: &BrokerLayers) -> Result<BTreeMap<String, usize>
     Ok(overrides)
 }
 
-/// The values of the keys behind topics, checked as a topic's would be. Of keys that say the same in different units
-/// the finest counts, and what it stands over may say anything.
+/// Validates the broker keys that supply topic defaults, as topic values would be. Among synonyms in different units
+/// the finest applies, and the overridden ones are not checked.
 fn topic_defaults(layers: &BrokerLayers) -> Result<TopicConfig, ConfigError> {
     for (topic_key, least) in [("retention.ms", 1), ("segment.ms", 1), ("segment.jitter.ms", 0)] {
         let mut set = broker_keys(topic_key).into_iter();

@@ -1,13 +1,13 @@
-//! What the broker's keys say about the log cleaner.
+//! The log cleaner's settings.
 
 use super::error::ConfigError;
 use super::key::Value;
 use super::layers::BrokerLayers;
 
-/// The least that a thread's table of keys may be given.
+/// The minimum size of one cleaner thread's offset map.
 const KEY_MAP_BYTES_MIN: i64 = 1 << 20;
 
-/// The broker's settings of the log cleaner. Each may change while it runs, but for `enable`.
+/// All except `enable` are dynamic.
 #[derive(Clone, PartialEq, Debug)]
 pub struct CleanerConfig {
     /// `log.cleaner.enable`

@@ -1,9 +1,8 @@
-//! What the broker's keys say about the life of brokers in a cluster. Times are milliseconds.
+//! The settings for broker heartbeats, registration and leader balancing. Times are milliseconds.
 
 use super::error::ConfigError;
 use super::layers::BrokerLayers;
 
-/// How brokers tell the controller that they live, and what it does about leaders.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ClusterConfig {
     /// `broker.heartbeat.interval.ms`

@@ -1,4 +1,4 @@
-//! How many connections a broker takes, and how many in a second.
+//! Limits on the number of connections and on the connection creation rate.
 
 use std::collections::BTreeMap;
 
@@ -9,23 +9,23 @@ use super::listeners::Listener;
 const MAX: &str = "max.connections";
 const RATE: &str = "max.connection.creation.rate";
 
-/// The keys that a listener may have for itself while their values for all listeners act as well.
+/// Keys that a listener may override while the broker-wide limit also applies.
 pub(super) const ALSO_PER_LISTENER: &[&str] = &[MAX, RATE];
 
-/// What holds for one listener, or for all of them together.
+/// The limits of one listener, or of the whole broker.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ConnectionLimit {
     /// `max.connections`
     pub max: usize,
-    /// `max.connection.creation.rate`, where it is any limit.
+    /// `max.connection.creation.rate`; `None` is no limit.
     pub rate: Option<u32>,
 }
 
-/// The limits of connections, whatever their address.
+/// The limits that do not depend on the client's address.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ConnectionLimits {
     pub all: ConnectionLimit,
-    /// By the listener's name. One without values of its own has those of all.
+    /// By listener name. A listener without overrides has the broker-wide values.
     pub listeners: BTreeMap<String, ConnectionLimit>,
 }
 

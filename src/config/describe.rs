@@ -1,5 +1,5 @@
-//! What DescribeConfigs says: every key with its value, where the value comes from, and what stands behind
-//! it. The value of a password is never part of it.
+//! The contents of DescribeConfigs responses: every key with its value, source and synonyms. Passwords are never
+//! included.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,41 +9,35 @@ use super::layers::{ConfigSource, listener_key};
 use super::table;
 use super::topic::{View, broker_keys};
 
-/// One key of a described resource.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct DescribedConfig {
     pub name: String,
-    /// Its value; `None` where there is none, and for every sensitive key.
+    /// `None` if unset, and for every sensitive key.
     pub value: Option<String>,
-    /// Where the value comes from.
     pub source: ConfigSource,
-    /// Its value is never shown.
     pub is_sensitive: bool,
     /// It cannot be changed while the broker runs.
     pub read_only: bool,
-    /// All places it is set in, the one in force first.
+    /// Every layer that sets it, the effective one first.
     pub synonyms: Vec<Synonym>,
-    /// The type of its values.
     pub kind: Kind,
-    /// One sentence, and what holds here beyond it.
     pub documentation: String,
 }
 
-/// One place a value is set in.
+/// One layer's value of a key.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Synonym {
-    /// The key it is set by.
     pub name: String,
     /// The value there; `None` for sensitive keys.
     pub value: Option<String>,
     pub source: ConfigSource,
 }
 
-/// Where a broker says that its registry of schemas is.
+/// The key with which a broker advertises its schema registry.
 pub const REGISTRY_URL: &str = "confluent.schema.registry.url";
 
-/// Throttles that a reassignment sets and takes away again, what an authorizer reads by itself, and keys that are not Kafka's:
-/// where they are not set, Kafka does not list them.
+/// Listed only if set, as in Kafka: reassignment throttles, the authorizer's own keys, and keys that Kafka does not
+/// have.
 const SHOWN_ONLY_IF_SET: &[&str] = &[
     "allow.everyone.if.no.acl.found",
     "confluent.key.schema.validation",
@@ -68,7 +62,7 @@ impl BrokerConfig {
         of_all.chain(self.describe_listeners()).collect()
     }
 
-    /// What is set for all brokers of the cluster.
+    /// The dynamic defaults for all brokers.
     #[must_use]
     pub fn describe_cluster_default(&self) -> Vec<DescribedConfig> {
         let cluster = ConfigSource::DynamicDefaultBrokerConfig;
@@ -83,12 +77,12 @@ impl BrokerConfig {
         table::keys(Scope::Broker).filter(set).map(only_cluster).collect()
     }
 
-    /// Every documented key of a topic with these settings of its own.
+    /// Every documented key of a topic with these overrides.
     #[must_use]
     pub fn describe_topic(&self, overrides: &BTreeMap<String, String>) -> Vec<DescribedConfig> {
         let view = View { layers: self.layers(), overrides };
         let describe = |key: &'static ConfigKey| {
-            // One that cannot be read is shown as it stands there: it is to be found.
+            // An invalid value is shown verbatim, so that the operator can find it.
             let unread = overrides.get(key.name).filter(|text| key.parse(text).is_err()).cloned();
             let value = Some(unread.unwrap_or_else(|| view.value(key.name).to_string()));
             let names: Vec<&str> = broker_keys(key.name).into_iter().map(|(name, _)| name).collect();
@@ -112,8 +106,7 @@ impl BrokerConfig {
         table::keys(Scope::Topic).filter(is_shown).map(describe).collect()
     }
 
-    /// Every key of a group with these settings of its own. Where it has none, the broker's `group.` key of the same
-    /// name holds.
+    /// Every key of a group with these overrides. The default is the broker's `group.` key of the same name.
     #[must_use]
     pub fn describe_group(&self, overrides: &BTreeMap<String, String>) -> Vec<DescribedConfig> {
         let describe = |key: &'static ConfigKey| {
@@ -127,7 +120,7 @@ impl BrokerConfig {
         table::keys(Scope::Group).filter(|key| !key.internal).map(describe).collect()
     }
 
-    /// What is set for single listeners.
+    /// The per-listener overrides.
     fn describe_listeners(&self) -> impl Iterator<Item = DescribedConfig> {
         let layers = self.layers();
         let names: BTreeSet<&String> = layers.fixed.keys().chain(layers.broker.keys()).collect();
@@ -145,14 +138,14 @@ impl BrokerConfig {
         let names = if family.is_empty() { vec![key.name] } else { family.to_vec() };
         let synonyms = self.synonyms(key.name, &names, key.is_sensitive());
         let value = match self.layers().is_invalid(key.name) {
-            // One that is passed over is shown as it stands there: it is to be found.
+            // An ignored value is shown verbatim, so that the operator can find it.
             true => synonyms.first().and_then(|synonym| synonym.value.clone()),
             false => self.layers().value(key.name).ok().flatten().map(|value| value.to_string()),
         };
         described(key, value, synonyms, !key.is_dynamic())
     }
 
-    /// All places that set one of `names`, layer by layer; those before `first` do not count.
+    /// Every layer that sets one of `names`, by precedence, starting at the first entry for `first`.
     fn synonyms(&self, first: &str, names: &[&str], sensitive: bool) -> Vec<Synonym> {
         let layers = self.layers();
         let mut synonyms = Vec::new();
@@ -195,7 +188,7 @@ fn default_of(key: &'static ConfigKey) -> Vec<Synonym> {
     value.map(synonym).into_iter().collect()
 }
 
-/// A key whose own setting, if there is one, stands over these.
+/// Describes a key whose override, if any, takes precedence over `synonyms`.
 fn describe_over(
     key: &'static ConfigKey,
     own: ConfigSource,
@@ -228,7 +221,7 @@ fn described(
     }
 }
 
-/// Keys that stand for the same thing in different units, the strongest first.
+/// Synonyms in different units, by precedence.
 fn family(name: &str) -> &'static [&'static str] {
     match name {
         "log.retention.ms" | "log.retention.minutes" | "log.retention.hours" => {

@@ -1,44 +1,40 @@
-//! What can be wrong with a configuration, said with the key, the value and what to do.
+//! Configuration errors and warnings, each with the key, the value and a remedy.
 
 use thiserror::Error;
 
 use super::properties::shortened;
 
-/// A configuration that is refused.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum ConfigError {
     #[error("unknown configuration {:?}{}", shortened(.name), suggestion(.nearest.as_deref()))]
     UnknownKey {
-        /// The key as it was given.
         name: String,
-        /// The known key that is most like it.
+        /// The most similar known key.
         nearest: Option<String>,
     },
     /// The value has the wrong type or range. Kafka's form of the message.
     #[error("Invalid value {value} for configuration {name}: {why}")]
     InvalidValue {
         name: String,
-        /// The value; hidden where it is a password.
+        /// Hidden for a password.
         value: String,
-        /// What is wrong with it.
         why: String,
     },
-    /// The value asks for a part that is not there.
+    /// The value needs a feature that klamm does not support.
     #[error("{name}={value} is rejected: klamm does not support {part} yet; leave {name} at its default")]
     NotBuilt {
         name: String,
-        /// The value; hidden where it is a password.
+        /// Hidden for a password.
         value: String,
-        /// What it waits for.
+        /// The missing feature.
         part: String,
     },
-    /// Two settings that cannot both hold.
     #[error("{0}")]
     Conflict(String),
-    /// Several things at once, so that they can be put right at once.
+    /// Several errors, reported together so that they can be fixed together.
     #[error("{} settings are invalid:{}", .0.len(), lines(.0))]
     Several(Vec<ConfigError>),
-    /// The text of a properties file cannot be read.
+    /// A syntax error in a properties file.
     #[error("line {line}: {why}")]
     Syntax {
         /// Counted from 1.
@@ -48,7 +44,6 @@ pub enum ConfigError {
 }
 
 impl ConfigError {
-    /// The key that it is about, where it is about one.
     #[must_use]
     pub fn key(&self) -> Option<&str> {
         match self {
@@ -59,7 +54,7 @@ impl ConfigError {
         }
     }
 
-    /// The same of another key: one that stands for a single listener.
+    /// Replaces the key, for an error in a per-listener override.
     pub(super) fn of_key(mut self, key: &str) -> Self {
         if let Self::InvalidValue { name, .. } | Self::NotBuilt { name, .. } = &mut self {
             key.clone_into(name);
@@ -79,13 +74,13 @@ fn suggestion(nearest: Option<&str>) -> String {
     }
 }
 
-/// What is said once at the start, and does not stop it.
+/// Logged once at startup, and not fatal.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum Warning {
     /// Keys of a file that no version of klamm or Kafka 4.4 knows.
     #[error("unknown configurations are ignored: {}", .0.iter().map(|name| shortened(name)).collect::<Vec<_>>().join(", "))]
     UnknownKeys(Vec<String>),
-    /// Keys of listeners with TLS or SASL, where there is none.
+    /// TLS or SASL keys, although no listener uses that protocol.
     #[error("no listener uses {part}, so these settings have no effect: {}", .names.join(", "))]
     OfNoListener { part: &'static str, names: Vec<String> },
     /// Keys of a file whose values Kafka would read as other text.
@@ -95,11 +90,11 @@ pub enum Warning {
         .0.join(", ")
     )]
     Encoding(Vec<String>),
-    /// A key that is accepted and does nothing, now or ever.
+    /// A key that is accepted but has no effect.
     #[error("{name}={value} has no effect: {why}")]
     NoEffect {
         name: String,
-        /// Its value; hidden where it is a password.
+        /// Hidden for a password.
         value: String,
         why: String,
     },

@@ -1,4 +1,4 @@
-//! The settings of group coordinators, typed: those of the broker, and what a group may set for itself.
+//! The group coordinator's settings, and the overrides that a group may have.
 
 use std::collections::BTreeMap;
 
@@ -11,13 +11,13 @@ use super::share::ShareSettings;
 /// Which conversions between the classic and the consumer protocol are allowed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct MigrationPolicy {
-    /// A classic group may become a consumer group.
+    /// A classic group may be upgraded to a consumer group.
     pub upgrade: bool,
-    /// A consumer group may become a classic group.
+    /// A consumer group may be downgraded to a classic group.
     pub downgrade: bool,
 }
 
-/// What the broker's configuration says about groups. Times are milliseconds.
+/// Times are milliseconds.
 #[derive(Clone, PartialEq, Debug)]
 pub struct GroupSettings {
     /// `group.min.session.timeout.ms`
@@ -86,15 +86,14 @@ impl GroupSettings {
         })
     }
 
-    /// Whether a group may have these settings: within the broker's bounds, and a session longer than the beats
-    /// that keep it.
+    /// Validates a group's overrides: they must be within the broker's bounds, and the session timeout must exceed the
+    /// heartbeat interval.
     pub fn check_group(&self, overrides: &BTreeMap<String, String>) -> Result<(), ConfigError> {
         self.consumer_times.check(overrides)?;
         self.share.check_group(overrides)
     }
 
-    /// What holds for a consumer group with these settings of its own: within the broker's bounds, whatever
-    /// they were when the group was set up.
+    /// The effective timeouts of a consumer group with these overrides, clamped to the current bounds.
     #[must_use]
     pub fn consumer_group(&self, overrides: &BTreeMap<String, String>) -> MemberTimes {
         self.consumer_times.of(overrides)

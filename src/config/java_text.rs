@@ -1,7 +1,6 @@
-//! Text as Java reads it, and numbers as it prints them: what Apache Kafka has taken for a value, this reads as
-//! the same value.
+//! Parses and prints values as Java does, so that a value means the same in klamm and in Apache Kafka.
 
-/// The zeros of Unicode's decimal digits that fit into one UTF-16 unit; Java's integers may be written in each.
+/// The zero of each Unicode decimal digit range that fits one UTF-16 unit; Java parses integers in all of them.
 const ZEROS: [char; 37] = [
     '0', '\u{660}', '\u{6f0}', '\u{7c0}', '\u{966}', '\u{9e6}', '\u{a66}', '\u{ae6}', '\u{b66}', '\u{be6}',
     '\u{c66}', '\u{ce6}', '\u{d66}', '\u{de6}', '\u{e50}', '\u{ed0}', '\u{f20}', '\u{1040}', '\u{1090}',
@@ -10,12 +9,12 @@ const ZEROS: [char; 37] = [
     '\u{abf0}', '\u{ff10}',
 ];
 
-/// `String.trim`: control characters go as well as blanks, other kinds of white space stay.
+/// `String.trim`: strips spaces and control characters, but no other white space.
 pub(super) fn trim(text: &str) -> &str {
     text.trim_matches(|c| c <= ' ')
 }
 
-/// The items of a list: white space around its commas belongs to none of them.
+/// Splits at commas and trims the white space around them.
 pub(super) fn split_list(text: &str) -> Vec<String> {
     let is_space = |c| matches!(c, ' ' | '\t'..='\r');
     let items = text.split(',').map(|item| item.trim_matches(is_space).to_owned());
@@ -31,7 +30,7 @@ pub(super) fn integer(text: &str) -> Option<i64> {
     text.chars().map(|c| ascii(c).unwrap_or(c)).collect::<String>().parse().ok()
 }
 
-/// `Double.parseDouble`, but for its hexadecimal form.
+/// `Double.parseDouble`, except for its hexadecimal form.
 pub(super) fn double(text: &str) -> Option<f64> {
     let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
     match unsigned {

@@ -1,7 +1,7 @@
-//! What one row of the table of configuration keys says, and the check of a value against it.
+//! A row of the configuration table, and the parsing and validation of values against it.
 //!
-//! A value is text until its row has parsed it; nothing else in the program turns configuration text into
-//! numbers. Messages keep Kafka's form, `Invalid value X for configuration K: why`.
+//! A value is text until its row has parsed it; nothing else converts configuration text to numbers. Messages have
+//! Kafka's form, `Invalid value X for configuration K: why`.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -10,7 +10,7 @@ use super::connections::ALSO_PER_LISTENER;
 use super::error::ConfigError;
 use super::java_text;
 
-/// Whose configuration a key is.
+/// The resource type that a key configures.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Scope {
     /// A broker, or all brokers of a cluster.
@@ -24,43 +24,32 @@ pub enum Scope {
 /// Kafka's types of values.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Kind {
-    /// `true` or `false`.
     Boolean,
-    /// Text.
     String,
-    /// 32 bits.
     Int,
-    /// 16 bits.
     Short,
-    /// 64 bits.
     Long,
-    /// A floating-point number.
     Double,
     /// Values separated by commas.
     List,
-    /// The name of a Java class.
     Class,
     /// Text that is never shown.
     Password,
 }
 
-/// What a key is worth where nobody sets it.
+/// The default of a key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Fallback {
-    /// Not set.
     Null,
-    /// Kafka insists on a value.
+    /// Kafka requires a value.
     Required,
-    /// This text.
     Value(&'static str),
 }
 
-/// The values a key takes, beyond its type. Prints as Kafka's documentation does.
+/// The valid values of a key, beyond its type. Displays as in Kafka's documentation.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum Valid {
-    /// Every value of the type.
     Any,
-    /// Integers from here on.
     AtLeast(i64),
     /// Integers in this range, both ends included.
     Within(i64, i64),
@@ -72,83 +61,71 @@ pub enum Valid {
     OneOfIgnoringCase(&'static [&'static str]),
     /// gzip's levels, or -1 for its default.
     GzipLevel,
-    /// A list that is not empty.
     NonEmptyList,
-    /// Text that is not empty.
     NonEmpty,
     /// Text, possibly empty.
     NonNull,
     /// `partition:broker` pairs or `*`.
     ThrottledReplicas,
-    /// Where a share group starts.
+    /// A value of `share.auto.offset.reset`.
     OffsetReset,
 }
 
-/// Kafka's weight of a key in its documentation.
+/// The importance in Kafka's documentation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Importance {
-    /// First thing to look at.
     High,
-    /// Worth knowing.
     Medium,
-    /// Seldom touched.
     Low,
 }
 
-/// How a broker's key may change while the broker runs.
+/// Kafka's dynamic update mode.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Update {
-    /// Only at the start.
+    /// Requires a restart.
     ReadOnly,
-    /// For each broker by itself.
     PerBroker,
-    /// For each broker, or for all of the cluster.
+    /// Per broker, or as a default for the whole cluster.
     ClusterWide,
 }
 
-/// What setting the key does here.
+/// The effect of a key in klamm.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Effect {
-    /// It does what Kafka says it does.
+    /// As in Kafka.
     Acts,
-    /// Accepted; it begins to matter with a second node.
+    /// As in Kafka, but only in a cluster with more than one node.
     LoneNode,
-    /// Accepted, and never does anything here, for this reason.
+    /// Accepted, but never has an effect, for this reason.
     NoEffect(&'static str),
-    /// Accepted; it promises nothing by itself, and acts when this part is there.
+    /// Accepted, but has no effect until klamm supports this feature. It guarantees nothing on its own.
     Waits(&'static str),
-    /// It does what Kafka says it does for the default and this value; all others ask for this part, and are refused.
+    /// As in Kafka for the default and this value; any other needs this unsupported feature and is rejected.
     ActsFor(&'static str, &'static str),
-    /// It changes what is promised, and this part is not there: refused unless it is the default.
+    /// It changes a guarantee and needs this unsupported feature, so only the default is accepted.
     RefusedUntil(&'static str),
-    /// It does what Kafka says it does, for listeners with this part; a listener may have a value of its own.
+    /// As in Kafka for listeners with this protocol; a listener may override it.
     ActsOn(&'static str),
 }
 
 /// One row of the table: everything that is known about a key.
 #[derive(Clone, Copy, Debug)]
 pub struct ConfigKey {
-    /// Whose key it is.
     pub scope: Scope,
-    /// Kafka's name.
     pub name: &'static str,
-    /// The type of its values.
     pub kind: Kind,
     /// Kafka's default.
     pub default: Fallback,
-    /// The default here, where it differs from Kafka's.
+    /// klamm's default, if it differs from Kafka's.
     pub ours: Option<Fallback>,
-    /// The values it takes.
     pub valid: Valid,
-    /// How much it matters.
     pub importance: Importance,
-    /// How it may change; a topic's or group's keys always may.
+    /// Topic and group keys are always dynamic.
     pub update: Update,
-    /// The broker's key that stands behind a topic's key.
+    /// The broker key that supplies a topic key's default.
     pub synonym: Option<&'static str>,
     /// Kafka does not document it.
     pub internal: bool,
-    /// What it does here.
     pub effect: Effect,
     /// One sentence for the user.
     pub doc: &'static str,
@@ -157,26 +134,23 @@ pub struct ConfigKey {
 /// A value that its row has accepted.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Value {
-    /// Of [`Kind::Boolean`].
     Boolean(bool),
     /// Of the three integer kinds.
     Integer(i64),
-    /// Of [`Kind::Double`].
     Double(f64),
     /// Of [`Kind::String`], [`Kind::Class`] and [`Kind::Password`].
     Text(String),
-    /// Of [`Kind::List`].
     List(Vec<String>),
 }
 
 impl ConfigKey {
-    /// What the key is worth here where nobody sets it.
+    /// The default in klamm.
     #[must_use]
     pub fn fallback(&self) -> Fallback {
         self.ours.unwrap_or(self.default)
     }
 
-    /// Whether a running broker takes a new value. Kafka's brokers can also open and close listeners.
+    /// Whether a running broker applies a new value. Unlike Kafka, klamm cannot add or remove listeners dynamically.
     #[must_use]
     pub fn is_dynamic(&self) -> bool {
         self.update != Update::ReadOnly
@@ -184,19 +158,18 @@ impl ConfigKey {
             && !self.name.starts_with(STATIC_KEY_PREFIX)
     }
 
-    /// Whether a listener may have a value of its own, `listener.name.<listener>.<key>`.
+    /// Whether a listener may override it as `listener.name.<listener>.<key>`.
     #[must_use]
     pub fn is_of_listeners(&self) -> bool {
         matches!(self.effect, Effect::ActsOn(_)) || ALSO_PER_LISTENER.contains(&self.name)
     }
 
-    /// Whether its values are never shown.
     #[must_use]
     pub fn is_sensitive(&self) -> bool {
         self.kind == Kind::Password
     }
 
-    /// The sentence for the user, and what holds here beyond it.
+    /// The description, with a note on any difference from Kafka.
     #[must_use]
     pub fn documentation(&self) -> String {
         match self.effect {
@@ -218,10 +191,7 @@ impl ConfigKey {
         }
     }
 
-    /// Reads `text` as a value of this key: its type, then its range.
-    ///
-    /// # Errors
-    /// [`ConfigError::InvalidValue`]; a password is not repeated in it.
+    /// Parses `text` and checks its range. Errors never include a password.
     pub fn parse(&self, text: &str) -> Result<Value, ConfigError> {
         let invalid = |why: String| ConfigError::InvalidValue {
             name: self.name.to_owned(),
@@ -270,7 +240,7 @@ impl ConfigKey {
             (Valid::GzipLevel, Value::Integer(level)) if *level != -1 && !(1..=9).contains(level) => {
                 Err("Value must be between 1 and 9 or equal to -1".to_owned())
             }
-            // As in Kafka, what is no number lies in every range: it is larger and smaller than nothing.
+            // As in Kafka, NaN passes every range check.
             (Valid::Ratio(min, max), Value::Double(number)) if *number < min || *number > max => {
                 Err(format!("Value must be between {min} and {max}"))
             }
@@ -299,7 +269,6 @@ impl ConfigKey {
         }
     }
 
-    /// The row's own default as a value; `None` where there is none.
     #[must_use]
     pub fn default_value(&self) -> Option<Value> {
         match self.fallback() {
@@ -308,7 +277,7 @@ impl ConfigKey {
         }
     }
 
-    /// Whether `text` says the same as the default, here or in Kafka.
+    /// Whether `text` equals klamm's or Kafka's default.
     #[must_use]
     pub fn is_default(&self, text: &str) -> bool {
         let Ok(value) = self.parse(text) else { return false };
@@ -319,10 +288,7 @@ impl ConfigKey {
         same(self.fallback()) || same(self.default)
     }
 
-    /// Refuses a value that promises what is not built.
-    ///
-    /// # Errors
-    /// [`ConfigError::InvalidValue`] and [`ConfigError::NotBuilt`].
+    /// Rejects a value that is invalid or needs an unsupported feature.
     pub fn check_built(&self, text: &str) -> Result<(), ConfigError> {
         let value = self.parse(text)?;
         let part = match self.effect {
@@ -341,18 +307,18 @@ impl ConfigKey {
     }
 }
 
-/// Keys that are read at the start alone, although Kafka's brokers take them while they run.
+/// Read only at startup, although they are dynamic in Kafka.
 const STATIC_KEYS: &[&str] = &["listeners", "listener.security.protocol.map"];
-/// The same for all keys of logins: nobody names passwords or classes from afar.
+/// So are all SASL keys, so that passwords and classes cannot be set remotely.
 const STATIC_KEY_PREFIX: &str = "sasl.";
 
-/// Kafka drops an item that stands in a list twice.
+/// Kafka drops duplicate list items.
 fn distinct(items: Vec<String>) -> Vec<String> {
     let mut seen = BTreeSet::new();
     items.into_iter().filter(|item| seen.insert(item.clone())).collect()
 }
 
-/// A comma too many is taken, as Kafka takes it.
+/// A stray comma is accepted, as in Kafka.
 fn check_throttled(items: &[String]) -> Result<(), String> {
     let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     let is_pair = |item: &String| {
@@ -376,7 +342,7 @@ fn check_offset_reset(text: &str) -> Result<(), String> {
 }
 
 impl Kind {
-    /// The number DescribeConfigs gives the type.
+    /// The ConfigType id in DescribeConfigs.
     #[must_use]
     pub fn wire_type(self) -> i8 {
         match self {

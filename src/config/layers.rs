@@ -1,5 +1,5 @@
-//! The layers a value may come from: default < file < flag < the cluster's dynamic default < this broker's
-//! dynamic value. Text in, typed values out; the row of the key checks each.
+//! The layers of a broker's configuration, by increasing precedence: default, file, flag, dynamic cluster default,
+//! dynamic broker value. Each key's row parses and validates its text.
 
 use std::collections::BTreeMap;
 
@@ -10,23 +10,17 @@ use super::table;
 /// Where a value comes from. Kafka's names and numbers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ConfigSource {
-    /// Set for the topic.
     DynamicTopicConfig,
-    /// Set for this broker while it runs.
     DynamicBrokerConfig,
-    /// Set for all brokers while they run.
     DynamicDefaultBrokerConfig,
     /// From the file or a flag.
     StaticBrokerConfig,
     DefaultConfig,
-    /// Set for a subscription to client metrics.
     DynamicClientMetricsConfig,
-    /// Set for the group.
     DynamicGroupConfig,
 }
 
 impl ConfigSource {
-    /// The number DescribeConfigs carries.
     #[must_use]
     pub fn id(self) -> i8 {
         match self {
@@ -66,12 +60,12 @@ pub(super) struct BrokerLayers {
     pub cluster: BTreeMap<String, String>,
     /// Dynamic, for this broker.
     pub broker: BTreeMap<String, String>,
-    /// Dynamic settings that cannot be read, or do not go with the others, each with its layer: they do not count.
+    /// Dynamic settings that are invalid or conflict with others, with their layer. They have no effect.
     pub passed_over: Vec<(ConfigSource, ConfigError)>,
 }
 
 impl BrokerLayers {
-    /// The value in force and where it comes from; `None` where nobody sets the key.
+    /// The effective value and its source; `None` if no layer sets the key.
     pub(super) fn set(&self, name: &str) -> Option<(&str, ConfigSource)> {
         let layers = [
             (&self.broker, ConfigSource::DynamicBrokerConfig),
@@ -90,18 +84,18 @@ impl BrokerLayers {
         self.passed_over.iter().any(|(layer, error)| *layer == source && error.key() == Some(name))
     }
 
-    /// Whether a value that was to be in force is passed over, so that another one takes its place.
+    /// Whether a value of this key was ignored, so that a lower layer applies instead.
     pub(super) fn is_invalid(&self, name: &str) -> bool {
         self.passed_over.iter().any(|(_, error)| error.key() == Some(name))
     }
 
-    /// Of keys whose values do not go together, the one that was set on top of the others.
+    /// Among conflicting keys, the one set in the highest layer.
     pub(super) fn latest(&self, names: &[&'static str]) -> &'static str {
         let layer = |name: &&&'static str| self.set(name).map_or(i8::MAX, |(_, source)| source.id());
         names.iter().min_by_key(layer).copied().unwrap_or_default()
     }
 
-    /// The value in force, or the default; `None` where there is neither.
+    /// The effective value or the default; `None` if there is neither.
     pub(super) fn value(&self, name: &str) -> Result<Option<Value>, ConfigError> {
         let key = key(name)?;
         match (self.set(name), key.fallback()) {
@@ -121,19 +115,18 @@ impl BrokerLayers {
         Ok(self.value(name)?.map(|value| value.to_string()))
     }
 
-    /// The value of a key for one listener: its own, else what holds for all of them, else the default.
+    /// The listener's override, or else the broker-wide value, or else the default.
     pub(super) fn text_for_listener(&self, listener: &str, name: &str) -> Option<String> {
         self.listener_override(listener, name).or_else(|| self.text(name).ok().flatten())
     }
 
-    /// What is said of one listener alone.
     pub(super) fn listener_override(&self, listener: &str, name: &str) -> Option<String> {
         let own = of_listener(listener, name);
         self.set(&own)?;
         self.text(&own).ok().flatten()
     }
 
-    /// The key that decides for one listener, and its text as it may be shown.
+    /// The key that applies to a listener, and its value with passwords hidden.
     pub(super) fn key_and_text_for_listener(&self, listener: &str, name: &str) -> (String, String) {
         let own = of_listener(listener, name);
         let key = if self.set(&own).is_some() { own } else { name.to_owned() };
@@ -182,13 +175,13 @@ impl BrokerLayers {
         Ok(Some(self.integer(name)?).filter(|number| *number > 0).and_then(|number| T::try_from(number).ok()))
     }
 
-    /// An integer as an unsigned size; below zero counts as zero.
+    /// An integer as an unsigned size; negative values become zero.
     pub(super) fn size<T: TryFrom<i64> + Default>(&self, name: &str) -> Result<T, ConfigError> {
         Ok(T::try_from(self.integer(name)?.max(0)).unwrap_or_default())
     }
 }
 
-/// The key of a listener's own value.
+/// The key of a listener's override.
 fn of_listener(listener: &str, name: &str) -> String {
     format!("listener.name.{}.{name}", listener.to_ascii_lowercase())
 }
@@ -200,13 +193,13 @@ pub(super) fn listener_key(name: &str) -> Option<&'static ConfigKey> {
     table::find(Scope::Broker, rest).or_else(with_mechanism)
 }
 
-/// The row of a broker's key, or of one for a single listener.
+/// The row of a broker key or of a per-listener override.
 #[must_use]
 pub fn broker_key(name: &str) -> Option<&'static ConfigKey> {
     table::find(Scope::Broker, name).or_else(|| listener_key(name))
 }
 
-/// The same, which has to be there.
+/// As [`broker_key`], with an error for an unknown key.
 pub(super) fn key(name: &str) -> Result<&'static ConfigKey, ConfigError> {
     broker_key(name).ok_or_else(|| ConfigError::UnknownKey { name: name.to_owned(), nearest: None })
 }

@@ -1,8 +1,8 @@
-//! Configuration: Kafka's names, defaults, units and layers. Text in, typed values and messages out; no
-//! file is opened here.
+//! Configuration with Kafka's names, defaults, units and precedence. Text in, typed values and errors out; no file is
+//! opened here.
 //!
-//! [`table::KEYS`] has a row for every key; [`BrokerConfig`] and [`TopicConfig`] are the typed views that
-//! the rest of the program reads. Adding a key is adding a row, and a field where it acts.
+//! [`table::KEYS`] has a row for every key; [`BrokerConfig`] and [`TopicConfig`] are the typed views that the rest of
+//! the program reads. To add a key, add a row, and a field if it has an effect.
 
 mod adopted;
 mod authorizer;

@@ -1,7 +1,7 @@
-//! Listeners: `NAME://host:port` lists, the map from names to security protocols, and what clients are told.
+//! Listeners: `NAME://host:port` lists, the security protocol map, and advertised listeners.
 //!
-//! IPv6 addresses stand in brackets, an empty host is every address of the machine, port 0 takes a free
-//! one, and `NAME://unix:PATH` (or `unix:PATH` alone) is a Unix socket. Names are upper case, as in Kafka.
+//! IPv6 addresses are in brackets, an empty host binds all interfaces, port 0 selects a free port, and
+//! `NAME://unix:PATH` (or just `unix:PATH`) is a Unix socket. Names are upper case, as in Kafka.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,7 +10,6 @@ use std::path::PathBuf;
 use super::broker::default_text;
 use super::error::ConfigError;
 
-/// What is spoken on a listener.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum SecurityProtocol {
     /// Neither encrypted nor authenticated.
@@ -20,11 +19,11 @@ pub enum SecurityProtocol {
     SaslSsl,
 }
 
-/// Where a listener listens, or where clients find it.
+/// A bind address or an advertised address.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ListenAddress {
-    /// A TCP port. An empty host is every address where one listens, and this machine's name where it is
-    /// told to clients; port 0 is "any" and "the one that was taken".
+    /// In a bind address, an empty host means all interfaces and port 0 any free port. In an advertised address they
+    /// mean this machine's host name and the bound port.
     Tcp {
         /// Name or address, IPv6 without brackets.
         host: String,
@@ -33,28 +32,23 @@ pub enum ListenAddress {
     Unix(PathBuf),
 }
 
-/// One address the broker listens on.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Listener {
     /// The listener's name, upper case.
     pub name: String,
-    /// What is spoken on it.
     pub protocol: SecurityProtocol,
     pub address: ListenAddress,
-    /// It serves the quorum of controllers, not clients.
+    /// A controller listener, which does not serve clients.
     pub controller: bool,
 }
 
-/// What clients are told about one listener.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct AdvertisedListener {
     /// The listener's name, upper case.
     pub name: String,
-    /// What is spoken on it.
     pub protocol: SecurityProtocol,
-    /// Where clients find it.
     pub address: ListenAddress,
-    /// It serves the quorum of controllers, not clients.
+    /// A controller listener, which does not serve clients.
     pub controller: bool,
 }
 
@@ -81,19 +75,16 @@ impl SecurityProtocol {
         }
     }
 
-    /// Whether it is spoken over TLS.
     #[must_use]
     pub fn has_tls(self) -> bool {
         matches!(self, Self::Ssl | Self::SaslSsl)
     }
 
-    /// Whether clients log in by SASL.
     #[must_use]
     pub fn has_sasl(self) -> bool {
         matches!(self, Self::SaslPlaintext | Self::SaslSsl)
     }
 
-    /// The protocol that has these parts.
     #[must_use]
     pub fn with(tls: bool, sasl: bool) -> Self {
         match (tls, sasl) {
@@ -104,7 +95,7 @@ impl SecurityProtocol {
         }
     }
 
-    /// The protocol that Kafka calls so, in any case.
+    /// Case-insensitive.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
         [Self::Plaintext, Self::Ssl, Self::SaslPlaintext, Self::SaslSsl]
@@ -130,7 +121,7 @@ impl ListenAddress {
         if host.chars().all(legal) { Ok(Self::Tcp { host: host.to_owned(), port }) } else { Err(expected()) }
     }
 
-    /// Whether only this machine reaches it.
+    /// Whether it is reachable only from this machine.
     #[must_use]
     pub fn is_local(&self) -> bool {
         match self {
@@ -142,7 +133,7 @@ impl ListenAddress {
         }
     }
 
-    /// Whether it stands for every address of the machine.
+    /// Whether it binds all interfaces.
     #[must_use]
     pub fn is_wildcard(&self) -> bool {
         matches!(self, Self::Tcp { host, .. } if matches!(host.as_str(), "" | "0.0.0.0" | "::" | "0:0:0:0:0:0:0:0"))
@@ -196,31 +187,29 @@ pub(super) fn parse_endpoints(key: &str, text: &str) -> Result<Vec<(String, List
     Ok(endpoints)
 }
 
-/// The listeners of a node, and those that it calls.
 #[derive(Debug)]
 pub(super) struct Resolved {
     pub listeners: Vec<Listener>,
     pub advertised: Vec<AdvertisedListener>,
-    /// The listener by which controllers are called, its own or that of others.
+    /// The listener used to connect to controllers.
     pub controller: Option<(String, SecurityProtocol)>,
 }
 
-/// What the listener keys of a broker say together.
+/// The listener settings, which are validated together.
 pub(super) struct ListenerSettings<'a> {
     pub listeners: &'a str,
     pub advertised: Option<&'a str>,
     pub protocol_map: &'a str,
-    /// The map was set by somebody, not Kafka's default.
+    /// The map was configured rather than defaulted.
     pub protocol_map_is_set: bool,
     pub controller_names: &'a [String],
-    /// Only a controller listens by these names; a broker calls by them.
+    /// Only a controller listens on the controller listeners; a broker connects to them.
     pub is_controller: bool,
     /// Only a broker serves clients.
     pub is_broker: bool,
 }
 
 impl ListenerSettings<'_> {
-    /// Checks all of them against each other.
     pub(super) fn resolve(&self) -> Result<Resolved, ConfigError> {
         let endpoints = parse_endpoints("listeners", self.listeners)?;
         self.check_distinct(&endpoints)?;
@@ -254,8 +243,7 @@ impl ListenerSettings<'_> {
         Ok(Resolved { listeners, advertised, controller })
     }
 
-    /// As in Kafka, a controller listener without a protocol of its own speaks PLAINTEXT as long as
-    /// nobody has set the map.
+    /// As in Kafka, a controller listener defaults to PLAINTEXT unless the map is configured.
     fn protocols(&self, controllers: &[String]) -> Result<BTreeMap<String, SecurityProtocol>, ConfigError> {
         let mut map = parse_protocol_map(self.protocol_map)?;
         if !self.protocol_map_is_set {
@@ -278,7 +266,7 @@ impl ListenerSettings<'_> {
         })
     }
 
-    /// Names are used once, ports too, but for one port on an IPv4 and an IPv6 address.
+    /// Names and ports must be unique, except for one port on an IPv4 and an IPv6 address.
     fn check_distinct(&self, endpoints: &[(String, ListenAddress)]) -> Result<(), ConfigError> {
         let is_v6 = |address: &ListenAddress| matches!(address, ListenAddress::Tcp { host, .. } if host.contains(':'));
         for (index, (name, address)) in endpoints.iter().enumerate() {
@@ -305,7 +293,7 @@ impl ListenerSettings<'_> {
         Ok(())
     }
 
-    /// Two hosts of one family share a port only where neither is every address.
+    /// Two hosts of one address family may share a port only if neither is a wildcard.
     fn same_host(&self, left: &ListenAddress, right: &ListenAddress) -> bool {
         left.is_wildcard() || right.is_wildcard() || left == right
     }
@@ -359,7 +347,7 @@ impl ListenerSettings<'_> {
             }
             advertised.push(to_advertise(listener, address));
         }
-        // A controller listener, or one on a Unix socket, that is not named is told as it is.
+        // Controller listeners and Unix sockets are advertised as bound, unless they are listed.
         for listener in listeners {
             let local = listener.controller || matches!(listener.address, ListenAddress::Unix(_));
             if local && advertised.iter().all(|known| known.name != listener.name) {
@@ -373,7 +361,7 @@ impl ListenerSettings<'_> {
     }
 }
 
-/// "Every address" is told to clients as this machine's name.
+/// A wildcard address is advertised as this machine's host name.
 fn advertised_address(address: &ListenAddress) -> ListenAddress {
     match address {
         ListenAddress::Tcp { port, .. } if address.is_wildcard() => {
@@ -383,10 +371,10 @@ fn advertised_address(address: &ListenAddress) -> ListenAddress {
     }
 }
 
-/// The listener keys that `--listen` and `--advertise` stand for.
+/// Translates `--listen` and `--advertise` into listener keys.
 ///
-/// `--listen` replaces the listeners for clients and keeps the controller's; `--advertise` tells the
-/// address of the first, second, … TCP listener. Those for clients speak `protocol`, and the controller's its TLS alone.
+/// `--listen` replaces the client listeners and retains the controller's. `--advertise` sets the advertised address of
+/// each TCP listener in order. Client listeners use `protocol`; the controller listener uses only its TLS part.
 pub(super) fn from_flags(
     (listen, protocol): (&[String], SecurityProtocol),
     advertise: &[String],
@@ -397,7 +385,7 @@ pub(super) fn from_flags(
     let mut map = current("listener.security.protocol.map");
     let mut settings = Vec::new();
     let of_controllers = SecurityProtocol::with(protocol.has_tls(), false).name();
-    // A socket of this machine needs no TLS.
+    // A Unix socket needs no TLS.
     let of_sockets = SecurityProtocol::with(false, protocol.has_sasl()).name();
     if !listen.is_empty() {
         let controllers = current("controller.listener.names").to_ascii_uppercase();

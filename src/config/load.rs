@@ -1,4 +1,4 @@
-//! What a broker is started with, merged and checked: a file, flags, and what they ask for that is not built.
+//! Merges and validates a broker's startup configuration from the properties file and the flags.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -14,10 +14,10 @@ use super::quorum;
 use super::table;
 use super::units::without_unit;
 
-/// Where a broker listens that nobody tells anything.
+/// The bind address if none is configured.
 const DEFAULT_ADDRESS: &str = "127.0.0.1:9092";
 
-/// What a broker is started with, the weakest first.
+/// The startup configuration, by increasing precedence.
 #[derive(Clone, Default, Debug)]
 pub struct Layers {
     /// The pairs of `server.properties`, as [`super::properties::parse`] gives them.
@@ -28,7 +28,7 @@ pub struct Layers {
     pub listen: Vec<String>,
     /// `--advertise`.
     pub advertise: Vec<String>,
-    /// `-d`; they replace `log.dirs`, and the first holds the metadata unless `flags` name `metadata.log.dir`.
+    /// `-d`; they replace `log.dirs`, and the first stores the metadata log unless `flags` set `metadata.log.dir`.
     pub dirs: Vec<PathBuf>,
     /// `--node`.
     pub node: Option<i32>,
@@ -36,17 +36,14 @@ pub struct Layers {
     pub quorum: Option<String>,
     /// `--cluster-id`
     pub cluster_id: Option<String>,
-    /// `--tls`: the listeners speak TLS, with these certificates where no others are named.
+    /// `--tls`: the listeners use TLS, with these certificates unless others are configured.
     pub tls: Option<OwnCertificates>,
-    /// `--user`: the listeners ask for a login, and these users may do everything.
+    /// `--user`: the listeners require SASL authentication, and these users are super users.
     pub users: Vec<String>,
 }
 
 impl BrokerConfig {
-    /// Merges and checks what the broker is started with.
-    ///
-    /// # Errors
-    /// What is wrong, as far as it can be told at once; the broker must not start.
+    /// Reports as many errors as possible at once; after any of them the broker must not start.
     pub fn load(layers: Layers) -> Result<(Self, Vec<Warning>), ConfigError> {
         let has_file = !layers.file.is_empty();
         let Merged { mut fixed, unknown, mut rejected } = merge(&layers);
@@ -75,7 +72,7 @@ impl BrokerConfig {
             Ok(config) if rejected.is_empty() => config,
             Ok(_) => return Err(all_of(rejected)),
             Err(error) => {
-                // With a key taken out, others may not go together that did; what is not built is so anyway.
+                // Removing a rejected key may cause spurious conflicts; an unsupported feature is an error regardless.
                 if rejected.is_empty() || matches!(error, ConfigError::NotBuilt { .. }) {
                     rejected.push(error);
                 }
@@ -86,12 +83,12 @@ impl BrokerConfig {
             if !has_metadata_dir {
                 config.metadata_log_dir.clone_from(&layers.dirs[0]);
             }
-            // As in a list: one that is named twice counts once.
+            // As in a list value, duplicates are dropped.
             let mut seen = BTreeSet::new();
             config.log_dirs = layers.dirs.into_iter().filter(|dir| seen.insert(dir.clone())).collect();
         }
         config.cluster_id = layers.cluster_id;
-        // They have an effect after all.
+        // Drop the warnings about TLS and SASL keys if a listener does use that protocol.
         warnings.retain(|warning| {
             let has_part = |part: &str| match part {
                 table::TLS => !config.tls.is_empty(),
@@ -125,12 +122,12 @@ fn merge(layers: &Layers) -> Merged {
         }
     }
     if !layers.listen.is_empty() {
-        // They take the place of the listener that the file names.
+        // The flag replaces the listener that these keys refer to.
         fixed.remove("inter.broker.listener.name");
         fixed.remove("security.inter.broker.protocol");
     }
     if !layers.dirs.is_empty() {
-        // The file's belongs to the file's log.dirs.
+        // The file's metadata directory belongs with the file's log.dirs.
         fixed.remove("metadata.log.dir");
     }
     for (name, value) in &layers.flags {
@@ -154,7 +151,7 @@ fn all_of(mut rejected: Vec<ConfigError>) -> ConfigError {
     if rejected.len() == 1 { rejected.remove(0) } else { ConfigError::Several(rejected) }
 }
 
-/// The keys that `--quorum`, `--listen` and `--advertise` stand for.
+/// Adds the keys that `--quorum`, `--listen` and `--advertise` translate to.
 fn add_flags(
     fixed: &mut BTreeMap<String, String>,
     quorum: Option<&str>,
@@ -167,7 +164,7 @@ fn add_flags(
         fixed.extend(quorum::from_flag(quorum, node_id, &listeners)?);
     }
     fixed.extend(from_flags((listen, protocol), advertise, fixed)?);
-    // Empty, it only takes the place of what a file advertises.
+    // An empty value only served to override the file's.
     fixed.retain(|name, value| name != "advertised.listeners" || !value.is_empty());
     if let Some(node) = fixed.get("node.id").cloned() {
         fixed.entry("broker.id".to_owned()).or_insert(node);
@@ -180,18 +177,17 @@ fn unknown_key(name: &str) -> ConfigError {
     ConfigError::UnknownKey { name: name.to_owned(), nearest }
 }
 
-/// Whether `name` is a broker's key, or one for a single listener.
+/// Whether `name` is a broker key or a per-listener override.
 fn is_known(name: &str) -> bool {
     table::find(Scope::Broker, name).is_some() || listener_key(name).is_some()
 }
 
-/// A key of a file that is almost a known one is a mistake; any other may belong to a plug-in or a newer
-/// Kafka.
+/// A key in a file that nearly matches a known key is a typo; any other may belong to a plugin or a newer Kafka.
 fn is_nearly_known(name: &str) -> bool {
     nearest(name, table::keys(Scope::Broker).map(|key| key.name)).is_some_and(|(_, edits)| edits <= 2)
 }
 
-/// Takes out what cannot be read or is not built, and says what does nothing.
+/// Removes invalid and unsupported settings, and warns about those without effect.
 fn check_built(
     fixed: &mut BTreeMap<String, String>,
     warnings: &mut Vec<Warning>,
@@ -215,12 +211,11 @@ fn check_built(
             false
         }
     });
-    // Whether a listener has the part is known later.
+    // Whether a listener uses the protocol is known only later.
     let idle = of_no_listener.into_iter().map(|(part, names)| Warning::OfNoListener { part, names });
     warnings.extend(idle);
 }
 
-/// What a setting of the start does.
 enum SettingEffect {
     Acts,
     HasNoEffect(String),

@@ -1,14 +1,13 @@
-//! Where a node serves its metrics: a key that Kafka does not have.
+//! The metrics listener, a key that Kafka does not have.
 
 use super::broker::BrokerConfig;
 use super::error::ConfigError;
 use super::layers::BrokerLayers;
 use super::listeners::ListenAddress;
 
-/// `HOST:PORT`; empty is nowhere.
+/// `HOST:PORT`; empty disables it.
 pub const METRICS_LISTENER: &str = "klamm.metrics.listener";
 
-/// Where metrics are served; `None` is nowhere.
 pub(super) fn metrics_listener(layers: &BrokerLayers) -> Result<Option<ListenAddress>, ConfigError> {
     let Some(text) = layers.text(METRICS_LISTENER)?.filter(|text| !text.is_empty()) else { return Ok(None) };
     let why = match ListenAddress::parse(&text) {
@@ -20,7 +19,7 @@ pub(super) fn metrics_listener(layers: &BrokerLayers) -> Result<Option<ListenAdd
 }
 
 impl BrokerConfig {
-    /// The same node, which has found a port for its metrics: others learn it by DescribeConfigs.
+    /// Records the bound address, which clients discover through DescribeConfigs.
     #[must_use]
     pub fn with_metrics_listener(mut self, bound: ListenAddress) -> Self {
         self.layers_mut().fixed.insert(METRICS_LISTENER.to_owned(), bound.to_string());

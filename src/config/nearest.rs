@@ -1,7 +1,6 @@
-//! The known name that is most like a wrong one.
+//! Suggests the known name that is closest to a mistyped one.
 
-/// How many single-character insertions, deletions, replacements and swaps of neighbours lead from one
-/// name to the other.
+/// The number of single-character insertions, deletions, substitutions and adjacent transpositions between two names.
 #[must_use]
 pub fn edit_distance(left: &str, right: &str) -> usize {
     let (left, right): (Vec<char>, Vec<char>) = (left.chars().collect(), right.chars().collect());
@@ -31,7 +30,7 @@ pub fn nearest<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> Option<(
     known.map(|candidate| (candidate, edit_distance(name, candidate))).min_by_key(|(_, edits)| *edits)
 }
 
-/// [`nearest`], but only where it is near enough to be what was meant.
+/// As [`nearest`], but only if it is close enough to be a likely typo.
 pub fn suggest<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     nearest(name, known).filter(|(_, edits)| *edits <= (name.len() / 3).max(2)).map(|(known, _)| known)
 }

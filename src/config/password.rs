@@ -2,17 +2,15 @@
 
 use std::fmt;
 
-/// A text that no debug output has.
+/// A string that is hidden in debug output.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct Password(String);
 
 impl Password {
-    /// Hides a text.
     pub fn new(text: impl Into<String>) -> Self {
         Self(text.into())
     }
 
-    /// The text, for whoever has to compute with it.
     #[must_use]
     pub fn reveal(&self) -> &str {
         &self.0

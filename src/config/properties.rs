@@ -1,8 +1,8 @@
-//! Java's properties syntax, as `server.properties` and `meta.properties` are written in.
+//! Java's properties syntax, used by `server.properties` and `meta.properties`.
 //!
-//! `#` and `!` begin a comment; a key ends at `=`, `:` or white space; a backslash at the end of a line
-//! continues it, before another character it takes its meaning away, and `\uXXXX`, `\t`, `\n`, `\r`, `\f`
-//! are characters. Lines end with `\n`, `\r` or both.
+//! `#` and `!` start a comment. A key ends at `=`, `:` or white space. A backslash at the end of a line continues it,
+//! and otherwise escapes the next character; `\uXXXX`, `\t`, `\n`, `\r` and `\f` are supported. Lines end with `\n`,
+//! `\r` or both.
 
 use std::borrow::Cow;
 use std::iter::Peekable;
@@ -10,11 +10,11 @@ use std::str::Chars;
 
 use super::error::{ConfigError, Warning};
 
-/// Keys and values in the order they stand in; a key may come twice, and then the last one counts.
+/// Keys and values in file order. If a key repeats, the last value applies.
 pub type Pairs = Vec<(String, String)>;
 
-/// Reads a file that says nothing of its encoding. Java takes its bytes for ISO 8859-1, people mostly mean UTF-8: where
-/// the two differ in a setting, there is a warning.
+/// Parses a file of unknown encoding. Java assumes ISO 8859-1, but most files are UTF-8; a setting that differs between
+/// the two gets a warning.
 pub fn parse_bytes(bytes: &[u8]) -> Result<(Pairs, Option<Warning>), ConfigError> {
     let as_java = parse(&bytes.iter().copied().map(char::from).collect::<String>())?;
     let Ok(text) = std::str::from_utf8(bytes) else { return Ok((as_java, None)) };
@@ -24,7 +24,6 @@ pub fn parse_bytes(bytes: &[u8]) -> Result<(Pairs, Option<Warning>), ConfigError
     Ok((pairs, (!names.is_empty()).then_some(Warning::Encoding(names))))
 }
 
-/// Reads all pairs.
 pub fn parse(text: &str) -> Result<Pairs, ConfigError> {
     let mut pairs = Vec::new();
     let mut lines = LogicalLines { rest: text.strip_prefix('\u{feff}').unwrap_or(text), number: 0 };
@@ -35,7 +34,7 @@ pub fn parse(text: &str) -> Result<Pairs, ConfigError> {
     Ok(pairs)
 }
 
-/// A value as it is written, in ASCII: Java does not take a file's text for UTF-8.
+/// Escapes a value as ASCII, because Java does not read the file as UTF-8.
 #[must_use]
 pub fn escape(value: &str) -> String {
     let mut written = String::with_capacity(value.len());
@@ -53,7 +52,7 @@ pub fn escape(value: &str) -> String {
     written
 }
 
-/// A name or a value as a message repeats it: a file that is given by mistake may be one line of megabytes.
+/// Truncates a name or value for a message: a file passed by accident may be one line of megabytes.
 #[must_use]
 pub fn shortened(text: &str) -> Cow<'_, str> {
     const CHARACTERS_MAX: usize = 120;
@@ -89,7 +88,7 @@ impl LogicalLines<'_> {
             }
             let mut logical = line.to_owned();
             let number = self.number;
-            // Only the last physical line is looked at: the backslashes before it are pairs.
+            // Only the last physical line matters: the backslashes before it are paired.
             let mut last_from = 0;
             while ends_with_continuation(&logical[last_from..]) {
                 logical.pop();
@@ -105,7 +104,7 @@ fn is_blank(c: char) -> bool {
     matches!(c, ' ' | '\t' | '\u{c}')
 }
 
-/// An even number of backslashes at the end are backslashes; an odd one is left over.
+/// An odd number of trailing backslashes continues the line.
 fn ends_with_continuation(line: &str) -> bool {
     line.bytes().rev().take_while(|&b| b == b'\\').count() % 2 == 1
 }

@@ -1,4 +1,4 @@
-//! What the broker's keys say about the quorum of controllers: who votes, where the others are, how patient it is.
+//! The controller quorum's settings: voters, bootstrap servers and timeouts.
 
 use super::error::ConfigError;
 use super::layers::BrokerLayers;
@@ -12,14 +12,14 @@ pub struct ControllerAddress {
     pub port: u16,
 }
 
-/// The quorum of a node that is not alone. Times are milliseconds.
+/// The quorum settings of a node that is not standalone. Times are milliseconds.
 #[derive(Clone, PartialEq, Debug)]
 pub struct QuorumConfig {
     /// `process.roles` has `controller`: this node may vote, and has a listener for it.
     pub is_controller: bool,
-    /// `process.roles` has `broker`: it keeps partitions and serves clients.
+    /// `process.roles` has `broker`: it stores partitions and serves clients.
     pub is_broker: bool,
-    /// `controller.quorum.voters`; empty where the voters stand in the log.
+    /// `controller.quorum.voters`; empty for a dynamic quorum, whose voters are in the log.
     pub voters: Vec<(i32, ControllerAddress)>,
     /// `controller.quorum.bootstrap.servers`
     pub bootstrap: Vec<ControllerAddress>,
@@ -42,7 +42,7 @@ pub struct QuorumConfig {
 }
 
 impl QuorumConfig {
-    /// `None` for a node that is alone: no voters are given, or only itself.
+    /// `None` for a standalone node: no voters are configured, or only itself.
     pub(super) fn resolve(
         layers: &BrokerLayers,
         node_id: Option<i32>,
@@ -142,7 +142,7 @@ fn parse_address(text: &str) -> Option<ControllerAddress> {
     (!host.is_empty()).then(|| ControllerAddress { host: host.to_owned(), port })
 }
 
-/// The keys that `--quorum ID@HOST:PORT,…` stands for: the node's own entry is its controller listener.
+/// Translates `--quorum ID@HOST:PORT,…` into keys. The node's own entry becomes its controller listener.
 pub(super) fn from_flag(
     quorum: &str,
     node_id: Option<i32>,

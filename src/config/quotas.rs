@@ -1,11 +1,10 @@
-//! What the broker's keys say about quotas: over which time each rate is measured.
+//! The sampling windows of quotas.
 
 use klamm_types::RateWindow;
 
 use super::error::ConfigError;
 use super::layers::BrokerLayers;
 
-/// The windows of all quotas.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct QuotaWindows {
     /// `quota.window.num` and `quota.window.size.seconds`

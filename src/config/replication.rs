@@ -1,9 +1,8 @@
-//! What the broker's keys say about replication: how followers fetch, and how long they may lag.
+//! The replication settings: how followers fetch, and how long they may lag.
 
 use super::error::ConfigError;
 use super::layers::BrokerLayers;
 
-/// The broker's settings of replication.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ReplicationConfig {
     /// `replica.lag.time.max.ms`
@@ -24,7 +23,7 @@ pub struct ReplicationConfig {
     pub socket_timeout_ms: i64,
     /// `replica.selector.class`
     pub selector_class: Option<String>,
-    /// The listener by which brokers come to each other; `None` is any that speaks plain text.
+    /// `None` means any PLAINTEXT listener.
     pub inter_broker_listener: Option<String>,
     /// `leader.replication.throttled.rate`
     pub leader_throttled_rate: i64,

@@ -1,5 +1,5 @@
-//! What Kafka's `sasl.*` keys say of a listener: the mechanisms that clients may log in by, and what each goes by. A key
-//! holds for one mechanism (`listener.name.x.plain.sasl.jaas.config`), for a listener, or for all.
+//! The `sasl.*` settings of a listener: its mechanisms and their configuration. A key may be set for one mechanism
+//! (`listener.name.x.plain.sasl.jaas.config`), for a listener, or for the broker.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,12 +12,9 @@ use super::layers::{BrokerLayers, key};
 use super::listeners::Resolved;
 use super::password::Password;
 
-/// The key that says how brokers log in to each other.
 pub const INTER_BROKER_MECHANISM: &str = "sasl.mechanism.inter.broker.protocol";
-/// The key that says how nodes log in to controllers.
 pub const CONTROLLER_MECHANISM: &str = "sasl.mechanism.controller.protocol";
 
-/// The login at one listener.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ListenerSasl {
     /// `sasl.enabled.mechanisms`
@@ -27,19 +24,18 @@ pub struct ListenerSasl {
 /// One mechanism at one listener.
 #[derive(Clone, PartialEq, Debug)]
 pub struct SaslMechanism {
-    /// As the configuration names it.
     pub name: String,
     /// `sasl.jaas.config`
     pub jaas: Option<Password>,
     /// `sasl.server.callback.handler.class`
     pub callback_handler: Option<String>,
-    /// `connections.max.reauth.ms`; `None` is never.
+    /// `connections.max.reauth.ms`; `None` disables reauthentication.
     pub reauthentication_ms: Option<u64>,
     /// `sasl.oauthbearer.*`
     pub oauthbearer: OAuthBearerConfig,
 }
 
-/// How often an identity provider is asked for its keys.
+/// How often the identity provider's keys are fetched.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct KeyRefresh {
     /// `sasl.oauthbearer.jwks.endpoint.refresh.ms`
@@ -50,7 +46,7 @@ pub struct KeyRefresh {
     pub retry_max: Duration,
 }
 
-/// Whose tokens are good.
+/// The token validation settings.
 #[derive(Clone, PartialEq, Debug)]
 pub struct OAuthBearerConfig {
     /// `sasl.oauthbearer.jwks.endpoint.url`
@@ -72,7 +68,7 @@ pub struct OAuthBearerConfig {
     pub clock_skew_ms: i64,
 }
 
-/// How a node logs in to `brokers` and to `controller`, which are listeners with their protocols.
+/// The mechanisms with which this node authenticates to the inter-broker and controller listeners, by listener name.
 pub(super) fn client_mechanisms(
     layers: &BrokerLayers,
     resolved: &Resolved,
@@ -107,7 +103,6 @@ impl ListenerSasl {
 }
 
 impl SaslMechanism {
-    /// What holds for `mechanism` at a listener.
     pub(super) fn resolve(
         layers: &BrokerLayers,
         listener: &str,

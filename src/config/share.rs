@@ -1,4 +1,4 @@
-//! The settings of share groups, typed: those of the broker, and what a group may set for itself.
+//! The settings of share groups, and the overrides that a group may have.
 
 use std::collections::BTreeMap;
 
@@ -9,14 +9,13 @@ use super::error::ConfigError;
 use super::key::Value;
 use super::layers::BrokerLayers;
 
-/// The key by which a topic has share groups hold records back until their time.
+/// The topic key that enables delayed delivery to share groups.
 pub const DELAY_ENABLE: &str = "klamm.delivery.delay.enable";
-/// The key by which a topic takes dead letters.
+/// The topic key that allows its use as a dead-letter topic.
 pub const DEAD_LETTERS_ENABLE: &str = "errors.deadletterqueue.group.enable";
-/// The key by which a share group names the topic for its dead letters.
+/// The group key that names the dead-letter topic.
 pub const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 
-/// What the broker's configuration says about share groups.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ShareSettings {
     /// `group.share.max.size`
@@ -47,16 +46,14 @@ pub struct ShareCoordinatorSettings {
     pub prune_interval_ms: i64,
     pub write_timeout_ms: i64,
     pub topic_partitions: i32,
-    /// Where it is set.
     pub topic_replication_factor: Option<i16>,
-    /// Where it is set.
     pub topic_min_isr: Option<i32>,
     pub topic_segment_bytes: i32,
     /// `state.topic.compression.codec`, Kafka's number.
     pub topic_codec: i8,
 }
 
-/// How one share group's records are handed out.
+/// The effective delivery settings of one share group.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct DeliverySettings {
     /// `share.delivery.count.limit`
@@ -82,7 +79,7 @@ pub struct DeliverySettings {
 pub enum ShareOffsetReset {
     Earliest,
     Latest,
-    /// At the first record that is at most so many milliseconds old.
+    /// At the first record that is at most this many milliseconds old.
     ByDuration(i64),
 }
 
@@ -136,13 +133,11 @@ impl ShareSettings {
         }
     }
 
-    /// What the members of a share group with these settings of its own keep to.
     #[must_use]
     pub fn member_times(&self, overrides: &BTreeMap<String, String>) -> MemberTimes {
         self.times.of(overrides)
     }
 
-    /// How the records of a share group with these settings of its own are handed out.
     #[must_use]
     pub fn delivery(&self, overrides: &BTreeMap<String, String>) -> DeliverySettings {
         let text = |key| override_value(overrides, key).map(|value| value.to_string());

@@ -1,9 +1,9 @@
-//! The one table of configuration keys: a row for every key of Apache Kafka 4.4.0's brokers, topics, groups
-//! and client-metrics subscriptions. Parsing, ranges, DescribeConfigs, the manual and what a key does here
-//! all come from its row. Sorted by scope, then by name.
+//! The table of configuration keys: a row for every broker, topic, group and client metrics key of Apache Kafka 4.4.0.
+//! Parsing, validation, DescribeConfigs, the manual page and each key's effect in klamm all come from its row. Sorted
+//! by scope, then by name.
 //!
-//! A test compares name, type, default, range, importance and update mode with Kafka's own facts
-//! (`testdata/configs-4.4.tsv`); the sentence and the effect are ours.
+//! A test compares name, type, default, range, importance and update mode with Kafka's (`testdata/configs-4.4.tsv`).
+//! The descriptions and effects are klamm's own.
 
 use super::authorizer::STANDARD_AUTHORIZER;
 use super::key::ConfigKey;
@@ -18,12 +18,10 @@ use super::key::Valid::{
     Ratio, ThrottledReplicas, Within,
 };
 
-/// The part of listeners that speak it.
 pub(super) const TLS: &str = "TLS";
-/// The part of listeners that ask for a login.
 pub(super) const SASL: &str = "SASL";
 
-// Parts that are still to come; the words complete "klamm does not support … yet".
+// Unsupported features; each completes "klamm does not support … yet".
 const AUTHORIZERS: &str = "other authorizers";
 const CORDONED: &str = "cordoned log directories";
 const JAVA_CLASS: &str = "Java classes";
@@ -31,7 +29,7 @@ const STREAMS: &str = "streams groups";
 const TIERED: &str = "tiered storage";
 const UNSTABLE: &str = "unstable versions";
 
-// Why a knob of Kafka's own machinery turns nothing here.
+// Reasons why a Kafka setting has no effect in klamm.
 const BUFFERS: &str = "the operating system sizes the socket buffers between nodes";
 const CONTROLLER_RETRIES: &str = "klamm retries a request to the controller until that request times out";
 const BATCHED: &str = "klamm batches the records that arrived during the previous write";
@@ -54,7 +52,6 @@ const SIMPLE: &str = "klamm has the assignor `simple`, and runs no Java classes"
 const THREADS: &str = "klamm sizes its thread pools automatically";
 const VERSIONS: &str = "ssl.enabled.protocols selects the versions";
 
-/// The row of `name`.
 #[must_use]
 pub fn find(scope: Scope, name: &str) -> Option<&'static ConfigKey> {
     let at = KEYS.binary_search_by(|key| (key.scope, key.name).cmp(&(scope, name))).ok()?;
@@ -133,7 +130,7 @@ const fn client_metrics(
 }
 
 impl ConfigKey {
-    /// The broker's key behind a topic's.
+    /// The broker key that supplies a topic key's default.
     const fn with_synonym(self, synonym: &'static str) -> Self {
         Self { synonym: Some(synonym), ..self }
     }
@@ -143,14 +140,14 @@ impl ConfigKey {
         Self { internal: true, ..self }
     }
 
-    /// The default here, where it is not Kafka's.
+    /// klamm's default, if it differs from Kafka's.
     const fn ours(self, fallback: Fallback) -> Self {
         Self { ours: Some(fallback), ..self }
     }
 }
 
-/// Every key. The columns of a row: name, type, Kafka's default, range, importance, (brokers only: how it
-/// may change,) what it does here, and the sentence.
+/// The columns of a row: name, type, Kafka's default, range, importance, update mode (brokers only), effect in klamm,
+/// and description.
 #[rustfmt::skip]
 pub static KEYS: &[ConfigKey] = &[
     broker("add.partitions.to.txn.retry.backoff.max.ms", Int, is("100"), AtLeast(0), High, ReadOnly, Acts,
@@ -159,7 +156,7 @@ pub static KEYS: &[ConfigKey] = &[
         "The backoff between attempts to add partitions to a transaction on a client's behalf."),
     broker("advertised.listeners", List, NULL, Any, High, ReadOnly, Acts,
         "The addresses advertised to clients, if they differ from `listeners`."),
-    // Kafka's StandardAuthorizer reads this one and `super.users` by itself.
+    // Kafka's StandardAuthorizer reads this key and `super.users` itself.
     broker("allow.everyone.if.no.acl.found", Boolean, is("false"), Any, Low, ReadOnly, Acts,
         "Whether every principal is authorized for a resource that has no ACLs."),
     broker("alter.config.policy.class.name", Class, NULL, Any, Low, ReadOnly, RefusedUntil(JAVA_CLASS),

@@ -4,13 +4,12 @@
 pub enum ThrottledReplicas {
     #[default]
     None,
-    /// All of the topic.
     All,
     Listed(Vec<(i32, i32)>),
 }
 
 impl ThrottledReplicas {
-    /// Of the items of the setting, which were checked when it was set.
+    /// The items were validated when the setting was changed.
     pub(super) fn of(items: &[String]) -> Self {
         if items.is_empty() {
             return Self::None;
@@ -25,7 +24,6 @@ impl ThrottledReplicas {
         Self::Listed(items.iter().filter_map(pair).collect())
     }
 
-    /// Whether the replica of `partition` on `broker` is one of them.
     #[must_use]
     pub fn contains(&self, partition: i32, broker: i32) -> bool {
         match self {

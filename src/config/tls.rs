@@ -1,5 +1,5 @@
-//! What Kafka's `ssl.*` keys say: of a listener, of the connections that a node makes to it, and of a client. Files
-//! are named here and read elsewhere.
+//! The `ssl.*` settings of a listener, of a node's connections to it, and of a client. Files are named here and read
+//! elsewhere.
 
 use std::path::PathBuf;
 
@@ -8,7 +8,6 @@ use super::layers::BrokerLayers;
 use super::listeners::{Listener, SecurityProtocol};
 use super::password::Password;
 
-/// Where keys or certificates stand.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Source {
     /// PEM text in the configuration itself.
@@ -17,7 +16,7 @@ pub enum Source {
     File(PathBuf),
 }
 
-/// A private key, and the certificates that prove whose it is.
+/// A private key and its certificate chain.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct KeyStore {
     pub certificates: Source,
@@ -28,7 +27,7 @@ pub struct KeyStore {
     pub key_password: Option<Password>,
 }
 
-/// The authorities that are trusted.
+/// The trusted certificate authorities.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct TrustStore {
     pub certificates: Source,
@@ -36,54 +35,53 @@ pub struct TrustStore {
     pub password: Option<Password>,
 }
 
-/// A version of TLS that klamm speaks.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum TlsVersion {
     V1_2,
     V1_3,
 }
 
-/// What whoever connects checks of the certificate that it is shown.
+/// What a client verifies in the server's certificate.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum ServerCheck {
-    /// Who signed it, and that it is for the name that was connected to.
+    /// The chain and the host name.
     #[default]
     Name,
-    /// Who signed it (`ssl.endpoint.identification.algorithm=`).
+    /// Only the chain (`ssl.endpoint.identification.algorithm=`).
     Authority,
     /// Nothing (librdkafka's `enable.ssl.certificate.verification=false`).
     Nothing,
 }
 
-/// Whether clients show a certificate (`ssl.client.auth`).
+/// `ssl.client.auth`
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum ClientAuth {
     #[default]
     None,
-    /// One that is shown has to be good.
+    /// A certificate is optional, but must be valid if presented.
     Requested,
     Required,
 }
 
-/// What both ends of a connection have in common.
+/// The settings that clients and servers share.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct TlsSettings {
     pub key_store: Option<KeyStore>,
-    /// Without one, those that connect trust the authorities of the system.
+    /// Without one, clients trust the system's certificate authorities.
     pub trust_store: Option<TrustStore>,
     /// `ssl.enabled.protocols`
     pub versions: Vec<TlsVersion>,
-    /// `ssl.cipher.suites`, by Java's names; empty are all.
+    /// `ssl.cipher.suites`, by Java's names; empty enables all.
     pub cipher_suites: Vec<String>,
     pub server_check: ServerCheck,
 }
 
-/// TLS on one listener, and on the connections that this node makes to listeners of that name.
+/// TLS on one listener, and on this node's connections to listeners with that name.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ListenerTls {
     pub settings: TlsSettings,
     pub client_auth: ClientAuth,
-    /// `ssl.principal.mapping.rules`, where a certificate says who the client is. With SASL it does not.
+    /// `ssl.principal.mapping.rules`; `None` with SASL, where the certificate does not determine the principal.
     pub principal_rules: Option<String>,
     /// `ssl.allow.dn.changes`
     pub allow_dn_changes: bool,
@@ -91,7 +89,6 @@ pub struct ListenerTls {
     pub allow_san_changes: bool,
 }
 
-/// An `ssl.*` key that cannot be followed.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct WrongTlsSetting {
     pub key: &'static str,
@@ -111,10 +108,7 @@ impl Default for TlsSettings {
 }
 
 impl TlsSettings {
-    /// Reads the keys that brokers and clients share; `value` gives the text of each that is set.
-    ///
-    /// # Errors
-    /// [`WrongTlsSetting`] for the first that cannot be followed.
+    /// Reads the keys that brokers and clients share; `value` returns the text of a key that is set.
     pub fn read(value: impl Fn(&str) -> Option<String>) -> Result<Self, WrongTlsSetting> {
         let text = |key: &str| value(key).filter(|text| !text.trim().is_empty());
         let password = |key: &str| text(key).map(Password::new);
@@ -149,7 +143,7 @@ impl TlsSettings {
         Ok(Self { key_store, trust_store, versions, cipher_suites, server_check })
     }
 
-    /// The files that it names, each once.
+    /// The files that the settings refer to, without duplicates.
     #[must_use]
     pub fn files(&self) -> Vec<PathBuf> {
         let of_keys = self.key_store.iter().flat_map(|store| [&store.certificates, &store.key]);
@@ -215,7 +209,7 @@ fn key_store(
     Ok(Some(KeyStore { certificates, key, password, key_password }))
 }
 
-/// Of the older versions that a configuration may name nothing is left to speak.
+/// Obsolete versions are accepted in the list but ignored.
 fn versions(text: &str) -> Result<Vec<TlsVersion>, WrongTlsSetting> {
     const KEY: &str = "ssl.enabled.protocols";
     let mut versions = Vec::new();
@@ -235,7 +229,7 @@ fn versions(text: &str) -> Result<Vec<TlsVersion>, WrongTlsSetting> {
 }
 
 impl ListenerTls {
-    /// What holds for one listener: `listener.name.<name>.ssl.*`, and `ssl.*` where it has nothing of its own.
+    /// Resolves `listener.name.<name>.ssl.*`, falling back to `ssl.*`.
     pub(super) fn resolve(
         layers: &BrokerLayers,
         name: &str,
@@ -248,7 +242,7 @@ impl ListenerTls {
         let settings = TlsSettings::read(|key| layers.text_for_listener(name, key)).map_err(invalid)?;
         let is_true = |key: &str| layers.text_for_listener(name, key).as_deref() == Some("true");
         let has_sasl = protocol == SecurityProtocol::SaslSsl;
-        // With SASL, as in Kafka, only what is said of this very listener asks for certificates.
+        // With SASL, as in Kafka, only the listener's own override enables client certificates.
         let client_auth = match has_sasl {
             true => layers.listener_override(name, "ssl.client.auth"),
             false => layers.text_for_listener(name, "ssl.client.auth"),
@@ -274,7 +268,7 @@ impl ListenerTls {
         })
     }
 
-    /// The same for a listener of this node, which has to show a certificate.
+    /// As `resolve`, for a listener of this node, which must have a certificate.
     pub(super) fn of(layers: &BrokerLayers, listener: &Listener) -> Result<Self, ConfigError> {
         let tls = Self::resolve(layers, &listener.name, listener.protocol)?;
         if tls.settings.key_store.is_none() {

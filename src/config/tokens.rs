@@ -1,13 +1,13 @@
-//! What the broker's keys say about delegation tokens.
+//! The delegation token settings.
 
 use super::error::ConfigError;
 use super::layers::BrokerLayers;
 use super::password::Password;
 
-/// How tokens are signed, and how long they are good. Times are milliseconds.
+/// Times are milliseconds.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct TokenConfig {
-    /// `delegation.token.secret.key`; `None` where there are no tokens.
+    /// `delegation.token.secret.key`; `None` disables tokens.
     pub secret_key: Option<Password>,
     /// `delegation.token.max.lifetime.ms`
     pub lifetime_ms_max: i64,

@@ -1,4 +1,4 @@
-//! A topic's configuration in force: its own settings over the broker's over the defaults, typed.
+//! A topic's effective configuration as typed values: its overrides, then the broker's settings, then the defaults.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,12 +13,12 @@ use super::share::{DEAD_LETTERS_ENABLE, DELAY_ENABLE};
 use super::table;
 use super::throttled::ThrottledReplicas;
 
-/// What happens to old segments. Neither: they are kept for ever.
+/// With neither flag, segments are retained forever.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct CleanupPolicy {
-    /// They go by time and size.
+    /// Segments are deleted by age and size.
     pub delete: bool,
-    /// The last record of each key stays.
+    /// The last record of each key is retained.
     pub compact: bool,
 }
 
@@ -37,17 +37,13 @@ pub enum CompressionSetting {
     Zstd(i32),
 }
 
-/// Whose time a record carries.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum MessageTimestampType {
-    /// The producer's.
     CreateTime,
-    /// The broker's, when it was appended.
     LogAppendTime,
 }
 
-/// Keys that decide which records are deleted, and when: by age, by size, by a newer record of the same key; and
-/// which segments they lie in.
+/// Keys that determine which records are deleted and when, including the segment boundaries.
 const DELETING: &[&str] = &[
     "cleanup.policy",
     "internal.segment.bytes",
@@ -62,11 +58,11 @@ const DELETING: &[&str] = &[
     "segment.ms",
 ];
 
-/// Keys that only compaction goes by.
+/// Keys that affect only compaction.
 const COMPACTING: &[&str] =
     &["delete.retention.ms", "max.compaction.lag.ms", "min.cleanable.dirty.ratio", "min.compaction.lag.ms"];
 
-/// What klamm leaves alone while a broker's setting cannot be read, in words: see [`PassedOver::consequence`].
+/// The message suffix that says what klamm suspends while this broker setting is invalid.
 #[must_use]
 pub fn consequence_for_topics(error: &ConfigError) -> &'static str {
     let is_synonym_of = |keys: &[&str]| {
@@ -82,13 +78,12 @@ pub fn consequence_for_topics(error: &ConfigError) -> &'static str {
     }
 }
 
-/// A setting that a topic has and this version cannot read.
+/// A topic override that this version cannot parse.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 #[error("{error}; the setting is ignored{consequence}")]
 pub struct PassedOver {
-    /// Key, value and reason.
     pub error: ConfigError,
-    /// It may have kept records: what klamm leaves alone until it is set anew, in words.
+    /// What klamm suspends until the setting is fixed, because it may have been meant to retain records.
     pub consequence: &'static str,
 }
 
@@ -123,7 +118,7 @@ pub struct TopicConfig {
     pub retention_bytes: Option<u64>,
     /// `retention.ms`; `None` is no limit.
     pub retention_ms: Option<i64>,
-    /// `confluent.key.schema.validation`, and the same of values.
+    /// `confluent.key.schema.validation` and `confluent.value.schema.validation`.
     pub schemas_wanted: [bool; 2],
     pub segment_bytes: u32,
     pub segment_index_bytes: u32,
@@ -135,9 +130,8 @@ pub struct TopicConfig {
 }
 
 impl TopicConfig {
-    /// What holds for a topic with these settings of its own. Keys that it does not know do not count: a
-    /// directory may come from another version. A value that cannot be read costs itself alone, and what stands
-    /// below it holds; but where it may have kept records, none is deleted.
+    /// Resolves a topic's overrides. Unknown keys are ignored, because the directory may come from another version. An
+    /// invalid value falls back to the next layer, but if it may have been meant to retain records, none are deleted.
     #[must_use]
     pub fn resolve(broker: &BrokerConfig, overrides: &BTreeMap<String, String>) -> Self {
         Self::resolve_layers(broker.layers(), overrides)
@@ -195,22 +189,19 @@ impl TopicConfig {
         }
     }
 
-    /// Neither age, size nor a newer record of the same key takes a record away.
+    /// Disables retention and compaction.
     fn deleting_nothing(self) -> Self {
         Self { retention_ms: None, retention_bytes: None, min_compaction_lag_ms: i64::MAX, ..self }
     }
 
-    /// Whether a topic may be given these settings: every key known, every value legal, nothing asked for
-    /// that is not built, and the whole consistent.
-    ///
-    /// # Errors
-    /// The first thing that is wrong, for INVALID_CONFIG.
+    /// Validates a topic's overrides: every key is known and supported, every value is valid, and they are consistent.
+    /// Returns the first error, for INVALID_CONFIG.
     pub fn check(broker: &BrokerConfig, overrides: &BTreeMap<String, String>) -> Result<(), ConfigError> {
         Self::check_change(broker, overrides, &overrides.keys().map(String::as_str).collect())
     }
 
-    /// The same where only the keys `changed` are new: what was there before may come from elsewhere, and stands in
-    /// the way of no other key.
+    /// As `check`, for the `changed` keys only: existing overrides may come from another version and must not block
+    /// other changes.
     pub fn check_change(
         broker: &BrokerConfig,
         overrides: &BTreeMap<String, String>,
@@ -231,7 +222,7 @@ impl TopicConfig {
         Ok(())
     }
 
-    /// Those of a topic's own settings that cannot be read, and what that costs.
+    /// The invalid overrides, with their consequences.
     pub fn passed_over(overrides: &BTreeMap<String, String>) -> impl Iterator<Item = PassedOver> {
         let error = |(name, text): (&String, &String)| table::find(Scope::Topic, name)?.parse(text).err();
         overrides.iter().filter_map(error).map(|error| PassedOver {
@@ -257,8 +248,8 @@ fn unknown(name: &str) -> ConfigError {
     ConfigError::UnknownKey { name: name.to_owned(), nearest }
 }
 
-/// The broker's keys behind a topic's key, each with what one of its units is in the topic's unit. The
-/// first that is set counts; the last holds the default.
+/// The broker keys that supply a topic key's default, each with the factor to the topic key's unit. The first that is
+/// set applies; the last has the default.
 pub(super) fn broker_keys(topic_key: &str) -> Vec<(&'static str, i64)> {
     match topic_key {
         "retention.ms" => {
@@ -285,7 +276,7 @@ pub(super) struct View<'a> {
 }
 
 impl View<'_> {
-    /// The value in force of a topic's key: the first that can be read.
+    /// The first valid value by precedence.
     pub(super) fn value(&self, name: &str) -> Value {
         let key = table::find(Scope::Topic, name);
         let own = || key?.parse(self.overrides.get(name)?).ok();
@@ -295,20 +286,19 @@ impl View<'_> {
             .unwrap_or(Value::Text(String::new()))
     }
 
-    /// What the broker says of a topic's key.
     fn broker_value(&self, name: &str) -> Option<Value> {
         let (unit, value) = broker_keys(name)
             .into_iter()
             .find_map(|(synonym, unit)| Some((unit, self.layers.value(synonym).ok()??)))?;
         Some(match value {
-            // Any time below zero is "for ever", whatever its unit.
+            // Any negative time means unlimited, whatever its unit.
             Value::Integer(number) if unit != 1 && number < 0 => Value::Integer(-1),
             Value::Integer(number) => Value::Integer(number.saturating_mul(unit)),
             value => value,
         })
     }
 
-    /// Whether what was to be in force cannot be read.
+    /// Whether the value with the highest precedence is invalid.
     fn is_invalid(&self, name: &str) -> bool {
         if let Some(text) = self.overrides.get(name) {
             return table::find(Scope::Topic, name).is_some_and(|key| key.parse(text).is_err());
@@ -337,7 +327,7 @@ impl View<'_> {
         }
     }
 
-    /// Kafka's tests go below the least segment size through a key of their own, and so do ours.
+    /// `internal.segment.bytes` lets tests, Kafka's and klamm's, go below the minimum segment size.
     fn segment_bytes(&self) -> u32 {
         match self.overrides.contains_key("internal.segment.bytes") {
             true => self.size("internal.segment.bytes"),

@@ -1,10 +1,10 @@
-//! The settings of transaction coordinators, typed.
+//! The transaction coordinator's settings.
 
 use super::broker::BrokerConfig;
 use super::error::ConfigError;
 use super::layers::BrokerLayers;
 
-/// What the broker's configuration says about transactions. Times are milliseconds.
+/// Times are milliseconds.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct TransactionSettings {
     /// `transaction.max.timeout.ms`
@@ -19,9 +19,9 @@ pub struct TransactionSettings {
     pub two_phase_commit: bool,
     /// `transaction.state.log.num.partitions`
     pub topic_partitions: i32,
-    /// `transaction.state.log.replication.factor`, where it is set.
+    /// `transaction.state.log.replication.factor`, if set.
     pub topic_replication_factor: Option<i16>,
-    /// `transaction.state.log.min.isr`, where it is set.
+    /// `transaction.state.log.min.isr`, if set.
     pub topic_min_isr: Option<i32>,
     /// `transaction.state.log.segment.bytes`
     pub topic_segment_bytes: i32,

@@ -1,10 +1,11 @@
-//! Values with a unit, `retention.ms=7d` and `segment.bytes=1GiB`, as the plain numbers that Kafka wants.
+//! Converts values with a unit, such as `retention.ms=7d` and `segment.bytes=1GiB`, to the plain numbers that Kafka
+//! expects.
 
 use std::time::Duration;
 
 use klamm_types::{ByteSize, parse_duration};
 
-/// The last word of a key that holds a duration, and the unit that it stands for.
+/// The suffixes of duration keys, with their units.
 const TIME_UNITS: [(&str, Duration); 6] = [
     ("ms", Duration::from_millis(1)),
     ("millis", Duration::from_millis(1)),
@@ -17,7 +18,7 @@ const TIME_UNITS: [(&str, Duration); 6] = [
 /// Keys that count bytes without having that word in their name.
 const SIZE_ENDINGS: [&str; 3] = [".buffer.size", ".receive.size", ".throttled.rate"];
 
-/// `value` as a number in the unit that the name of `key` says. Every other value stays as it is, for the broker to judge.
+/// `value` as a number in the unit of `key`. Any other value is returned unchanged, for the broker to validate.
 #[must_use]
 pub fn without_unit(key: &str, value: &str) -> String {
     let has_unit = value.trim_end().ends_with(char::is_alphabetic);
@@ -28,7 +29,7 @@ pub fn without_unit(key: &str, value: &str) -> String {
 fn duration(key: &str, value: &str) -> Option<u64> {
     let last_word = key.rsplit('.').next()?;
     let (_, unit) = TIME_UNITS.iter().find(|(word, _)| *word == last_word)?;
-    // Somebody who means a month or a million must not get a retention of one minute.
+    // A user who means a month or a million must not get a retention of one minute.
     if value.trim_end().ends_with('M') {
         return None;
     }

@@ -1,17 +1,17 @@
-//! What the broker's keys say about partitions that a producer's transaction comes to for the first time.
+//! The settings for transaction verification (KIP-890), in which a partition leader checks a producer's first write
+//! with the transaction coordinator.
 
 use super::error::ConfigError;
 use super::layers::BrokerLayers;
 
-/// How the leader of a partition asks a transaction's coordinator about it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct VerificationConfig {
-    /// `transaction.partition.verification.enable`: for producers that add partitions by requests of their own. Those
-    /// that add them by writing are always verified.
+    /// `transaction.partition.verification.enable`, for producers that send AddPartitionsToTxn themselves. Producers
+    /// that add partitions implicitly are always verified.
     pub is_enabled: bool,
     /// `add.partitions.to.txn.retry.backoff.ms`
     pub retry_backoff_ms: i64,
-    /// `add.partitions.to.txn.retry.backoff.max.ms`: no new attempt after so long.
+    /// `add.partitions.to.txn.retry.backoff.max.ms`: no further attempt after this time.
     pub retry_backoff_max_ms: i64,
 }
 

@@ -12,7 +12,7 @@ use super::records::GroupRecord;
 use super::state::State;
 use super::step::Step;
 
-/// From this version on a group that is not there is an error.
+/// From this version on, a missing group is GROUP_ID_NOT_FOUND.
 const NOT_FOUND_FROM: i16 = 6;
 
 impl State {
@@ -60,7 +60,7 @@ impl State {
             Some(Group::Consumer(group)) if group.is_empty() => None,
             Some(Group::Classic(_) | Group::Consumer(_)) => Some(has_members(group_id)),
             Some(Group::Share(_)) => return self.delete_share_group(step, token, group_id),
-            // Who speaks the group's protocol may delete it; here nobody does.
+            // klamm cannot tell whether a streams group has members, so it must not delete one.
             Some(Group::Foreign(_)) => {
                 let message = format!("klamm does not support the type of group {group_id}");
                 Some(ApiError::new(ErrorCode::NonEmptyGroup, message))
@@ -75,7 +75,7 @@ impl State {
         step.effects.answer(token, deletion(group_id, error));
     }
 
-    /// Writes the group's own tombstones. It has no members; ids that were given out are worth nothing.
+    /// The group must have no members. Pending member ids are dropped.
     pub(super) fn write_group_tombstones(&mut self, step: &mut Step<'_>, group_id: &Str) {
         let tombstones = match self.groups.get_mut(group_id) {
             Some(Group::Classic(group)) => {
@@ -94,7 +94,7 @@ impl State {
     }
 }
 
-/// What DeleteGroups says of one group.
+/// The DeleteGroups result for one group.
 pub(super) fn deletion(group_id: &Str, error: Option<ApiError>) -> Answer {
     let (error_code, error_message) = error.map(ApiError::fields).unwrap_or_default();
     let group_id = group_id.clone();

@@ -1,5 +1,5 @@
-//! What a shard is asked and what it answers. An answer may come much later than its request: the token says
-//! which request it belongs to.
+//! The requests, responses and effects of a group coordinator shard. A response may come from a later call than its
+//! request; a token links the two.
 
 use klamm_metadata::Rights;
 use klamm_protocol::ErrorCode;
@@ -37,35 +37,29 @@ use super::assignor::Partitions;
 use super::group::StateErrand;
 use super::records::GroupRecord;
 
-/// A request that waits for its answer. Never used twice by whoever hands them out.
+/// Identifies a pending request. The caller never reuses one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Token(pub u64);
 
-/// Who asks.
 #[derive(Debug, Clone, Default)]
 pub struct Client {
     /// `client.id`
     pub id: Str,
     /// The address as Kafka shows it: `/127.0.0.1`.
     pub host: Str,
-    /// What it may do: patterns of topics find what it may know of.
+    /// Regex subscriptions match only the topics that this client may describe.
     pub rights: Rights,
 }
 
-/// A request with what belongs to it.
 #[derive(Debug)]
 pub struct Asked {
-    /// What its answer will be called by.
     pub token: Token,
-    /// Who asks.
     pub client: Client,
-    /// The version of the API.
     pub version: i16,
-    /// What is asked.
     pub request: Request,
 }
 
-/// What a shard is asked. Requests for several groups are split by whoever holds the shards.
+/// The caller splits a request for several groups by shard.
 #[derive(Debug, Clone)]
 #[allow(missing_docs, reason = "the names are Kafka's")]
 pub enum Request {
@@ -74,9 +68,9 @@ pub enum Request {
     Heartbeat(HeartbeatRequest),
     LeaveGroup(LeaveGroupRequest),
     OffsetCommit(OffsetCommitRequest),
-    /// Answered like an OffsetCommit.
+    /// Its response is an OffsetCommit response.
     TxnOffsetCommit(TransactionalCommit),
-    /// Of one group; with `require_stable`, offsets of an open transaction are not passed over.
+    /// For one group. With `require_stable`, an offset pending in a transaction gives UNSTABLE_OFFSET_COMMIT.
     OffsetFetch {
         group: OffsetFetchRequestGroup,
         require_stable: bool,
@@ -94,20 +88,18 @@ pub enum Request {
     AlterShareGroupOffsets(AlterShareGroupOffsetsRequest),
     DeleteShareGroupOffsets(DeleteShareGroupOffsetsRequest),
     ShareGroupDescribe(Str),
-    /// The partitions that a share group has state for; none, of any other id.
+    /// The initialized partitions of a share group; empty for any other group id.
     SharePartitions(Str),
 }
 
-/// Offsets that a producer commits with its transaction.
+/// A TxnOffsetCommit request.
 #[derive(Debug, Clone)]
 pub struct TransactionalCommit {
     pub producer_id: ProducerId,
     pub producer_epoch: ProducerEpoch,
-    /// The offsets, and who commits them.
     pub request: OffsetCommitRequest,
 }
 
-/// What a shard answers, request by request.
 #[derive(Debug, Clone, PartialEq)]
 #[allow(missing_docs, reason = "the names are Kafka's")]
 pub enum Answer {
@@ -130,43 +122,40 @@ pub enum Answer {
     SharePartitions(Partitions),
 }
 
-/// What comes out of a call: records for the log, and answers that may be given once they are committed.
+/// The result of a call: records to append, and responses to send once the records are committed.
 #[derive(Debug, Default)]
 pub struct Effects {
-    /// In order; they count together or not at all.
+    /// Appended in order, atomically.
     pub records: Vec<GroupRecord>,
-    /// Where the records are part of a transaction: its producer.
+    /// The producer, if the records are part of a transaction.
     pub producer: Option<(ProducerId, ProducerEpoch)>,
-    /// Of this request, and of others that waited.
+    /// To this request and to earlier ones that were waiting.
     pub answers: Vec<(Token, Answer)>,
-    /// To be run once the records are committed; [`crate::Shard::hear`] takes their reports.
+    /// To run once the records are committed; reports go to [`crate::Shard::on_state_task_report`].
     pub errands: Vec<StateErrand>,
 }
 
 impl Effects {
-    /// Answers the request of `token`.
     pub fn answer(&mut self, token: Token, response: Answer) {
         self.answers.push((token, response));
     }
 }
 
-/// A request, or one item of it, that is refused.
+/// The error of a request or of one item in it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ApiError {
-    /// Kafka's code.
     pub code: ErrorCode,
-    /// For the user, where the answer has room for it.
+    /// Sent only if the response has an ErrorMessage field.
     pub message: Option<Str>,
 }
 
 impl ApiError {
-    /// `code` with a message.
     #[must_use]
     pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         Self { code, message: Some(Str::from(message.into())) }
     }
 
-    /// ErrorCode and ErrorMessage of an answer.
+    /// The ErrorCode and ErrorMessage fields of a response.
     #[must_use]
     pub fn fields(self) -> (i16, Option<Str>) {
         (self.code.code(), self.message)

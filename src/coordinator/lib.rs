@@ -1,26 +1,25 @@
-//! Group coordinators, in Kafka's shape and pure: a request becomes records and an answer; the answer may be
-//! given once the records are committed; loading a partition of `__consumer_offsets` applies the same records
-//! through the same functions.
+//! The group, transaction and share coordinators as pure state machines. A request produces records and a response; the
+//! response may be sent once the records are committed; loading a partition applies the same records through the same
+//! functions. `klamm_server` supplies the log, the clock and the network.
 //!
-//! One [`Shard`] for each partition of `__consumer_offsets`. Whoever holds it gives it requests
-//! ([`Shard::handle`]), time ([`Shard::tick`]) and changes of the cluster ([`Shard::follow`]); each call returns
-//! [`Effects`]: records, which are to be appended in that order as one batch, and answers by [`Token`], which are
-//! to be held back until everything appended so far is committed. If an append fails, what the shard knows is
-//! ahead of its log: it is thrown away and loaded again, and its waiting requests are refused by the holder.
+//! The crate root is the group coordinator: one [`Shard`] per partition of `__consumer_offsets`. Its caller passes in
+//! requests ([`Shard::handle`]), time ([`Shard::tick`]) and topic changes ([`Shard::on_topic_changes`]). Each call
+//! returns [`Effects`]: records to append in order as one batch, and responses by [`Token`] to hold back until
+//! everything appended so far is committed. If an append fails, the shard is ahead of its log: the caller discards it,
+//! fails its pending requests and loads it again.
 //!
-//! | file | what it is |
+//! | module | contents |
 //! |---|---|
-//! | `shard` | one partition's groups and offsets; requests to functions |
-//! | `group` | a group of any type, and what all can be asked |
-//! | `group/classic` | JoinGroup and SyncGroup: members vote and their leader assigns |
-//! | `group/consumer` | KIP-848: the coordinator assigns and reconciles |
-//! | `group/share` | KIP-932: members read partitions together; errands go to share coordinators |
-//! | `offsets` | committed offsets, those of open transactions, their expiry |
-//! | `records` | what stands in the log |
-//! | `log` | records to batches, batches to a shard |
-//! | `partition` | which partition a group lives in |
-//! | `transactions` | the coordinator of transactions, of the same shape |
-//! | `share` | what share groups know of records, and the coordinator that keeps it |
+//! | `shard` | the groups and offsets of one partition; request dispatch |
+//! | `group/classic` | JoinGroup, SyncGroup and the classic rebalance |
+//! | `group/consumer` | KIP-848: server-side assignment and reconciliation |
+//! | `group/share` | KIP-932: share group membership and assignment |
+//! | `assignor` | the uniform, range and simple assignors |
+//! | `offsets` | offset commit, fetch, deletion and expiration, including transactional offsets |
+//! | `records`, `log` | the record format of `__consumer_offsets`; batching and replay |
+//! | `partition` | the partition that coordinates a group |
+//! | `transactions` | the transaction coordinator: commit, abort, markers |
+//! | `share` | share partitions and the share coordinator |
 
 mod admin;
 mod api;

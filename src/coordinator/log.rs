@@ -1,5 +1,4 @@
-//! Records to batches, and batches to records: what a partition of a coordinator's topic holds. And what those of
-//! `__consumer_offsets` mean to a shard.
+//! Converts between coordinator records and record batches, and replays `__consumer_offsets` into a shard.
 
 use bytes::Bytes;
 use klamm_protocol::EncodeError;
@@ -15,18 +14,15 @@ use super::api::Effects;
 use super::records::GroupRecord;
 use super::shard::Shard;
 
-/// Why records are no batch, or batches no records.
 #[derive(Debug, Error)]
 pub enum LogError {
-    /// A record cannot be written.
     #[error(transparent)]
     Encode(#[from] EncodeError),
-    /// A batch cannot be read or built.
     #[error(transparent)]
     Batch(#[from] BatchError),
 }
 
-/// Records as batches, each of at most `batch_bytes_max`, or of the one record that is larger.
+/// Each batch has at most `batch_bytes_max` bytes, unless a single record is larger.
 pub fn batches_of(
     records: &[GroupRecord],
     now_ms: i64,
@@ -37,7 +33,7 @@ pub fn batches_of(
 }
 
 impl Effects {
-    /// The records as batches, of the transaction where they are part of one: see [`batches_of`].
+    /// As [`batches_of`], but transactional if the records are part of a transaction.
     pub fn batches(
         &self,
         now_ms: i64,
@@ -59,7 +55,7 @@ fn batches_by(
     build_batches(producer, records.iter().map(GroupRecord::encode), options)
 }
 
-/// Encoded records as batches, each of at most `batch_bytes_max`, or of the one record that is larger.
+/// Each batch has at most `batch_bytes_max` bytes, unless a single record is larger.
 pub(crate) fn build_batches(
     producer: ProducerState,
     records: impl Iterator<Item = Result<(Bytes, Option<Bytes>), EncodeError>>,
@@ -81,8 +77,8 @@ pub(crate) fn build_batches(
     Ok(batches)
 }
 
-/// Gives `take` the records in `bytes` that stand at `from` or behind it, each with its batch's header; a batch that is
-/// cut off at the end is left for the next call. Returns the offset behind the last batch.
+/// Calls `take` with each record at or after `from` and its batch header. A truncated last batch is left for the next
+/// call. Returns the offset after the last batch.
 pub(crate) fn read_batches(
     bytes: &Bytes,
     from: Offset,
@@ -110,10 +106,10 @@ pub(crate) fn read_batches(
     }
 }
 
-/// Makes the batches in `bytes` that stand at `from` or behind it hold in a shard; one that is cut off at the end
-/// is left for the next call. Returns the offset behind the last batch.
+/// Applies the records at or after `from` to a shard. A truncated last batch is left for the next call. Returns the
+/// offset after the last batch.
 ///
-/// A record that is none of this topic's is passed over with a line in the log, as Kafka does.
+/// A malformed record is logged and skipped, as in Kafka.
 pub fn replay(shard: &mut Shard, bytes: &Bytes, from: Offset) -> Result<Offset, LogError> {
     read_batches(bytes, from, |header, record| {
         if header.is_control() {

@@ -1,4 +1,4 @@
-//! JoinGroup, SyncGroup, Heartbeat, LeaveGroup: which group is meant, and of which protocol it is.
+//! Routes JoinGroup, SyncGroup, Heartbeat and LeaveGroup to a classic or a consumer group.
 
 use klamm_protocol::messages::group_metadata_key::GroupMetadataKey;
 use klamm_protocol::messages::heartbeat_request::HeartbeatRequest;
@@ -34,7 +34,7 @@ impl State {
                 let response = joined.unwrap_or_else(|error| join_error(error.code, Str::empty()));
                 return step.effects.answer(token, Answer::JoinGroup(response));
             }
-            // Nobody is left who speaks the newer protocol.
+            // An empty consumer group is replaced by a classic group.
             for tombstone in group.tombstones() {
                 self.write(step, tombstone);
             }
@@ -65,7 +65,7 @@ impl State {
         Ok(())
     }
 
-    /// A group is in the log from its first member's first request on.
+    /// A group is written to the log at its first member's first request.
     fn create_classic_group(&mut self, step: &mut Step<'_>, group_id: &Str) {
         let mut group = ClassicGroup::new(group_id.detached());
         group.state_timestamp_ms = Some(step.now.wall_ms);
@@ -112,7 +112,7 @@ impl State {
             Some(Group::Consumer(_)) => {
                 self.leave_consumer_group(step, request).unwrap_or_else(|error| rejected(error.code))
             }
-            // Nobody is in a group that is not there.
+            // A missing group has no members.
             _ => {
                 let unknown = |member: &MemberIdentity| MemberResponse {
                     member_id: member.member_id.clone(),

@@ -1,17 +1,17 @@
-//! Which partition of `__consumer_offsets` a group lives in.
+//! Maps a group id to its partition of `__consumer_offsets`.
 
-/// Whether Kafka takes this for a group's id: anything but the empty text.
+/// Kafka accepts any non-empty group id.
 #[must_use]
 pub fn is_group_id(group_id: &str) -> bool {
     !group_id.is_empty()
 }
 
-/// The partition of a group: Java's hash of its id, without the sign, modulo the number of partitions.
+/// The absolute value of the id's Java `hashCode`, modulo the partition count.
 #[must_use]
 pub fn group_partition(group_id: &str, partitions: i32) -> i32 {
     let hash =
         group_id.encode_utf16().fold(0_i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(i32::from(unit)));
-    // Kafka's `abs`: the one number without a positive twin counts as 0.
+    // As in Kafka's `abs`, `i32::MIN` maps to 0.
     hash.checked_abs().unwrap_or(0) % partitions.max(1)
 }
 

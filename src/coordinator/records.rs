@@ -1,9 +1,7 @@
-//! The records of `__consumer_offsets`, as values: a key that says which group, and what is known of it, or
-//! `None` (a tombstone) where it is forgotten. Keys start with the type, values with their version, each two
-//! bytes, and are Kafka's to the letter.
+//! The records of `__consumer_offsets`, byte-compatible with Kafka's. A key starts with a two-byte record type and a
+//! value with a two-byte version; a `None` value is a tombstone.
 //!
-//! What streams groups wrote is kept out of the way: the log keeps it, memory only remembers that
-//! the group is one of theirs.
+//! Records of streams groups stay in the log, but memory only tracks that the group id is in use.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use klamm_protocol::messages::consumer_group_current_member_assignment_key::ConsumerGroupCurrentMemberAssignmentKey;
@@ -40,16 +38,12 @@ use klamm_protocol::messages::streams_group_metadata_key::StreamsGroupMetadataKe
 use klamm_protocol::{DecodeError, Decoder, EncodeError, Encoder, Message, Str};
 use thiserror::Error;
 
-/// Bytes of `__consumer_offsets` that are none of its records.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum RecordError {
-    /// A record without a key, or with one too short for a type.
     #[error("the key of a record of __consumer_offsets is truncated")]
     NoKey,
-    /// A value too short for its version.
     #[error("the value of a record of __consumer_offsets is truncated")]
     NoVersion,
-    /// What follows type or version is not the message that they announce.
     #[error(transparent)]
     Malformed(#[from] DecodeError),
 }
@@ -61,18 +55,14 @@ macro_rules! records {
         #[allow(missing_docs, reason = "the names are Kafka's")]
         pub enum GroupRecord {
             $($variant($key, Option<$value>),)*
-            /// A streams group is there, or is no longer.
+            /// A streams group was created or deleted.
             ForeignGroup {
-                /// Whose it is.
                 kind: ForeignKind,
                 group_id: Str,
-                /// Whether it is there.
                 exists: bool,
             },
-            /// What is kept in the log and not in memory: details of streams groups, and types of a
-            /// later Kafka.
+            /// A record that is not loaded: details of a streams group, or a type from a newer Kafka.
             Unread {
-                /// The type in the key.
                 record_type: i16,
             },
         }
@@ -86,7 +76,6 @@ macro_rules! records {
         )*
 
         impl GroupRecord {
-            /// Reads what a record of the log says.
             pub fn decode(key: Option<&Bytes>, value: Option<&Bytes>) -> Result<Self, RecordError> {
                 let key = key.ok_or(RecordError::NoKey)?;
                 let record_type = prefix(key).ok_or(RecordError::NoKey)?;
@@ -105,7 +94,6 @@ macro_rules! records {
                 }
             }
 
-            /// The key and the value as the log has them.
             pub fn encode(&self) -> Result<(Bytes, Option<Bytes>), EncodeError> {
                 match self {
                     $(Self::$variant(key, value) => {
@@ -113,7 +101,7 @@ macro_rules! records {
                         let value = value.as_ref().map(|value| write(version(value), value, version(value)));
                         Ok((write(<$key as Message>::TYPE, key, 0)?, value.transpose()?))
                     })*
-                    // Records of other groups are never written here.
+                    // Never written by klamm.
                     Self::ForeignGroup { .. } | Self::Unread { .. } => Ok((Bytes::new(), None)),
                 }
             }
@@ -121,16 +109,15 @@ macro_rules! records {
     };
 }
 
-/// A group of a type that is not coordinated here.
+/// A group type that klamm does not coordinate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ForeignKind {
-    /// A streams group.
     Streams,
 }
 
-/// Kafka's first key of a committed offset; the fields are those of the second.
+/// Kafka's version 0 offset commit key, which has the same fields as version 1.
 const LEGACY_OFFSET_COMMIT: i16 = 0;
-/// The version that has a time of expiry, which only old clients set.
+/// The value version with an expiration time, which only old clients set.
 const OFFSET_WITH_EXPIRY: i16 = 1;
 /// The version that has the topic's id.
 const OFFSET_WITH_TOPIC_ID: i16 = 4;
@@ -172,7 +159,7 @@ records! {
 }
 
 impl GroupRecord {
-    /// Of a share group's record: the group's id, and whether it is a tombstone.
+    /// For a share group record: the group id, and whether it is a tombstone.
     pub(crate) fn of_share_group(&self) -> Option<(&Str, bool)> {
         match self {
             Self::ShareGroupMemberMetadata(key, value) => Some((&key.group_id, value.is_none())),
@@ -186,7 +173,7 @@ impl GroupRecord {
     }
 }
 
-/// The two bytes that keys and values start with.
+/// The record type or version that a key or value starts with.
 pub(crate) fn prefix(bytes: &[u8]) -> Option<i16> {
     bytes.first_chunk::<2>().map(|prefix| i16::from_be_bytes(*prefix))
 }

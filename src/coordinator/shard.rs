@@ -1,5 +1,5 @@
-//! One partition of `__consumer_offsets`, coordinated: requests, time and the cluster's changes in, records and
-//! answers out.
+//! The group coordinator for one partition of `__consumer_offsets`: requests, time and topic changes in; records and
+//! responses out.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -18,7 +18,6 @@ use super::state::State;
 use super::step::{Step, Surroundings};
 use super::timers::Timers;
 
-/// The groups of one partition of `__consumer_offsets`.
 #[derive(Debug, Default)]
 pub struct Shard {
     state: State,
@@ -26,14 +25,13 @@ pub struct Shard {
 }
 
 impl Shard {
-    /// A shard that has loaded nothing yet.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Makes a record of the log hold that stands at `offset` there. `producer_id` is that of the transaction that
-    /// it is part of: it counts from [`Shard::end_transaction`] on.
+    /// Applies the record at `offset`. With a `producer_id` it is transactional and takes effect at
+    /// [`Shard::end_transaction`].
     pub fn replay(&mut self, offset: Offset, record: &GroupRecord, producer_id: Option<ProducerId>) {
         match (record, producer_id) {
             (GroupRecord::OffsetCommit(key, Some(value)), Some(producer_id)) => {
@@ -44,12 +42,12 @@ impl Shard {
         }
     }
 
-    /// The marker of a transaction.
+    /// Applies a commit or abort marker to the producer's pending offsets.
     pub fn end_transaction(&mut self, producer_id: ProducerId, commits: bool) {
         self.state.offsets.end_transaction(producer_id.0, commits);
     }
 
-    /// Everything has been replayed: members are given their time from now on.
+    /// Call after the log is replayed; starts the members' session timers.
     pub fn loaded(&mut self, context: Surroundings<'_>) -> Effects {
         self.step(context, |state, step| {
             for group in state.groups.values_mut() {
@@ -63,7 +61,7 @@ impl Shard {
         })
     }
 
-    /// Answers a request, now or in the effects of a later call.
+    /// The response is in these effects or in those of a later call.
     pub fn handle(&mut self, context: Surroundings<'_>, asked: Asked) -> Effects {
         self.step(context, |state, step| state.handle(step, asked))
     }
@@ -74,7 +72,7 @@ impl Shard {
         self.timers.next_deadline_ms()
     }
 
-    /// Does the first thing that is due; `None` where nothing is. Each call's effects are one batch.
+    /// Fires the first expired timer; `None` if there is none. Each call's effects are one batch.
     pub fn tick(&mut self, context: Surroundings<'_>) -> Option<Effects> {
         let due = self.timers.pop_due(context.now.timer_ms)?;
         Some(self.step(context, |state, step| match state.groups.get_mut(&due.group_id) {
@@ -85,12 +83,11 @@ impl Shard {
         }))
     }
 
-    /// Removes offsets whose time is over, and groups that nothing is left of.
+    /// Removes expired offsets, and groups that have neither members nor offsets.
     pub fn expire(&mut self, context: Surroundings<'_>) -> Effects {
         self.step(context, State::expire_offsets)
     }
 
-    /// The cluster has changed.
     pub fn follow(&mut self, context: Surroundings<'_>, changes: &TopicChanges) -> Effects {
         self.step(context, |state, step| {
             state.delete_topic_offsets(step, &changes.gone);
@@ -103,30 +100,27 @@ impl Shard {
         })
     }
 
-    /// One of its errands has ended.
     pub fn hear(&mut self, context: Surroundings<'_>, report: &StateReport) -> Effects {
         self.step(context, |state, step| state.hear(step, report))
     }
 
-    /// How many groups there are.
     #[must_use]
     pub fn group_count(&self) -> usize {
         self.state.groups.len()
     }
 
-    /// A group: for tests and for what is shown of a shard.
     #[must_use]
     pub fn group(&self, group_id: &str) -> Option<&Group> {
         self.state.groups.get(group_id)
     }
 
-    /// A group, for tests that put a mistake into it.
+    /// For tests that plant a bug.
     #[cfg(test)]
     pub(crate) fn group_mut(&mut self, group_id: &str) -> Option<&mut Group> {
         self.state.groups.get_mut(group_id)
     }
 
-    /// All groups that are coordinated here, with what is committed.
+    /// All groups with their committed offsets.
     #[must_use]
     pub fn survey(&self) -> Vec<GroupSurvey> {
         let mut survey = Vec::with_capacity(self.state.groups.len());
@@ -147,7 +141,6 @@ impl Shard {
         survey
     }
 
-    /// A committed offset.
     #[must_use]
     pub fn committed(&self, group_id: &str, topic: &str, partition: i32) -> Option<&Committed> {
         self.state.offsets.get(group_id, topic, partition)
@@ -230,28 +223,27 @@ fn heartbeat_error(error: ApiError) -> ConsumerGroupHeartbeatResponse {
     }
 }
 
-/// What metrics say of a group.
+/// A group's state for metrics.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupSurvey {
     pub id: Str,
     pub members: usize,
     /// The committed offsets: topics with their partitions.
     pub topics: Vec<(Str, Vec<(i32, i64)>)>,
-    /// Of a share group: the partitions whose offsets are with share coordinators.
+    /// For a share group: the partitions whose offsets the share coordinators store.
     pub shared: Partitions,
 }
 
-/// What became of topics from one image to the next, by name.
+/// The topic changes between two metadata images, by name.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TopicChanges {
-    /// Made, deleted, made anew, or given partitions.
+    /// Created, deleted, recreated, or given more partitions.
     pub changed: Vec<Str>,
-    /// Deleted, be it to make room for another of the same name.
+    /// Deleted, including those recreated under the same name.
     pub gone: BTreeSet<Str>,
 }
 
 impl TopicChanges {
-    /// What differs in `after`.
     #[must_use]
     pub fn between(before: &Image, after: &Image) -> Self {
         let is_same = |topic: &Arc<Topic>, twin: &Arc<Topic>| {
@@ -267,7 +259,6 @@ impl TopicChanges {
         Self { changed: changed.into_iter().collect(), gone }
     }
 
-    /// Whether nothing differs.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.changed.is_empty()

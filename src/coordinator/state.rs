@@ -1,6 +1,5 @@
-//! What a shard knows: groups and offsets. It changes by records being applied, the same ones whether they were
-//! just decided on or are read back from the log; only what a classic group keeps in memory (who is joining) is
-//! not in records, as in Kafka.
+//! A shard's groups and offsets. They change by applying records, whether newly written or replayed from the log. As in
+//! Kafka, only a classic group's join state is not stored in records.
 
 use std::collections::HashMap;
 
@@ -14,24 +13,23 @@ use super::offsets::{NEWEST, Offsets};
 use super::records::GroupRecord;
 use super::step::Step;
 
-/// The groups and offsets of one partition.
 #[derive(Debug, Default)]
 pub(super) struct State {
     pub(super) groups: HashMap<Str, Group>,
     pub(super) offsets: Offsets,
-    /// The highest epoch of a deleted share group. New ones begin above it, so that a partition's leader who still has
-    /// the state of a namesake is fenced.
+    /// The highest epoch of a deleted share group. New groups start above it, which fences a partition leader that
+    /// still has the state of a deleted group with the same id.
     pub(super) deleted_share_epoch: i32,
 }
 
 impl State {
-    /// Decides on a record: it holds from now on, and is on its way to the log.
+    /// Applies a record and queues it for the log.
     pub(super) fn write(&mut self, step: &mut Step<'_>, record: GroupRecord) {
         self.apply(&record, NEWEST);
         step.effects.records.push(record);
     }
 
-    /// Decides on an offset that holds once its producer's transaction is committed.
+    /// As `write`, for an offset that takes effect when the producer's transaction commits.
     pub(super) fn write_pending(
         &mut self,
         step: &mut Step<'_>,
@@ -44,8 +42,8 @@ impl State {
         step.effects.records.push(GroupRecord::OffsetCommit(key, Some(value)));
     }
 
-    /// Makes one record hold, `record_offset` being its place in the log. Never fails: what does not fit (a member of no group, say) is passed over, as a
-    /// compacted log may have lost what stood before it.
+    /// Applies the record at `record_offset`. Never fails: an inconsistent record (e.g. a member of a missing group) is
+    /// skipped, because compaction may have removed the records before it.
     pub(super) fn apply(&mut self, record: &GroupRecord, record_offset: i64) {
         match record {
             GroupRecord::OffsetCommit(key, value) => {
@@ -64,7 +62,7 @@ impl State {
                 let group = self.groups.entry(group_id.clone());
                 let group =
                     group.or_insert_with(|| Group::Classic(Box::new(ClassicGroup::new(group_id.clone()))));
-                // Of a group that is loaded the last record says all: what an earlier one said of members is over.
+                // During replay the last record is complete: it replaces the members of earlier ones.
                 if record_offset != NEWEST || !matches!(group, Group::Classic(_)) {
                     *group = Group::Classic(Box::new(ClassicGroup::new(group_id)));
                 }
@@ -88,7 +86,7 @@ impl State {
         }
     }
 
-    /// The group, made as an empty classic one where there is none: who only commits needs no more.
+    /// Creates an empty classic group if there is none, for a client that only commits offsets.
     pub(super) fn ensure_simple_group(&mut self, group_id: &Str) {
         if !self.groups.contains_key(group_id) {
             let group_id = group_id.detached();

@@ -1,4 +1,4 @@
-//! What one step of a shard works with: what it may look at, and where its effects go.
+//! The inputs and outputs of one step of a group coordinator shard.
 
 use std::sync::Arc;
 
@@ -9,45 +9,35 @@ use klamm_types::Uuid;
 use super::api::Effects;
 use super::timers::Timers;
 
-/// Two clocks: stamps may jump with the machine's clock, timers may not.
+/// Timestamps follow the wall clock, which may jump; timers use a monotonic clock.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Now {
-    /// Milliseconds since the Unix epoch: for what is written down.
+    /// Milliseconds since the Unix epoch, for records.
     pub wall_ms: i64,
-    /// Milliseconds that never go back: for what is due.
+    /// Monotonic milliseconds, for deadlines.
     pub timer_ms: i64,
 }
 
-/// What a step may look at.
+/// The inputs of a step.
 pub struct Surroundings<'a> {
-    /// Time.
     pub now: Now,
-    /// What the cluster has agreed on.
     pub image: &'a Arc<Image>,
-    /// The broker's settings for groups.
     pub settings: &'a GroupSettings,
-    /// The largest batch that the log takes.
+    /// The largest batch that the log accepts.
     pub record_bytes_max: usize,
-    /// Draws an id that nobody has had.
+    /// Generates a unique id.
     pub draw_id: &'a mut dyn FnMut() -> Uuid,
 }
 
-/// What the functions of a group work with.
+/// A [`StepContext`] with the shard's timers and the step's effects.
 pub struct Step<'a> {
-    /// Time.
     pub now: Now,
-    /// What the cluster has agreed on.
     pub image: &'a Arc<Image>,
-    /// The broker's settings for groups.
     pub settings: &'a GroupSettings,
-    /// The largest batch that the log takes.
     pub record_bytes_max: usize,
-    /// Draws an id that nobody has had.
     pub draw_id: &'a mut dyn FnMut() -> Uuid,
-    /// The shard's timers.
     pub timers: &'a mut Timers,
-    /// Records and answers.
     pub effects: &'a mut Effects,
-    /// What whoever asks may do; all, where nobody does.
+    /// That of the requesting client; unrestricted in steps without a request.
     pub rights: Rights,
 }

@@ -1,31 +1,29 @@
-//! What is due when: one deadline for each name, the next one at the front. Time comes from outside.
+//! A shard's timers: one deadline per key, ordered by time. The caller supplies the clock.
 
 use std::collections::{BTreeSet, HashMap};
 
 use klamm_protocol::Str;
 
-/// What a group waits for.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Timer {
-    /// A classic group: the rebalance ends, with whoever has joined.
+    /// Classic group: the join phase ends with the members that have rejoined.
     Join,
-    /// A classic group: whoever has not synced by now is out.
+    /// Classic group: members that have not sent SyncGroup are removed.
     Sync,
-    /// A member has not been heard of, or has not joined with the id that it was given.
+    /// A member's session timeout, or a pending member's deadline to join.
     Session(Str),
-    /// A member of a consumer group has not given its partitions back.
+    /// Consumer group: a member has not revoked its partitions within its rebalance timeout.
     Rebalance(Str),
-    /// A classic member of a consumer group has been told to join again, and has not.
+    /// Consumer group: a classic member was told to rejoin and has not.
     Rejoin(Str),
-    /// A classic member of a consumer group has joined and not synced.
+    /// Consumer group: a classic member has joined but not sent SyncGroup.
     Resync(Str),
-    /// A consumer group's patterns are to be looked up.
+    /// Consumer group: the regex subscriptions are due to be resolved.
     RegexRefresh,
-    /// A share group gives up waiting for the report of its errand.
+    /// Share group: the state task has timed out.
     Errand,
 }
 
-/// A group's timer.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TimerKey {
     pub group_id: Str,
@@ -40,7 +38,7 @@ pub struct Timers {
 }
 
 impl Timers {
-    /// Sets a timer, or moves it.
+    /// Replaces any previous deadline of the timer.
     pub fn set(&mut self, group_id: &Str, timer: Timer, at_ms: i64) {
         let key = TimerKey { group_id: group_id.clone(), timer };
         if let Some(before_ms) = self.deadlines.insert(key.clone(), at_ms) {
@@ -56,7 +54,6 @@ impl Timers {
         }
     }
 
-    /// Takes a timer away, if it is set.
     pub fn cancel(&mut self, group_id: &Str, timer: Timer) {
         let key = TimerKey { group_id: group_id.clone(), timer };
         if let Some(at_ms) = self.deadlines.remove(&key) {
@@ -64,19 +61,16 @@ impl Timers {
         }
     }
 
-    /// When a timer is due, if it is set.
     #[must_use]
     pub fn deadline_ms(&self, group_id: &Str, timer: Timer) -> Option<i64> {
         self.deadlines.get(&TimerKey { group_id: group_id.clone(), timer }).copied()
     }
 
-    /// When the first timer is due.
     #[must_use]
     pub fn next_deadline_ms(&self) -> Option<i64> {
         self.queue.first().map(|(at_ms, _)| *at_ms)
     }
 
-    /// Takes the first timer that is due at `now_ms`.
     pub fn pop_due(&mut self, now_ms: i64) -> Option<TimerKey> {
         if self.next_deadline_ms()? > now_ms {
             return None;
@@ -86,13 +80,11 @@ impl Timers {
         Some(key)
     }
 
-    /// How many are set.
     #[must_use]
     pub fn len(&self) -> usize {
         self.deadlines.len()
     }
 
-    /// Whether none is set.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.deadlines.is_empty()

@@ -1,5 +1,5 @@
-//! The access control entries of the cluster: their records, and the index that rights are looked up in. An image
-//! shares both with the one before it until an entry comes or goes.
+//! The cluster's ACL records and the index built from them. An image shares both with its predecessor until an ACL is
+//! added or removed.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -12,11 +12,11 @@ use klamm_types::Uuid;
 #[derive(Default, Debug)]
 pub struct Acls {
     records: BTreeMap<Uuid, AccessControlEntryRecord>,
-    /// Made when it is first asked for.
+    /// Built on first use.
     index: OnceLock<Arc<AclIndex>>,
 }
 
-/// To be changed: the index does not come along.
+/// A clone is about to be modified, so it does not copy the index.
 impl Clone for Acls {
     fn clone(&self) -> Self {
         Self { records: self.records.clone(), index: OnceLock::new() }
@@ -35,18 +35,16 @@ impl Acls {
         self.records.len()
     }
 
-    /// The records, by the ids of their entries.
     #[must_use]
     pub fn records(&self) -> &BTreeMap<Uuid, AccessControlEntryRecord> {
         &self.records
     }
 
-    /// Every entry with its id. What a later Kafka has other words for decides nothing here, and is passed over.
+    /// ACLs with values from a newer Kafka are skipped, and have no effect on authorization.
     pub fn iter(&self) -> impl Iterator<Item = (Uuid, Acl<'_>)> {
         self.records.iter().filter_map(|(id, record)| Some((*id, entry_of(record)?)))
     }
 
-    /// The entries as rights are looked up in them.
     #[must_use]
     pub fn index(&self) -> &Arc<AclIndex> {
         self.index.get_or_init(|| Arc::new(AclIndex::new(self.iter().map(|(_, acl)| acl))))

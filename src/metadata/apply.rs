@@ -1,5 +1,5 @@
-//! Records applied to an image make the next one. Records between BeginTransaction and EndTransaction count
-//! together or, after AbortTransaction, not at all.
+//! Applies metadata records to an image. Records between BeginTransaction and EndTransaction apply atomically, or not
+//! at all after AbortTransaction.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use super::image::{ConfigResource, ConfigResourceType, Image, QuotaEntity};
 use super::record::MetadataRecord;
 use super::topics::PartitionRegistration;
 
-/// A record that does not fit what came before it: the log is damaged or was written by other rules.
+/// A record that is inconsistent with the records before it: the log is corrupt or was written under other rules.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("metadata record {record} contradicts the records before it: {why}")]
 pub struct ApplyError {
@@ -27,7 +27,6 @@ pub struct ApplyError {
     pub why: String,
 }
 
-/// An image in the making.
 #[derive(Debug)]
 pub struct ImageBuilder {
     image: Image,
@@ -38,23 +37,19 @@ impl ImageBuilder {
         Self { image }
     }
 
-    /// Applies one record.
-    ///
-    /// # Errors
-    /// [`ApplyError`]; the builder is then of no further use.
+    /// After an error the builder must not be used again.
     pub fn apply(&mut self, record: MetadataRecord) -> Result<(), ApplyError> {
         let name = record.name();
         self.stage(record).map_err(|why| ApplyError { record: name, why })
     }
 
-    /// The image that all records so far add up to.
     #[must_use]
     pub fn finish(mut self, end_offset: Offset, epoch: LeaderEpoch) -> Image {
         (self.image.end_offset, self.image.epoch) = (end_offset, epoch);
         self.image
     }
 
-    /// What the image would be now, for decisions that build on each other.
+    /// The image so far, for decisions that depend on earlier ones.
     #[must_use]
     pub fn image(&self) -> &Image {
         &self.image
@@ -228,7 +223,7 @@ impl ImageBuilder {
             Some(value) => settings.insert(record.name.to_string(), value.to_string()),
             None => settings.remove(record.name.as_str()),
         };
-        // A group or subscription is there as long as it has settings.
+        // A group or subscription resource exists only while it has settings.
         if settings.is_empty() {
             configs.remove(&resource);
         }
@@ -255,7 +250,7 @@ impl ImageBuilder {
 }
 
 impl ConfigResource {
-    /// The kind, where it is a known one.
+    /// `None` for an unknown resource type.
     #[must_use]
     pub fn kind(&self) -> Option<ConfigResourceType> {
         ConfigResourceType::from_id(self.type_id)

@@ -1,7 +1,7 @@
-//! The audit log: a line for each decision, as Kafka's `kafka.authorizer.logger` writes it. What was denied stands in it
-//! from level `info` on, what was allowed from `debug` on.
+//! The audit log: one line per authorization decision, in the format of Kafka's `kafka.authorizer.logger`. Denials are
+//! logged at `info`, grants at `debug`.
 //!
-//! `KLAMM_LOG=klamm::audit=debug` shows both. A process may keep a [`Journal`] besides.
+//! `KLAMM_LOG=klamm::audit=debug` shows both. A process may also install an [`AuditSink`].
 
 use std::sync::OnceLock;
 
@@ -10,25 +10,23 @@ use klamm_security::rights::acl::{Operation, ResourceType};
 use klamm_security::rights::{Asker, Rule};
 use tracing::{Level, event};
 
-/// Where lines go.
 const LOG_TARGET: &str = "klamm::audit";
 
-/// Where the decisions of this process are kept besides its log.
+/// A destination for decisions in addition to the log.
 pub trait Journal: Send + Sync + 'static {
-    /// Takes one decision. The request waits meanwhile.
+    /// The request is blocked during this call.
     fn note(&self, rule: &Rule<'_>, wish: &Wish<'_>);
 }
 
 static SINK: OnceLock<Box<dyn Journal>> = OnceLock::new();
 
-/// Has `sink` hear of what is decided from now on: each request that was denied, and each right that was allowed. A
-/// second one hears nothing.
+/// Installs the sink for all later decisions: every denied request, and every granted operation. Only the first call
+/// has an effect.
 pub fn keep(sink: Box<dyn Journal>) {
-    // As with the log itself, the first one stays.
     let _ = SINK.set(sink);
 }
 
-/// What was asked, and by whom.
+/// An operation to authorize, and its requester.
 #[derive(Debug)]
 pub struct Wish<'a> {
     pub asker: &'a Asker,
@@ -39,18 +37,17 @@ pub struct Wish<'a> {
     pub references: usize,
 }
 
-/// How much a decision matters.
+/// Why an authorization is checked, which determines its log level.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Purpose {
-    /// The request asked for it: without the right it is refused.
+    /// A denial fails the request.
     Enforce,
-    /// Without the right something is left out, or another right is looked for.
+    /// A denial omits something from the response, or another permission is tried.
     Filter,
-    /// The request asks about rights. Nothing follows.
+    /// The request only lists the authorized operations.
     Describe,
 }
 
-/// Logs one decision.
 pub(super) fn log(rule: &Rule<'_>, wish: &Wish<'_>, purpose: Purpose) {
     macro_rules! at {
         ($level:expr) => {

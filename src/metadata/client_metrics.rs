@@ -1,4 +1,4 @@
-//! Subscriptions to client metrics (KIP-714): which clients push which of their metrics, and how often.
+//! Client metrics subscriptions (KIP-714): which clients push which metrics, and how often.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,15 +11,15 @@ const METRICS: &str = "metrics";
 const INTERVAL: &str = "interval.ms";
 const MATCH: &str = "match";
 
-/// A subscription's entry for every metric there is.
+/// Subscribes to all metrics.
 pub const ALL_METRICS: &str = "*";
 
-/// The interval of clients that no subscription is for.
+/// The push interval of clients that match no subscription.
 pub const INTERVAL_MS_DEFAULT: i32 = 300_000;
 const INTERVAL_MS_MIN: i64 = 100;
 const INTERVAL_MS_MAX: i64 = 3_600_000;
 
-/// What a subscription can choose clients by. The names are Kafka's.
+/// Kafka's names for the attributes that select clients.
 const SELECTORS: [&str; 6] = [
     "client_instance_id",
     "client_id",
@@ -29,26 +29,24 @@ const SELECTORS: [&str; 6] = [
     "client_source_port",
 ];
 
-/// One subscription, from its configuration.
 #[derive(Debug, Clone)]
 pub struct MetricsSubscription {
     /// Prefixes of names, or [`ALL_METRICS`].
     metrics: Vec<String>,
     interval_ms: i32,
-    /// Selectors with what their values have to match as a whole.
+    /// Selectors, each with a pattern that must match the whole value.
     clients: Vec<(&'static str, Regex)>,
 }
 
-/// What a client is asked for: all subscriptions that are for it, taken together.
+/// The union of all subscriptions that match a client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WantedMetrics {
-    /// Prefixes of names; none asks for no metrics.
+    /// Name prefixes; empty requests no metrics.
     pub metrics: BTreeSet<String>,
     pub interval_ms: i32,
 }
 
 impl MetricsSubscription {
-    /// Reads the configuration of a subscription.
     pub fn parse(settings: &BTreeMap<String, String>) -> Result<Self, ConfigError> {
         let value = |name: &str| {
             let key = table::find(Scope::ClientMetrics, name);
@@ -72,7 +70,7 @@ impl MetricsSubscription {
         Ok(Self { metrics: list(METRICS)?, interval_ms, clients })
     }
 
-    /// Whether it is for the client that `value_of` knows the selectors' values of.
+    /// `value_of` returns the client's value for a selector.
     fn is_for<'c>(&self, value_of: impl Fn(&str) -> Option<&'c str>) -> bool {
         self.clients.iter().all(|(name, pattern)| value_of(name).is_some_and(|value| pattern.is_match(value)))
     }
@@ -97,7 +95,7 @@ fn invalid(name: &str, value: &str, why: String) -> ConfigError {
 }
 
 impl WantedMetrics {
-    /// What `subscriptions` ask of the client that `value_of` knows the selectors' values of.
+    /// `value_of` returns the client's value for a selector.
     pub fn of<'c>(
         subscriptions: &[MetricsSubscription],
         value_of: impl Fn(&str) -> Option<&'c str> + Copy,

@@ -1,4 +1,4 @@
-//! The brokers that have registered.
+//! Broker registrations.
 
 use std::collections::BTreeMap;
 
@@ -28,24 +28,23 @@ pub struct VersionRange {
     pub max: i16,
 }
 
-/// A broker as it registered, and what became of it since.
+/// A broker's registration with all later changes applied.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct BrokerRegistration {
     /// `node.id`
     pub id: i32,
     /// The offset of its registration: a later incarnation has a larger one.
     pub epoch: i64,
-    /// Drawn anew at every start.
+    /// Generated randomly at every start.
     pub incarnation_id: Uuid,
-    /// Where it is reached.
     pub endpoints: Vec<BrokerEndpoint>,
     pub features: BTreeMap<String, VersionRange>,
     pub rack: Option<String>,
-    /// It may not lead and is not told to clients.
+    /// A fenced broker cannot lead partitions and is not reported to clients.
     pub fenced: bool,
-    /// It is handing its leaderships over.
+    /// It is transferring its leaderships before it stops.
     pub in_controlled_shutdown: bool,
-    /// It came from a cluster with ZooKeeper.
+    /// It was migrated from a ZooKeeper cluster.
     pub is_migrating_zk_broker: bool,
     /// Its online directories.
     pub log_dirs: Vec<Uuid>,
@@ -111,7 +110,7 @@ impl BrokerRegistration {
         }
     }
 
-    /// A change names only what changes: 1 sets a flag, -1 (of `fenced`) clears it, 0 leaves it.
+    /// A change record has only deltas: 1 sets a flag, -1 (for `fenced`) clears it, 0 leaves it unchanged.
     pub(super) fn change(&mut self, change: &BrokerRegistrationChangeRecord) {
         match change.fenced {
             1 => self.fenced = true,

@@ -1,5 +1,5 @@
-//! Everything the cluster has agreed on, at one offset of the metadata log. An image never changes; the next
-//! one shares with it all that stayed.
+//! The cluster metadata at one offset of the metadata log. An image is immutable; the next one shares all unchanged
+//! parts with it.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -18,21 +18,16 @@ use super::cluster::BrokerRegistration;
 use super::record::MetadataRecord;
 use super::topics::{PartitionRegistration, Topic, Topics};
 
-/// A topic's setting that lets Kafka move its records to remote storage.
+/// The topic setting that enables tiered storage.
 const REMOTE_STORAGE_ENABLE: &str = "remote.storage.enable";
 
-/// The kinds of resources that have configurations. Kafka's numbers.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum ConfigResourceType {
-    /// 2
     Topic,
-    /// 4; the empty name stands for all brokers.
+    /// The empty name means all brokers.
     Broker,
-    /// 8
     BrokerLogger,
-    /// 16
     ClientMetrics,
-    /// 32
     Group,
 }
 
@@ -49,7 +44,6 @@ impl ConfigResourceType {
         }
     }
 
-    /// The kind of this number.
     #[must_use]
     pub fn from_id(id: i8) -> Option<Self> {
         [Self::Topic, Self::Broker, Self::BrokerLogger, Self::ClientMetrics, Self::Group]
@@ -58,7 +52,7 @@ impl ConfigResourceType {
     }
 }
 
-/// A resource that has configurations. The number is kept as it came: a later Kafka may have more kinds.
+/// The type is stored as a raw id, because a newer Kafka may have more types.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct ConfigResource {
     /// [`ConfigResourceType::id`]
@@ -68,35 +62,31 @@ pub struct ConfigResource {
 }
 
 impl ConfigResource {
-    /// The resource of this kind and name.
     #[must_use]
     pub fn new(kind: ConfigResourceType, name: impl Into<String>) -> Self {
         Self { type_id: kind.id(), name: name.into() }
     }
 
-    /// A topic.
     #[must_use]
     pub fn topic(name: &str) -> Self {
         Self::new(ConfigResourceType::Topic, name)
     }
 
-    /// One broker.
     #[must_use]
     pub fn broker(id: i32) -> Self {
         Self::new(ConfigResourceType::Broker, id.to_string())
     }
 
-    /// All brokers of the cluster.
+    /// The dynamic default for all brokers.
     #[must_use]
     pub fn cluster_default() -> Self {
         Self::new(ConfigResourceType::Broker, "")
     }
 }
 
-/// Whom a client quota is for: entity type and name, the name `None` for the default.
+/// A client quota entity: types and names, with `None` for the default.
 pub type QuotaEntity = Vec<(String, Option<String>)>;
 
-/// Everything the cluster has agreed on, at one offset.
 #[derive(Clone, Default, PartialEq, Debug)]
 pub struct Image {
     pub(super) end_offset: Offset,
@@ -112,54 +102,50 @@ pub struct Image {
     pub(super) scram: Arc<BTreeMap<(i8, String), UserScramCredentialRecord>>,
     pub(super) delegation_tokens: Arc<BTreeMap<String, DelegationTokenRecord>>,
     pub(super) zk_migration_state: Option<i8>,
-    /// Records of a transaction that has not ended: none of them counts yet.
+    /// The records of an open metadata transaction, none of which is applied yet.
     pub(super) open_transaction: Option<Arc<Vec<MetadataRecord>>>,
 }
 
 impl Image {
-    /// The offset behind the last record that is in the image.
+    /// The offset after the last record in the image.
     #[must_use]
     pub fn end_offset(&self) -> Offset {
         self.end_offset
     }
 
-    /// The epoch of the quorum's leader that wrote that record.
+    /// The quorum leader epoch of that record.
     #[must_use]
     pub fn epoch(&self) -> LeaderEpoch {
         self.epoch
     }
 
-    /// The finalised features by name.
+    /// The finalized features by name.
     #[must_use]
     pub fn features(&self) -> &BTreeMap<String, i16> {
         &self.features
     }
 
-    /// The level of a feature; 0 where it is not finalised.
+    /// 0 if the feature is not finalized.
     #[must_use]
     pub fn feature(&self, name: &str) -> i16 {
         self.features.get(name).copied().unwrap_or(0)
     }
 
-    /// All topics.
     #[must_use]
     pub fn topics(&self) -> &Topics {
         &self.topics
     }
 
-    /// The topic of this name.
     #[must_use]
     pub fn topic(&self, name: &str) -> Option<&Arc<Topic>> {
         self.topics.get(name)
     }
 
-    /// The topic of this id.
     #[must_use]
     pub fn topic_by_id(&self, id: Uuid) -> Option<&Arc<Topic>> {
         self.topics.by_id(id)
     }
 
-    /// One partition.
     #[must_use]
     pub fn partition(&self, topic: &str, partition: i32) -> Option<&PartitionRegistration> {
         self.topics.get(topic)?.partitions.get(&partition)
@@ -171,7 +157,6 @@ impl Image {
         &self.brokers
     }
 
-    /// The broker of this id.
     #[must_use]
     pub fn broker(&self, id: i32) -> Option<&Arc<BrokerRegistration>> {
         self.brokers.get(&id)
@@ -183,13 +168,13 @@ impl Image {
         &self.controllers
     }
 
-    /// The settings of a resource; empty where it has none.
+    /// Empty if the resource has no settings.
     #[must_use]
     pub fn configs(&self, resource: &ConfigResource) -> Arc<BTreeMap<String, String>> {
         self.configs.get(resource).cloned().unwrap_or_default()
     }
 
-    /// A broker's configuration with what is set while brokers run, for all of them and for `node_id`.
+    /// `config` with the dynamic settings for all brokers and for `node_id` applied.
     #[must_use]
     pub fn broker_config(&self, config: &BrokerConfig, node_id: impl Into<Option<i32>>) -> BrokerConfig {
         let cluster = self.configs(&ConfigResource::cluster_default());
@@ -204,7 +189,7 @@ impl Image {
         resources.iter().any(|resource| before.configs(resource) != self.configs(resource))
     }
 
-    /// Whether no setting of any resource differs, without looking at them: `false` may be a false alarm.
+    /// A cheap check that no setting differs; `false` does not imply a difference.
     #[must_use]
     pub fn shares_configs_with(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.configs, &other.configs)
@@ -215,13 +200,13 @@ impl Image {
         self.configs.keys()
     }
 
-    /// The topics whose settings let Kafka move their records to remote storage, in order.
+    /// The topics with tiered storage enabled, sorted.
     pub fn tiered_topics(&self) -> impl Iterator<Item = &str> {
         let of_topics = self.configs.keys().filter(|it| it.type_id == ConfigResourceType::Topic.id());
         of_topics.map(|resource| resource.name.as_str()).filter(|topic| self.is_tiered(topic))
     }
 
-    /// Whether records of a topic may be in remote storage alone.
+    /// Whether some of a topic's records may exist only in remote storage.
     #[must_use]
     pub fn is_tiered(&self, topic: &str) -> bool {
         let settings = self.configs.get(&ConfigResource::topic(topic));
@@ -229,36 +214,34 @@ impl Image {
         value.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
     }
 
-    /// The quotas of clients, users and addresses. Images between which none has changed share them.
+    /// Successive images share the `Arc` while no quota changes.
     #[must_use]
     pub fn client_quotas(&self) -> &Arc<BTreeMap<QuotaEntity, BTreeMap<String, f64>>> {
         &self.client_quotas
     }
 
-    /// The first producer id that nobody has been given.
+    /// The first unallocated producer id.
     #[must_use]
     pub fn next_producer_id(&self) -> i64 {
         self.producer_ids.as_ref().map_or(0, |record| record.next_producer_id)
     }
 
-    /// Who may do what.
     #[must_use]
     pub fn acls(&self) -> &Acls {
         &self.acls
     }
 
-    /// Every SCRAM credential.
     pub fn scram_credentials(&self) -> impl Iterator<Item = &UserScramCredentialRecord> {
         self.scram.values()
     }
 
-    /// A user's SCRAM credential for a mechanism, by Kafka's number of it.
+    /// `mechanism` is Kafka's mechanism id.
     #[must_use]
     pub fn scram_credential(&self, mechanism: i8, user: &str) -> Option<&UserScramCredentialRecord> {
         self.scram.get(&(mechanism, user.to_owned()))
     }
 
-    /// The credential that stands nearest to where this user's would, of another user with the same mechanism.
+    /// The credential of the nearest other user with this mechanism: the model for an unknown user's mock credential.
     #[must_use]
     pub fn scram_neighbour(&self, mechanism: i8, user: &str) -> Option<&UserScramCredentialRecord> {
         let place = (mechanism, user.to_owned());
@@ -275,13 +258,12 @@ impl Image {
         &self.delegation_tokens
     }
 
-    /// Whether records of a transaction wait for its end.
+    /// Whether a metadata transaction is open.
     #[must_use]
     pub fn in_transaction(&self) -> bool {
         self.open_transaction.is_some()
     }
 
-    /// A builder for the image that follows.
     #[must_use]
     pub fn builder(&self) -> ImageBuilder {
         ImageBuilder::new(self.clone())

@@ -1,4 +1,4 @@
-//! An image as the records that make it again, in Kafka's order: features, brokers, controllers, topics,
+//! Converts an image to the records that reproduce it, in Kafka's order: features, brokers, controllers, topics,
 //! configurations, quotas, producer ids, ACLs, SCRAM credentials, delegation tokens.
 
 use klamm_protocol::messages::client_quota_record::{ClientQuotaRecord, EntityData};
@@ -12,8 +12,8 @@ use super::image::Image;
 use super::record::MetadataRecord;
 
 impl Image {
-    /// Every record of a snapshot, between its header and its footer. What an open transaction holds is not
-    /// part of it: a snapshot is taken where none is open.
+    /// The records of a snapshot, between its header and footer. An open transaction is not included; snapshots are
+    /// taken only when none is open.
     #[must_use]
     pub fn to_records(&self) -> Vec<MetadataRecord> {
         let mut records = Vec::with_capacity(64 + self.topics().len() + self.topics().partition_count());

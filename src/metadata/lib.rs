@@ -1,9 +1,8 @@
-//! What the cluster agrees on: the records of the log `__cluster_metadata`, and the immutable [`Image`] that
-//! they add up to. Pure: bytes, records and images; no file, no log.
+//! Cluster metadata: the records of the `__cluster_metadata` log, and the immutable [`Image`] that results from
+//! applying them. No I/O.
 //!
-//! Every record type of Kafka 4.4 has a place in the image, those included that nothing here acts on yet, so
-//! that a snapshot of the image ([`Image::to_records`], [`snapshot`]) drops nothing. What is read back is read
-//! through [`Replay`].
+//! The image stores every record type of Kafka 4.4, including those that klamm does not act on, so that a snapshot
+//! ([`Image::to_records`], [`snapshot`]) loses nothing. All reading goes through [`Replay`].
 
 mod acls;
 mod apply;
@@ -29,5 +28,5 @@ pub use replay::{Replay, ReplayError, records_of_file};
 pub use rights::{Origin, Rights};
 pub use topics::{LeaderRecoveryState, PartitionRegistration, ReplicaDirectory, Topic, Topics};
 
-/// The finalised feature that says which metadata records may be written.
+/// The finalized feature that determines which metadata records may be written.
 pub const METADATA_VERSION: &str = "metadata.version";

@@ -1,4 +1,4 @@
-//! Metadata records and the frame they stand in.
+//! Metadata records and their framing.
 //!
 //! The value of a log record: frame version (unsigned varint, 1), record type (unsigned varint), version of
 //! the record (unsigned varint), then the message. Keys are not used.
@@ -10,22 +10,21 @@ use thiserror::Error;
 
 const FRAME_VERSION: u32 = 1;
 
-/// The `metadata.version` from which on a registration names directories (3.7-IV2).
+/// The `metadata.version` that adds log directories to registrations (3.7-IV2).
 pub const LEVEL_DIRECTORIES: i16 = 17;
-/// From which on a partition names the replicas that may lead (4.0-IV1).
+/// Adds eligible leader replicas (4.0-IV1).
 pub const LEVEL_ELIGIBLE_REPLICAS: i16 = 23;
-/// From which on a broker says which of its directories take nothing new (4.3-IV0).
+/// Adds cordoned log directories (4.3-IV0).
 pub const LEVEL_CORDONED_DIRECTORIES: i16 = 30;
-/// From which on controllers are forgotten (4.4-IV2).
+/// Adds controller unregistration (4.4-IV2).
 pub const LEVEL_UNREGISTER_CONTROLLER: i16 = 33;
-/// From which on records may stand in transactions (3.6-IV1).
+/// Adds metadata transactions (3.6-IV1).
 pub const LEVEL_TRANSACTIONS: i16 = 13;
-/// From which on controllers register (3.7-IV0).
+/// Adds controller registration (3.7-IV0).
 pub const LEVEL_CONTROLLER_REGISTRATION: i16 = 15;
-/// The lowest and the highest that is read and written here (3.3-IV3 and 4.4-IV2).
+/// The supported range (3.3-IV3 to 4.4-IV2).
 pub const LEVELS: std::ops::RangeInclusive<i16> = 7..=33;
 
-/// Bytes that are no metadata record.
 #[derive(Debug, Error)]
 pub enum RecordError {
     /// The frame itself is damaged, or not of version 1.
@@ -37,13 +36,8 @@ pub enum RecordError {
     /// The message is damaged, or of a newer version.
     #[error(transparent)]
     Message(#[from] DecodeError),
-    /// Bytes follow the message.
     #[error("{count} trailing bytes after metadata record {name}")]
-    Trailing {
-        /// The record's name.
-        name: &'static str,
-        count: usize,
-    },
+    Trailing { name: &'static str, count: usize },
 }
 
 macro_rules! metadata_records {
@@ -134,10 +128,7 @@ metadata_records! {
 }
 
 impl MetadataRecord {
-    /// Reads the value of one log record, all of it.
-    ///
-    /// # Errors
-    /// [`RecordError`]; nothing panics, whatever the bytes are.
+    /// Decodes the whole value of one log record. Never panics, whatever the input.
     pub fn decode(value: Bytes) -> Result<Self, RecordError> {
         let mut decoder = Decoder::new(value);
         let frame_version = decoder.unsigned_varint();
@@ -171,7 +162,7 @@ impl MetadataRecord {
         encoder.into_bytes().map_err(|fault| EncodeError { message: self.name(), version, fault })
     }
 
-    /// Whether it says what records at this level have no field for.
+    /// Whether it has fields that this `metadata.version` cannot store.
     fn has_fields_newer_than(&self, level: i16) -> bool {
         let (directories, replicas, cordoned) =
             (level < LEVEL_DIRECTORIES, level < LEVEL_ELIGIBLE_REPLICAS, level < LEVEL_CORDONED_DIRECTORIES);
@@ -193,7 +184,7 @@ impl MetadataRecord {
         }
     }
 
-    /// The record for a cluster that keeps track of less: of no directories, no eligible replicas.
+    /// The record without the directories, eligible leader replicas or cordoned directories that this level lacks.
     fn without_fields_newer_than(&self, level: i16) -> Self {
         let mut older = self.clone();
         match &mut older {
@@ -220,8 +211,8 @@ impl MetadataRecord {
         older
     }
 
-    /// Changes of a registration go in the lowest version that can say them, everything else in the highest
-    /// that the cluster's level allows.
+    /// A registration change uses the lowest version that can represent it; all other records use the highest that
+    /// `metadata.version` allows.
     fn written_version(&self, metadata_version: i16) -> i16 {
         match self {
             Self::BrokerRegistrationChange(change) if change.cordoned_log_dirs.is_some() => 3,

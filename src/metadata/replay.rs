@@ -1,5 +1,5 @@
-//! Metadata read back: a snapshot, then the batches of the log behind it, into an image, the voters and the
-//! offsets that go with it. Pure: batches in, facts out. Whoever reads a metadata log reads it through this.
+//! Replays a snapshot and the log batches after it into an image, the voter set and the matching offsets. No I/O. Every
+//! reader of a metadata log goes through this module.
 
 use bytes::Bytes;
 use klamm_protocol::messages::kraft_version_record::KRaftVersionRecord;
@@ -15,36 +15,27 @@ use super::image::Image;
 use super::record::{MetadataRecord, RecordError};
 use super::snapshot::SnapshotId;
 
-/// Bytes that are no metadata, or do not follow from what came before them.
 #[derive(Debug, Error)]
 pub enum ReplayError {
-    /// No batch, or a damaged one.
     #[error(transparent)]
     Batch(#[from] BatchError),
-    /// A record that cannot be read.
     #[error("offset {offset}: {source}")]
     Record { offset: Offset, source: RecordError },
-    /// A record of the quorum's own that cannot be read.
+    /// A malformed control record of the quorum.
     #[error("offset {offset}: {source}")]
     Control { offset: Offset, source: DecodeError },
-    /// A record that does not fit what came before it.
     #[error("offset {offset}: {source}")]
     Apply { offset: Offset, source: ApplyError },
-    /// The log goes on behind a hole.
+    /// The log has a gap.
     #[error("batches are missing: expected offset {expected}, but the next batch is at {found}")]
-    Gap {
-        /// The offset that was due.
-        expected: Offset,
-        /// The offset that came.
-        found: Offset,
-    },
-    /// A snapshot that does not begin or end as one.
+    Gap { expected: Offset, found: Offset },
+    /// A snapshot without a valid header or footer.
     #[error("the snapshot {0}")]
     NotASnapshot(&'static str),
 }
 
 impl ReplayError {
-    /// Whether a newer Kafka wrote it, rather than a failing disk.
+    /// Whether the cause is a newer Kafka's format rather than corruption.
     #[must_use]
     pub fn is_newer_format(&self) -> bool {
         let is_newer = |error: &DecodeError| matches!(error.fault, DecodeFault::UnsupportedVersion);
@@ -57,7 +48,6 @@ impl ReplayError {
     }
 }
 
-/// Metadata on its way into an image.
 #[derive(Debug)]
 pub struct Replay {
     builder: ImageBuilder,
@@ -84,7 +74,7 @@ impl Default for Replay {
 }
 
 impl Replay {
-    /// Goes on where an image ends.
+    /// Continues from the end of an image.
     #[must_use]
     pub fn of(image: &Image) -> Self {
         Self {
@@ -98,8 +88,8 @@ impl Replay {
         }
     }
 
-    /// Takes over a snapshot, all of it; the log goes on at its end offset. The records of one that the directory
-    /// was formatted with are kept apart: see [`Replay::take_formatted_with`].
+    /// Loads a whole snapshot; the log continues at its end offset. The records of the bootstrap snapshot are set aside
+    /// instead: see [`Replay::take_bootstrap_records`].
     pub fn load_snapshot(&mut self, id: SnapshotId, bytes: Bytes) -> Result<(), ReplayError> {
         let mut next = Offset::ZERO;
         let (mut has_header, mut has_footer) = (false, false);
@@ -127,7 +117,7 @@ impl Replay {
         Ok(())
     }
 
-    /// Takes over one batch of the log, whose CRC was checked; `false` where the snapshot holds it already.
+    /// Applies one batch of the log, whose CRC was already checked; `false` if the snapshot covers it.
     pub fn take(&mut self, batch: &Batch) -> Result<bool, ReplayError> {
         let header = &batch.header;
         self.epoch = self.epoch.max(header.leader_epoch);
@@ -143,26 +133,26 @@ impl Replay {
         Ok(true)
     }
 
-    /// What the log is to begin with, where the directory was formatted with it; it is in no image before a leader
-    /// has written it into the log.
+    /// The bootstrap records that the directory was formatted with. They are in no image until a leader has appended
+    /// them to the log.
     #[must_use]
     pub fn take_formatted_with(&mut self) -> Vec<MetadataRecord> {
         std::mem::take(&mut self.formatted_with)
     }
 
-    /// The offset that the next batch of the log has.
+    /// The offset of the next batch.
     #[must_use]
     pub fn end_offset(&self) -> Offset {
         self.end_offset
     }
 
-    /// The youngest epoch of any batch.
+    /// The highest epoch of any batch.
     #[must_use]
     pub fn epoch(&self) -> LeaderEpoch {
         self.epoch
     }
 
-    /// 0: the voters are static, and stand in `quorum-state`; 1: they are among the records.
+    /// 0: the voters are static and stored in `quorum-state`; 1: they are stored in control records.
     #[must_use]
     pub fn kraft_version(&self) -> i16 {
         self.kraft_version
@@ -174,19 +164,18 @@ impl Replay {
         self.voters.as_ref()
     }
 
-    /// The time of the last batch; -1 where none was read.
+    /// -1 if no batch was read.
     #[must_use]
     pub fn last_timestamp_ms(&self) -> i64 {
         self.last_timestamp_ms
     }
 
-    /// The image that all of it adds up to.
     #[must_use]
     pub fn finish(self) -> Image {
         self.builder.finish(self.end_offset, self.epoch)
     }
 
-    /// Takes over the records from `from` on; returns what kinds of control records were among them.
+    /// Applies the records from `from` on, and returns the types of the control records among them.
     fn apply_records(&mut self, batch: &Batch, from: Offset) -> Result<Vec<ControlType>, ReplayError> {
         let mut kinds = Vec::new();
         for record in batch.records(&InflateLimits::default())? {
@@ -224,7 +213,7 @@ impl Replay {
     }
 }
 
-/// The records of a file of batches that stands alone, control records left out: `bootstrap.checkpoint`.
+/// The data records of a standalone file of batches: `bootstrap.checkpoint`.
 pub fn records_of_file(bytes: Bytes) -> Result<Vec<MetadataRecord>, ReplayError> {
     let mut records = Vec::new();
     each_batch(
@@ -236,7 +225,6 @@ pub fn records_of_file(bytes: Bytes) -> Result<Vec<MetadataRecord>, ReplayError>
     Ok(records)
 }
 
-/// Adds the records of a batch.
 fn records_of(batch: &Batch, records: &mut Vec<MetadataRecord>) -> Result<(), ReplayError> {
     for record in batch.records(&InflateLimits::default())? {
         let record = record?;
@@ -247,7 +235,7 @@ fn records_of(batch: &Batch, records: &mut Vec<MetadataRecord>) -> Result<(), Re
     Ok(())
 }
 
-/// Hands over the batches of `bytes`, each checked against its CRC.
+/// Visits the batches of `bytes`, checking each CRC.
 fn each_batch(
     mut bytes: Bytes,
     mut visit: impl FnMut(&Batch) -> Result<(), ReplayError>,

@@ -1,7 +1,8 @@
-//! What whoever sent a request may do, by the access control entries of an image.
+//! Authorizes the operations of one request against the ACLs of an image.
 //!
-//! Behind a broker's handlers topics, groups and transactions go by [`Allowed`] names alone, and only [`Rights`] make
-//! these: a handler that forgets to ask does not compile.
+//! The layers below a broker's handlers accept topic names, group ids and transactional ids as [`Authorized`] values.
+//! [`Authorization`] produces them from an ACL check; [`Authorized::by_broker`] bypasses the check, so each of its uses
+//! needs a reason.
 
 use core::net::{IpAddr, Ipv4Addr};
 use std::marker::PhantomData;
@@ -36,22 +37,18 @@ static SCHEMA_REGISTRY_ACLS: LazyLock<Arc<AclIndex>> = LazyLock::new(|| {
     })))
 });
 
-/// Where a request comes from.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Origin {
     pub principal: Arc<Principal>,
-    /// [`Origin::HERE`] where somebody has no address.
+    /// [`Origin::LOCALHOST`] for a client without an IP address.
     pub host: IpAddr,
-    /// What is asked.
     pub api: ApiKey,
 }
 
 impl Origin {
-    /// This machine.
     pub const HERE: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 }
 
-/// The authorizer that is configured so.
 #[must_use]
 pub fn authorizer_of(config: &AuthorizerConfig) -> Arc<Authorizer> {
     Arc::new(Authorizer {
@@ -60,7 +57,7 @@ pub fn authorizer_of(config: &AuthorizerConfig) -> Arc<Authorizer> {
     })
 }
 
-/// See the module. Without an authorizer everybody may do everything, and to ask costs nothing.
+/// The authorization context of one request. Without an authorizer everything is authorized and checks are free.
 #[derive(Debug, Clone, Default)]
 pub struct Rights(Option<Arc<Enforcement>>);
 
@@ -72,41 +69,34 @@ struct Enforcement {
     api: ApiKey,
 }
 
-/// A name that may be used as it was asked for.
+/// A name for which the requested operation was authorized.
 #[derive(Debug, Clone, Copy)]
 pub struct Allowed<'a, K> {
     name: &'a str,
     kind: PhantomData<K>,
 }
 
-/// What names are of.
+/// Marker types for the kind of resource that a name belongs to.
 pub mod named {
-    /// Of topics.
     #[derive(Debug, Clone, Copy)]
     pub enum Topic {}
-    /// Of groups.
     #[derive(Debug, Clone, Copy)]
     pub enum Group {}
-    /// Of producers with transactions.
     #[derive(Debug, Clone, Copy)]
     pub enum TransactionalId {}
 }
 
-/// A topic's name.
 pub type AllowedTopic<'a> = Allowed<'a, named::Topic>;
-/// A group's id.
 pub type AllowedGroup<'a> = Allowed<'a, named::Group>;
-/// A transactional id.
 pub type AllowedTransactionalId<'a> = Allowed<'a, named::TransactionalId>;
 
 impl<'a, K> Allowed<'a, K> {
-    /// A name that nobody asked for but this broker, or somebody with the right to the whole cluster.
+    /// Skips the ACL check: for the broker's own work, or for a caller already authorized on the cluster.
     #[must_use]
     pub const fn by_broker(name: &'a str) -> Self {
         Self { name, kind: PhantomData }
     }
 
-    /// The name.
     #[must_use]
     pub const fn name(&self) -> &'a str {
         self.name
@@ -121,7 +111,7 @@ impl<K> Deref for Allowed<'_, K> {
     }
 }
 
-/// Somebody asked for what they may not have. The text has no name in it: who asked by an id may not know it.
+/// The text omits the resource name, because a client that sent a topic id may not be allowed to learn it.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{principal} is not authorized to {operation} {}.", describe_resource(*.resource_type))]
 pub struct Denied {
@@ -148,22 +138,21 @@ impl From<Denied> for ErrorCode {
             ResourceType::Group => Self::GroupAuthorizationFailed,
             ResourceType::Cluster => Self::ClusterAuthorizationFailed,
             ResourceType::TransactionalId => Self::TransactionalIdAuthorizationFailed,
-            // What can be done to a user is about their tokens.
+            // Operations on a user concern that user's delegation tokens.
             ResourceType::DelegationToken | ResourceType::User => Self::DelegationTokenAuthorizationFailed,
         }
     }
 }
 
 impl Rights {
-    /// What a broker has that asks for itself.
+    /// For the broker's own requests.
     pub const ALL: Self = Self(None);
 
-    /// The rights of who is at `origin`, as `authorizer` decides by these entries.
     #[must_use]
     pub fn new(authorizer: &Arc<Authorizer>, acls: &Arc<AclIndex>, origin: &Origin) -> Self {
         let asker = Asker { principal: origin.principal.to_string(), host: origin.host };
         let (authorizer, acls) = if origin.principal.is_directory_writer() {
-            // Whoever could edit the files is a super user, and as such appears in the audit log.
+            // A process that could edit the files is a super user, and appears as one in the audit log.
             let super_users = [asker.principal.clone()].into();
             (Arc::new(Authorizer { super_users, allows_without_acl: false }), acls)
         } else if origin.principal.is_schema_registry() {
@@ -174,23 +163,23 @@ impl Rights {
         Self(Some(Arc::new(Enforcement { authorizer, acls: Arc::clone(acls), asker, api: origin.api })))
     }
 
-    /// The rights of another broker, if that is who asks: everything.
+    /// Unrestricted, if the requester is authorized for ClusterAction as a broker is.
     pub fn as_broker(&self) -> Result<Self, Denied> {
         self.cluster(Operation::ClusterAction).map(|()| Self::ALL)
     }
 
-    /// Whether an authorizer decides.
+    /// Whether an authorizer is configured.
     #[must_use]
     pub fn are_limited(&self) -> bool {
         self.0.is_some()
     }
 
-    /// A topic that the request names.
+    /// Authorizes an operation on a topic that the request names.
     pub fn topic<'a>(&self, operation: Operation, name: &'a str) -> Result<AllowedTopic<'a>, Denied> {
         self.topic_with(operation, name, 1)
     }
 
-    /// The same where the request names so many partitions of it, which the audit log says.
+    /// As [`Self::topic`], with the number of the topic's partitions in the request for the audit log.
     pub fn topic_with<'a>(
         &self,
         operation: Operation,
@@ -200,13 +189,12 @@ impl Rights {
         self.authorize(operation, (ResourceType::Topic, name), partitions).map(|()| Allowed::by_broker(name))
     }
 
-    /// A group that the request names.
     pub fn group<'a>(&self, operation: Operation, id: &'a str) -> Result<AllowedGroup<'a>, Denied> {
         self.authorize(operation, (ResourceType::Group, id), 1).map(|()| Allowed::by_broker(id))
     }
 
-    /// The configurations of a resource that the request names, by Kafka's number of its type: those of all but topics
-    /// and groups belong to the cluster.
+    /// Authorizes an operation on a config resource. All types except topics and groups are checked against the
+    /// cluster.
     pub fn configs(&self, operation: Operation, type_id: i8, name: &str) -> Result<(), Denied> {
         match ConfigResourceType::from_id(type_id) {
             Some(ConfigResourceType::Topic) => self.topic(operation, name).map(drop),
@@ -215,7 +203,6 @@ impl Rights {
         }
     }
 
-    /// A transactional id that the request names.
     pub fn transactional_id<'a>(
         &self,
         operation: Operation,
@@ -224,29 +211,27 @@ impl Rights {
         self.authorize(operation, (ResourceType::TransactionalId, id), 1).map(|()| Allowed::by_broker(id))
     }
 
-    /// A principal, as it is written, whose delegation tokens the request is about.
+    /// Authorizes an operation on the delegation tokens of `principal`.
     pub fn user(&self, operation: Operation, principal: &str) -> Result<(), Denied> {
         self.authorize(operation, (ResourceType::User, principal), 1)
     }
 
-    /// The cluster as a whole.
     pub fn cluster(&self, operation: Operation) -> Result<(), Denied> {
         self.authorize(operation, (ResourceType::Cluster, CLUSTER_NAME), 1)
     }
 
-    /// Whether there is such a right to the cluster. If not, another one may do.
+    /// A check whose denial is not logged as a failure, because another permission may suffice.
     #[must_use]
     pub fn may(&self, operation: Operation) -> bool {
         self.has(operation, (ResourceType::Cluster, CLUSTER_NAME))
     }
 
-    /// Whether there is such a right to something that the request did not name: else it is left out of the answer.
+    /// For filtering a response: checks a resource that the request did not name.
     #[must_use]
     pub fn has(&self, operation: Operation, resource: (ResourceType, &str)) -> bool {
         self.is_authorized(operation, resource, 1, Purpose::Filter)
     }
 
-    /// Whether there is such a right to any topic.
     #[must_use]
     pub fn has_some_topic(&self, operation: Operation) -> bool {
         self.0.as_ref().is_none_or(|enforcement| {
@@ -259,7 +244,7 @@ impl Rights {
         })
     }
 
-    /// What may be done to a resource, as the bit field that answers have.
+    /// The AuthorizedOperations bit field of a response.
     #[must_use]
     pub fn operations(&self, resource_type: ResourceType, name: &str) -> i32 {
         let allowed = resource_type

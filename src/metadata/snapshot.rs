@@ -1,5 +1,4 @@
-//! Snapshots of the metadata as files of batches: their names, how one is written, and what it must hold to be
-//! read. Pure: names and bytes.
+//! Metadata snapshot files: their names, their format and a writer. No I/O.
 //!
 //! ```text
 //! <20 digits: end offset>-<10 digits: epoch>.checkpoint
@@ -8,10 +7,10 @@
 //!   batches         the records of the image, in Kafka's order
 //!   control batch   SnapshotFooter
 //! ```
-//! It holds all that the log says below its end offset; the epoch is that of the last batch below it. Offsets
-//! inside count from 0. [`SnapshotId::FORMATTED`] is the one that a new directory has before its log: what it says
-//! is not agreed on until the first leader has written it into the log. A file on its way in is named `<snapshot>-<number>.checkpoint.part`, one on its way out
-//! `<snapshot>.checkpoint.deleted`.
+//! A snapshot contains all metadata below its end offset; the epoch is that of the last batch below it. Offsets inside
+//! the file start at 0. [`SnapshotId::BOOTSTRAP`] is the snapshot of a newly formatted directory: its records are not
+//! committed until the first leader appends them to the log. A file is named `<snapshot>-<number>.checkpoint.part`
+//! while it is written, and `<snapshot>.checkpoint.deleted` before it is removed.
 
 use bytes::Bytes;
 use klamm_protocol::messages::kraft_version_record::KRaftVersionRecord;
@@ -25,20 +24,20 @@ use thiserror::Error;
 
 use super::record::MetadataRecord;
 
-/// A batch of a snapshot is closed once it is as large as this.
+/// A batch is closed once it reaches this size.
 const BATCH_BYTES: usize = 1 << 20;
 
-/// Which snapshot: newer ones are greater.
+/// Newer snapshots compare greater.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct SnapshotId {
-    /// Everything below this offset of the log is in it.
+    /// The snapshot covers the log below this offset.
     pub end_offset: Offset,
     /// The epoch of the last batch below that offset.
     pub epoch: LeaderEpoch,
 }
 
 impl SnapshotId {
-    /// What a directory was formatted with: the records that its log is to begin with.
+    /// The snapshot that a directory is formatted with: the first records of its log.
     pub const FORMATTED: Self = Self { end_offset: Offset::ZERO, epoch: LeaderEpoch(0) };
 
     /// `<20 digits>-<10 digits>.checkpoint`
@@ -47,13 +46,13 @@ impl SnapshotId {
         format!("{}.checkpoint", self.stem())
     }
 
-    /// The name while it is written; `unique` tells attempts apart.
+    /// The name while it is written; `unique` distinguishes attempts.
     #[must_use]
     pub fn part_name(self, unique: u64) -> String {
         format!("{}-{unique}.checkpoint.part", self.stem())
     }
 
-    /// The name once nobody is to find it any more.
+    /// The name once it is marked for deletion.
     #[must_use]
     pub fn deleted_name(self) -> String {
         format!("{}.checkpoint.deleted", self.stem())
@@ -64,13 +63,13 @@ impl SnapshotId {
     }
 }
 
-/// What the name of a file in the metadata log's folder says of a snapshot.
+/// A snapshot file name in the metadata log's directory.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum SnapshotName {
     Whole(SnapshotId),
-    /// One that was never finished.
+    /// An incomplete snapshot.
     Part(SnapshotId),
-    /// One that is on its way out.
+    /// A snapshot that is marked for deletion.
     Deleted(SnapshotId),
 }
 
@@ -95,37 +94,32 @@ impl SnapshotName {
     }
 }
 
-/// A snapshot that cannot be written.
 #[derive(Debug, Error)]
 pub enum SnapshotWriteError {
-    /// A record does not fit its message.
     #[error(transparent)]
     Record(#[from] EncodeError),
-    /// A batch cannot be built.
     #[error(transparent)]
     Batch(#[from] BatchError),
 }
 
-/// What a snapshot says besides its records.
 #[derive(Clone, Debug)]
 pub struct SnapshotHead {
     pub id: SnapshotId,
-    /// The time of the last batch that is in it.
+    /// The timestamp of the last batch that it covers.
     pub last_contained_timestamp_ms: i64,
-    /// The time it is written at.
     pub now_ms: i64,
-    /// The voters, where they are dynamic (kraft.version 1).
+    /// Set for a dynamic quorum (kraft.version 1).
     pub voters: Option<VotersRecord>,
 }
 
-/// Writes the records of a snapshot, batch by batch, into whatever takes bytes.
+/// Encodes a snapshot batch by batch; the caller writes the bytes.
 pub struct SnapshotWriter {
     batch: BatchBuilder,
     next: Offset,
     epoch: LeaderEpoch,
     now_ms: i64,
     level: i16,
-    /// Finished batches that nobody has taken yet.
+    /// Completed batches that the caller has not taken yet.
     out: Vec<u8>,
 }
 
@@ -155,19 +149,18 @@ impl SnapshotWriter {
         Ok(writer)
     }
 
-    /// Adds one record.
     pub fn append(&mut self, record: &MetadataRecord) -> Result<(), SnapshotWriteError> {
         let value = record.encode(self.level)?;
         self.batch.append(self.now_ms, None, Some(&value), []);
         if self.batch.size_estimate() >= BATCH_BYTES { self.close_batch() } else { Ok(()) }
     }
 
-    /// The bytes that are finished so far, to be written behind those that were taken before.
+    /// The bytes completed since the last call.
     pub fn take_bytes(&mut self) -> Vec<u8> {
         std::mem::take(&mut self.out)
     }
 
-    /// Ends the snapshot; the last bytes.
+    /// Appends the footer and returns the remaining bytes.
     pub fn finish(mut self) -> Result<Vec<u8>, SnapshotWriteError> {
         self.close_batch()?;
         let footer = encoded(&SnapshotFooterRecord::default())?;
@@ -197,7 +190,7 @@ impl SnapshotWriter {
     }
 }
 
-/// The time of the last batch that a snapshot holds, from its first bytes; `None` where they do not say.
+/// Reads the last contained timestamp from a snapshot's header; `None` if these bytes have no header.
 #[must_use]
 pub fn last_contained_timestamp(first_bytes: &Bytes) -> Option<i64> {
     let batch = Batch::first(first_bytes).ok()?;

@@ -1,4 +1,4 @@
-//! Topics and their partitions as the quorum has decided them.
+//! The topics and partitions of a metadata image.
 
 use std::collections::BTreeMap;
 use std::collections::HashMap;
@@ -8,70 +8,62 @@ use klamm_protocol::messages::partition_change_record::PartitionChangeRecord;
 use klamm_protocol::messages::partition_record::PartitionRecord;
 use klamm_types::{BrokerId, LeaderEpoch, TopicName, Uuid};
 
-/// Whether a leader may have lost records, having been elected out of sync.
+/// Whether the leader came from an unclean election and may have lost records.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum LeaderRecoveryState {
-    /// It has all that was committed.
     #[default]
     Recovered,
-    /// It was elected uncleanly and has not yet said that it recovered.
+    /// Elected uncleanly and not yet reported as recovered.
     Recovering,
 }
 
-/// A partition, decided.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct PartitionRegistration {
     /// The brokers that hold it, the preferred leader first.
     pub replicas: Vec<i32>,
-    /// The directory of each replica, in their order; all zeros where it is not known.
+    /// The log directory of each replica, in the same order; all zeros if unknown.
     pub directories: Vec<Uuid>,
-    /// The replicas in sync.
     pub isr: Vec<i32>,
-    /// Replicas on their way out.
+    /// Replicas that a reassignment is removing.
     pub removing_replicas: Vec<i32>,
-    /// Replicas on their way in.
+    /// Replicas that a reassignment is adding.
     pub adding_replicas: Vec<i32>,
-    /// Replicas out of sync that are known to have every committed record.
+    /// The ELR: replicas outside the ISR that are known to have every committed record.
     pub eligible_leader_replicas: Vec<i32>,
-    /// The last eligible replicas known, after an unclean stop.
+    /// The last known ELR, after an unclean shutdown.
     pub last_known_elr: Vec<i32>,
     /// The leader, or -1.
     pub leader: i32,
-    /// Whether the leader was elected uncleanly.
     pub leader_recovery_state: LeaderRecoveryState,
-    /// Counts the leaders.
     pub leader_epoch: i32,
-    /// Counts the changes of this registration.
+    /// Incremented by every change of this registration.
     pub partition_epoch: i32,
 }
 
-/// Where a replica of a broker lies, as the broker tells it.
+/// The log directory of a replica, as its broker reports it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ReplicaDirectory {
     pub topic_id: Uuid,
-    /// The partition's number.
     pub partition: i32,
-    /// The directory's id.
     pub directory: Uuid,
 }
 
-/// In PartitionChangeRecord: the leader stays, and with it its epoch.
+/// In a PartitionChangeRecord: the leader and its epoch are unchanged.
 const NO_LEADER_CHANGE: i32 = -2;
 
 impl PartitionRegistration {
-    /// The leader's id, [`BrokerId::NONE`] where there is none.
+    /// [`BrokerId::NONE`] if there is no leader.
     #[must_use]
     pub fn leader_id(&self) -> BrokerId {
         BrokerId(self.leader)
     }
 
-    /// The leader's epoch.
     #[must_use]
     pub fn epoch(&self) -> LeaderEpoch {
         LeaderEpoch(self.leader_epoch)
     }
 
-    /// The directory that holds `broker`'s replica; all zeros where it is not known.
+    /// All zeros if unknown.
     #[must_use]
     pub fn directory_of(&self, broker: i32) -> Uuid {
         let at = self.replicas.iter().position(|replica| *replica == broker);
@@ -114,7 +106,7 @@ impl PartitionRegistration {
         }
     }
 
-    /// A change names only what changes. A leader that is named, be it the same, begins a new epoch.
+    /// A change record has only the changed fields. Naming a leader, even the same one, bumps the leader epoch.
     pub(super) fn change(&mut self, change: &PartitionChangeRecord) {
         let set = |field: &mut Vec<i32>, value: &Option<Vec<i32>>| {
             if let Some(value) = value {
@@ -145,13 +137,11 @@ fn recovery_state(code: i8) -> LeaderRecoveryState {
     if code == 1 { LeaderRecoveryState::Recovering } else { LeaderRecoveryState::Recovered }
 }
 
-/// A topic and its partitions.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Topic {
     pub name: TopicName,
-    /// Its id, never used again once the topic is gone.
+    /// Never reused after the topic is deleted.
     pub id: Uuid,
-    /// Its partitions by number.
     pub partitions: BTreeMap<i32, PartitionRegistration>,
 }
 
@@ -164,19 +154,17 @@ pub struct Topics {
 }
 
 impl Topics {
-    /// The topic of this name.
     #[must_use]
     pub fn get(&self, name: &str) -> Option<&Arc<Topic>> {
         self.by_name.get(name)
     }
 
-    /// The topic of this id.
     #[must_use]
     pub fn by_id(&self, id: Uuid) -> Option<&Arc<Topic>> {
         self.by_name.get(self.names.get(&id)?)
     }
 
-    /// All of them by name.
+    /// In name order.
     pub fn iter(&self) -> impl Iterator<Item = &Arc<Topic>> {
         self.by_name.values()
     }
@@ -191,7 +179,6 @@ impl Topics {
         self.by_name.is_empty()
     }
 
-    /// How many partitions they have together.
     #[must_use]
     pub fn partition_count(&self) -> usize {
         self.partitions
@@ -233,7 +220,7 @@ impl Topics {
         self.by_name.get_mut(name).map(Arc::make_mut)
     }
 
-    /// Forgets the eligible leaders of one topic, or of all.
+    /// Clears the ELR of one topic, or of all topics.
     pub(super) fn clear_elr(&mut self, name: Option<&str>) -> bool {
         let clear = |topic: &mut Arc<Topic>| {
             for partition in Arc::make_mut(topic).partitions.values_mut() {

@@ -1,4 +1,5 @@
-//! What a certificate says of who holds it, as Java prints it: principals and rules are written for that text.
+//! The subject and validity of an X.509 certificate. Names are formatted as Java formats them, because principals and
+//! mapping rules are written for that text.
 
 use core::net::IpAddr;
 use std::collections::BTreeSet;
@@ -12,7 +13,7 @@ use x509_parser::prelude::{FromDer as _, X509Version};
 use x509_parser::time::ASN1Time;
 use x509_parser::x509::X509Name;
 
-/// The attributes that RFC 2253 has names for; the others are printed as numbers.
+/// The attributes that RFC 2253 has keywords for; others are printed as OIDs.
 const KEYWORDS: &[(&str, &str)] = &[
     ("2.5.4.3", "CN"),
     ("2.5.4.6", "C"),
@@ -25,7 +26,7 @@ const KEYWORDS: &[(&str, &str)] = &[
     ("0.9.2342.19200300.100.1.25", "DC"),
 ];
 
-/// The types of text that Java prints as text. The last is BMPString, whose bytes it takes for UTF-8.
+/// The string types that Java prints as text. It decodes the bytes of the last, BMPString, as UTF-8.
 const TEXTS: &[Tag] = &[
     Tag::Utf8String,
     Tag::PrintableString,
@@ -35,30 +36,27 @@ const TEXTS: &[Tag] = &[
     Tag::BmpString,
 ];
 
-/// Who holds a certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Holder {
     /// The distinguished name, as `X500Principal.getName()` gives it: `CN=anna,OU=Sales,O=Org`.
     pub name: String,
-    /// `CN`, where there is one.
     pub common_name: Option<String>,
-    /// The hosts, addresses and the like that it stands for besides, each with its kind: `DNS:localhost`.
+    /// The subject alternative names, each with its kind: `DNS:localhost`.
     pub alternative_names: BTreeSet<String>,
-    /// Whether it names hosts, so that the common name is none.
+    /// Whether it has DNS alternative names, in which case the common name is not a host name.
     pub names_hosts: bool,
-    /// Since when, and until when it is good: seconds since 1970.
+    /// Not before and not after, in seconds since the Unix epoch.
     pub valid: (i64, i64),
-    /// Of version 3, as everything that TLS libraries take today.
+    /// X.509 version 3, which current TLS libraries require.
     pub is_current_version: bool,
 }
 
-/// Bytes that are no certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("not a valid X.509 certificate")]
 pub struct NoCertificate;
 
 impl Holder {
-    /// Reads a certificate in DER.
+    /// Parses a DER certificate.
     pub fn of(certificate: &[u8]) -> Result<Self, NoCertificate> {
         let (_, certificate) = X509Certificate::from_der(certificate).map_err(|_| NoCertificate)?;
         let subject = certificate.subject();
@@ -95,7 +93,7 @@ fn print_alternative(name: &GeneralName<'_>) -> String {
     }
 }
 
-/// The last part of the name first.
+/// In reverse order of the RDNs, as in RFC 2253.
 fn print_name(name: &X509Name<'_>) -> String {
     let parts: Vec<String> = name
         .iter_rdn()
@@ -121,7 +119,7 @@ fn print_attribute(id: &str, value: &Any<'_>) -> String {
         keyword => {
             let mut printed = format!("{}=#", keyword.unwrap_or(id));
             for byte in value.to_der_vec().unwrap_or_default() {
-                // Text takes whatever is written to it.
+                // Writing to a `String` cannot fail.
                 let _ = write!(printed, "{byte:02x}");
             }
             printed

@@ -1,42 +1,39 @@
-//! How a client proves who it is, whichever mechanism: what it has, and its side of the exchange.
+//! The client side of SASL authentication, for any mechanism.
 
 use crate::oauthbearer::{Bearer, UNDERSTOOD};
 use crate::scram::{self, Hash};
 use crate::{Mechanism, Refused, Secret, plain};
 
-/// What a client proves itself by.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Proof {
-    /// Name and password, sent as they are.
+    /// The password is sent in clear text.
     Plain(plain::Login),
-    /// Name and password, which is not sent.
     Scram {
         hash: Hash,
         user: String,
         password: Secret,
-        /// They are the id and the HMAC of a delegation token.
+        /// The user and password are the id and HMAC of a delegation token.
         by_token: bool,
     },
     Bearer {
         token: Secret,
-        /// What is said besides, as `KEY=VALUE`.
+        /// SASL extensions, sent as `KEY=VALUE`.
         extensions: Vec<(String, String)>,
     },
 }
 
-/// A client on its way in.
+/// The client's state during authentication.
 #[derive(Debug)]
 pub enum Exchange {
-    /// Everything was said with the first message.
+    /// The initial response was the whole exchange.
     Sent,
     Scram(Box<scram::Client>),
-    /// As [`Exchange::Sent`], but the server may say why it refuses.
+    /// As [`Exchange::Sent`], but the server may send an error challenge.
     Bearer,
     Refused(Refused),
 }
 
 impl Proof {
-    /// The mechanism.
     #[must_use]
     pub fn mechanism(&self) -> Mechanism {
         match self {
@@ -46,7 +43,7 @@ impl Proof {
         }
     }
 
-    /// Begins a login with its first message. Nobody else may have been given `nonce`.
+    /// Starts authentication and returns the initial response. `nonce` must be unique.
     #[must_use]
     pub fn begin(&self, nonce: &str) -> (Exchange, Vec<u8>) {
         match self {
@@ -61,10 +58,8 @@ impl Proof {
 }
 
 impl Exchange {
-    /// The next message, after what the server has said; `None` where all is said and proved.
-    ///
-    /// # Errors
-    /// The server refuses, or is not who it says it is.
+    /// The response to a server challenge; `None` once authentication is complete. Fails if the server rejects the
+    /// client or cannot prove its own identity.
     pub fn answer(&mut self, message: &[u8]) -> Result<Option<Vec<u8>>, Refused> {
         match self {
             Self::Sent | Self::Bearer if message.is_empty() => Ok(None),

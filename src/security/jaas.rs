@@ -1,9 +1,9 @@
-//! JAAS lines (`sasl.jaas.config`), read for what they mean: whose passwords a broker knows, and as whom a client logs in.
+//! Parses `sasl.jaas.config`: a broker's PLAIN users, and a client's credentials.
 //!
 //! ```text
 //! org.apache.kafka.common.security.plain.PlainLoginModule required username="broker" password="…" user_anna="…";
 //! ```
-//! The grammar is that of Java's tokeniser as Kafka sets it: words, texts in quotes with C's escapes, comments.
+//! The grammar is that of Java's tokenizer as Kafka configures it: words, quoted strings with C escapes, comments.
 
 use std::iter::Peekable;
 use std::str::Chars;
@@ -12,13 +12,12 @@ use thiserror::Error;
 
 use crate::Secret;
 
-/// What a login module is here.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Module {
     Plain,
     Scram,
     OAuthBearer,
-    /// Kerberos, which klamm does not have.
+    /// Not supported by klamm.
     Kerberos,
     /// Any other class.
     Other(String),
@@ -31,12 +30,11 @@ pub struct Entry {
     options: Vec<(String, Secret)>,
 }
 
-/// A line that is none. It is not repeated: there are passwords in it.
+/// Never quotes the configuration, which contains passwords.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("the JAAS configuration {0}")]
 pub struct JaasError(String);
 
-/// What stands in a line.
 #[derive(Debug, PartialEq)]
 enum Token {
     Word(String),
@@ -57,24 +55,24 @@ impl Module {
 }
 
 impl Entry {
-    /// An option's value; of several the last one counts.
+    /// The last occurrence wins.
     #[must_use]
     pub fn option(&self, name: &str) -> Option<&Secret> {
         self.options.iter().rev().find(|(known, _)| known == name).map(|(_, value)| value)
     }
 
-    /// Whether the name and the password are those of a delegation token: `tokenauth="true"`.
+    /// Whether the user name and password are a delegation token's: `tokenauth="true"`.
     #[must_use]
     pub fn is_by_token(&self) -> bool {
         self.option("tokenauth").is_some_and(|value| value.reveal().eq_ignore_ascii_case("true"))
     }
 
-    /// Whose passwords a broker with this line knows: `user_NAME="PASSWORD"`.
+    /// The users that a broker's entry defines: `user_NAME="PASSWORD"`.
     pub fn users(&self) -> impl Iterator<Item = (&str, &Secret)> {
         self.options.iter().filter_map(|(name, value)| Some((name.strip_prefix("user_")?, value)))
     }
 
-    /// The options whose names begin so, without that beginning. Their values are not secret.
+    /// The options with this prefix, without it. Their values must not be secret.
     pub fn prefixed<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (String, String)> + 'a {
         let options = self.options.iter();
         options.filter_map(move |(name, value)| {
@@ -83,7 +81,7 @@ impl Entry {
     }
 }
 
-/// The line with which a client logs in as `user` by SCRAM.
+/// The JAAS configuration of a SCRAM client.
 #[must_use]
 pub fn scram_login(user: &str, password: &Secret) -> String {
     let quoted = |text: &str| {
@@ -98,7 +96,7 @@ pub fn scram_login(user: &str, password: &Secret) -> String {
     )
 }
 
-/// Reads every login module of a line.
+/// Parses all login module entries.
 pub fn parse(text: &str) -> Result<Vec<Entry>, JaasError> {
     let wrong = |why: &str| JaasError(why.to_owned());
     let mut tokens = Tokens { rest: text.chars().peekable() };
@@ -119,7 +117,7 @@ pub fn parse(text: &str) -> Result<Vec<Entry>, JaasError> {
             };
             match (tokens.next_token()?, tokens.next_token()?) {
                 (Some(Token::Equals), Some(Token::Word(value))) => options.push((name, Secret::new(value))),
-                // What stands where a name should may be a password.
+                // The token is not quoted in the error, because it may be a password.
                 _ => return Err(wrong("has an option that is not NAME=\"VALUE\"")),
             }
         }
@@ -200,7 +198,7 @@ impl Tokens<'_> {
         }
     }
 
-    /// `/* … */`; any other slash makes a comment of the rest of the line.
+    /// `/* … */`; any other slash starts a comment to the end of the line.
     fn skip_comment(&mut self) -> Result<(), JaasError> {
         if self.rest.next_if_eq(&'*').is_none() {
             while self.rest.next_if(|c| !matches!(c, '\n' | '\r')).is_some() {}

@@ -1,5 +1,5 @@
-//! The public keys that tokens are signed with: a JSON Web Key Set (RFC 7517). Secret keys in it are passed over: whoever
-//! can check a signature by one can make one.
+//! The public keys that verify tokens: a JSON Web Key Set (RFC 7517). Symmetric keys are ignored, because anyone who
+//! can verify with one can also sign.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -10,7 +10,6 @@ use serde_json::Value;
 
 use crate::Refused;
 
-/// A set of keys.
 #[derive(Debug, Clone, Default)]
 pub struct Jwks {
     keys: Vec<Jwk>,
@@ -19,7 +18,7 @@ pub struct Jwks {
 #[derive(Debug, Clone)]
 struct Jwk {
     id: Option<String>,
-    /// The one algorithm that it is for, where it names one.
+    /// Restricts the key to one algorithm.
     algorithm: Option<String>,
     key: PublicKey,
 }
@@ -34,13 +33,13 @@ enum PublicKey {
     Curve(&'static str, Vec<u8>),
 }
 
-/// How an algorithm of JSON Web Signatures checks.
+/// How a JWS algorithm verifies a signature.
 enum Check {
     Rsa(&'static RsaParameters),
     Curve(&'static str, &'static dyn VerificationAlgorithm),
 }
 
-/// The algorithms that tokens may be signed with: asymmetric ones alone.
+/// Only asymmetric algorithms are accepted.
 fn check_of(algorithm: &str) -> Option<Check> {
     Some(match algorithm {
         "RS256" => Check::Rsa(&signature::RSA_PKCS1_2048_8192_SHA256),
@@ -57,10 +56,7 @@ fn check_of(algorithm: &str) -> Option<Check> {
 }
 
 impl Jwks {
-    /// Reads a set. Keys for encryption and kinds of keys that klamm does not know are passed over.
-    ///
-    /// # Errors
-    /// The text is no set, or has no key that signatures can be checked with.
+    /// Skips encryption keys and unknown key types. Fails if no signature key remains.
     pub fn read(text: &str) -> Result<Self, Refused> {
         let set: Value = serde_json::from_str(text).map_err(|_| Refused::new("it is not valid JSON"))?;
         let keys = set.get("keys").and_then(Value::as_array);
@@ -72,13 +68,13 @@ impl Jwks {
         Ok(Self { keys })
     }
 
-    /// Whether there is a key of this name.
+    /// Whether there is a key with this `kid`.
     #[must_use]
     pub fn has(&self, id: &str) -> bool {
         self.keys.iter().any(|key| key.id.as_deref() == Some(id))
     }
 
-    /// Checks that one of the keys has signed `signing_input` by `algorithm`; where `id` names a key, that one.
+    /// Verifies the signature of `signing_input` with key `id`, or with any key if `id` is `None`.
     pub fn check(
         &self,
         algorithm: &str,
@@ -122,7 +118,7 @@ impl Jwk {
     }
 }
 
-/// A number as it is written without what stands before its first digit.
+/// Strips the leading zero bytes of a big-endian number.
 fn without_zeros(number: Vec<u8>) -> Vec<u8> {
     number.into_iter().skip_while(|byte| *byte == 0).collect()
 }

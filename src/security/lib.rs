@@ -1,9 +1,9 @@
-//! Who somebody is, how that is proved, and what they may do. Nothing here knows a socket, a file or the metadata.
+//! Authentication (SASL, tokens, certificates), authorization (ACLs) and client quotas. No I/O and no metadata access.
 //!
-//! The mechanisms of SASL are pairs of pure machines: bytes in, bytes out, with nonces, users and the time as
-//! arguments. What they promise:
-//! - secrets are compared in constant time, and no message, error or debug output has one;
-//! - whoever does not exist is asked the same questions, at the same cost, as whoever does.
+//! Each SASL mechanism is a pair of pure state machines: bytes in, bytes out, with nonces, users and the time as
+//! arguments. They guarantee that:
+//! - secrets are compared in constant time and never appear in a message, error or debug output;
+//! - an unknown user gets the same challenges, at the same cost, as a known one.
 
 pub mod certificate;
 pub mod client;
@@ -27,13 +27,13 @@ pub use secret::Secret;
 use thiserror::Error;
 pub use tokens::TokenKey;
 
-/// Why somebody is not let in. The text is for the log of the one who refuses; whoever is refused hears less.
+/// Why authentication failed. The text is for the local log; the peer gets less detail.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{0}")]
 pub struct Refused(pub String);
 
 impl Refused {
-    /// A refusal for this reason, which must not have a secret in it.
+    /// `why` must not contain a secret.
     pub fn new(why: impl Into<String>) -> Self {
         Self(why.into())
     }

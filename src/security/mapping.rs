@@ -1,23 +1,22 @@
-//! `ssl.principal.mapping.rules` (KIP-371): how the name in a certificate becomes a principal's.
+//! `ssl.principal.mapping.rules` (KIP-371): maps a certificate's distinguished name to a principal name.
 //!
-//! Rules are `RULE:pattern/replacement/[LU]` or `DEFAULT`, with commas between them; the first whose pattern fits the
-//! whole name decides. A slash or a backslash within a rule stands behind a backslash.
+//! Rules are `RULE:pattern/replacement/[LU]` or `DEFAULT`, separated by commas. The first rule whose pattern matches
+//! the whole name applies. A slash or backslash within a rule is escaped with a backslash.
 
 use regex::{Captures, Regex};
 use thiserror::Error;
 
-/// The rules, in order.
 #[derive(Debug, Clone)]
 pub struct MappingRules(Vec<Rule>);
 
 #[derive(Debug, Clone)]
 enum Rule {
-    /// The name as it is.
+    /// The name unchanged.
     Default,
     Replace {
-        /// The pattern as it is, for the places that are replaced.
+        /// Unanchored, for the replacement.
         pattern: Regex,
-        /// The same for the whole name.
+        /// Anchored, to match the whole name.
         whole: Regex,
         replacement: String,
         case: Case,
@@ -31,7 +30,6 @@ enum Case {
     Upper,
 }
 
-/// Text that is no list of rules.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum InvalidRules {
     #[error(
@@ -43,7 +41,7 @@ pub enum InvalidRules {
 }
 
 impl MappingRules {
-    /// Reads a list of rules. An empty one has none, and lets nobody in.
+    /// An empty list has no rules, so no client can authenticate.
     pub fn parse(text: &str) -> Result<Self, InvalidRules> {
         let mut rules = Vec::new();
         let mut rest = text.trim();
@@ -55,14 +53,14 @@ impl MappingRules {
         Ok(Self(rules))
     }
 
-    /// The principal's name; `None` where no rule fits.
+    /// The principal name; `None` if no rule matches.
     #[must_use]
     pub fn apply(&self, name: &str) -> Option<String> {
         self.0.iter().find_map(|rule| rule.apply(name))
     }
 }
 
-/// The rule at the front, none where there is nothing before a comma, and what follows it.
+/// The first rule (`None` for an empty item) and the remaining text.
 fn next_rule(text: &str) -> Result<(Option<Rule>, &str), InvalidRules> {
     let replacing = text.strip_prefix("RULE:").and_then(|rest| {
         let (pattern, rest) = until_slash(rest)?;
@@ -98,7 +96,7 @@ fn next_rule(text: &str) -> Result<(Option<Rule>, &str), InvalidRules> {
     Ok((Some(Rule::Replace { pattern, whole, replacement: replacement.to_owned(), case }), rest.trim_start()))
 }
 
-/// What stands before the next slash that has no backslash before it, and what behind it.
+/// Splits at the next unescaped slash.
 fn until_slash(text: &str) -> Option<(&str, &str)> {
     let mut is_escaped = false;
     for (at, character) in text.char_indices() {
@@ -112,7 +110,7 @@ fn until_slash(text: &str) -> Option<(&str, &str)> {
     None
 }
 
-/// Java's classes of letters, digits and blanks have those of ASCII alone.
+/// Java's `\w`, `\d` and `\s` match only ASCII.
 fn as_java(pattern: &str) -> String {
     let mut written = String::with_capacity(pattern.len());
     let mut characters = pattern.chars();
@@ -147,7 +145,7 @@ impl Rule {
     }
 }
 
-/// Java's `replaceAll`: unlike here, nothing right behind a match is a match as well, where the pattern allows it.
+/// Java's `replaceAll`, which unlike the `regex` crate allows an empty match directly after a match.
 fn replace_all(pattern: &Regex, text: &str, replacement: &str) -> String {
     let mut replaced = String::with_capacity(text.len());
     let (mut copied, mut from) = (0, 0);
@@ -165,7 +163,7 @@ fn replace_all(pattern: &Regex, text: &str, replacement: &str) -> String {
     replaced
 }
 
-/// Writes a replacement: `$1` is what the first group found, and stands for itself where there is no such group.
+/// Expands a replacement: `$1` is the first capture group, and stays literal if there is no such group.
 fn expand(found: &Captures<'_>, replacement: &str, written: &mut String) {
     let mut rest = replacement;
     while let Some(character) = rest.chars().next() {
@@ -188,7 +186,7 @@ fn expand(found: &Captures<'_>, replacement: &str, written: &mut String) {
     }
 }
 
-/// The group that the digits at the front mean, as many of them as make one that there is.
+/// The longest run of leading digits that names an existing group, and its length.
 fn group(text: &str, groups: usize) -> Option<(usize, usize)> {
     let digits = text.bytes().take_while(u8::is_ascii_digit).count();
     let of = |length: usize| text[..length].parse().ok().filter(|group: &usize| *group < groups);

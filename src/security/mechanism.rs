@@ -1,22 +1,17 @@
-//! The mechanisms of SASL that klamm has.
+//! The SASL mechanisms that klamm supports.
 
 use std::fmt;
 
 use crate::scram::Hash;
 
-/// How somebody proves who they are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Mechanism {
-    /// Name and password, as they are.
     Plain,
-    /// The password is proved and not sent.
     Scram(Hash),
-    /// A token that somebody else has signed.
     OAuthBearer,
 }
 
 impl Mechanism {
-    /// All of them.
     pub const ALL: [Self; 4] =
         [Self::Plain, Self::Scram(Hash::Sha256), Self::Scram(Hash::Sha512), Self::OAuthBearer];
 
@@ -31,7 +26,6 @@ impl Mechanism {
         }
     }
 
-    /// The mechanism of this name.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|mechanism| mechanism.name().eq_ignore_ascii_case(name))

@@ -1,31 +1,30 @@
-//! OAUTHBEARER (RFC 7628) as Kafka frames it (KIP-255): one message with a token, `^A` between its parts.
+//! OAUTHBEARER (RFC 7628) as Kafka frames it (KIP-255): one message with a token, with `^A` as the separator.
 //!
 //! ```text
-//! C: n,,^Aauth=Bearer TOKEN^A^A                let in, or:
-//! S: {"status":"invalid_token"}                why not
-//! C: ^A                                        understood
+//! C: n,,^Aauth=Bearer TOKEN^A^A                success, or:
+//! S: {"status":"invalid_token"}                error challenge
+//! C: ^A                                        acknowledgement
 //! ```
 
 use crate::{Refused, Secret};
 
 const SEPARATOR: char = '\u{1}';
 
-/// What a client says once it has heard why it is refused.
+/// The client's acknowledgement of an error challenge.
 pub const UNDERSTOOD: &[u8] = b"\x01";
 
-/// What a client is told whose token is not accepted.
+/// The error challenge for a rejected token.
 pub const INVALID_TOKEN: &[u8] = br#"{"status":"invalid_token"}"#;
 
-/// A token, and whom its bearer wants to act as.
+/// A client's initial response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Bearer {
     pub token: Secret,
-    /// Empty, or the name in the token.
+    /// Empty, or the token's subject.
     pub authzid: String,
 }
 
 impl Bearer {
-    /// Reads a client's message.
     pub fn read(message: &[u8]) -> Result<Self, Refused> {
         let malformed = || Refused::new("malformed OAUTHBEARER message");
         let text = std::str::from_utf8(message).map_err(|_| malformed())?;
@@ -49,7 +48,7 @@ impl Bearer {
         Ok(Self { token: Secret::new(token), authzid })
     }
 
-    /// What a client sends, `extensions` being what it says besides.
+    /// Builds a client's initial response.
     #[must_use]
     pub fn message(token: &Secret, extensions: &[(String, String)]) -> Vec<u8> {
         let mut message = format!("n,,{SEPARATOR}auth=Bearer {}{SEPARATOR}", token.reveal());

@@ -2,7 +2,6 @@
 
 use crate::{Refused, Secret};
 
-/// Who somebody says they are, and the password that is to prove it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Login {
     pub user: String,
@@ -10,10 +9,7 @@ pub struct Login {
 }
 
 impl Login {
-    /// Reads a client's message.
-    ///
-    /// # Errors
-    /// The message is none, or asks to act as somebody else.
+    /// Parses a client's message. An authorization id other than the user name is rejected.
     pub fn read(message: &[u8]) -> Result<Self, Refused> {
         let text =
             std::str::from_utf8(message).map_err(|_| Refused::new("malformed PLAIN message: not UTF-8"))?;
@@ -32,7 +28,7 @@ impl Login {
         Ok(Self { user: user.to_owned(), password: Secret::new(password) })
     }
 
-    /// What a client sends.
+    /// Builds the client's message.
     #[must_use]
     pub fn message(&self) -> Vec<u8> {
         format!("\0{}\0{}", self.user, self.password.reveal()).into_bytes()

@@ -1,54 +1,50 @@
-//! Principals: who a request comes from, as Kafka writes it, `User:anna`.
+//! Principals: the identity of a request's sender, in Kafka's form `User:anna`.
 
 use std::fmt;
 use std::str::FromStr;
 
 use thiserror::Error;
 
-/// The kind that all of Kafka's own authentications give.
+/// The principal type of all of Kafka's built-in authentication mechanisms.
 pub const USER: &str = "User";
-/// The type of a command that has come through the socket of a log directory. No login gives it.
+/// The type of a command that connects through a log directory's socket. No authentication mechanism yields it.
 const UID: &str = "Uid";
 /// The type of a service that the node runs as a child process. No authentication mechanism yields it.
 const SERVICE: &str = "Service";
 const SCHEMA_REGISTRY: &str = "schema-registry";
 
-/// Who a request comes from.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Principal {
-    /// `User` but where somebody has principals of their own.
+    /// `User`, except for custom principal types.
     pub kind: String,
-    /// The name, which may have colons in it.
+    /// May contain colons.
     pub name: String,
-    /// Whether a delegation token has proved it: such a one may make no tokens.
+    /// Authenticated with a delegation token; such a principal may not create tokens.
     pub by_token: bool,
 }
 
-/// A text that names no principal.
 #[derive(Debug, Error, PartialEq, Eq)]
 #[error("{0:?} is not a principal; expected TYPE:NAME, such as User:anna")]
 pub struct InvalidPrincipal(String);
 
 impl Principal {
-    /// A user.
     #[must_use]
     pub fn user(name: &str) -> Self {
         Self { kind: USER.to_owned(), name: name.to_owned(), by_token: false }
     }
 
-    /// Somebody who has not said who they are.
+    /// An unauthenticated client.
     #[must_use]
     pub fn anonymous() -> Self {
         Self::user("ANONYMOUS")
     }
 
-    /// A process of this user id that has proved that it may write the node's log directory.
+    /// A process with this user id that has proved write access to the node's log directory.
     #[must_use]
     pub fn directory_writer(uid: u32) -> Self {
         Self { kind: UID.to_owned(), name: uid.to_string(), by_token: false }
     }
 
-    /// Whether it is a [`Principal::directory_writer`].
     #[must_use]
     pub fn is_directory_writer(&self) -> bool {
         self.kind == UID && !self.by_token
@@ -66,13 +62,13 @@ impl Principal {
         self.kind == SERVICE && self.name == SCHEMA_REGISTRY && !self.by_token
     }
 
-    /// Whether they are one and the same, however each has proved it.
+    /// Compares type and name, ignoring `by_token`.
     #[must_use]
     pub fn is_same_as(&self, other: &Self) -> bool {
         (&self.kind, &self.name) == (&other.kind, &other.name)
     }
 
-    /// Whether it may ask for anything about delegation tokens: it has proved who it is, and not by a token.
+    /// Delegation token requests require an authenticated principal that did not itself use a token.
     #[must_use]
     pub fn may_ask_for_tokens(&self) -> bool {
         !self.by_token && !self.is_same_as(&Self::anonymous())

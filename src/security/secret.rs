@@ -1,4 +1,4 @@
-//! Texts that nothing shows: passwords, tokens, keys.
+//! Secrets that are never logged: passwords, tokens, keys.
 
 use std::fmt;
 
@@ -6,33 +6,31 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use ring::hmac;
 
-/// How much chance is in a password that is drawn.
+/// The length of a derived password, before base64.
 const PASSWORD_BYTES: usize = 24;
 
-/// A text that no log, error or debug output has.
+/// A string that is hidden in logs, errors and debug output.
 #[derive(Clone, Default)]
 pub struct Secret(String);
 
 impl Secret {
-    /// Hides a text.
     pub fn new(text: impl Into<String>) -> Self {
         Self(text.into())
     }
 
-    /// The text, for whoever has to send it or compute with it.
     #[must_use]
     pub fn reveal(&self) -> &str {
         &self.0
     }
 
-    /// Whether `given` is the same, in a time that does not depend on where they differ.
+    /// Compares in constant time.
     #[must_use]
     pub fn is(&self, given: &str) -> bool {
         are_same(self.0.as_bytes(), given.as_bytes())
     }
 
-    /// A password that follows from this secret, another one for each purpose: letters, digits, `-` and `_`. It gives
-    /// neither the secret away nor other passwords.
+    /// Derives a password for `purpose` from this secret: letters, digits, `-` and `_`. It reveals neither the secret
+    /// nor the passwords for other purposes.
     #[must_use]
     pub fn password_for(&self, purpose: &str) -> Self {
         let key = hmac::Key::new(hmac::HMAC_SHA256, self.0.as_bytes());
@@ -55,7 +53,7 @@ impl PartialEq for Secret {
 
 impl Eq for Secret {}
 
-/// Whether two secrets are the same. Their digests are compared, in constant time.
+/// Compares digests, so the time does not depend on where the inputs differ.
 #[must_use]
 pub fn are_same(left: &[u8], right: &[u8]) -> bool {
     let key = hmac::Key::new(hmac::HMAC_SHA256, b"klamm compares");

@@ -1,5 +1,5 @@
-//! Delegation tokens (KIP-48): an id, and its HMAC under a key that the nodes of a cluster share. Whoever has both logs in
-//! by SCRAM, as the token's owner: the id is the name, and the HMAC in base64 the password.
+//! Delegation tokens (KIP-48): an id, and its HMAC under a key that all nodes share. A client authenticates as the
+//! token's owner with SCRAM, using the id as the user name and the base64 HMAC as the password.
 
 use std::fmt;
 
@@ -13,11 +13,9 @@ use crate::scram::{Credential, Hash, ITERATIONS};
 #[derive(Clone)]
 pub struct TokenKey(hmac::Key);
 
-/// How long the salt of a token's credential is.
 const SALT_BYTES: usize = 16;
 
 impl TokenKey {
-    /// The key with this text.
     #[must_use]
     pub fn new(text: &str) -> Self {
         Self(hmac::Key::new(hmac::HMAC_SHA512, text.as_bytes()))
@@ -29,20 +27,20 @@ impl TokenKey {
         hmac::sign(&self.0, token_id.as_bytes()).as_ref().to_vec()
     }
 
-    /// Whether this is the HMAC of that token, in a time that does not depend on where it differs.
+    /// Verifies a token's HMAC in constant time.
     #[must_use]
     pub fn has_signed(&self, token_id: &str, hmac: &[u8]) -> bool {
         hmac::verify(&self.0, token_id.as_bytes(), hmac).is_ok()
     }
 
-    /// What a login by this token is held against. It takes milliseconds to compute.
+    /// The SCRAM credential of a token. It takes milliseconds to compute.
     #[must_use]
     pub fn credential(&self, hash: Hash, token_id: &str) -> Credential {
         let password = STANDARD.encode(self.sign(token_id));
         Credential::new(hash, &password, &self.credential_of_nobody(hash, token_id).salt, *ITERATIONS.start())
     }
 
-    /// The same for a token that does not exist: no HMAC fits it, and it asks the same question.
+    /// The credential for an unknown token: it yields the same challenge, but no HMAC matches it.
     #[must_use]
     pub fn credential_of_nobody(&self, hash: Hash, token_id: &str) -> Credential {
         let like = Credential {
@@ -71,7 +69,7 @@ mod tests {
     fn a_token_is_signed_as_kafka_signs_it() {
         let key = TokenKey::new("sesame");
         let hmac = key.sign("dXTLsCNpRBCBFQ9UVYlw0A");
-        // The answer is that of Python's hmac.
+        // The expected value comes from Python's hmac.
         let expected =
             "jL99h3IXgAjRJR4Zn8joXc7xndrP2gBZ2L8BNAlwHWq2MXRfJQFCSfY/aIdeOsu+IY7UG6XoBvOOpF8CTh5GLA==";
         assert_eq!(STANDARD.encode(&hmac), expected);

@@ -1,9 +1,9 @@
-//! Server-side assignors: who of a group's members should own which partitions. What came out last time is part
-//! of the input, so that a partition moves only where it must. Kafka's results: every partition that somebody
-//! subscribes to has one owner, who subscribes to it. Only in a share group (`simple`) it may have several.
+//! Server-side partition assignors. The previous assignment is part of the input, so that a partition moves only if it
+//! must. The results match Kafka's: every subscribed partition has exactly one owner, which subscribes to it. Only in a
+//! share group (`simple`) may it have several.
 //!
-//! Where Kafka's result depends on the order of a hash table, members and topics are taken in the order of their
-//! ids here: the same input has the same outcome.
+//! Where Kafka's result depends on hash table order, members and topics are processed in id order, so the result is
+//! deterministic.
 
 mod heterogeneous;
 mod partitions;
@@ -18,7 +18,6 @@ use klamm_types::Uuid;
 pub use partitions::Partitions;
 use thiserror::Error;
 
-/// A server-side assignor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Assignor {
     /// As many partitions for each member, give or take one, moving as few as possible.
@@ -28,7 +27,6 @@ pub enum Assignor {
 }
 
 impl Assignor {
-    /// The assignor of this name.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
         [Self::Uniform, Self::Range].into_iter().find(|assignor| assignor.name() == name)
@@ -43,7 +41,7 @@ impl Assignor {
         }
     }
 
-    /// What each member should own. A member that is not in the answer should own nothing.
+    /// The target assignment. A member that is absent from the result owns nothing.
     pub fn assign<'a>(self, group: &GroupSpec<'a>) -> Result<BTreeMap<&'a str, Partitions>, AssignorError> {
         if let Some(id) = group.unknown_topic() {
             return Err(AssignorError::UnknownTopic(id));
@@ -59,36 +57,29 @@ impl Assignor {
     }
 }
 
-/// What an assignor cannot work with.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum AssignorError {
-    /// A subscription names a topic whose partitions are not given.
     #[error("a member is subscribed to topic {0}, which does not exist")]
     UnknownTopic(Uuid),
-    /// The members' quotas do not add up to the partitions.
     #[error("some partitions were left unassigned")]
     LeftOver,
 }
 
-/// One member, as an assignor sees it.
 #[derive(Debug, Clone)]
 pub struct Subscriber<'a> {
     /// The id of a static member.
     pub instance_id: Option<&'a str>,
     /// The topics that it subscribes to, by id, each once.
     pub topics: Rc<[Uuid]>,
-    /// What it should own so far.
+    /// Its previous target assignment.
     pub assigned: &'a Partitions,
 }
 
-/// A group, as an assignor sees it.
 #[derive(Debug, Clone, Default)]
 pub struct GroupSpec<'a> {
-    /// The members by id.
     pub members: BTreeMap<&'a str, Subscriber<'a>>,
     /// Whether all of them subscribe to the same topics.
     pub homogeneous: bool,
-    /// How many partitions the topics have.
     pub partition_counts: BTreeMap<Uuid, i32>,
 }
 

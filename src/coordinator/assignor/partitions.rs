@@ -1,4 +1,4 @@
-//! [`Partitions`]: partitions by topic, small in memory and always in the same order.
+//! [`Partitions`]: a compact, sorted set of partitions by topic id.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,23 +16,20 @@ impl Partitions {
             .collect()
     }
 
-    /// As messages list them: `topic` makes the entry of one topic.
+    /// Converts to a message's topic list; `topic` builds one entry.
     pub fn listed<T>(&self, topic: impl Fn(Uuid, Vec<i32>) -> T) -> Vec<T> {
         self.iter().map(|(id, partitions)| topic(id, partitions.to_vec())).collect()
     }
 
-    /// The topics with their partitions.
     pub fn iter(&self) -> impl Iterator<Item = (Uuid, &[i32])> {
         self.0.iter().map(|(topic, partitions)| (*topic, &**partitions))
     }
 
-    /// Every partition.
     pub fn flat(&self) -> impl Iterator<Item = (Uuid, i32)> {
         self.iter()
             .flat_map(|(topic, partitions)| partitions.iter().map(move |partition| (topic, *partition)))
     }
 
-    /// The partitions of one topic.
     #[must_use]
     pub fn of(&self, topic: Uuid) -> &[i32] {
         let at = self.0.binary_search_by_key(&topic, |(id, _)| *id);

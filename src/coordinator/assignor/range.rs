@@ -1,6 +1,6 @@
-//! The range assignor: each topic's partitions in consecutive runs, one for each subscriber in the order of
-//! members (static members first, by instance id; then the others by member id). The first subscribers get one
-//! more where it does not come out even. Nothing is sticky but the order.
+//! The range assignor: each subscriber gets a consecutive range of each topic's partitions, in member order (static
+//! members first, by instance id; then the others by member id). The first subscribers get one extra partition if the
+//! division is uneven. It is sticky only through that order.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -9,7 +9,6 @@ use klamm_types::Uuid;
 
 use super::{GroupSpec, Partitions, Subscriber};
 
-/// A topic that is being handed out.
 struct Topic {
     partitions: i32,
     subscribers: i32,
@@ -18,7 +17,7 @@ struct Topic {
 }
 
 impl Topic {
-    /// The run of the next subscriber.
+    /// The range of the next subscriber.
     fn next_run(&mut self) -> std::ops::Range<i32> {
         let one_more = i32::from(self.served < self.partitions % self.subscribers);
         let start = self.assigned_count;

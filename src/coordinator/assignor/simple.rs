@@ -1,8 +1,8 @@
-//! `simple`, the assignor of share groups: every partition has a member, and every member a partition.
+//! `simple`, the share group assignor: every partition has a member, and every member a partition.
 //!
-//! Topics that have the same subscribers are one pool. In a pool of M members and P partitions each partition has
-//! ⌈M / P⌉ members, as in Kafka, and the members have as many partitions each, give or take one. A member keeps what it
-//! has as far as these numbers allow.
+//! Topics with the same subscribers form one pool. In a pool of M members and P partitions, each partition has ⌈M / P⌉
+//! members, as in Kafka, and the members' partition counts differ by at most one. A member retains its partitions as
+//! far as these numbers allow.
 
 use std::collections::BTreeMap;
 
@@ -10,12 +10,11 @@ use klamm_types::Uuid;
 
 use super::{Partitions, Subscriber};
 
-/// Kafka's name.
 pub(crate) const NAME: &str = "simple";
 
 type Partition = (Uuid, i32);
 
-/// What each member should read of the `assignable` partitions, in the order of `members`.
+/// Distributes the `assignable` partitions. The result is in the order of `members`.
 pub(crate) fn assign(members: &[Subscriber<'_>], assignable: &Partitions) -> Vec<Partitions> {
     let mut subscribers: BTreeMap<Uuid, Vec<usize>> = BTreeMap::new();
     for (index, member) in members.iter().enumerate() {
@@ -29,7 +28,7 @@ pub(crate) fn assign(members: &[Subscriber<'_>], assignable: &Partitions) -> Vec
     }
     let mut assigned = vec![Vec::new(); members.len()];
     for (indexes, partitions) in pools {
-        // What does not come out even goes to those who have least from other pools.
+        // The remainder goes to the members with the fewest partitions from other pools.
         let mut indexes = indexes.to_vec();
         indexes.sort_by_key(|index| assigned[*index].len());
         let before: Vec<&Partitions> = indexes.iter().map(|index| members[*index].assigned).collect();
@@ -40,7 +39,7 @@ pub(crate) fn assign(members: &[Subscriber<'_>], assignable: &Partitions) -> Vec
     assigned.into_iter().map(Partitions::from_iter).collect()
 }
 
-/// Deals the partitions of one pool out to members that had these `before`.
+/// Distributes the partitions of one pool; `before` is each member's previous assignment.
 fn distribute(before: &[&Partitions], partitions: &[Partition]) -> Vec<Vec<Partition>> {
     let sharing = before.len().div_ceil(partitions.len());
     let slots = sharing * partitions.len();
@@ -59,7 +58,7 @@ fn distribute(before: &[&Partitions], partitions: &[Partition]) -> Vec<Vec<Parti
             spare -= 1;
         }
     }
-    // Round by round, so that a topic is spread over the members. The last round deals the spare seats.
+    // Round-robin, so that a topic is spread over the members. The last round fills the spare slots.
     for size in 0..=quota {
         for assignment in assignments.iter_mut().filter(|assignment| assignment.len() == size) {
             let next =
@@ -74,7 +73,6 @@ fn distribute(before: &[&Partitions], partitions: &[Partition]) -> Vec<Vec<Parti
 struct OpenSlots(BTreeMap<Partition, usize>);
 
 impl OpenSlots {
-    /// Takes a seat at a partition, if one is open.
     fn take(&mut self, partition: Partition) -> bool {
         let Some(open) = self.0.get_mut(&partition) else { return false };
         *open -= 1;

@@ -1,4 +1,4 @@
-//! Assignors against Kafka's results, and against what must hold of any assignment.
+//! Compares the assignors with Kafka's results and checks the invariants of any assignment.
 
 use std::collections::BTreeSet;
 
@@ -23,8 +23,8 @@ fn partitions(text: &str) -> Partitions {
     pairs.collect()
 }
 
-/// A line of the table: assignor, whether homogeneous, topics with their counts, members with instance id,
-/// subscription and what they have, and what Kafka 4.3.1 made of it.
+/// Checks one line of the table: assignor, homogeneous flag, topics with partition counts, members (instance id,
+/// subscription, previous assignment), and Kafka 4.3.1's result.
 fn check(line: &str) {
     let columns: Vec<&str> = line.split('\t').collect();
     let [assignor, homogeneous, topics, members, expected] = columns[..] else { panic!("{line}") };
@@ -117,7 +117,7 @@ fn every_subscribed_partition_has_one_owner_and_stays_where_nothing_changed() {
     }
 }
 
-/// Members may be said to have anything: the same partition as another, one that is not there, too many, too few.
+/// The previous assignment may be anything: duplicated or missing partitions, too many, too few.
 #[test]
 fn any_previous_assignment_yields_one_subscribed_owner_per_partition() {
     for seed in 1..2_000_u64 {

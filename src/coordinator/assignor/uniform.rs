@@ -1,6 +1,6 @@
-//! The uniform assignor where all members subscribe to the same topics: each gets as many partitions as the
-//! others, give or take one. A member keeps what it has up to its quota; only the rest moves. What several are said
-//! to have (the leader of a classic group assigns as it likes) the first of them keeps.
+//! The uniform assignor for members with identical subscriptions: partition counts differ by at most one. A member
+//! retains its partitions up to its quota; only the rest move. If several members claim a partition (a classic group
+//! leader can assign anything), the first retains it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ use super::{AssignorError, GroupSpec, Partitions};
 
 type Sets = BTreeMap<Uuid, BTreeSet<i32>>;
 
-/// Members that take more, with how many more, and the partitions to be taken.
+/// Members below their quota, with their free capacity, and the partitions left to assign.
 #[derive(Default)]
 struct Open<'a> {
     members: Vec<(&'a str, usize)>,
@@ -39,7 +39,7 @@ pub(super) fn assign<'a>(group: &GroupSpec<'a>) -> Result<BTreeMap<&'a str, Part
     }
 }
 
-/// The partitions that no member has had so far.
+/// The partitions that are in no member's previous assignment.
 fn unassigned(group: &GroupSpec<'_>, topics: &BTreeSet<Uuid>) -> Vec<(Uuid, i32)> {
     let assigned: BTreeSet<(Uuid, i32)> =
         group.members.values().flat_map(|member| member.assigned.flat()).collect();
@@ -49,8 +49,8 @@ fn unassigned(group: &GroupSpec<'_>, topics: &BTreeSet<Uuid>) -> Vec<(Uuid, i32)
     all.filter(|partition| !assigned.contains(partition)).collect()
 }
 
-/// What each member keeps. Those with room are noted in `open`, and so is what is taken away from those with too
-/// much. Quotas of one more go to those that can use them first, then to the last members.
+/// Returns what each member retains. Members with free capacity and partitions beyond a quota are added to `open`. The
+/// extra partition of an uneven division goes first to members that already have it, then to the last members.
 fn keep_within_quota<'a>(
     group: &GroupSpec<'a>,
     topics: &BTreeSet<Uuid>,
@@ -81,7 +81,7 @@ fn keep_within_quota<'a>(
     kept
 }
 
-/// What one member keeps of what it has; `quota` is what remains of its quota.
+/// Retains partitions up to `quota`, which is decremented.
 fn keep(
     has: impl Iterator<Item = (Uuid, i32)>,
     quota: &mut usize,

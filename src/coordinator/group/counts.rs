@@ -1,15 +1,13 @@
-//! How many members share a thing: an assignor, a pattern, a protocol. What nobody has is not kept.
+//! Reference counts of what members share: assignors, patterns, protocols and topics. Entries are removed at zero.
 
 use std::collections::BTreeMap;
 
 use klamm_protocol::Str;
 
-/// How many have each of these.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Counts(BTreeMap<Str, usize>);
 
 impl Counts {
-    /// One more has it.
     pub(crate) fn add(&mut self, name: &Str) {
         match self.0.get_mut(name) {
             Some(count) => *count += 1,
@@ -17,7 +15,6 @@ impl Counts {
         }
     }
 
-    /// One less has it.
     pub(crate) fn remove(&mut self, name: &str) {
         match self.0.get_mut(name) {
             Some(count) if *count > 1 => *count -= 1,
@@ -25,12 +22,11 @@ impl Counts {
         }
     }
 
-    /// How many have it.
     pub(crate) fn of(&self, name: &str) -> usize {
         self.0.get(name).copied().unwrap_or(0)
     }
 
-    /// What at least one has, with how many do, by name.
+    /// In name order.
     pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = (&Str, usize)> {
         self.0.iter().map(|(name, count)| (name, *count))
     }
@@ -39,40 +35,35 @@ impl Counts {
         self.0.is_empty()
     }
 
-    /// How many different ones there are.
     pub(crate) fn len(&self) -> usize {
         self.0.len()
     }
 }
 
-/// Who reads a topic: so many members by its name, so many patterns.
+/// How many members subscribe to a topic by name, and how many patterns match it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Subscribers {
     pub(crate) by_name: usize,
     pub(crate) by_regex: usize,
 }
 
-/// The topics that somebody reads.
+/// The subscribed topics.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Topics(BTreeMap<Str, Subscribers>);
 
 impl Topics {
-    /// The names.
     pub(crate) fn names(&self) -> impl Iterator<Item = &Str> {
         self.0.keys()
     }
 
-    /// Who reads each.
     pub(crate) fn subscribers(&self) -> impl Iterator<Item = Subscribers> {
         self.0.values().copied()
     }
 
-    /// Whether somebody reads this one.
     pub(crate) fn contains(&self, topic: &str) -> bool {
         self.0.contains_key(topic)
     }
 
-    /// Changes who reads a topic.
     pub(crate) fn change(&mut self, topic: &Str, change: impl FnOnce(&mut Subscribers)) {
         let mut subscribers = self.0.get(topic).copied().unwrap_or_default();
         change(&mut subscribers);

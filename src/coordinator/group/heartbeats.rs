@@ -1,4 +1,4 @@
-//! What consumer groups and share groups have in common: members join by heartbeats, and the coordinator assigns.
+//! What consumer groups and share groups have in common: members join with heartbeats, and the coordinator assigns.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,30 +10,30 @@ use klamm_protocol::{ErrorCode, Str};
 use crate::api::ApiError;
 use crate::step::Step;
 
-/// In a heartbeat: the member leaves.
+/// The member epoch of a heartbeat that leaves the group.
 pub(super) const LEAVE: i32 = -1;
-/// The most that the length of a text takes in a record.
+/// The maximum size of a string's length prefix in a record.
 pub(super) const LENGTH_BYTES_MAX: usize = 3;
 
-/// What is configured for this group alone.
 pub(super) fn group_overrides(step: &Step<'_>, group_id: &str) -> Arc<BTreeMap<String, String>> {
     step.image.configs(&ConfigResource::new(ConfigResourceType::Group, group_id))
 }
 
-/// How long it is until a target assignment that was made at `computed_ms` may be replaced. 0 stands for none made.
+/// The time until a target assignment computed at `computed_ms` may be replaced. 0 for `computed_ms` means none was
+/// computed.
 pub(super) fn until_next_target_ms(step: &Step<'_>, times: MemberTimes, computed_ms: i64) -> i64 {
     let interval_ms = i64::from(times.assignment_interval_ms);
     match step.now.wall_ms.saturating_sub(computed_ms) {
         age_ms if computed_ms != 0 && (0..interval_ms).contains(&age_ms) => interval_ms - age_ms,
-        // Also where the clock was set back, or the last coordinator's was ahead.
+        // Also if the clock was set back, or the previous coordinator's clock was ahead.
         _ => 0,
     }
 }
 
-/// What a member says is written down in one record. One that the log cannot take would cost all groups of its
-/// partition their coordinator for a while: it is refused before anything is decided.
+/// A member's metadata is written as one record. A record that the log rejects would force a reload of the whole shard,
+/// so an oversized subscription is rejected before any state changes.
 pub(super) fn check_record_size(step: &Step<'_>, subscription_bytes: usize) -> Result<(), ApiError> {
-    // The rest is for ids, rack, client and the batch's own.
+    // The rest is reserved for ids, rack, client and the batch header.
     let limit = step.record_bytes_max / 4 * 3;
     if subscription_bytes <= limit {
         return Ok(());
@@ -48,7 +48,7 @@ pub(super) fn unknown_member(group_id: &str, member_id: &str) -> ApiError {
     ApiError::new(ErrorCode::UnknownMemberId, message)
 }
 
-/// In ascending order, each once.
+/// Sorts and removes duplicates.
 pub(super) fn sorted(mut names: Vec<Str>) -> Box<[Str]> {
     names.sort_unstable();
     names.dedup();

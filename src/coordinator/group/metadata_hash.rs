@@ -1,23 +1,22 @@
-//! One number for everything about a group's topics that an assignment depends on: their ids, names, partitions
-//! and the racks of those. Where it changes, the group needs a new assignment. Kafka's number, so that a group
-//! that moves between it and us does not rebalance for nothing.
+//! The hash of the topic metadata that an assignment depends on: ids, names, partitions and racks. A change triggers a
+//! new assignment. It equals Kafka's hash, so that a group that moves between Kafka and klamm does not rebalance
+//! needlessly.
 //!
 //! ```text
 //! topic: XXH3-64 of 0:i8 id:16 bytes as two i64 name partitions:i32 (number:i32 (rack length:i32 rack)*)*
-//!        numbers little-endian; a text as its UTF-16 units, little-endian, and how many they are:i32;
+//!        numbers little-endian; a string as its UTF-16 units, little-endian, then their count:i32;
 //!        racks in ascending order
-//! group: XXH3-64 of the topics' numbers:i64, by ascending name; 0 where there is none
+//! group: XXH3-64 of the topic hashes:i64, by ascending name; 0 if there is none
 //! ```
 
 use klamm_metadata::{Image, Topic};
 use klamm_protocol::Str;
 use twox_hash::XxHash3_64;
 
-/// The number of a group that reads nothing.
+/// The hash of a group without subscribed topics.
 pub(super) const EMPTY: i64 = 0;
 
-/// The number of a group that reads these topics, which come in ascending order. Those that do not exist do
-/// not count.
+/// `topics` must be sorted. Topics that do not exist are skipped.
 pub(super) fn of_group<'a>(topics: impl Iterator<Item = &'a Str>, image: &Image) -> i64 {
     let topics = topics.filter_map(|name| image.topic(name));
     let bytes: Vec<u8> = topics.flat_map(|topic| of_topic(topic, image).to_le_bytes()).collect();

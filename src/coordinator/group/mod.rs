@@ -1,4 +1,4 @@
-//! A group of any type, and what all can be asked.
+//! A group of any type, and the queries that all types support.
 
 mod classic;
 mod consumer;
@@ -15,16 +15,16 @@ pub use share::{ShareGroup, StateChange, StateErrand, StateReport};
 
 use super::records::ForeignKind;
 
-/// A group. Boxed: one that merely commits should stay small.
+/// Boxed, so that a group that only commits offsets stays small.
 #[derive(Debug)]
 pub enum Group {
-    /// Members vote and their leader assigns.
+    /// The group leader assigns.
     Classic(Box<ClassicGroup>),
     /// The coordinator assigns.
     Consumer(Box<ConsumerGroup>),
-    /// Members read partitions together.
+    /// Members consume partitions cooperatively.
     Share(Box<ShareGroup>),
-    /// Of a type that is not coordinated here: its id is taken.
+    /// A type that klamm does not coordinate; it only reserves the group id.
     Foreign(ForeignKind),
 }
 
@@ -51,7 +51,6 @@ impl GroupType {
 }
 
 impl Group {
-    /// Its type.
     #[must_use]
     pub fn group_type(&self) -> GroupType {
         match self {
@@ -62,7 +61,6 @@ impl Group {
         }
     }
 
-    /// Its state, as Kafka names it.
     #[must_use]
     pub fn state_name(&self) -> &'static str {
         match self {
@@ -73,7 +71,6 @@ impl Group {
         }
     }
 
-    /// Its protocol type, as ListGroups has it.
     #[must_use]
     pub fn protocol_type(&self) -> Str {
         match self {
@@ -84,7 +81,7 @@ impl Group {
         }
     }
 
-    /// Whether a member reads this topic: its offsets then neither expire nor may be deleted.
+    /// Offsets of a subscribed topic neither expire nor can be deleted.
     #[must_use]
     pub fn is_subscribed_to(&self, topic: &str) -> bool {
         match self {

@@ -1,4 +1,4 @@
-//! Offsets that nobody wants any more: those whose time is over, and those of deleted topics.
+//! Removes committed offsets that have expired or whose topic was deleted.
 
 use std::collections::BTreeSet;
 
@@ -9,16 +9,16 @@ use crate::group::{ClassicGroup, ClassicState, Group};
 use crate::state::State;
 use crate::step::Step;
 
-/// From when on an offset's time of retention runs.
+/// The start of an offset's retention period.
 #[derive(Debug, Clone, Copy)]
 enum Since {
     Commit,
-    /// The group's last change of state.
+    /// The group's last state transition.
     State(i64),
 }
 
 impl State {
-    /// Removes what has expired, and groups that have neither members nor offsets.
+    /// Removes expired offsets, and groups that have neither members nor offsets.
     pub(crate) fn expire_offsets(&mut self, step: &mut Step<'_>) {
         let group_ids: Vec<Str> = self.groups.keys().cloned().collect();
         for group_id in group_ids {
@@ -51,7 +51,6 @@ impl State {
         }
     }
 
-    /// Topics of these names are gone, and their offsets with them.
     pub(crate) fn delete_topic_offsets(&mut self, step: &mut Step<'_>, gone: &BTreeSet<Str>) {
         if gone.is_empty() {
             return;
@@ -62,7 +61,7 @@ impl State {
     }
 }
 
-/// From when on the offsets of a group may expire; `None` while they may not.
+/// `None` while the group's offsets cannot expire.
 fn retention_of(group: &Group) -> Option<Since> {
     match group {
         Group::Classic(group) => retention_of_classic(group),
@@ -73,7 +72,7 @@ fn retention_of(group: &Group) -> Option<Since> {
 
 fn retention_of_classic(group: &ClassicGroup) -> Option<Since> {
     match group.state {
-        // Nobody but a client that only commits.
+        // A simple group, which only commits offsets.
         _ if group.protocol_type.is_none() => Some(Since::Commit),
         ClassicState::Empty => Some(group.state_timestamp_ms.map_or(Since::Commit, Since::State)),
         ClassicState::Stable if group.is_of_consumers() && group.subscribed_topics.is_some() => {
@@ -124,7 +123,7 @@ mod tests {
         shard.replay(Offset(0), &GroupRecord::OffsetCommit(key, Some(value)), producer);
     }
 
-    /// A group that came to its state at `at_ms`, with a member that reads `topic`.
+    /// A group that entered its state at `at_ms`, with a member subscribed to `topic`.
     fn group(shard: &mut Shard, group: &str, at_ms: i64, topic: Option<&str>) {
         let member = topic.map(|topic| {
             let mut subscription = vec![0, 0, 0, 0, 0, 1, 0, topic.len() as u8];
@@ -147,7 +146,7 @@ mod tests {
         shard.replay(Offset(0), &GroupRecord::GroupMetadata(key, Some(value)), None);
     }
 
-    /// Looks for what has expired, `days` after the epoch. The default retention is seven days.
+    /// Runs expiration `days` after the Unix epoch. The default retention is seven days.
     fn expire(shard: &mut Shard, days: i64) {
         let (image, settings) = (Arc::new(Image::default()), GroupSettings::default());
         let mut draw_id = || Uuid::ZERO;

@@ -1,4 +1,4 @@
-//! Committed offsets: by group, topic and partition. Those of an open transaction are pending until its marker.
+//! Committed offsets by group, topic and partition. Offsets committed in a transaction are pending until its marker.
 
 mod expiry;
 mod requests;
@@ -13,26 +13,23 @@ use klamm_types::Uuid;
 
 use super::records::GroupRecord;
 
-/// A committed offset.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Committed {
     /// The next offset to read.
     pub offset: i64,
     /// The leader epoch of the record before it, or -1.
     pub leader_epoch: i32,
-    /// The client's note.
     pub metadata: Str,
-    /// When it was committed.
     pub commit_timestamp_ms: i64,
-    /// When it expires, where an old client said so; else -1.
+    /// Set only by old clients; otherwise -1.
     pub expire_timestamp_ms: i64,
-    /// The topic's id, all zeros where it was not known.
+    /// All zeros if unknown.
     pub topic_id: Uuid,
-    /// Where its record stands in the log: of two, the later holds.
+    /// The position of its record in the log; of two commits, the later wins.
     record_offset: i64,
 }
 
-/// The place of a record that is only now on its way to the log: behind all others.
+/// Stands for the offset of a record that is not appended yet, which follows all others.
 pub(super) const NEWEST: i64 = i64::MAX;
 
 impl Committed {
@@ -56,22 +53,19 @@ type GroupOffsets = BTreeMap<Str, BTreeMap<i32, Committed>>;
 #[derive(Debug, Default)]
 pub(super) struct Offsets {
     groups: HashMap<Str, GroupOffsets>,
-    /// By the producer of the open transaction.
+    /// Pending transactional offsets, by producer id.
     pending: BTreeMap<i64, HashMap<Str, GroupOffsets>>,
-    /// The place of the newest record.
     last_position: i64,
 }
 
 impl Offsets {
-    /// Where a record stands among the others. Those that are on their way to the log follow each other behind all that
-    /// were read from it.
+    /// Orders records. Records that are not appended yet follow all replayed records, in the order they were written.
     fn position(&mut self, record_offset: i64) -> i64 {
         let position = if record_offset == NEWEST { self.last_position + 1 } else { record_offset };
         self.last_position = self.last_position.max(position);
         position
     }
 
-    /// Makes one record hold, `record_offset` being its place in the log.
     pub(super) fn apply(
         &mut self,
         key: &OffsetCommitKey,
@@ -91,7 +85,7 @@ impl Offsets {
         }
     }
 
-    /// Keeps an offset until its transaction ends.
+    /// Stores an offset until its transaction commits or aborts.
     pub(super) fn apply_pending(
         &mut self,
         producer_id: i64,
@@ -104,7 +98,7 @@ impl Offsets {
         insert(groups, key, Committed::new(value, position));
     }
 
-    /// The producer's transaction has ended. An offset that was committed meanwhile without one stays.
+    /// Commits or aborts the producer's pending offsets. A later commit of the same partition is not overwritten.
     pub(super) fn end_transaction(&mut self, producer_id: i64, commits: bool) {
         let Some(groups) = self.pending.remove(&producer_id) else { return };
         if !commits {
@@ -124,17 +118,15 @@ impl Offsets {
         }
     }
 
-    /// A committed offset.
     pub(super) fn get(&self, group_id: &str, topic: &str, partition: i32) -> Option<&Committed> {
         self.groups.get(group_id)?.get(topic)?.get(&partition)
     }
 
-    /// All offsets of a group.
     pub(super) fn of_group(&self, group_id: &str) -> Option<&GroupOffsets> {
         self.groups.get(group_id)
     }
 
-    /// Whether an open transaction is about to change this offset.
+    /// Whether an ongoing transaction has committed this offset.
     pub(super) fn is_pending(&self, group_id: &str, topic: &str, partition: i32) -> bool {
         self.pending.values().any(|groups| {
             let topics = groups.get(group_id).and_then(|topics| topics.get(topic));
@@ -142,12 +134,12 @@ impl Offsets {
         })
     }
 
-    /// Whether an open transaction is about to change any offset of the group.
+    /// Whether an ongoing transaction has committed any offset of the group.
     pub(super) fn has_pending(&self, group_id: &str) -> bool {
         self.pending.values().any(|groups| groups.contains_key(group_id))
     }
 
-    /// The tombstones of those offsets of a group that are `chosen` by topic and partition.
+    /// The tombstones of the group's offsets that `chosen` selects.
     pub(super) fn tombstones(
         &self,
         group_id: &str,

@@ -1,4 +1,4 @@
-//! OffsetCommit, OffsetFetch, OffsetDelete. That topics exist was checked by whoever asks.
+//! OffsetCommit, OffsetFetch and OffsetDelete. The caller has checked that the topics exist.
 
 use klamm_metadata::Image;
 use klamm_protocol::messages::offset_commit_key::OffsetCommitKey;
@@ -28,15 +28,15 @@ use crate::records::GroupRecord;
 use crate::state::State;
 use crate::step::Step;
 
-/// From this version of OffsetCommit on a group that is not there is told from a generation that is not.
+/// From this OffsetCommit version on, a missing group is GROUP_ID_NOT_FOUND instead of ILLEGAL_GENERATION.
 const GROUP_NOT_FOUND_FROM: i16 = 9;
-/// "As the broker's configuration says."
+/// Selects the broker's `offsets.retention.minutes`.
 const DEFAULT_RETENTION: i64 = -1;
-/// About what a record of an offset takes beside its texts.
+/// The approximate size of an offset record without its strings.
 const RECORD_OVERHEAD: usize = 64;
 
 impl State {
-    /// OffsetCommit: all of it, or per partition what is wrong with its note.
+    /// Commits offsets. Member and generation errors fail all partitions; oversized metadata fails only its own.
     pub(crate) fn commit_offsets(
         &mut self,
         step: &mut Step<'_>,
@@ -82,14 +82,13 @@ impl State {
             }
             Some(Group::Consumer(group)) => group.check_offset_commit(image, version, request),
             Some(Group::Share(_) | Group::Foreign(_)) => Err(ErrorCode::GroupIdNotFound),
-            // Whoever only commits brings a group along.
+            // A commit without a generation creates a simple group.
             None if generation < 0 => Ok(()),
             None if version >= GROUP_NOT_FOUND_FROM => Err(ErrorCode::GroupIdNotFound),
             None => Err(ErrorCode::IllegalGeneration),
         }
     }
 
-    /// OffsetFetch of one group.
     pub(crate) fn fetch_offsets(
         &self,
         group: &OffsetFetchRequestGroup,
@@ -175,7 +174,7 @@ impl State {
         fetched
     }
 
-    /// OffsetDelete: offsets of topics that nobody in the group reads.
+    /// Deletes only the offsets of topics that the group does not subscribe to.
     pub(crate) fn delete_offsets(
         &mut self,
         step: &mut Step<'_>,
@@ -222,12 +221,12 @@ impl State {
     }
 }
 
-/// Whether an offset was committed for the topic that is asked about, as far as both are known.
+/// Compares topic ids if both are known.
 fn is_of_topic(committed: &Committed, topic_id: Uuid) -> bool {
     committed.topic_id.is_zero() || topic_id.is_zero() || committed.topic_id == topic_id
 }
 
-/// Answers for each partition with the code that `commit` gives it.
+/// Builds the response from the error code that `commit` returns for each partition.
 pub(super) fn commit_response(
     request: &OffsetCommitRequest,
     mut commit: impl FnMut(&OffsetCommitRequestTopic, &OffsetCommitRequestPartition) -> ErrorCode,
@@ -249,7 +248,6 @@ pub(super) fn commit_response(
     response
 }
 
-/// The record of one offset.
 pub(super) fn offset_record(
     step: &Step<'_>,
     request: &OffsetCommitRequest,
@@ -284,7 +282,7 @@ pub(super) fn offset_record(
     Ok((key, value))
 }
 
-/// About how many bytes the records of a commit take.
+/// An estimate of the size of a commit's records in bytes.
 pub(super) fn commit_size(request: &OffsetCommitRequest) -> usize {
     let topic = |topic: &OffsetCommitRequestTopic| {
         let partition = |partition: &OffsetCommitRequestPartition| {

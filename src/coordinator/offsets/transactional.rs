@@ -1,4 +1,4 @@
-//! Offsets that are committed with a transaction: pending until its marker comes.
+//! TxnOffsetCommit: offsets that are pending until their transaction's commit marker.
 
 use klamm_metadata::Image;
 use klamm_protocol::ErrorCode;
@@ -11,13 +11,13 @@ use crate::group::{ClassicState, Group};
 use crate::state::State;
 use crate::step::Step;
 
-/// From this version of TxnOffsetCommit on a group or an epoch that is not there is told from a generation that is not.
+/// From this TxnOffsetCommit version on, GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH replace ILLEGAL_GENERATION.
 const SPECIFIC_ERRORS_FROM: i16 = 6;
-/// OffsetCommit's first version for members of the consumer protocol; TxnOffsetCommit takes them in every version.
+/// Disables OffsetCommit's version check: TxnOffsetCommit accepts consumer protocol members in every version.
 const ANY_MEMBER: i16 = i16::MAX;
 
 impl State {
-    /// TxnOffsetCommit. That the transaction is open was checked by whoever asks.
+    /// The caller has verified that the transaction is ongoing.
     pub(crate) fn commit_offsets_in_transaction(
         &mut self,
         step: &mut Step<'_>,
@@ -45,8 +45,8 @@ impl State {
         })
     }
 
-    /// Who commits with a transaction need not say that it is a member, and is asked neither for the group's state nor for
-    /// a sign of life. If it says so, it has to be one.
+    /// A transactional commit need not identify a member; if it does, the member is validated. It ignores rebalances
+    /// and does not count as a heartbeat.
     fn check_transactional_commit(
         &self,
         image: &Image,
@@ -152,7 +152,7 @@ mod tests {
         (ErrorCode::from_wire(response.topics[0].partitions[0].error_code), effects)
     }
 
-    /// What is committed for the group, and the error of whoever asks for what is stable.
+    /// The group's committed offset, and the error of a fetch with `require_stable`.
     fn fetch(shard: &mut Shard, group: &str) -> (i64, ErrorCode) {
         let topic = OffsetFetchRequestTopics {
             name: "t".into(),

@@ -1,10 +1,10 @@
-//! What share groups know of records (KIP-932). Their members are coordinated beside those of other groups.
+//! The delivery state of share groups' records (KIP-932). Share group membership is in `group/share`.
 //!
-//! | file | what it is |
+//! | module | contents |
 //! |---|---|
-//! | `partition` | what a partition's leader hands out, to whom, and when |
-//! | `progress` | how far a group has come in a partition: what its leader and the share coordinator tell each other |
-//! | `state` | the share coordinator, which keeps that in `__share_group_state` |
+//! | `partition` | the share partition on the leader: acquisition, acknowledgement, delays |
+//! | `progress` | the state that the leader and the share coordinator exchange |
+//! | `state` | the share coordinator, which stores it in `__share_group_state` |
 
 mod partition;
 mod progress;

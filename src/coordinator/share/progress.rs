@@ -1,4 +1,4 @@
-//! How far a share group has come in a partition, as the partition's leader and the share coordinator tell each other.
+//! A share group's progress in a partition, as the partition leader and the share coordinator exchange it.
 
 use std::fmt;
 use std::sync::Arc;
@@ -9,8 +9,7 @@ use klamm_types::Uuid;
 /// The start offset of a share partition whose leader has not chosen one yet.
 pub const NO_OFFSET: i64 = -1;
 
-/// A share partition: one partition as one share group sees it. It prints as the key that its coordinator is found by,
-/// `group:topicId:partition`.
+/// Identifies a share partition. Displays as its coordinator key, `group:topicId:partition`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ShareKey {
     pub group: Arc<str>,
@@ -19,7 +18,7 @@ pub struct ShareKey {
 }
 
 impl ShareKey {
-    /// Reads what [`fmt::Display`] writes. A group's id may have colons.
+    /// The inverse of [`fmt::Display`]. A group id may contain colons.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let mut parts = text.rsplitn(3, ':');
@@ -41,23 +40,22 @@ impl fmt::Display for ShareKey {
     }
 }
 
-/// What has become of a record, with Kafka's numbers.
+/// The discriminants are Kafka's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum DeliveryState {
-    /// It may be handed out.
+    /// It can be acquired.
     Available = 0,
     /// A member holds its lock.
     Acquired = 1,
     /// A member has accepted it.
     Acknowledged = 2,
-    /// It is on its way to the dead letters.
+    /// Its dead letter is being written.
     Archiving = 3,
-    /// It is given up.
+    /// It will not be delivered again.
     Archived = 4,
 }
 
 impl DeliveryState {
-    /// The state that has this number.
     #[must_use]
     pub fn from_id(id: i8) -> Option<Self> {
         let all = [Self::Available, Self::Acquired, Self::Acknowledged, Self::Archiving, Self::Archived];
@@ -71,7 +69,7 @@ impl DeliveryState {
     }
 }
 
-/// Records in a row that have fared alike.
+/// Consecutive records with the same state and delivery count.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StateBatch {
     pub first: i64,
@@ -81,27 +79,27 @@ pub struct StateBatch {
     pub delivery_count: i16,
 }
 
-/// klamm's addition to Kafka's state, which keeps it small while delayed records pin the start offset.
+/// klamm's extension of Kafka's state, which keeps it small while delayed records pin the start offset.
 ///
-/// Below `scanned_to`, a record without a batch is finished or still waits for its time. The partition's leader tells
-/// the two apart by the last record that it has released.
+/// Below `scanned_to`, a record without a batch is either finished or still delayed. The leader distinguishes the two
+/// by the last record that it released.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DelayMark {
-    /// No record below it waits.
+    /// No record below it is delayed.
     pub first_waiting: i64,
     pub scanned_to: i64,
     pub released_ms: i64,
     pub released_offset: i64,
 }
 
-/// What a read gives and what a write carries. A write has only the batches that have changed.
+/// The result of a read or the content of a write. A write has only the changed batches.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Progress {
-    /// Rises when the group's offsets are set anew.
+    /// Bumped when the group's offsets are reset.
     pub state_epoch: i32,
     /// Everything below it is finished.
     pub start_offset: i64,
-    /// Finished records from the start offset on, -1 where nobody has counted: Kafka's DeliveryCompleteCount.
+    /// Kafka's DeliveryCompleteCount: the finished records from the start offset on, or -1 if unknown.
     pub complete_count: i32,
     pub batches: Vec<StateBatch>,
     pub delay: Option<DelayMark>,
@@ -113,7 +111,7 @@ impl Default for Progress {
     }
 }
 
-/// As much of a share partition's state as its lag is worked out from.
+/// The part of a share partition's state that its lag is computed from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Summary {
     pub state_epoch: i32,

@@ -1,5 +1,5 @@
-//! AddPartitionsToTxn and AddOffsetsToTxn: where a transaction writes, told before it does, or asked about by the
-//! partition's leader.
+//! AddPartitionsToTxn and AddOffsetsToTxn: adds partitions to a transaction before it writes to them, or verifies them
+//! for a partition leader.
 
 use std::collections::BTreeSet;
 
@@ -18,9 +18,8 @@ use super::api::Partition;
 use super::state::{State, Step};
 use super::transaction::{Status, TRANSACTION_V2, Transaction};
 
-/// From this version on brokers ask, for several transactions at once.
+/// From this version on the request comes from brokers and may batch several transactions.
 const BROKER_REQUESTS_FROM: i16 = 4;
-/// Where a group's offsets are.
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 /// The transactions of a request, in any version.
@@ -39,7 +38,7 @@ pub fn split_request(request: AddPartitionsToTxnRequest, version: i16) -> Vec<Ad
     }]
 }
 
-/// The answer to a request, from those of its transactions.
+/// Combines the results of a request's transactions into its response.
 #[must_use]
 pub fn join_results(results: Vec<AddPartitionsToTxnResult>, version: i16) -> AddPartitionsToTxnResponse {
     let mut response = AddPartitionsToTxnResponse::default();
@@ -52,7 +51,7 @@ pub fn join_results(results: Vec<AddPartitionsToTxnResult>, version: i16) -> Add
     response
 }
 
-/// An answer for every partition that is asked about.
+/// A result for every partition of the request.
 pub(super) fn result_of(
     transaction: &AddPartitionsToTxnTransaction,
     code_of: impl Fn(&Str, i32) -> ErrorCode,
@@ -97,7 +96,7 @@ impl State {
         let mut asked = request.topics.iter().flat_map(|topic| {
             topic.partitions.iter().map(|partition| (topic.name.clone(), *partition)).collect::<Vec<_>>()
         });
-        // All or none: a transaction that lacks a partition would be torn.
+        // All or none: a transaction that lacks a partition would not be atomic.
         if asked.clone().any(|(topic, partition)| rejected(&topic, partition).is_some()) {
             return Ok(result_of(request, |topic, partition| {
                 rejected(topic, partition).unwrap_or(ErrorCode::OperationNotAttempted)
@@ -124,13 +123,13 @@ impl State {
         partition: i32,
     ) -> Result<AddOffsetsToTxnResponse, ErrorCode> {
         let mut asked = std::iter::once((Str::from_static(OFFSETS_TOPIC), partition));
-        // Whoever asks this is a client of the first protocol: in the second, the group's coordinator adds itself.
+        // Only transactions v1 clients send this; in v2 the group coordinator adds the partition itself.
         let producer = (request.producer_id, request.producer_epoch);
         self.add(step, &request.transactional_id, producer, 0, &mut asked)?;
         Ok(AddOffsetsToTxnResponse::default())
     }
 
-    /// The transaction that a partition's leader asks about, if the producer has one that may be written to.
+    /// The transaction to verify against, if this producer may write to it.
     fn verified(&self, id: &Str, producer_id: i64, producer_epoch: i16) -> Result<&Transaction, ErrorCode> {
         if id.is_empty() {
             return Err(ErrorCode::InvalidRequest);
@@ -159,7 +158,7 @@ impl State {
             return Err(ErrorCode::InvalidRequest);
         }
         let known = self.transactions.get(id).ok_or(ErrorCode::InvalidProducerIdMapping)?;
-        // Before anything else: the producer may already go by the id that it has from the end of this transaction on.
+        // Checked first: the producer may already use the id that it gets when this transaction completes.
         if known.status.is_prepared() {
             return Err(ErrorCode::ConcurrentTransactions);
         }

@@ -1,4 +1,4 @@
-//! What a shard is asked, what it answers, and what else comes out of a call.
+//! The requests, responses, markers and effects of a transaction coordinator shard.
 
 use std::sync::Arc;
 
@@ -22,69 +22,57 @@ use super::records::TransactionRecord;
 use crate::api::{Client, Token};
 use crate::step::Now;
 
-/// A partition by its topic's name.
+/// A topic name and a partition.
 pub type Partition = (Str, i32);
 
-/// What a call may look at.
+/// The inputs of a call.
 pub struct Surroundings<'a> {
-    /// Time.
     pub now: Now,
-    /// What the cluster has agreed on.
     pub image: &'a Arc<Image>,
-    /// The broker's settings for transactions.
     pub settings: &'a TransactionSettings,
-    /// The leader epoch in which this partition of `__transaction_state` is led.
+    /// The leader epoch of this partition of `__transaction_state`.
     pub coordinator_epoch: i32,
-    /// Takes the next producer id from the pool; `None` where it is empty.
+    /// Takes the next producer id from the pool; `None` if it is empty.
     pub producer_ids: &'a mut dyn FnMut() -> Option<ProducerId>,
 }
 
-/// A request with what belongs to it.
 #[derive(Debug, Clone)]
 pub struct Asked {
-    /// What its answer will be called by.
     pub token: Token,
-    /// Who asks.
     pub client: Client,
-    /// The version of the API.
     pub version: i16,
-    /// What is asked.
     pub request: Request,
 }
 
-/// What a shard is asked. Requests for several transactional ids are split by whoever holds the shards.
+/// The caller splits a request for several transactional ids by shard.
 #[derive(Debug, Clone)]
 pub enum Request {
-    /// Who has no transactional id may be given one by any shard.
+    /// Any shard can serve a request without a transactional id.
     InitProducerId(InitProducerIdRequest),
     /// One transaction of the request ([`super::split_request`]).
     AddPartitions {
-        /// What is to be added, or looked for.
+        /// The partitions to add or verify.
         transaction: AddPartitionsToTxnTransaction,
-        /// Topics among them that the client may not write to.
+        /// The topics that the client is not authorized to write to.
         unauthorized: Vec<Str>,
     },
-    /// AddOffsetsToTxn.
     AddOffsets {
-        /// What is asked.
         request: AddOffsetsToTxnRequest,
-        /// The partition of `__consumer_offsets` that the group lives in.
+        /// The group's partition of `__consumer_offsets`.
         partition: i32,
     },
-    /// EndTxn.
     EndTxn(EndTxnRequest),
-    /// DescribeTransactions, for the ids that live in this shard.
+    /// For the ids that this shard coordinates.
     DescribeTransactions(Vec<Str>),
-    /// ListTransactions, answered for this shard alone.
+    /// For this shard only.
     ListTransactions(ListTransactionsRequest),
 }
 
-/// What a shard answers, request by request.
 #[derive(Debug, Clone, PartialEq)]
 #[allow(missing_docs, reason = "the names are Kafka's")]
 pub enum Answer {
     InitProducerId(InitProducerIdResponse),
-    /// To be put together by [`super::join_results`].
+    /// Combined by [`super::join_results`].
     AddPartitions(AddPartitionsToTxnResult),
     AddOffsets(AddOffsetsToTxnResponse),
     EndTxn(EndTxnResponse),
@@ -92,67 +80,60 @@ pub enum Answer {
     ListTransactions(ListTransactionsResponse),
 }
 
-/// What comes out of a call.
 #[derive(Debug, Default)]
 pub struct Effects {
-    /// In order; they count together or not at all.
+    /// Appended in order, atomically.
     pub records: Vec<TransactionRecord>,
-    /// May be given once the records are committed.
+    /// May be sent once the records are committed.
     pub answers: Vec<(Token, Answer)>,
     /// May be sent once the records are committed.
     pub markers: Vec<Marker>,
-    /// Requests that need a producer id while the pool is empty. Nothing was done about them.
+    /// Requests that need a producer id while the pool is empty. They have had no effect.
     pub again: Vec<Asked>,
     /// The pool was empty when an id was needed.
     pub needs_producer_ids: bool,
 }
 
-/// Names a marker for as long as the shard lives.
+/// Unique for the lifetime of the shard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MarkerId(pub u64);
 
-/// A transaction has ended: its partitions are to be told.
+/// A commit or abort marker to write to a transaction's partitions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Marker {
-    /// What its results are called by.
     pub id: MarkerId,
-    /// Whose transaction it is.
     pub transactional_id: Str,
     pub producer_id: ProducerId,
     /// The epoch that the marker carries.
     pub producer_epoch: ProducerEpoch,
     pub coordinator_epoch: i32,
-    /// Committed, or aborted.
+    /// Commit or abort.
     pub commits: bool,
-    /// 0 or 2: which epochs the partition's leader lets through.
+    /// 0 or 2: determines which epochs the partition leader accepts.
     pub transaction_version: i16,
-    /// Where it is to be written.
     pub partitions: Vec<Partition>,
 }
 
-/// What became of a marker, or of a part of it.
+/// The results of writing a marker to some or all of its partitions.
 #[derive(Debug, Clone)]
 pub struct Marked {
     pub id: MarkerId,
-    /// Whose transaction it is.
     pub transactional_id: Str,
-    /// What became of it, partition by partition.
     pub results: Vec<(Partition, MarkerResult)>,
 }
 
-/// What became of a marker in one partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MarkerResult {
-    /// It is committed there.
+    /// The marker is committed in the partition.
     Written,
-    /// It may be written there later.
+    /// A retriable error.
     Retry,
-    /// It is no longer wanted there: a later producer or coordinator has been at work.
+    /// It is no longer needed: a newer producer epoch or coordinator has taken over.
     Over,
 }
 
 impl MarkerResult {
-    /// What the partition's leader means by `code`.
+    /// Classifies an error code of WriteTxnMarkers.
     #[must_use]
     pub fn of(code: ErrorCode) -> Self {
         match code {

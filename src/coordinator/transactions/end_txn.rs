@@ -1,4 +1,5 @@
-//! EndTxn, and transactions that are ended for their producer: fenced by another one, or too long open.
+//! Commits and aborts transactions: EndTxn, and the aborts that the coordinator initiates on fencing and on timeout.
+//! This writes PrepareCommit or PrepareAbort; `markers` completes the transaction.
 
 use std::collections::BTreeSet;
 
@@ -10,21 +11,20 @@ use tracing::{info, warn};
 use super::state::{NoProducerId, State, Step};
 use super::transaction::{LAST_EPOCH, NO_ID, Status, TRANSACTION_V2, Transaction};
 
-/// From this version of EndTxn on each transaction has its own epoch.
+/// From this EndTxn version on, the epoch is bumped after every transaction (KIP-890).
 const END_TXN_V2_FROM: i16 = 5;
-/// As many transactions that took too long are aborted in one batch.
+/// The maximum number of timed-out transactions that are aborted in one batch.
 const ABORTS_MAX: usize = 500;
 
-/// What is to be done about an EndTxn that is in order.
+/// What a valid EndTxn does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Outcome {
-    /// The transaction ends now.
+    /// The commit or abort starts now.
     Prepare,
-    /// It had ended, and so.
+    /// A retry: the transaction has already completed with this result.
     AlreadyCompleted,
 }
 
-/// Who ends a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Initiator {
     Producer,
@@ -72,13 +72,14 @@ impl State {
         })
     }
 
-    /// Aborts an open transaction for its producer, whose epoch is over with it.
+    /// Aborts an ongoing transaction and bumps the epoch, which fences its producer.
     pub(super) fn abort_and_fence(&mut self, step: &mut Step<'_>, id: &Str) -> Result<(), NoProducerId> {
         let version = step.transaction_version();
         self.prepare_commit_or_abort(step, id, false, version, Initiator::Coordinator).map(|_| ())
     }
 
-    /// Decides how a transaction ends. Gives the producer id and epoch that are in force behind it.
+    /// Writes PrepareCommit or PrepareAbort and sends the markers. Returns the producer id and epoch for the next
+    /// transaction.
     fn prepare_commit_or_abort(
         &mut self,
         step: &mut Step<'_>,
@@ -90,7 +91,7 @@ impl State {
         let Some(known) = self.transactions.get(id) else { return Ok((NO_ID, -1)) };
         let now_ms = step.now_ms();
         let bumps = version >= TRANSACTION_V2;
-        // The first version of records has no room for the next id: the epochs then end with InitProducerId.
+        // Version 0 records cannot store the next producer id, so it is rotated by InitProducerId instead.
         let rotates = bumps && known.is_exhausted() && step.transaction_version() > 0;
         let next_producer_id = if rotates { step.allocate_producer_id()? } else { NO_ID };
         let is_ongoing = known.status == Status::Ongoing;
@@ -114,7 +115,7 @@ impl State {
         let next = (completed.producer_id, completed.producer_epoch);
         let marked = step.existing(&prepared.partitions);
         if marked.is_empty() {
-            // Nobody is to be told.
+            // No markers to write.
             self.write(step, id, Some(completed));
         } else {
             self.write(step, id, Some(prepared));
@@ -123,7 +124,7 @@ impl State {
         Ok(next)
     }
 
-    /// Aborts the transactions that took too long, the oldest first.
+    /// Oldest first.
     pub(super) fn abort_timed_out(&mut self, step: &mut Step<'_>) -> Result<(), NoProducerId> {
         let now_ms = step.now_ms();
         let timed_out = self.due.iter().take_while(|(due_ms, _)| *due_ms <= now_ms).take(ABORTS_MAX);
@@ -138,7 +139,7 @@ impl State {
         Ok(())
     }
 
-    /// Forgets ids without a transaction that nobody has used for long.
+    /// Removes idle transactional ids after `transactional.id.expiration.ms`.
     pub(super) fn expire(&mut self, step: &mut Step<'_>) {
         let used_before_ms = step.now_ms().saturating_sub(step.context.settings.id_expiration_ms);
         let is_expired = |transaction: &Transaction| {
@@ -156,7 +157,7 @@ impl State {
     }
 }
 
-/// An EndTxn of the first protocol: a transaction is told from the next one by nothing but its state.
+/// Transactions v1: the epoch does not change, so only the state distinguishes one transaction from the next.
 fn check_end_txn_v1(
     known: &Transaction,
     (producer_id, epoch): (i64, i16),
@@ -177,9 +178,9 @@ fn check_end_txn_v1(
     }
 }
 
-/// An EndTxn of the second protocol: one that is sent again has the epoch before.
+/// Transactions v2: a retry carries the previous epoch.
 fn check_end_txn_v2(known: &Transaction, producer: (i64, i16), commits: bool) -> Result<Outcome, ErrorCode> {
-    // Before anything else: the producer may already go by the id that it has from the end of this transaction on.
+    // Checked first: the producer may already use the id that it gets when this transaction completes.
     if known.status.is_prepared() {
         return Err(ErrorCode::ConcurrentTransactions);
     }
@@ -197,7 +198,8 @@ fn check_end_txn_v2(known: &Transaction, producer: (i64, i16), commits: bool) ->
         Status::Ongoing => Ok(Outcome::Prepare),
         Status::CompleteCommit if is_retry && commits => Ok(Outcome::AlreadyCompleted),
         Status::CompleteAbort if is_retry && !commits => Ok(Outcome::AlreadyCompleted),
-        // Nothing was written, or nobody here knows of it: aborted, it is over in any case.
+        // An abort without an ongoing transaction is valid: nothing was written, or nothing that this coordinator knows
+        // of.
         _ if !is_retry && !commits => Ok(Outcome::Prepare),
         _ => Err(ErrorCode::InvalidTxnState),
     }

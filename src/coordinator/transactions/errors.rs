@@ -1,4 +1,4 @@
-//! Answers that say no, and what error codes become for clients that do not know them.
+//! Error responses, and the mapping of error codes for older request versions.
 
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::add_offsets_to_txn_response::AddOffsetsToTxnResponse;
@@ -10,12 +10,11 @@ use klamm_protocol::messages::list_transactions_response::ListTransactionsRespon
 use super::add_partitions::result_of;
 use super::api::{Answer, Request};
 
-/// From which version on a client knows PRODUCER_FENCED.
+/// The first request versions that support PRODUCER_FENCED.
 const INIT_FENCED_ERROR_FROM: i16 = 4;
 const FENCED_ERROR_FROM: i16 = 2;
 
 impl Request {
-    /// The answer to this request, in `version`, that refuses it with `code`.
     #[must_use]
     pub fn refuse(&self, version: i16, code: ErrorCode) -> Answer {
         let known = |since: i16| match code {
@@ -59,7 +58,7 @@ impl Request {
     }
 }
 
-/// What a client is told where appending to `__transaction_state` failed with `code`.
+/// Maps the error of an append to `__transaction_state` to the error that the client gets.
 #[must_use]
 pub fn append_error(code: ErrorCode) -> ErrorCode {
     match code {

@@ -1,4 +1,4 @@
-//! InitProducerId: who may write in the name of a transactional id, and who no longer may.
+//! InitProducerId: assigns the producer id and epoch of a transactional id, and fences its previous producer.
 
 use std::collections::BTreeSet;
 
@@ -11,14 +11,13 @@ use super::state::{NoProducerId, State, Step};
 use super::transaction::{NO_ID, Status, Transaction};
 use crate::api::Client;
 
-/// How a producer's id and epoch go on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum InitKind {
-    /// It has not heard what it was given.
+    /// The producer did not receive the previous response.
     Retry,
-    /// It goes on from its own last epoch.
+    /// The current producer bumps its own epoch (KIP-360).
     EpochBump,
-    /// It is new, and whoever was there before is fenced.
+    /// A new producer, which fences the previous one.
     NewProducer,
 }
 
@@ -94,7 +93,7 @@ impl State {
     }
 }
 
-/// What can be said without knowing the id. Gives the timeout that holds.
+/// The validation that does not depend on the transactional id's state. Returns the effective timeout.
 fn check(step: &Step<'_>, request: &InitProducerIdRequest) -> Result<i32, ErrorCode> {
     let settings = step.context.settings;
     if (request.producer_id == NO_ID) != (request.producer_epoch == -1) {
@@ -106,7 +105,7 @@ fn check(step: &Step<'_>, request: &InitProducerIdRequest) -> Result<i32, ErrorC
         Some(_) if request.enable2_pc && !settings.two_phase_commit => {
             Err(ErrorCode::TransactionalIdAuthorizationFailed)
         }
-        // Kafka 4.4 knows the field and does not serve it.
+        // Kafka 4.4 defines the field but does not support it.
         Some(_) if request.keep_prepared_txn => Err(ErrorCode::UnsupportedVersion),
         Some(_) if request.enable2_pc => Ok(i32::MAX),
         Some(_) if !(1..=settings.max_timeout_ms).contains(&request.transaction_timeout_ms) => {
@@ -116,7 +115,7 @@ fn check(step: &Step<'_>, request: &InitProducerIdRequest) -> Result<i32, ErrorC
     }
 }
 
-/// Who asks: `requester` is the producer id and epoch that it had, if it had any.
+/// `requester` is the producer id and epoch in the request, or -1.
 fn init_kind(known: &Transaction, requester: (i64, i16)) -> Result<InitKind, ErrorCode> {
     if requester.0 == NO_ID {
         Ok(InitKind::NewProducer)
@@ -129,7 +128,7 @@ fn init_kind(known: &Transaction, requester: (i64, i16)) -> Result<InitKind, Err
     }
 }
 
-/// The id without a transaction, for the producer that asked.
+/// The Empty state with the producer id and epoch to return.
 fn initialized(
     step: &mut Step<'_>,
     known: &Transaction,

@@ -13,9 +13,9 @@ use regex::{Regex, RegexBuilder};
 use super::state::{State, Step};
 use super::transaction::Status;
 
-/// Compiled patterns may be this large.
+/// The size limit of a compiled pattern.
 const PATTERN_SIZE_MAX: usize = 1 << 20;
-/// States that Kafka names and that no transaction here is ever seen in.
+/// Valid state names in Kafka that klamm never exposes.
 const TRANSIENT_STATES: [&str; 2] = ["Dead", "PrepareEpochFence"];
 
 impl State {
@@ -91,7 +91,7 @@ impl State {
     }
 }
 
-/// A pattern that matches whole ids.
+/// Compiles a pattern that matches whole ids.
 fn compile(pattern: &str) -> Result<Regex, ErrorCode> {
     let whole = format!(r"\A(?:{pattern})\z");
     let built = RegexBuilder::new(&whole).size_limit(PATTERN_SIZE_MAX).build();

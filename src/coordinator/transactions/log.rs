@@ -1,4 +1,4 @@
-//! What the records of `__transaction_state` mean to a shard, and the batches that they are written in.
+//! Batches the records of `__transaction_state` and replays them into a shard.
 
 use bytes::Bytes;
 use klamm_record::{Compression, ProducerState};
@@ -9,8 +9,7 @@ use super::records::TransactionRecord;
 use super::shard::Shard;
 use crate::log::{LogError, build_batches, read_batches};
 
-/// Records as batches, each of at most `batch_bytes_max`, or of the one record that is larger. They are never
-/// compressed.
+/// Each batch has at most `batch_bytes_max` bytes, unless a single record is larger. Batches are never compressed.
 pub fn batches_of(
     records: &[TransactionRecord],
     now_ms: i64,
@@ -20,10 +19,10 @@ pub fn batches_of(
     build_batches(ProducerState::NONE, encoded, (now_ms, Compression::NONE, batch_bytes_max))
 }
 
-/// Makes the batches in `bytes` that stand at `from` or behind it hold in a shard; one that is cut off at the end
-/// is left for the next call. Returns the offset behind the last batch.
+/// Applies the records at or after `from` to a shard. A truncated last batch is left for the next call. Returns the
+/// offset after the last batch.
 ///
-/// A record that is none of this topic's is passed over with a line in the log, as Kafka does.
+/// A malformed record is logged and skipped, as in Kafka.
 pub fn replay(shard: &mut Shard, bytes: &Bytes, from: Offset) -> Result<Offset, LogError> {
     read_batches(bytes, from, |header, record| {
         if header.is_control() {

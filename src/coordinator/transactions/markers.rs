@@ -1,5 +1,5 @@
-//! What follows a decision: every partition of the transaction is told, again and again if need be, and then the
-//! transaction is over.
+//! The second phase of a commit or abort: a marker is written to every partition of the transaction, with retries, and
+//! then CompleteCommit or CompleteAbort is logged.
 
 use std::collections::BTreeSet;
 
@@ -10,12 +10,12 @@ use super::api::{Marked, Marker, MarkerId, MarkerResult, Partition};
 use super::state::{PendingMarkers, State, Step};
 use super::transaction::{Status, Transaction};
 
-/// How long a marker that a partition could not take rests before it is sent again.
+/// The backoff before a failed marker is sent again.
 const RETRY_MS: i64 = 100;
 
 impl Step<'_> {
-    /// The partitions that are there still. What is deleted needs no marker; and this broker, which leads what it leads
-    /// by this image, knows of every topic that a committed record of its predecessors names.
+    /// The partitions that still exist; deleted ones need no marker. This is safe because the image that made this
+    /// broker the leader includes every topic that a previous leader's committed records refer to.
     pub(super) fn existing(&self, partitions: &BTreeSet<Partition>) -> BTreeSet<Partition> {
         let exists =
             |(topic, partition): &&Partition| self.context.image.partition(topic, *partition).is_some();
@@ -24,7 +24,7 @@ impl Step<'_> {
 }
 
 impl State {
-    /// Sends the markers of a transaction that has just been prepared, or was found so.
+    /// Sends the markers of a transaction that was just prepared or was loaded as prepared.
     pub(super) fn send_markers(&mut self, step: &mut Step<'_>, id: &Str, partitions: BTreeSet<Partition>) {
         self.last_marker += 1;
         let marker_id = MarkerId(self.last_marker);
@@ -37,7 +37,7 @@ impl State {
         );
     }
 
-    /// Goes on with every transaction whose end stands in the log and may not have been told.
+    /// After loading, resumes every prepared transaction, whose markers may not have been written.
     pub(super) fn resume_prepared(&mut self, step: &mut Step<'_>) {
         let prepared = self.transactions.iter().filter(|(_, transaction)| transaction.status.is_prepared());
         let mut prepared: Vec<Str> = prepared.map(|(id, _)| id.clone()).collect();
@@ -53,10 +53,9 @@ impl State {
         }
     }
 
-    /// Takes note of what became of a marker.
     pub(super) fn on_marker_response(&mut self, step: &mut Step<'_>, marked: &Marked) {
         let id = &marked.transactional_id;
-        // A result that came late, of a transaction before this one, says nothing about it.
+        // A late result from an earlier transaction is ignored.
         let Some(pending_markers) =
             self.pending_markers.get_mut(id).filter(|pending_markers| pending_markers.id == marked.id)
         else {
@@ -82,7 +81,7 @@ impl State {
         }
     }
 
-    /// Sends again what is due.
+    /// Resends the markers whose backoff has expired.
     pub(super) fn retry_markers(&mut self, step: &mut Step<'_>) {
         while let Some((at_ms, _)) = self.retries.first()
             && *at_ms <= step.context.now.timer_ms
@@ -100,7 +99,7 @@ impl State {
         }
     }
 
-    /// Topics of these names are gone: nobody is left there to be told.
+    /// Partitions of deleted topics need no marker.
     pub(super) fn on_topics_deleted(&mut self, step: &mut Step<'_>, deleted_topics: &BTreeSet<Str>) {
         if deleted_topics.is_empty() {
             return;
@@ -119,7 +118,7 @@ impl State {
         }
     }
 
-    /// Every partition knows.
+    /// Every partition has its marker: writes CompleteCommit or CompleteAbort.
     fn complete_commit_or_abort(&mut self, step: &mut Step<'_>, id: &Str) {
         self.pending_markers.remove(id);
         let Some(transaction) = self.transactions.get(id) else { return };

@@ -1,33 +1,32 @@
-//! Transaction coordinators, pure and of the same shape as those of groups: a request becomes records and an answer;
-//! the answer may be given once the records are committed; loading a partition of `__transaction_state` applies the
-//! same records through the same functions.
+//! The transaction coordinator, a pure state machine like the group coordinator. A request produces records and a
+//! response; the response may be sent once the records are committed; loading a partition of `__transaction_state`
+//! applies the same records through the same functions.
 //!
-//! One [`Shard`] for each partition of `__transaction_state`. Whoever holds it drives it so:
+//! There is one [`Shard`] per partition of `__transaction_state`. Its caller drives it as follows:
 //!
-//! 1. [`Shard::new`]; [`replay`] with the partition's batches; [`Shard::loaded`], whose effects go on with every
-//!    transaction that was prepared and not completed.
-//! 2. [`Shard::handle`] with requests that [`Request`] names, [`Shard::tick`] when [`Shard::next_deadline_ms`] has
-//!    come, [`Shard::expire`] now and then, [`Shard::follow`] when topics change.
-//! 3. Each call returns [`Effects`]. Their records are appended in that order ([`batches_of`], acks=all, never
-//!    compressed). Answers and markers are held back until everything appended so far is committed.
-//! 4. [`Effects::markers`] are sent to the leaders of their partitions as WriteTxnMarkers. What became of each partition
-//!    goes back through [`Shard::marked`], as [`MarkerResult::of`] its error code; a leader that is not known or did not
-//!    answer is [`MarkerResult::Retry`]. The shard asks for another try itself, in the effects of a later `tick`.
-//! 5. Producer ids come from [`Surroundings::producer_ids`], a pool that the holder fills with blocks of the
-//!    controller's. Where it is empty, [`Effects::needs_producer_ids`] is set, nothing has changed, and requests come back
-//!    in [`Effects::again`]: they are handed in again once there are ids, or refused ([`Request::refuse`]).
-//! 6. If an append fails, the shard is thrown away and loaded again. The requests that wait are refused with
-//!    [`append_error`], and results of its markers are dropped.
+//! 1. [`Shard::new`], [`replay`] with the partition's batches, then [`Shard::loaded`], whose effects resume every
+//!    prepared transaction.
+//! 2. [`Shard::handle`] for each [`Request`], [`Shard::tick`] at [`Shard::next_deadline_ms`], [`Shard::expire`]
+//!    periodically, and [`Shard::on_topic_changes`].
+//! 3. Each call returns [`Effects`]. Append their records in order ([`batches_of`], acks=all, uncompressed). Hold back
+//!    responses and markers until everything appended so far is committed.
+//! 4. Send [`Effects::markers`] to the partition leaders as WriteTxnMarkers, and pass each partition's result to
+//!    [`Shard::on_marker_responses`] as [`MarkerResult::of`] its error code. An unknown or unresponsive leader is
+//!    [`MarkerResult::Retry`]; the shard schedules the retry itself in a later `tick`.
+//! 5. Producer ids come from [`StepContext::producer_ids`], a pool that the caller fills with blocks from the
+//!    controller. If it is empty, [`Effects::needs_producer_ids`] is set, nothing has changed, and the requests are
+//!    returned in [`Effects::deferred`]: resubmit them once there are ids, or fail them ([`Request::error_response`]).
+//! 6. If an append fails, discard the shard and load it again. Fail its pending requests with [`append_error`], and
+//!    drop the results of its markers.
 //!
-//! | file | what it is |
+//! | module | contents |
 //! |---|---|
-//! | `shard` | one partition's transactions; requests to functions |
-//! | `api` | requests, answers, markers, what a step may look at |
-//! | `errors` | answers that say no, error codes by version of the request |
-//! | `transaction` | a transactional id's state, as its record has it |
-//! | `state` | all of a shard's, what is due, and which markers are on their way |
-//! | `init_producer_id`, `partitions`, `end_txn`, `markers`, `listing` | what is asked, one file each |
-//! | `records`, `log` | what stands in the log |
+//! | `shard` | the transactions of one partition; request dispatch |
+//! | `api`, `errors` | requests, responses and markers; error responses by version |
+//! | `transaction`, `state` | the state of one transactional id; of all, with timeouts and pending markers |
+//! | `init_producer_id`, `add_partitions`, `listing` | the requests of these names |
+//! | `end_txn`, `markers` | commit and abort: the prepare phase, and the markers that complete it |
+//! | `records`, `log` | the record format; batching and replay |
 
 mod add_partitions;
 mod api;
@@ -58,7 +57,7 @@ pub use transaction::{Status, Transaction};
 
 use super::partition::group_partition;
 
-/// The partition of `__transaction_state` that a transactional id lives in: by Java's hash of it, as groups have it.
+/// The partition of `__transaction_state` for a transactional id; the same hash as for groups.
 #[must_use]
 pub fn transaction_partition(transactional_id: &str, partitions: i32) -> i32 {
     group_partition(transactional_id, partitions)

@@ -1,5 +1,5 @@
-//! The records of `__transaction_state`: a transactional id, and what is known of it, or nothing (a tombstone) where it
-//! is forgotten. Keys and values start with their version, two bytes, and are Kafka's to the letter.
+//! The records of `__transaction_state`, byte-compatible with Kafka's: a transactional id and its state, or a
+//! tombstone. Keys and values start with a two-byte version.
 
 use bytes::Bytes;
 use klamm_protocol::messages::transaction_log_key::TransactionLogKey;
@@ -10,24 +10,18 @@ use thiserror::Error;
 use super::transaction::{NO_ID, Transaction};
 use crate::records::{prefix, read, write};
 
-/// The one version of the key.
 const KEY_VERSION: i16 = 0;
-/// The newest version of the value: the first with tagged fields.
+/// The newest value version, and the first with tagged fields.
 const FLEXIBLE: i16 = 1;
 
-/// Bytes of `__transaction_state` that are none of its records.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum RecordError {
-    /// A record without a key, or with one too short for a version.
     #[error("the key of a record of __transaction_state is truncated")]
     NoKey,
-    /// A value too short for its version.
     #[error("the value of a record of __transaction_state is truncated")]
     NoVersion,
-    /// A status that no transaction is left in.
     #[error("a record of __transaction_state has the invalid status {0}")]
     Status(i8),
-    /// What follows the version is not the message that it announces.
     #[error(transparent)]
     Malformed(#[from] DecodeError),
 }
@@ -35,21 +29,20 @@ pub enum RecordError {
 /// One record of `__transaction_state`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TransactionRecord {
-    /// What is known of an id; `None` forgets it.
+    /// `None` is a tombstone.
     Transaction {
         transactional_id: Str,
-        /// What is known of it.
         transaction: Option<Transaction>,
         /// The version of the value: 0, or 1 with tagged fields.
         version: i16,
     },
-    /// Of a later Kafka: a key or value of a version that is not known here.
+    /// A key or value version from a newer Kafka.
     Unread { version: i16 },
 }
 
 impl TransactionRecord {
-    /// A record in the version that `transaction.version` asks for, with what that has room for: whoever writes it knows
-    /// no more from then on than whoever reads it.
+    /// Creates a record in the version that `transaction.version` selects. Fields that this version cannot store are
+    /// cleared, so that the state in memory equals the state after a reload.
     #[must_use]
     pub fn new(transactional_id: Str, transaction: Option<Transaction>, transaction_version: i16) -> Self {
         let version = transaction_version.clamp(0, FLEXIBLE);
@@ -65,7 +58,6 @@ impl TransactionRecord {
         Self::Transaction { transactional_id, transaction, version }
     }
 
-    /// Reads what a record of the log says.
     pub fn decode(key: Option<&Bytes>, value: Option<&Bytes>) -> Result<Self, RecordError> {
         let key = key.ok_or(RecordError::NoKey)?;
         let key_version = prefix(key).ok_or(RecordError::NoKey)?;
@@ -86,9 +78,8 @@ impl TransactionRecord {
         Ok(Self::Transaction { transactional_id, transaction: Some(transaction), version })
     }
 
-    /// The key and the value as the log has them.
     pub fn encode(&self) -> Result<(Bytes, Option<Bytes>), EncodeError> {
-        // Records of a later Kafka are never written here.
+        // Never written by klamm.
         let Self::Transaction { transactional_id, transaction, version } = self else {
             return Ok((Bytes::new(), None));
         };

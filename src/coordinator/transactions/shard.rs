@@ -1,5 +1,5 @@
-//! One partition of `__transaction_state`, coordinated: requests, time and the cluster's changes in; records, answers
-//! and markers out.
+//! The transaction coordinator for one partition of `__transaction_state`: requests, time and topic changes in;
+//! records, responses and markers out.
 
 use super::api::{Answer, Asked, Effects, Marked, Request, Surroundings};
 use super::records::TransactionRecord;
@@ -8,28 +8,25 @@ use super::transaction::Transaction;
 use crate::shard::TopicChanges;
 use crate::step::Now;
 
-/// While the pool of producer ids is empty, transactions that took too long are looked at this often.
+/// The interval between attempts to abort timed-out transactions while the producer id pool is empty.
 const NO_IDS_PAUSE_MS: i64 = 1_000;
 
-/// The transactional ids of one partition of `__transaction_state`.
 #[derive(Debug, Default)]
 pub struct Shard {
     state: State,
-    /// Of the last call: what the two clocks differ by, and how often transactions that took too long are looked for.
+    /// From the last call: the wall clock minus the monotonic clock, and the interval of the timeout check.
     wall_ahead_ms: i64,
     abort_interval_ms: i64,
-    /// Not before this are transactions that took too long looked at again.
+    /// The earliest time of the next timeout check.
     aborts_from_ms: i64,
 }
 
 impl Shard {
-    /// A shard that has loaded nothing yet.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Makes a record of the log hold.
     pub fn replay(&mut self, record: &TransactionRecord) {
         self.state.apply(record);
     }
@@ -39,14 +36,13 @@ impl Shard {
         self.state.unread += 1;
     }
 
-    /// Everything has been replayed: transactions that were prepared are completed.
+    /// Call after the log is replayed; resumes the prepared transactions.
     pub fn loaded(&mut self, context: Surroundings<'_>) -> Effects {
-        // Markers are never called as those of an earlier shard of this partition were.
+        // Marker ids must differ from those of an earlier shard of this partition.
         self.state.last_marker = (context.now.timer_ms.max(0) as u64) << 20;
         self.step(context, State::resume_prepared)
     }
 
-    /// Answers a request.
     pub fn handle(&mut self, context: Surroundings<'_>, asked: Asked) -> Effects {
         self.step(context, |state, step| match state.handle(step, &asked) {
             Ok(response) => step.effects.answers.push((asked.token, response)),
@@ -57,7 +53,7 @@ impl Shard {
         })
     }
 
-    /// What became of markers. Several results make one batch.
+    /// The records of several results form one batch.
     pub fn marked(&mut self, context: Surroundings<'_>, results: &[Marked]) -> Effects {
         self.step(context, |state, step| {
             for marked in results {
@@ -73,7 +69,7 @@ impl Shard {
         retry_ms.into_iter().chain(self.next_abort_ms()).min()
     }
 
-    /// When to look for transactions that took too long: at multiples of the interval.
+    /// Timeouts are checked at multiples of the interval.
     fn next_abort_ms(&self) -> Option<i64> {
         let (due_ms, _) = self.state.due.first()?;
         let interval_ms = self.abort_interval_ms.max(1);
@@ -82,7 +78,7 @@ impl Shard {
         Some(at_ms.max(self.aborts_from_ms))
     }
 
-    /// Does what is due; `None` where nothing is.
+    /// Retries markers and aborts timed-out transactions; `None` if nothing is due.
     pub fn tick(&mut self, context: Surroundings<'_>) -> Option<Effects> {
         self.record_clocks(&context);
         let Now { timer_ms, .. } = context.now;
@@ -102,29 +98,26 @@ impl Shard {
         Some(effects)
     }
 
-    /// Forgets ids that nobody has used for long.
+    /// Removes idle transactional ids.
     pub fn expire(&mut self, context: Surroundings<'_>) -> Effects {
         self.step(context, State::expire)
     }
 
-    /// The cluster has changed.
     pub fn follow(&mut self, context: Surroundings<'_>, changes: &TopicChanges) -> Effects {
         self.step(context, |state, step| state.on_topics_deleted(step, &changes.gone))
     }
 
-    /// How many transactional ids there are.
     #[must_use]
     pub fn transaction_count(&self) -> usize {
         self.state.transactions.len()
     }
 
-    /// How many records of the log were of no use here: of a later Kafka, or broken.
+    /// The number of skipped records: malformed, or from a newer Kafka.
     #[must_use]
     pub fn unread_count(&self) -> u64 {
         self.state.unread
     }
 
-    /// What is known of an id.
     #[must_use]
     pub fn transaction(&self, transactional_id: &str) -> Option<&Transaction> {
         self.state.transactions.get(transactional_id)

@@ -1,5 +1,5 @@
-//! What a shard knows: transactions by their id, as their records have them. Beside them stand only what follows from
-//! them (when each has taken too long) and which markers are on their way: a shard that is loaded sends those again.
+//! A shard's transactions by transactional id, exactly as their records store them. The rest is derived (timeouts) or
+//! rebuilt on load (pending markers, which are sent again).
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -9,46 +9,43 @@ use super::api::{Effects, MarkerId, Partition, Surroundings};
 use super::records::TransactionRecord;
 use super::transaction::Transaction;
 
-/// The feature that says how transactions are written down and fenced.
+/// The feature that selects the record version and the fencing protocol.
 const TRANSACTION_VERSION: &str = "transaction.version";
 
 #[derive(Debug, Default)]
 pub(super) struct State {
     pub(super) transactions: HashMap<Str, Transaction>,
-    /// When open transactions have taken too long, by the wall's clock.
+    /// The timeouts of ongoing transactions, on the wall clock.
     pub(super) due: BTreeSet<(i64, Str)>,
-    /// Prepared transactions whose markers are on their way.
+    /// Prepared transactions whose markers are in flight.
     pub(super) pending_markers: HashMap<Str, PendingMarkers>,
-    /// When markers are to be tried again, by the clock of timers.
+    /// The times of marker retries, on the monotonic clock.
     pub(super) retries: BTreeSet<(i64, Str)>,
-    /// The last marker's number.
     pub(super) last_marker: u64,
-    /// Records that were passed over in the log.
+    /// The number of records skipped during replay.
     pub(super) unread: u64,
 }
 
-/// The markers of one transaction.
 #[derive(Debug)]
 pub(super) struct PendingMarkers {
     pub(super) id: MarkerId,
-    /// Partitions that are not known to have theirs.
+    /// Partitions that have not confirmed the marker.
     pub(super) left: BTreeSet<Partition>,
-    /// Those among them that are to be tried again.
+    /// The subset to retry.
     pub(super) retry: BTreeSet<Partition>,
 }
 
-/// What the functions of a shard work with.
 pub(super) struct Step<'a> {
     pub(super) context: Surroundings<'a>,
     pub(super) effects: Effects,
 }
 
-/// The pool of producer ids is empty: nothing has changed, and the request is to come again.
+/// The producer id pool is empty: nothing has changed, and the request must be resubmitted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct NoProducerId;
 
 impl Step<'_> {
-    /// The finalised level of `transaction.version`.
+    /// The finalized level of `transaction.version`.
     pub(super) fn transaction_version(&self) -> i16 {
         self.context.image.feature(TRANSACTION_VERSION)
     }
@@ -57,21 +54,20 @@ impl Step<'_> {
         (self.context.producer_ids)().map(|id| id.0).ok_or(NoProducerId)
     }
 
-    /// The wall's clock.
+    /// The wall clock.
     pub(super) fn now_ms(&self) -> i64 {
         self.context.now.wall_ms
     }
 }
 
 impl State {
-    /// Decides on a record: it holds from now on, and is on its way to the log.
+    /// Applies a record and queues it for the log.
     pub(super) fn write(&mut self, step: &mut Step<'_>, id: &Str, transaction: Option<Transaction>) {
         let record = TransactionRecord::new(id.detached(), transaction, step.transaction_version());
         self.apply(&record);
         step.effects.records.push(record);
     }
 
-    /// Makes one record hold.
     pub(super) fn apply(&mut self, record: &TransactionRecord) {
         let TransactionRecord::Transaction { transactional_id, transaction, .. } = record else {
             self.unread += 1;

@@ -1,5 +1,5 @@
-//! What is known of a transactional id. All of it stands in its record, so that whoever loads the record knows as much
-//! as who wrote it.
+//! The state of a transactional id (Kafka's TransactionMetadata). All of it is in its record, so a reload loses
+//! nothing.
 
 use std::collections::BTreeSet;
 
@@ -9,12 +9,12 @@ use super::api::Partition;
 
 /// No producer id, or none yet.
 pub(super) const NO_ID: i64 = -1;
-/// The last epoch that a producer is given: the one behind it is kept for fencing it.
+/// The last epoch that a producer is given; the one after it is reserved for fencing.
 pub(super) const LAST_EPOCH: i16 = i16::MAX - 1;
-/// The version from which on each transaction has its own epoch.
+/// The transaction version that bumps the epoch after every transaction (KIP-890).
 pub(super) const TRANSACTION_V2: i16 = 2;
 
-/// Where a transaction is. The numbers are those of the log.
+/// The discriminants are those of the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 #[allow(missing_docs, reason = "the names are Kafka's")]
 pub enum Status {
@@ -28,7 +28,6 @@ pub enum Status {
 }
 
 impl Status {
-    /// All that are written down.
     pub const ALL: [Self; 6] = [
         Self::Empty,
         Self::Ongoing,
@@ -38,7 +37,6 @@ impl Status {
         Self::CompleteAbort,
     ];
 
-    /// The status of this number.
     #[must_use]
     pub fn from_id(id: i8) -> Option<Self> {
         Self::ALL.into_iter().find(|status| *status as i8 == id)
@@ -57,7 +55,7 @@ impl Status {
         }
     }
 
-    /// Whether markers are on their way.
+    /// Whether markers are in flight.
     #[must_use]
     pub fn is_prepared(self) -> bool {
         matches!(self, Self::PrepareCommit | Self::PrepareAbort)
@@ -67,35 +65,30 @@ impl Status {
 /// A transactional id and its last transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Transaction {
-    /// Who may write.
     pub producer_id: i64,
-    /// Its epoch; of a prepared transaction, the one that markers carry.
+    /// For a prepared transaction, the epoch that its markers carry.
     pub producer_epoch: i16,
     /// The producer id before the last change.
     pub previous_producer_id: i64,
-    /// The producer id from the end of this transaction on, where its epochs are used up.
+    /// The producer id after this transaction, if the epochs are exhausted.
     pub next_producer_id: i64,
-    /// How long a transaction may take; `i32::MAX` in a two-phase commit.
+    /// `i32::MAX` in a two-phase commit.
     pub timeout_ms: i32,
-    /// Where it is.
     pub status: Status,
-    /// Where it has written.
     pub partitions: BTreeSet<Partition>,
-    /// When this was written down.
     pub last_update_ms: i64,
     /// When its first partition was added, or -1.
     pub start_ms: i64,
-    /// 0 or 2: by which protocol the client went.
+    /// The transaction version that the client used: 0 or 2.
     pub client_version: i16,
-    /// The producer came to this epoch from the one before it, by itself. Its request may then be repeated.
+    /// The producer bumped its own epoch to reach this one, so its request may be retried.
     ///
-    /// In the log, an empty list of partitions in place of none at all. Kafka reads neither where there is no
-    /// transaction.
+    /// Stored as an empty partition list instead of null. Kafka ignores both in the Empty state.
     pub is_continued: bool,
 }
 
 impl Transaction {
-    /// Reads a record's value; `None` where its status is none that is written down.
+    /// `None` if the status is invalid.
     #[must_use]
     pub fn from_value(value: &TransactionLogValue) -> Option<Self> {
         let status = Status::from_id(value.transaction_status)?;
@@ -119,7 +112,6 @@ impl Transaction {
         })
     }
 
-    /// The value of its record.
     #[must_use]
     pub fn to_value(&self) -> TransactionLogValue {
         let mut topics: Vec<PartitionsSchema> = Vec::new();
@@ -148,8 +140,7 @@ impl Transaction {
         }
     }
 
-    /// The producer id and epoch that a request carried which brought the transaction here; who sends it again has not
-    /// heard the answer.
+    /// The producer id and epoch of the request that led to this state. A request that carries them is a retry.
     pub(super) fn retry_identity(&self) -> Option<(i64, i16)> {
         let is_continued = match self.status {
             Status::Empty => self.is_continued,
@@ -164,18 +155,18 @@ impl Transaction {
         }
     }
 
-    /// Whether its producer is given no epoch behind this one.
+    /// Whether the producer id must be rotated instead of bumping the epoch.
     pub(super) fn is_exhausted(&self) -> bool {
         self.producer_epoch >= LAST_EPOCH
     }
 
-    /// When it has taken too long, by the wall's clock.
+    /// When the transaction times out, on the wall clock.
     pub(super) fn due_ms(&self) -> Option<i64> {
         (self.status == Status::Ongoing && self.timeout_ms != i32::MAX)
             .then(|| self.start_ms.saturating_add(i64::from(self.timeout_ms)).saturating_add(1))
     }
 
-    /// Committed or aborted, once every partition has its marker.
+    /// The CompleteCommit or CompleteAbort state that follows once every partition has its marker.
     pub(super) fn completed(&self, now_ms: i64) -> Self {
         let rotates = self.client_version >= TRANSACTION_V2 && self.next_producer_id != NO_ID;
         Self {

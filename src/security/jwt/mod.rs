@@ -1,4 +1,4 @@
-//! Access tokens: JSON Web Tokens (RFC 7519), checked as Kafka 4.4's brokers check them (KIP-768).
+//! Validates JSON Web Tokens (RFC 7519) as Kafka 4.4's brokers do (KIP-768).
 
 use std::fmt;
 
@@ -9,24 +9,21 @@ use serde_json::{Map, Value};
 use crate::jwks::Jwks;
 use crate::{Refused, Secret};
 
-/// The longest token that is looked at: no real one comes near it.
+/// Far above the size of any real token.
 const TOKEN_BYTES_MAX: usize = 64 << 10;
 const CLAIM_CHARS_LOGGED: usize = 200;
 
-/// What a token must say.
+/// The claims that a token must have.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rules {
-    /// For whom it must be, one of them; empty is anybody.
+    /// The token must name one of them; empty accepts any audience.
     pub audiences: Vec<String>,
-    /// Who must have issued it.
     pub issuer: Option<String>,
     /// The claim that names the user.
     pub subject_claim: String,
-    /// The claim that says what the token is good for.
     pub scope_claim: String,
-    /// Scopes that it must have.
     pub required_scopes: Vec<String>,
-    /// How far the issuer's clock may be from this one.
+    /// The tolerated clock skew between the issuer and this node.
     pub clock_skew_ms: i64,
 }
 
@@ -43,20 +40,17 @@ impl Default for Rules {
     }
 }
 
-/// What a token that holds says.
+/// The result of a successful validation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Accepted {
-    /// Who its bearer is.
     pub subject: String,
-    /// Until when it holds, in milliseconds since 1970.
+    /// Milliseconds since the Unix epoch.
     pub expires_ms: i64,
 }
 
-/// A token, taken apart.
 struct Token<'a> {
     header: Map<String, Value>,
     claims: Map<String, Value>,
-    /// What is signed.
     signing_input: &'a [u8],
     signature: Vec<u8>,
 }
@@ -102,7 +96,7 @@ impl<'a> Token<'a> {
             .ok_or_else(|| malformed("its header has no algorithm (alg)"))
     }
 
-    /// A time, in milliseconds since 1970.
+    /// A timestamp claim, in milliseconds since the Unix epoch.
     fn time(&self, claim: &str) -> Result<Option<i64>, Refused> {
         let Some(value) = self.claims.get(claim) else { return Ok(None) };
         let seconds = value.as_f64().filter(|seconds| *seconds >= 0.0);
@@ -110,7 +104,7 @@ impl<'a> Token<'a> {
         Ok(Some((seconds * 1e3) as i64))
     }
 
-    /// A text or a list of texts.
+    /// A claim that is a string or a list of strings.
     fn texts(&self, claim: &str) -> Result<Vec<&str>, Refused> {
         let wrong = || malformed(format!("its {claim} claim is not a string or a list of strings"));
         match self.claims.get(claim) {
@@ -143,7 +137,7 @@ impl<'a> Token<'a> {
             let (found, expected) = (quoted(&audiences.join(",")), rules.audiences.join(","));
             return Err(Refused::new(format!("unexpected audience {found}, expected one of {expected:?}")));
         }
-        // A scope may be one text with several words.
+        // A scope string may contain several space-separated scopes.
         let scopes = self.texts(&rules.scope_claim)?;
         let scopes: Vec<&str> = scopes.into_iter().flat_map(str::split_whitespace).collect();
         let missing = rules.required_scopes.iter().find(|wanted| !scopes.contains(&wanted.as_str()));
@@ -158,16 +152,13 @@ impl<'a> Token<'a> {
     }
 }
 
-/// The name of the key that a token says it is signed with.
+/// The `kid` header, without verifying the token.
 #[must_use]
 pub fn key_id(token: &Secret) -> Option<String> {
     Token::read(token.reveal()).ok()?.header.get("kid")?.as_str().map(str::to_owned)
 }
 
-/// Accepts a token that one of `keys` has signed.
-///
-/// # Errors
-/// The signature or what the token says is not as it must be.
+/// Validates a token's signature against `keys`, and its claims against `rules`.
 pub fn check_signed(token: &Secret, keys: &Jwks, rules: &Rules, now_ms: i64) -> Result<Accepted, Refused> {
     let token = Token::read(token.reveal())?;
     let id = token.header.get("kid").and_then(Value::as_str);
@@ -178,10 +169,7 @@ pub fn check_signed(token: &Secret, keys: &Jwks, rules: &Rules, now_ms: i64) -> 
     token.check(rules, now_ms)
 }
 
-/// Accepts a token that nobody has signed: anybody can say anything in it. For tests, as in Kafka.
-///
-/// # Errors
-/// The token is signed, or what it says is not as it must be.
+/// Validates the claims of an unsigned token, which anyone can forge. For tests, as in Kafka. Rejects signed tokens.
 pub fn check_unsecured(token: &Secret, rules: &Rules, now_ms: i64) -> Result<Accepted, Refused> {
     let token = Token::read(token.reveal())?;
     if token.algorithm()? != "none" || !token.signature.is_empty() {
@@ -190,7 +178,7 @@ pub fn check_unsecured(token: &Secret, rules: &Rules, now_ms: i64) -> Result<Acc
     token.check(rules, now_ms)
 }
 
-/// A token with these claims that nobody has signed, for a server that accepts such.
+/// Creates an unsigned token with these claims.
 #[must_use]
 pub fn unsecured(claims: &[(String, String)], now_ms: i64, lifetime_ms: i64) -> Secret {
     let signing_input = claims.iter().map(|(name, value)| (name.clone(), Value::from(value.as_str())));

@@ -1,4 +1,4 @@
-//! Tokens by keys of the RFCs and by keys drawn here.
+//! Tests with the keys of the RFCs and with generated keys.
 
 use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair as _};

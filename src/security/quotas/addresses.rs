@@ -1,11 +1,10 @@
-//! How many connections a second an address may make (KIP-612).
+//! Connection creation rate quotas per IP address (KIP-612).
 
 use core::net::IpAddr;
 use std::collections::HashMap;
 
 use super::{Quota, Settings};
 
-/// The rates of addresses.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct AddressRates {
     rates: HashMap<IpAddr, f64>,
@@ -13,7 +12,7 @@ pub struct AddressRates {
 }
 
 impl AddressRates {
-    /// The rates among `settings`, which are of users and clients as well.
+    /// Extracts the IP quotas; `settings` also has user and client quotas.
     #[must_use]
     pub fn of(settings: &Settings) -> Self {
         let mut found = Self::default();
@@ -29,14 +28,14 @@ impl AddressRates {
                 Some(Ok(ip)) => {
                     found.rates.insert(ip.to_canonical(), *rate);
                 }
-                // Kafka takes host names too; nobody here is known by one.
+                // Kafka also accepts host names; klamm identifies clients only by address.
                 Some(Err(_)) => {}
             }
         }
         found
     }
 
-    /// What holds for an address: its own rate, else the default.
+    /// The address's own rate, or else the default.
     #[must_use]
     pub fn find(&self, ip: IpAddr) -> Option<f64> {
         self.rates.get(&ip).copied().or(self.default)

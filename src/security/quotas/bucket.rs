@@ -1,15 +1,14 @@
-//! A bucket of tokens (KIP-599): it fills at the rate of the quota, and whoever finds it empty has to wait. Unlike a
-//! rate over samples it forgets a burst as soon as it is paid for.
+//! A token bucket (KIP-599): it refills at the quota's rate, and a client that overdraws it is throttled. Unlike a
+//! sampled rate, it forgets a burst as soon as the deficit is refilled.
 
 use klamm_types::RateWindow;
 
-/// How a bucket fills.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct Refill {
-    /// Tokens a second.
+    /// Tokens per second.
     pub rate: f64,
-    /// `controller.quota.window.num` and `controller.quota.window.size.seconds`: a full bucket has what comes in the
-    /// whole of this time.
+    /// `controller.quota.window.num` and `controller.quota.window.size.seconds`: the capacity is the refill of one
+    /// whole window.
     pub window: RateWindow,
 }
 
@@ -19,36 +18,35 @@ impl Refill {
     }
 }
 
-/// The tokens that are left; fewer than none where more was taken than there was.
+/// The token count is negative after an overdraft.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct Bucket {
     tokens: f64,
     seen_ms: i64,
-    /// How it filled when it was last looked at.
+    /// The refill at the last access.
     refill: Refill,
 }
 
 impl Bucket {
-    /// A full one.
+    /// A full bucket.
     #[must_use]
     pub fn new(refill: Refill, now_ms: i64) -> Self {
         Self { tokens: refill.full(), seen_ms: now_ms, refill }
     }
 
-    /// Takes `tokens`, whether they are there or not. The quota may be another one than it was.
+    /// Takes `tokens` even if that overdraws the bucket. The quota may have changed since the last call.
     pub fn take(&mut self, refill: Refill, now_ms: i64, tokens: f64) {
         self.fill(refill, now_ms);
         self.tokens -= tokens;
     }
 
-    /// How many milliseconds it takes until the bucket owes nothing; 0 where something may be taken now.
+    /// The throttle time: milliseconds until the deficit is refilled, or 0.
     #[must_use]
     pub fn excess_ms(&mut self, refill: Refill, now_ms: i64) -> i64 {
         self.fill(refill, now_ms);
         (-self.tokens / refill.rate * 1_000.0).max(0.0).ceil() as i64
     }
 
-    /// Whether it is as good as a new one.
     #[must_use]
     pub fn is_full(&self, now_ms: i64) -> bool {
         self.filled(self.refill, now_ms) >= self.refill.full()

@@ -1,30 +1,30 @@
-//! Which limit holds for a client: the most exact one that is set, in Kafka's order.
+//! Resolves a client's quota: the most specific one that is set, in Kafka's order of precedence.
 //!
-//! | | user | client id | use counts together |
+//! | | user | client id | usage is tracked per |
 //! |--:|---|---|---|
-//! | 1 | this one | this one | of the user and the client id |
-//! | 2 | this one | default | of the user and the client id |
-//! | 3 | this one | | of the user |
-//! | 4 | default | this one | of the user and the client id |
-//! | 5 | default | default | of the user and the client id |
-//! | 6 | default | | of the user |
-//! | 7 | | this one | of the client id |
-//! | 8 | | default | of the client id |
+//! | 1 | this one | this one | user and client id |
+//! | 2 | this one | default | user and client id |
+//! | 3 | this one | | user |
+//! | 4 | default | this one | user and client id |
+//! | 5 | default | default | user and client id |
+//! | 6 | default | | user |
+//! | 7 | | this one | client id |
+//! | 8 | | default | client id |
 
 use std::collections::{BTreeMap, HashMap};
 
 use super::Quota;
 
-/// Whom a quota is for: types and names, the name `None` for the default of its type.
+/// A quota entity: types and names, with `None` for the default of a type.
 pub type Entity = Vec<(String, Option<String>)>;
 
 /// Quotas by name, for each entity, as the metadata has them.
 pub type Settings = BTreeMap<Entity, BTreeMap<String, f64>>;
 
-/// A limit that holds for a client, and who uses it up together: whoever has the same user, the same client id, or both.
+/// A client's effective quota. Clients with the same `user` and `client_id` here share it.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct Share<'a> {
-    /// How much a second.
+    /// Per second.
     pub rate: f64,
     pub user: Option<&'a str>,
     pub client_id: Option<&'a str>,
@@ -46,7 +46,7 @@ struct Levels {
     no_user: Clients,
 }
 
-/// Three levels that agree about the user.
+/// The three levels for one user.
 #[derive(Debug, Default)]
 struct Clients {
     client_ids: HashMap<String, f64>,
@@ -73,7 +73,7 @@ impl Clients {
 }
 
 impl Limits {
-    /// The limits among `settings`. What klamm does not know, and what is for addresses, is passed over.
+    /// Unknown quotas and IP quotas are ignored.
     #[must_use]
     pub fn of(settings: &Settings) -> Self {
         let mut limits = Self::default();
@@ -99,19 +99,18 @@ impl Limits {
         limits
     }
 
-    /// Whether nobody is limited.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.by_quota.is_empty()
     }
 
-    /// Whether anybody has a limit of this kind.
+    /// Whether any entity has a quota of this kind.
     #[must_use]
     pub fn has(&self, quota: Quota) -> bool {
         self.by_quota.contains_key(&quota)
     }
 
-    /// What holds for a client. One that gives no client id has the empty one, for which the defaults hold as well.
+    /// A client without a client id has the empty one, to which the defaults also apply.
     #[must_use]
     pub fn find<'a>(&self, quota: Quota, user: &'a str, client_id: &'a str) -> Option<Share<'a>> {
         let levels = self.by_quota.get(&quota)?;

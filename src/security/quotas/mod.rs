@@ -1,4 +1,4 @@
-//! Client quotas (KIP-13, 124, 546, 599, 612): what can be limited, and which limit holds for a client.
+//! Client quotas (KIP-13, 124, 546, 599, 612): the quota types, and which quota applies to a client.
 
 mod addresses;
 mod bucket;
@@ -10,23 +10,21 @@ pub use bucket::{Bucket, Refill};
 pub use limits::{Entity, Limits, Settings, Share};
 pub use usage::Shares;
 
-/// What a quota limits.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Quota {
-    /// Bytes of produce requests a second.
+    /// Produce request bytes per second.
     ProducerByteRate,
-    /// Bytes of answers to fetches a second.
+    /// Fetch response bytes per second.
     ConsumerByteRate,
-    /// Processor time, in hundredths of one processor.
+    /// CPU time, in percent of one core.
     RequestPercentage,
-    /// Partitions that are created or deleted a second.
+    /// Partitions created or deleted per second.
     ControllerMutationRate,
-    /// Connections that are accepted from an address a second.
+    /// Connections accepted per second from one IP address.
     ConnectionCreationRate,
 }
 
 impl Quota {
-    /// Every quota.
     pub const ALL: [Self; 5] = [
         Self::ProducerByteRate,
         Self::ConsumerByteRate,
@@ -47,19 +45,17 @@ impl Quota {
         }
     }
 
-    /// The quota of this name.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|quota| quota.name() == name)
     }
 
-    /// Whether addresses have it, and no users or clients.
     #[must_use]
     pub fn is_of_addresses(self) -> bool {
         self == Self::ConnectionCreationRate
     }
 
-    /// The largest value, where it has to be a whole number.
+    /// The maximum value, for quotas that must be integers.
     #[must_use]
     pub fn whole_max(self) -> Option<f64> {
         match self {

@@ -1,12 +1,11 @@
-//! What clients have used of their quotas, each for whoever shares it.
+//! Quota usage, tracked per set of clients that share a quota.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher as _, RandomState};
 
 use super::{Quota, Share};
 
-/// A `T` for each quota and whoever uses it up together, found by a hash of them: a client chooses its own id, and how
-/// long that is.
+/// A `T` per quota and entity. Keyed by a hash, because a client chooses its own id, of any length.
 #[derive(Debug)]
 pub struct Shares<T> {
     hasher: RandomState,
@@ -21,13 +20,13 @@ impl<T> Default for Shares<T> {
 }
 
 impl<T> Shares<T> {
-    /// What `share` has of `quota`; `new` where nothing is known of it.
+    /// The entry for this quota and entity, created with `new` if it is missing.
     pub fn of(&mut self, quota: Quota, share: &Share<'_>, new: impl FnOnce() -> T) -> &mut T {
         let hash = self.hasher.hash_one((quota, share.user, share.client_id));
         self.found.entry(hash).or_insert_with(new)
     }
 
-    /// Forgets, once in `every_ms`, all that say no more than new ones would, and gives the memory back.
+    /// At most once per `every_ms`, removes the inactive entries and frees their memory.
     pub fn sweep(&mut self, now_ms: i64, every_ms: i64, is_active: impl Fn(&T) -> bool) {
         if now_ms - self.swept_ms >= every_ms {
             self.swept_ms = now_ms;
@@ -36,13 +35,11 @@ impl<T> Shares<T> {
         }
     }
 
-    /// How many are known.
     #[must_use]
     pub fn len(&self) -> usize {
         self.found.len()
     }
 
-    /// Whether nobody has used anything.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.found.is_empty()

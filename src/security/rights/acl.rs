@@ -1,19 +1,18 @@
-//! Access control entries as Kafka has them: the words with Kafka's numbers, an entry, and filters that find entries.
+//! ACL bindings as in Kafka: the enums with Kafka's ids, an ACL, and ACL filters.
 
 use std::fmt;
 
 use thiserror::Error;
 
-/// The principal of entries that hold for everybody.
 pub const ANYBODY: &str = "User:*";
-/// The host of entries that hold wherever somebody comes from, and the name that stands for all resources of a type.
+/// The wildcard host, and the wildcard resource name.
 pub const ANY: &str = "*";
-/// The name that the cluster has as a resource.
+/// The name of the cluster resource.
 pub const CLUSTER_NAME: &str = "kafka-cluster";
 
-/// The number of a filter that leaves a field open.
+/// The filter id that matches any value of a field (Kafka's ANY).
 const FILTER_ANY: i8 = 1;
-/// The number of a filter for whatever holds for a resource of that name.
+/// The pattern type id that selects every ACL applying to a resource name (Kafka's MATCH).
 const FILTER_MATCH: i8 = 2;
 
 macro_rules! acl_enum {
@@ -25,16 +24,14 @@ macro_rules! acl_enum {
         pub enum $kind { $($name = $id,)* }
 
         impl $kind {
-            /// Every one, by number.
+            /// All values, in id order.
             pub const EACH: &'static [Self] = &[$(Self::$name,)*];
 
-            /// Kafka's number.
             #[must_use]
             pub const fn id(self) -> i8 {
                 self as i8
             }
 
-            /// The one with this number.
             #[must_use]
             pub fn from_id(id: i8) -> Option<Self> {
                 Self::EACH.iter().copied().find(|known| known.id() == id)
@@ -56,7 +53,6 @@ macro_rules! acl_enum {
 }
 
 acl_enum! {
-    /// What there are rights to.
     ResourceType {
         Topic = 2 "TOPIC",
         Group = 3 "GROUP",
@@ -68,7 +64,7 @@ acl_enum! {
 }
 
 acl_enum! {
-    /// Which names an entry holds for: its own, or all that begin with it.
+    /// Whether an ACL applies to its exact name or to all names with that prefix.
     PatternType {
         Literal = 3 "LITERAL",
         Prefixed = 4 "PREFIXED",
@@ -76,7 +72,6 @@ acl_enum! {
 }
 
 acl_enum! {
-    /// What somebody does to a resource.
     Operation {
         All = 2 "ALL",
         Read = 3 "READ",
@@ -96,7 +91,6 @@ acl_enum! {
 }
 
 acl_enum! {
-    /// What an entry says.
     Permission {
         Deny = 2 "DENY",
         Allow = 3 "ALLOW",
@@ -104,7 +98,7 @@ acl_enum! {
 }
 
 impl ResourceType {
-    /// As Kafka's audit log has it.
+    /// The spelling in Kafka's audit log.
     #[must_use]
     pub const fn title(self) -> &'static str {
         match self {
@@ -117,7 +111,7 @@ impl ResourceType {
         }
     }
 
-    /// What can be done to a resource of this type.
+    /// The operations that are valid for this resource type.
     #[must_use]
     pub const fn operations(self) -> &'static [Operation] {
         use Operation::{
@@ -137,23 +131,23 @@ impl ResourceType {
     }
 }
 
-/// One entry: somebody may, or must not, do something to the resources that it names.
+/// Allows or denies an operation to a principal on the resources that match a pattern.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Acl<'a> {
     pub resource_type: ResourceType,
-    /// [`ANY`] with [`PatternType::Literal`] stands for every name.
+    /// [`ANY`] with [`PatternType::Literal`] matches every name.
     pub resource_name: &'a str,
     pub pattern_type: PatternType,
     /// `User:anna`, or [`ANYBODY`].
     pub principal: &'a str,
-    /// An address, a range of them such as `10.0.0.0/8`, or [`ANY`].
+    /// An IP address, a CIDR range such as `10.0.0.0/8`, or [`ANY`].
     pub host: &'a str,
     pub operation: Operation,
     pub permission: Permission,
 }
 
 impl Acl<'_> {
-    /// Whether the entry has a say about this operation: to allow one may allow another, to deny one denies no other.
+    /// Whether the ACL applies to this operation. An Allow may imply other operations; a Deny never does.
     #[must_use]
     pub fn covers(&self, operation: Operation) -> bool {
         covers(self.permission, self.operation, operation)
@@ -172,31 +166,29 @@ pub(super) fn covers(permission: Permission, granted: Operation, requested: Oper
     implies || granted == requested || granted == All
 }
 
-/// Which names a filter asks for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PatternFilter {
-    /// The name itself, in an entry of either type.
+    /// The exact name, with either pattern type.
     Either,
-    /// Whatever holds for a resource of that name.
+    /// Every ACL that applies to a resource with that name.
     Matching,
-    /// The name itself, in an entry of this type.
+    /// The exact name, with this pattern type.
     Only(PatternType),
 }
 
-/// What entries are looked for by; `None` leaves a field open.
+/// `None` matches any value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AclFilter<'a> {
     pub resource_type: Option<ResourceType>,
     pub resource_name: Option<&'a str>,
     pub pattern: PatternFilter,
     pub principal: Option<&'a str>,
-    /// As it stands in the entry: an address does not find a range that has it.
+    /// Compared as text: an address does not match a range that contains it.
     pub host: Option<&'a str>,
     pub operation: Option<Operation>,
     pub permission: Option<Permission>,
 }
 
-/// A number that is not Kafka's for anything.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("unknown {what} {id}")]
 pub struct UnknownNumber {
@@ -204,7 +196,7 @@ pub struct UnknownNumber {
     pub id: i8,
 }
 
-/// The word that a filter's number stands for, or none where it leaves the field open.
+/// Decodes one field of a filter; `None` for ANY.
 fn requested<T>(
     what: &'static str,
     id: i8,
@@ -217,7 +209,7 @@ fn requested<T>(
 }
 
 impl<'a> AclFilter<'a> {
-    /// Finds every entry.
+    /// Matches every ACL.
     pub const EVERY: Self = Self {
         resource_type: None,
         resource_name: None,
@@ -228,8 +220,8 @@ impl<'a> AclFilter<'a> {
         permission: None,
     };
 
-    /// A filter as requests have it, in Kafka's numbers: of the resource its type, name and pattern; of whom it is about the
-    /// principal and the host; the operation and the permission.
+    /// Decodes a request's filter: resource type, name and pattern type; principal and host; operation and permission
+    /// type.
     pub fn from_wire(
         (resource_type, resource_name, pattern): (i8, Option<&'a str>, i8),
         (principal, host): (Option<&'a str>, Option<&'a str>),
@@ -251,7 +243,7 @@ impl<'a> AclFilter<'a> {
         })
     }
 
-    /// The other way: what [`AclFilter::from_wire`] makes this filter of.
+    /// The inverse of [`AclFilter::from_wire`].
     #[must_use]
     #[allow(clippy::type_complexity, reason = "the same as from_wire takes")]
     pub fn to_wire(&self) -> ((i8, Option<&'a str>, i8), (Option<&'a str>, Option<&'a str>), (i8, i8)) {
@@ -270,7 +262,7 @@ impl<'a> AclFilter<'a> {
         )
     }
 
-    /// Finds this entry alone.
+    /// Matches only this ACL.
     #[must_use]
     pub fn exactly(acl: &Acl<'a>) -> Self {
         Self {
@@ -284,7 +276,6 @@ impl<'a> AclFilter<'a> {
         }
     }
 
-    /// Whether the filter finds `acl`.
     #[must_use]
     pub fn matches(&self, acl: &Acl<'_>) -> bool {
         fn is<T: PartialEq + Copy>(requested: Option<T>, found: T) -> bool {

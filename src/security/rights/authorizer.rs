@@ -1,11 +1,12 @@
-//! Who may do what, by the rules of Kafka's StandardAuthorizer:
+//! Checks ACLs, with the rules of Kafka's StandardAuthorizer:
 //!
-//! 1. A super user may do everything.
-//! 2. An entry that denies beats every entry that allows.
-//! 3. Where no entry of a resource decides, it is denied; where the resource has none at all, the configuration decides.
+//! 1. A super user is authorized for everything.
+//! 2. A Deny takes precedence over every Allow.
+//! 3. If no ACL of the resource matches, access is denied. If the resource has no ACLs at all,
+//!    `allow.everyone.if.no.acl.found` decides.
 //!
-//! To allow reading, writing, deleting or altering allows describing as well, and to allow altering a configuration allows
-//! describing it. To deny one of them denies nothing else.
+//! Allowing Read, Write, Delete or Alter implies Describe, and allowing AlterConfigs implies DescribeConfigs. A Deny
+//! implies nothing.
 
 use core::net::IpAddr;
 use std::collections::HashSet;
@@ -14,16 +15,16 @@ use std::fmt;
 use super::acl::{Acl, Operation, Permission, ResourceType, covers};
 use super::index::{AclIndex, Entry};
 
-/// What is configured besides the entries.
+/// The authorizer's configuration.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Authorizer {
-    /// Principals as they are written: `User:anna`.
+    /// In the form `User:anna`.
     pub super_users: HashSet<String>,
     /// `allow.everyone.if.no.acl.found`
     pub allows_without_acl: bool,
 }
 
-/// Who asks, as entries name it.
+/// The principal and host that ACLs are matched against.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Asker {
     /// `User:anna`
@@ -31,19 +32,19 @@ pub struct Asker {
     pub host: IpAddr,
 }
 
-/// What decided.
+/// The rule that decided an authorization.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Rule<'i> {
     SuperUser,
     Entry(Acl<'i>),
-    /// No entry is about the wish.
+    /// No ACL matched.
     Default {
         allows: bool,
     },
 }
 
 impl Authorizer {
-    /// Whether `asker` may do this to the resource of this type and name, and why.
+    /// Authorizes an operation on one resource, and returns the deciding rule.
     #[must_use]
     pub fn decide<'i>(
         &self,
@@ -70,7 +71,7 @@ impl Authorizer {
         allows.map_or(Rule::Default { allows: !has_entries && self.allows_without_acl }, Rule::Entry)
     }
 
-    /// Whether there is any resource of this type that `asker` may do this to.
+    /// Whether the operation is authorized on any resource of this type (Kafka's `authorizeByResourceType`).
     #[must_use]
     pub fn allows_some(
         &self,
@@ -79,7 +80,7 @@ impl Authorizer {
         operation: Operation,
         resource_type: ResourceType,
     ) -> bool {
-        // No resource has this name: what holds for it holds for all that have no entries of their own.
+        // No resource has the empty name, so its result applies to every resource without ACLs of its own.
         if self.decide(acls, asker, operation, (resource_type, "")).allows() {
             return true;
         }
@@ -94,14 +95,12 @@ impl Authorizer {
 }
 
 impl Entry {
-    /// Whether the entry has a say about this operation.
     fn covers(&self, operation: Operation) -> bool {
         covers(self.permission, self.operation, operation)
     }
 }
 
 impl Rule<'_> {
-    /// What was decided.
     #[must_use]
     pub fn allows(&self) -> bool {
         match self {
@@ -112,7 +111,7 @@ impl Rule<'_> {
     }
 }
 
-/// As Kafka's audit log names rules.
+/// The format of Kafka's audit log.
 impl fmt::Display for Rule<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

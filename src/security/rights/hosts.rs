@@ -1,4 +1,4 @@
-//! Where somebody may come from: the host of an access control entry, read once.
+//! The host of an ACL, parsed once.
 
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -6,22 +6,20 @@ use thiserror::Error;
 
 use super::acl::ANY;
 
-/// The host of an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Hosts {
     Every,
-    /// All addresses whose first bits are those of this one.
+    /// An address and a prefix length.
     Range(IpAddr, u32),
-    /// A text that is no address. Kafka keeps such entries, and nobody comes from there.
+    /// Not an address. Kafka stores such ACLs, and they match no client.
     Invalid,
 }
 
-/// A range of addresses that is none.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{0:?} is not a valid CIDR range, such as 10.0.0.0/8 or 2001:db8::/32")]
 pub struct InvalidRange(String);
 
-/// Checks the host of a new entry, where it is a range of addresses.
+/// Validates the host of a new ACL if it is a CIDR range.
 pub fn check_range(host: &str) -> Result<(), InvalidRange> {
     match host.contains('/') && Hosts::of(host) == Hosts::Invalid {
         true => Err(InvalidRange(host.to_owned())),

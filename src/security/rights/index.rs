@@ -1,5 +1,4 @@
-//! All entries of a cluster, arranged so that those for one resource are found without a look at the others. An index is
-//! made once and never changes.
+//! An immutable index of all ACLs, which finds those of one resource without scanning the others.
 
 use core::net::IpAddr;
 use std::collections::HashMap;
@@ -11,13 +10,13 @@ use super::hosts::Hosts;
 #[derive(Debug, Default)]
 pub struct AclIndex([Section; ResourceType::EACH.len()]);
 
-/// The entries for one type of resource.
+/// The ACLs of one resource type.
 #[derive(Debug, Default)]
 pub(crate) struct Section {
     literal: HashMap<Box<str>, Entries>,
-    /// In the order of their names.
+    /// Sorted by name.
     prefixed: Vec<Prefix>,
-    /// They hold for all names.
+    /// The ACLs on the wildcard resource name.
     pub(crate) every: Entries,
 }
 
@@ -25,11 +24,11 @@ pub(crate) struct Section {
 struct Prefix {
     name: Box<str>,
     entries: Entries,
-    /// The longest of the other prefixes that this one begins with.
+    /// The longest other prefix that this one starts with.
     shorter: Option<usize>,
 }
 
-/// The entries of one pattern, in the order of their principals.
+/// The ACLs of one resource pattern, sorted by principal.
 #[derive(Debug, Default)]
 pub(crate) struct Entries(Vec<Entry>);
 
@@ -42,7 +41,7 @@ pub(crate) struct Entry {
     pub(crate) permission: Permission,
 }
 
-/// A pattern that fits a name, with its entries.
+/// A resource pattern that matches a name, with its ACLs.
 pub(crate) struct Pattern<'i> {
     resource_type: ResourceType,
     name: &'i str,
@@ -51,7 +50,7 @@ pub(crate) struct Pattern<'i> {
 }
 
 impl AclIndex {
-    /// Arranges these entries. One that is there twice counts once.
+    /// Duplicates are removed.
     pub fn new<'a>(acls: impl IntoIterator<Item = Acl<'a>>) -> Self {
         let mut index = Self::default();
         let mut texts = Interner::default();
@@ -76,7 +75,6 @@ impl AclIndex {
         &self.0[section_index(resource_type)]
     }
 
-    /// Whether there is such an entry.
     #[must_use]
     pub fn contains(&self, acl: &Acl<'_>) -> bool {
         let section = self.section(acl.resource_type);
@@ -100,16 +98,16 @@ fn section_index(resource_type: ResourceType) -> usize {
 }
 
 impl Section {
-    /// Adds a prefix that sorts behind those that are there.
+    /// Prefixes must be added in sorted order.
     fn add_prefix(&mut self, name: &str, entries: Entries) {
         let shorter = self.prefix_of(name, self.prefixed.len());
         self.prefixed.push(Prefix { name: name.into(), entries, shorter });
     }
 
-    /// The longest prefix that `name` begins with, of the first `count`, which sort before it or are the name itself.
+    /// The longest prefix of `name` among the first `count`, which all sort at or before `name`.
     ///
-    /// The last of them begins with the one that is looked for, because everything that sorts between a name and its
-    /// prefix does. So it is the last one, or one of those that the last begins with.
+    /// Everything that sorts between a name and its prefix starts with that prefix. So the result is the last of them,
+    /// or a prefix of the last.
     fn prefix_of(&self, name: &str, count: usize) -> Option<usize> {
         let mut found = count.checked_sub(1);
         while let Some(at) = found
@@ -127,7 +125,7 @@ impl Section {
         std::iter::successors(longest, |at| self.prefixed[*at].shorter).map(|at| &self.prefixed[at])
     }
 
-    /// Every pattern that fits `name`, the closest first.
+    /// Every pattern that matches `name`, most specific first.
     pub(crate) fn patterns_of<'i>(
         &'i self,
         resource_type: ResourceType,
@@ -145,8 +143,7 @@ impl Section {
         own.into_iter().chain(prefixed).chain(every)
     }
 
-    /// Whether there is a name, or a beginning of names, of which `applies` is true for an `Allow`, and which no `Deny` of
-    /// which it is true covers as a whole.
+    /// Whether an applicable Allow exists for some name or prefix that no applicable Deny covers entirely.
     pub(crate) fn allows_some(&self, applies: impl Fn(&Entry) -> bool) -> bool {
         let has = |entries: &Entries, permission| {
             entries.0.iter().any(|entry| entry.permission == permission && applies(entry))
@@ -165,14 +162,13 @@ impl Section {
 }
 
 impl Entries {
-    /// Those that name `principal`.
     fn of_principal(&self, principal: &str) -> &[Entry] {
         let from = self.0.partition_point(|entry| *entry.principal < *principal);
         let count = self.0[from..].partition_point(|entry| *entry.principal == *principal);
         &self.0[from..from + count]
     }
 
-    /// Those that are about `principal` where it comes from `host`.
+    /// The ACLs that match `principal` and `host`, including wildcards.
     pub(crate) fn applicable(&self, principal: &str, host: IpAddr) -> impl Iterator<Item = &Entry> {
         let named = self.of_principal(principal).iter().chain(self.of_principal(ANYBODY));
         named.filter(move |entry| entry.hosts.has(host))
@@ -180,14 +176,13 @@ impl Entries {
 }
 
 impl Entry {
-    /// Whether it is about `principal` where it comes from `host`.
     pub(crate) fn applies_to(&self, principal: &str, host: IpAddr) -> bool {
         (*self.principal == *principal || &*self.principal == ANYBODY) && self.hosts.has(host)
     }
 }
 
 impl<'i> Pattern<'i> {
-    /// One of its entries, as it was put in.
+    /// Reconstructs the full ACL.
     pub(crate) fn acl(&self, entry: &'i Entry) -> Acl<'i> {
         Acl {
             resource_type: self.resource_type,
@@ -201,7 +196,7 @@ impl<'i> Pattern<'i> {
     }
 }
 
-/// Principals and hosts stand in many entries: each is kept once.
+/// Principals and hosts recur in many ACLs, so each is stored once.
 #[derive(Default)]
 struct Interner<'a>(HashMap<&'a str, Arc<str>>);
 

@@ -1,4 +1,4 @@
-//! What somebody may do: access control entries, and the decisions that follow from them.
+//! Authorization: ACLs and the authorizer that checks them.
 
 pub mod acl;
 mod authorizer;

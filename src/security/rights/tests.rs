@@ -1,4 +1,4 @@
-//! The authorizer beside a list that is read from one end to the other, and beside what Kafka's own decides.
+//! Compares the authorizer with a linear scan and with the decisions of Kafka's StandardAuthorizer.
 
 use proptest::prelude::*;
 
@@ -10,7 +10,6 @@ const NAMES: &[&str] = &["a", "ab", "abc", "abd", "b", "ba", "ab-", "é"];
 const PRINCIPALS: &[&str] = &["User:anna", "User:bob", "Role:anna"];
 const HOSTS: &[&str] = &[ANY, "10.0.0.1", "10.0.0.0/8", "::1", "a-host"];
 
-/// Of the cluster: `super_users` may do everything, and `allows_without_acl`.
 fn authorizer(allows_without_acl: bool) -> Authorizer {
     Authorizer { super_users: ["User:root".to_owned()].into(), allows_without_acl }
 }
@@ -37,7 +36,7 @@ fn acl() -> impl Strategy<Value = Acl<'static>> {
     )
 }
 
-/// The rules, word for word, over every entry.
+/// A direct implementation of the rules that scans every ACL.
 fn naive(acls: &[Acl<'_>], asker: &Asker, operation: Operation, name: &str, by_default: bool) -> bool {
     let holds = |acl: &&Acl<'_>| match acl.pattern_type {
         PatternType::Literal => acl.resource_name == name || acl.resource_name == ANY,
@@ -83,7 +82,7 @@ proptest! {
                 may_some |= expected;
             }
             let may = authorizer(by_default).allows_some(&index, &asker, operation, ResourceType::Topic);
-            // What an entry implies does not count there.
+            // Implied operations do not count for `allows_any`.
             prop_assert!(may || !may_some || operation == Operation::Describe, "{}", operation);
         }
         for acl in &acls {

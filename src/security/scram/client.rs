@@ -6,10 +6,9 @@ use super::{Hash, ITERATIONS, xor};
 use crate::secret::are_same;
 use crate::{Refused, Secret};
 
-/// The most rounds that a server may ask for: what it says costs the client time.
+/// Bounds the CPU time that a server can make the client spend.
 const ITERATIONS_MAX: u32 = 1_000_000;
 
-/// A client on its way in.
 #[derive(Debug)]
 pub struct Client {
     hash: Hash,
@@ -17,13 +16,13 @@ pub struct Client {
     nonce: String,
     /// The first message without its header.
     bare: String,
-    /// What the server has to prove, once the client has.
+    /// The expected server signature, once the client has sent its proof.
     expected: Option<Vec<u8>>,
 }
 
 impl Client {
-    /// A client, and its first message. Nobody else may have been given `nonce`, which has no comma in it. With `by_token`
-    /// the name and the password are those of a delegation token.
+    /// Returns the client and its first message. `nonce` must be unique and contain no comma. With `by_token`, the user
+    /// and password are those of a delegation token.
     #[must_use]
     pub fn begin(hash: Hash, user: &str, password: Secret, by_token: bool, nonce: &str) -> (Self, Vec<u8>) {
         let extension = if by_token { ",tokenauth=true" } else { "" };
@@ -32,10 +31,7 @@ impl Client {
         (Self { hash, password, nonce: nonce.to_owned(), bare, expected: None }, first)
     }
 
-    /// The answer to what the server says; `None` once each has proved itself to the other.
-    ///
-    /// # Errors
-    /// The server asks what it must not, or does not know the password's credential.
+    /// The response to a server message; `None` once the server signature is verified.
     pub fn answer(&mut self, message: &[u8]) -> Result<Option<Vec<u8>>, Refused> {
         let message = text(message)?;
         match &self.expected {

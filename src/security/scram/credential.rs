@@ -1,4 +1,4 @@
-//! What a server knows of a user's password.
+//! The SCRAM credential that a server stores instead of a password.
 
 use std::fmt;
 use std::num::NonZeroU32;
@@ -7,18 +7,17 @@ use ring::pbkdf2;
 
 use super::Hash;
 
-/// See the module. Kafka keeps the same four values in its metadata.
+/// The same four values as in Kafka's metadata.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Credential {
     pub salt: Vec<u8>,
-    /// What a client's key hashes to.
+    /// The hash of the client key.
     pub stored_key: Vec<u8>,
-    /// What the server signs with.
     pub server_key: Vec<u8>,
     pub iterations: u32,
 }
 
-/// The password, hashed so often that guessing it is dear.
+/// PBKDF2 of the password.
 #[must_use]
 pub fn salted_password(hash: Hash, password: &str, salt: &[u8], iterations: u32) -> Vec<u8> {
     let (algorithm, len) = hash.pbkdf2();
@@ -28,24 +27,21 @@ pub fn salted_password(hash: Hash, password: &str, salt: &[u8], iterations: u32)
     salted
 }
 
-/// What a client proves that it has.
 pub(super) fn client_key(hash: Hash, salted_password: &[u8]) -> Vec<u8> {
     hash.hmac(salted_password, b"Client Key")
 }
 
-/// What a server proves that it has.
 pub(super) fn server_key(hash: Hash, salted_password: &[u8]) -> Vec<u8> {
     hash.hmac(salted_password, b"Server Key")
 }
 
 impl Credential {
-    /// What follows from a password.
     #[must_use]
     pub fn new(hash: Hash, password: &str, salt: &[u8], iterations: u32) -> Self {
         Self::of_salted(hash, &salted_password(hash, password, salt, iterations), salt, iterations)
     }
 
-    /// What follows from a salted password, as clients send it to be stored.
+    /// From the salted password that AlterUserScramCredentials carries.
     #[must_use]
     pub fn of_salted(hash: Hash, salted_password: &[u8], salt: &[u8], iterations: u32) -> Self {
         Self {
@@ -56,8 +52,8 @@ impl Credential {
         }
     }
 
-    /// The credential of somebody who has none: it looks like `another` user's, is the same each time and on every
-    /// broker, and no password fits it.
+    /// A mock credential for an unknown user. It resembles `another` user's, is the same each time and on every broker,
+    /// and matches no password.
     #[must_use]
     pub fn of_nobody(hash: Hash, user: &str, another: Option<&Self>) -> Self {
         let (secret, salt_len, iterations) = match another {

@@ -1,11 +1,10 @@
-//! The parts of SCRAM's messages: `k=value` between commas, a comma and an equals sign in a name escaped.
+//! The syntax of SCRAM messages: comma-separated `k=value` attributes, with commas and equals signs escaped in names.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
 use crate::Refused;
 
-/// The attributes of a message in their order, each `(key, value)`.
 pub(super) fn attributes(text: &str) -> Result<Vec<(&str, &str)>, Refused> {
     let pairs = text.split(',').map(|part| part.split_once('=').filter(|(key, _)| !key.is_empty()));
     pairs.collect::<Option<_>>().ok_or_else(malformed)
@@ -27,12 +26,10 @@ pub(super) fn decode(text: &str) -> Result<Vec<u8>, Refused> {
     STANDARD.decode(text).map_err(|_| malformed())
 }
 
-/// A name as it stands in a message.
 pub(super) fn escape(name: &str) -> String {
     name.replace('=', "=3D").replace(',', "=2C")
 }
 
-/// The name that stands in a message.
 pub(super) fn unescape(name: &str) -> Result<String, Refused> {
     let (mut plain, mut rest) = (String::new(), name);
     while let Some((before, after)) = rest.split_once('=') {

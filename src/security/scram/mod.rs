@@ -1,12 +1,12 @@
-//! SCRAM (RFC 5802, RFC 7677): the server stores what a password proves, not the password.
+//! SCRAM (RFC 5802, RFC 7677): the server stores keys derived from the password, never the password.
 //!
 //! ```text
-//! C: n,,n=anna,r=CLIENTS                       who, and a nonce
-//! S: r=CLIENTSSERVERS,s=SALT,i=4096            how the password is to be salted
-//! C: c=biws,r=CLIENTSSERVERS,p=PROOF           that it knows the password
-//! S: v=SIGNATURE                               that it knows the credential
+//! C: n,,n=anna,r=CLIENTS                       user name and nonce
+//! S: r=CLIENTSSERVERS,s=SALT,i=4096            salt and iteration count
+//! C: c=biws,r=CLIENTSSERVERS,p=PROOF           proves that the client knows the password
+//! S: v=SIGNATURE                               proves that the server knows the credential
 //! ```
-//! With the extension `tokenauth=true` the name is that of a delegation token, and its HMAC the password.
+//! With the extension `tokenauth=true`, the user name is a delegation token's id and the password its HMAC.
 
 mod client;
 mod credential;
@@ -20,10 +20,9 @@ pub use credential::{Credential, salted_password};
 use ring::{digest, hmac, pbkdf2};
 pub use server::{ClientFirst, Server};
 
-/// How often a password may be hashed: fewer protect it too little, more cost whoever proves it too much. Kafka's numbers.
+/// Kafka's limits for the iteration count: fewer protect too little, more cost the client too much.
 pub const ITERATIONS: RangeInclusive<u32> = 4_096..=16_384;
 
-/// The hash of a mechanism.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Hash {
     Sha256,
@@ -31,10 +30,9 @@ pub enum Hash {
 }
 
 impl Hash {
-    /// Both.
     pub const ALL: [Self; 2] = [Self::Sha256, Self::Sha512];
 
-    /// Kafka's number of the mechanism, in records and requests.
+    /// Kafka's mechanism id in records and requests.
     #[must_use]
     pub fn id(self) -> i8 {
         match self {
@@ -43,7 +41,6 @@ impl Hash {
         }
     }
 
-    /// The hash of this number.
     #[must_use]
     pub fn from_id(id: i8) -> Option<Self> {
         Self::ALL.into_iter().find(|hash| hash.id() == id)
@@ -73,7 +70,7 @@ impl Hash {
     }
 }
 
-/// A proof is a key under a signature: either gives the other back.
+/// The proof is the client key XOR the client signature.
 fn xor(left: &[u8], right: &[u8]) -> Vec<u8> {
     left.iter().zip(right).map(|(left, right)| left ^ right).collect()
 }

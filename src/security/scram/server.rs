@@ -8,21 +8,17 @@ use crate::secret::are_same;
 /// A client's first message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClientFirst {
-    /// Who it says it is; with [`ClientFirst::by_token`], the id of a delegation token.
+    /// The user name; with [`ClientFirst::by_token`], the id of a delegation token.
     pub user: String,
-    /// Whether a delegation token stands for the user.
     pub by_token: bool,
-    /// What comes before the message itself: how the connection is bound, and whom the client wants to act as.
+    /// The GS2 header: channel binding flag and authorization id.
     header: String,
     bare: String,
     nonce: String,
 }
 
 impl ClientFirst {
-    /// Reads the message.
-    ///
-    /// # Errors
-    /// The message is none, binds the connection, or asks to act as somebody else.
+    /// Rejects channel binding, and an authorization id other than the user name.
     pub fn read(message: &[u8]) -> Result<Self, Refused> {
         let mut parts = text(message)?.splitn(3, ',');
         let (Some(binding), Some(authzid), Some(bare)) = (parts.next(), parts.next(), parts.next()) else {
@@ -55,24 +51,24 @@ impl ClientFirst {
     }
 }
 
-/// A server that has been told who somebody is, and asks for the proof.
+/// The server's state while it waits for the client's proof.
 #[derive(Debug)]
 pub struct Server {
     hash: Hash,
     credential: Credential,
-    /// There is such a user, or token.
+    /// The user or token exists.
     is_known: bool,
-    /// The nonces of both sides.
+    /// The client's nonce followed by the server's.
     nonce: String,
     client_nonce: String,
     header: String,
-    /// What both sides sign, as far as it has been said.
+    /// The AuthMessage that both sides sign, as far as it is known.
     auth_message: String,
 }
 
 impl Server {
-    /// The question to a client's first message. `credential` is the user's; for whoever has none it is
-    /// [`Credential::of_nobody`], and `is_known` is false. Nobody else may have been given `nonce`.
+    /// Builds the server-first message. For an unknown user, `credential` is a [`Credential::mock`] and `is_known` is
+    /// false. `nonce` must be unique.
     #[must_use]
     pub fn ask(
         hash: Hash,
@@ -91,10 +87,7 @@ impl Server {
         )
     }
 
-    /// Checks the proof; what comes back proves the server to the client.
-    ///
-    /// # Errors
-    /// The message is none, answers another question, or invalid password.
+    /// Verifies the client's proof and returns the server-final message.
     pub fn check(self, message: &[u8]) -> Result<Vec<u8>, Refused> {
         let (without_proof, proof) = text(message)?.rsplit_once(",p=").ok_or_else(malformed)?;
         let [("c", header), ("r", nonce), ..] = attributes(without_proof)?[..] else {
@@ -105,7 +98,7 @@ impl Server {
                 "the GS2 header in the client's final SCRAM message differs from its first",
             ));
         }
-        // Versions of librdkafka before 2.6.1 say their own part twice.
+        // librdkafka before 2.6.1 sends the client nonce twice.
         let once = nonce.strip_prefix(&self.client_nonce).filter(|rest| rest.starts_with(&self.client_nonce));
         if !are_same(once.unwrap_or(nonce).as_bytes(), self.nonce.as_bytes()) {
             return Err(Refused::new("the nonce in the client's final SCRAM message does not match"));

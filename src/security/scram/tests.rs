@@ -1,4 +1,4 @@
-//! Both sides against each other, and against answers that are known.
+//! Tests the client against the server, and both against known vectors.
 
 use super::credential::client_key;
 use super::message::encode;
@@ -15,7 +15,7 @@ const PROOF_512: &str =
 const SIGNATURE_512: &str =
     "v=ZQnYEgWQMFmmsM8aQMF0nDDCy/AgCzkwk8CmMZYcMg0vSVlKDanekLtifDSeVGT4+5ZxXnJq199RVG2rR7N7Zw==";
 
-/// A login from its first message to its last, as far as it comes.
+/// Runs an exchange until it completes or fails.
 fn authenticate(
     hash: Hash,
     user: &str,
@@ -58,7 +58,7 @@ fn the_exchange_matches_the_rfc_7677_example() {
     );
 }
 
-/// The answers are those of Python's hashlib and hmac.
+/// The expected values come from Python's hashlib and hmac.
 #[test]
 fn the_sha_512_exchange_matches_another_implementation() {
     let credential = Credential::new(Hash::Sha512, "pencil", SALT, 4_096);

@@ -1,5 +1,5 @@
-//! Takes a topic's subscribers in turn, from the least and from the most loaded end. Loads change by one for
-//! each member that is taken: those at the end take turns, and the next level joins them when all have had one.
+//! Iterates over a topic's subscribers from the least loaded and from the most loaded end. Each step changes one
+//! member's load by one: members at the same load take turns, and the next load level joins once all have had a turn.
 
 /// The subscribers of one topic, sorted by load:
 ///
@@ -24,7 +24,7 @@ pub(super) struct Balancer {
 }
 
 impl Balancer {
-    /// Begins with these subscribers (there must be one), and says how far their loads are apart.
+    /// Starts with a non-empty list of subscribers and returns the spread of their loads.
     pub(super) fn start(&mut self, subscribers: &[usize], loads: &[usize]) -> usize {
         self.members.clear();
         self.members.extend_from_slice(subscribers);
@@ -40,7 +40,7 @@ impl Balancer {
         most.abs_diff(least)
     }
 
-    /// The next member to be given a partition.
+    /// The next member to receive a partition.
     pub(super) fn next_least_loaded(&mut self, loads: &[usize]) -> usize {
         if self.next_least >= self.least_end {
             self.least_load += 1;
@@ -55,7 +55,7 @@ impl Balancer {
         self.members[self.next_least - 1]
     }
 
-    /// The next member to give a partition away, if any is left.
+    /// The next member to give up a partition, if any is left.
     pub(super) fn next_most_loaded(&mut self, loads: &[usize]) -> Option<usize> {
         if self.next_most <= self.most_start {
             let all_excluded = self.most_end <= self.most_start && self.most_start > 0;
@@ -70,7 +70,7 @@ impl Balancer {
         Some(self.members[self.next_most])
     }
 
-    /// The member that was just to give has nothing of this topic: it is not asked again.
+    /// Excludes the member just returned, which has no partition of this topic.
     pub(super) fn exclude_most_loaded(&mut self) {
         self.most_end -= 1;
         self.members.swap(self.next_most, self.most_end);

@@ -1,6 +1,6 @@
-//! The uniform assignor where members subscribe to different topics. Members keep what they have and still
-//! subscribe to; what is left goes to the least loaded subscribers, topic by topic; then partitions move from
-//! the most to the least loaded subscribers of each topic, until a round of all topics moves none.
+//! The uniform assignor for members with different subscriptions. Members retain the partitions they still subscribe
+//! to. The rest go to the least loaded subscribers, topic by topic. Then partitions move from the most to the least
+//! loaded subscribers of each topic, until a full round moves none.
 
 mod balancer;
 
@@ -15,14 +15,14 @@ use super::{GroupSpec, Partitions};
 /// Rounds over all topics, at most. Few inputs need more than two.
 const ROUNDS_MAX: usize = 16;
 
-/// A topic under way: who subscribes to it and who owns which partition, by the members' indices.
+/// A topic's subscribers and the owner of each partition, as member indices.
 struct Topic {
     id: Uuid,
     subscribers: Vec<usize>,
     owners: Vec<Option<usize>>,
 }
 
-/// An assignment under way. `loads[member]` is how many partitions the member has in `topics`.
+/// An assignment in progress. `loads[member]` is the member's partition count across `topics`.
 struct Plan {
     topics: Vec<Topic>,
     loads: Vec<usize>,
@@ -45,7 +45,7 @@ pub(super) fn assign<'a>(group: &GroupSpec<'a>) -> BTreeMap<&'a str, Partitions>
 }
 
 impl Plan {
-    /// What members have and still subscribe to. The topics come in the order in which they are handed out.
+    /// Starts from the current assignment, without unsubscribed topics. Topics are sorted in assignment order.
     fn new(group: &GroupSpec<'_>) -> Self {
         let mut topics: BTreeMap<Uuid, Topic> = BTreeMap::new();
         let mut loads = vec![0; group.members.len()];
@@ -114,8 +114,8 @@ impl Topic {
             .then_with(|| halves(self.id).cmp(&halves(other.id)))
     }
 
-    /// Moves partitions from the most to the least loaded subscribers, and says how many. Of each owner, those
-    /// of the highest numbers go first.
+    /// Moves partitions from the most to the least loaded subscribers, highest partition numbers first. Returns how
+    /// many moved.
     fn balance(&mut self, loads: &mut [usize], balancer: &mut Balancer) -> usize {
         if balancer.start(&self.subscribers, loads) <= 1 {
             return 0;

@@ -12,16 +12,15 @@ use crate::api::{Client, Token};
 use crate::step::Step;
 use crate::timers::Timer;
 
-/// From this version on a new dynamic member is first given its id (KIP-394).
+/// From this version on, a new dynamic member first gets MEMBER_ID_REQUIRED (KIP-394).
 const MEMBER_ID_REQUIRED_FROM: i16 = 4;
-/// From this version on a leader that comes back can be told not to assign (KIP-814).
+/// From this version on, a returning static leader can be told to skip the assignment (KIP-814).
 const SKIP_ASSIGNMENT_FROM: i16 = 9;
-/// How long a JoinGroup of a new member may wait: nobody can tell whether its client is still there.
+/// How long a new member's JoinGroup may wait. It cannot heartbeat yet, so its client may be gone.
 const NEW_MEMBER_JOIN_TIMEOUT_MS: i64 = 5 * 60 * 1000;
-/// The longest text that records can carry.
+/// The longest string that a record can store.
 const TEXT_BYTES_MAX: usize = i16::MAX as usize;
 
-/// One JoinGroup on its way through the group.
 pub(crate) struct Join<'a> {
     pub(crate) token: Token,
     pub(crate) client: &'a Client,
@@ -30,7 +29,7 @@ pub(crate) struct Join<'a> {
 }
 
 impl ClassicGroup {
-    /// JoinGroup: answered now, or when the others have joined.
+    /// Responds immediately, or when the rebalance's join phase completes.
     pub(crate) fn join(&mut self, step: &mut Step<'_>, join: &Join<'_>) {
         let request = join.request;
         let rejected = |code, member_id: &Str| Some(join_error(code, member_id.clone()));
@@ -52,8 +51,8 @@ impl ClassicGroup {
         }
     }
 
-    /// Whether there is room. While members join, those who wait are counted, so that the last to rejoin are left
-    /// out where the limit was lowered.
+    /// Enforces `group.max.size`. During a rebalance only members that have joined count, so the last to rejoin are
+    /// dropped if the limit was lowered.
     fn accepts(&self, member_id: &str, max_size: usize) -> bool {
         match self.state {
             ClassicState::Empty | ClassicState::Dead => true,
@@ -93,7 +92,7 @@ impl ClassicGroup {
         let request = join.request;
         if self.pending_members.contains(&request.member_id) {
             if request.group_instance_id.is_some() {
-                // A static member is never given an id in advance: this one contradicts itself.
+                // A static member is never pending, so the request is inconsistent.
                 return Some(join_error(ErrorCode::UnknownMemberId, request.member_id.clone()));
             }
             return self.join_as(step, join, request.member_id.detached());
@@ -104,9 +103,9 @@ impl ClassicGroup {
         let member_id = request.member_id.detached();
         let is_same = self.members.get(&member_id).is_some_and(|member| member.matches(&request.protocols));
         match self.state {
-            // It may have missed the answer to its first JoinGroup.
+            // The member may have missed the response to its first JoinGroup.
             ClassicState::CompletingRebalance if is_same => Some(self.join_response(&member_id, false)),
-            // A leader asks for a rebalance because something outside of the group has changed.
+            // A leader's JoinGroup always triggers a rebalance: something outside the group may have changed.
             ClassicState::Stable if is_same && !self.is_leader(&member_id) => {
                 let mut response = self.join_response(&member_id, false);
                 response.members = Vec::new();
@@ -119,7 +118,6 @@ impl ClassicGroup {
         }
     }
 
-    /// A new member under this id.
     fn join_as(&mut self, step: &mut Step<'_>, join: &Join<'_>, member_id: Str) -> Option<JoinGroupResponse> {
         let request = join.request;
         let member = ClassicMember {
@@ -145,7 +143,6 @@ impl ClassicGroup {
         None
     }
 
-    /// A member that is known joins again.
     fn rejoin(&mut self, step: &mut Step<'_>, join: &Join<'_>, member_id: &Str) -> Option<JoinGroupResponse> {
         self.update(step, join, member_id);
         self.rebalance_or_complete(step, "a member rejoined");
@@ -154,7 +151,7 @@ impl ClassicGroup {
 
     fn update(&mut self, step: &mut Step<'_>, join: &Join<'_>, member_id: &Str) {
         let Some(member) = self.members.get_mut(member_id) else { return };
-        // Its client has given up on the one before.
+        // The client has abandoned its previous JoinGroup.
         fail_pending_join(step, member, ErrorCode::RebalanceInProgress, member_id.clone());
         member.protocols = protocols_of(&join.request.protocols);
         member.rebalance_timeout_ms = rebalance_timeout_ms(join.request, join.version);
@@ -162,7 +159,7 @@ impl ClassicGroup {
         member.waiting_join = Some(join.token);
     }
 
-    /// A static member that was restarted takes its place again: in a stable group without a rebalance.
+    /// A restarted static member replaces its old member id; a stable group does not rebalance.
     fn replace_static_member_on_join(
         &mut self,
         step: &mut Step<'_>,
@@ -183,7 +180,7 @@ impl ClassicGroup {
                 self.rebalance_or_complete(step, "a static member changed the selected protocol");
                 None
             }
-            // Its old id may be on its way to the leader: the assignment would miss it.
+            // The leader may have been sent the old id, so its assignment would miss this member.
             ClassicState::CompletingRebalance => {
                 self.prepare_rebalance(step, "a static member rejoined");
                 None
@@ -213,7 +210,7 @@ impl ClassicGroup {
         if join.version >= SKIP_ASSIGNMENT_FROM {
             return Some(self.join_response(member_id, self.is_leader(member_id)));
         }
-        // Told of the leader under its old id, the member does not take itself for it and assigns nothing.
+        // With the leader's old id in the response, the member does not consider itself leader and assigns nothing.
         let mut response = self.join_response(member_id, false);
         response.members = Vec::new();
         response.leader = leader_before.unwrap_or_default();
@@ -221,12 +218,11 @@ impl ClassicGroup {
     }
 }
 
-/// Before version 1 the session timeout is both.
+/// Version 0 uses the session timeout as the rebalance timeout.
 fn rebalance_timeout_ms(request: &JoinGroupRequest, version: i16) -> i32 {
     if version == 0 { request.session_timeout_ms } else { request.rebalance_timeout_ms }
 }
 
-/// A UUID as Java prints it.
 fn java_uuid_string(id: Uuid) -> String {
     let hex: String = id.0.iter().map(|byte| format!("{byte:02x}")).collect();
     format!("{}-{}-{}-{}-{}", &hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..])

@@ -1,4 +1,4 @@
-//! Who is in a classic group: members come, go and are replaced; which protocols they have in common.
+//! The membership of a classic group: adding, removing and replacing members, and selecting their common protocol.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,10 +14,9 @@ use crate::api::Token;
 use crate::step::Step;
 use crate::timers::Timer;
 
-/// The protocol type of consumers.
 pub(super) const CONSUMER: &str = "consumer";
 
-/// The names and metadata of a JoinGroup, in buffers of their own.
+/// Copies the protocols out of the request's buffer.
 pub(super) fn protocols_of(requested: &[JoinGroupRequestProtocol]) -> Vec<ClassicProtocol> {
     let protocol = |requested: &JoinGroupRequestProtocol| ClassicProtocol {
         name: requested.name.detached(),
@@ -27,14 +26,14 @@ pub(super) fn protocols_of(requested: &[JoinGroupRequestProtocol]) -> Vec<Classi
 }
 
 impl ClassicMember {
-    /// What it says about itself for one protocol.
+    /// The member's metadata for one protocol.
     #[must_use]
     pub fn metadata(&self, protocol: Option<&Str>) -> Bytes {
         let found = self.protocols.iter().find(|known| Some(&known.name) == protocol);
         found.map(|protocol| protocol.metadata.clone()).unwrap_or_default()
     }
 
-    /// Whether a JoinGroup says nothing new.
+    /// Whether a JoinGroup has the same protocols and metadata.
     pub(super) fn matches(&self, requested: &[JoinGroupRequestProtocol]) -> bool {
         let same = |(known, requested): (&ClassicProtocol, &JoinGroupRequestProtocol)| {
             known.name == requested.name && known.metadata == requested.metadata
@@ -42,8 +41,8 @@ impl ClassicMember {
         self.protocols.len() == requested.len() && self.protocols.iter().zip(requested).all(same)
     }
 
-    /// Whether it may be silent: its own request waits here. One that joins for the first time has no id yet that
-    /// it could be heard by; its wait is limited.
+    /// Whether a pending JoinGroup or SyncGroup stands in for the member's heartbeats. Not for a new member, whose wait
+    /// is limited.
     pub(super) fn is_waiting(&self) -> bool {
         !self.is_new && (self.waiting_join.is_some() || self.waiting_sync.is_some())
     }
@@ -60,7 +59,7 @@ impl ClassicGroup {
         self.protocol_type.as_ref().is_some_and(|protocol_type| *protocol_type == CONSUMER)
     }
 
-    /// Whether a member with these protocols has one in common with all others.
+    /// Whether these protocols include one that all members support.
     pub(super) fn supports_protocols(
         &self,
         protocol_type: &str,
@@ -75,7 +74,7 @@ impl ClassicGroup {
                 .any(|requested| self.members.values().all(|member| member.supports(&requested.name)))
     }
 
-    /// Kafka's rules for a member that says who it is.
+    /// Checks a member id and, for a static member, its instance id.
     pub(super) fn validate_member(
         &self,
         member_id: &str,
@@ -108,7 +107,7 @@ impl ClassicGroup {
         self.members.values().map(|member| i64::from(member.rebalance_timeout_ms)).max().unwrap_or(0).max(0)
     }
 
-    /// A new member. The first one sets the group's protocol type and leads.
+    /// The first member sets the group's protocol type and becomes the leader.
     pub(super) fn add(&mut self, member: ClassicMember, protocol_type: &Str) {
         if self.members.is_empty() {
             self.protocol_type = Some(protocol_type.detached());
@@ -123,8 +122,8 @@ impl ClassicGroup {
         self.members.insert(member.id.clone(), Box::new(member));
     }
 
-    /// Begins with these members of a consumer group, who use the classic protocol, at this generation. What they
-    /// are assigned is up to the caller.
+    /// Starts the group at this generation with the classic members of a downgraded consumer group. The caller sets
+    /// their assignments.
     pub(crate) fn adopt(&mut self, step: &Step<'_>, generation: i32, members: Vec<ClassicMember>) {
         for member in members {
             self.add(member, &Str::from_static(CONSUMER));
@@ -135,7 +134,7 @@ impl ClassicGroup {
         self.transition(step, ClassicState::Stable);
     }
 
-    /// Takes a member, or one that was to become one, out of the group. Its waiting requests are answered.
+    /// Removes a member or pending member and fails its pending requests.
     pub(crate) fn remove(&mut self, step: &mut Step<'_>, member_id: &Str) {
         step.timers.cancel(&self.id, Timer::Session(member_id.clone()));
         if let Some(mut member) = self.members.remove(member_id) {
@@ -152,7 +151,7 @@ impl ClassicGroup {
         self.pending_sync.remove(member_id);
     }
 
-    /// A static member comes back under a new id; whoever still waits under the old one is fenced.
+    /// Gives a static member a new member id; requests pending under the old id are fenced.
     pub(super) fn replace_static(&mut self, step: &mut Step<'_>, old_id: &Str, new_id: &Str) {
         let Some(mut member) = self.members.remove(old_id) else { return };
         step.timers.cancel(&self.id, Timer::Session(old_id.clone()));
@@ -172,7 +171,7 @@ impl ClassicGroup {
         self.members.insert(new_id.clone(), member);
     }
 
-    /// A leader that has not joined makes way for one that has; `false` where nobody has.
+    /// Replaces a leader that has not rejoined with a member that has; `false` if none has.
     pub(super) fn elect_joined_leader(&mut self) -> bool {
         let leader = self.leader.as_ref().and_then(|leader| self.members.get(leader));
         if leader.is_some_and(|leader| leader.waiting_join.is_some()) {
@@ -184,8 +183,8 @@ impl ClassicGroup {
         true
     }
 
-    /// Each member votes for the first of its protocols that all have; the most votes win, and the first by name
-    /// among equals.
+    /// Each member votes for its first protocol that all members support. The most votes win; ties go to the first by
+    /// name.
     pub(super) fn select_protocol(&self) -> Option<Str> {
         let first = self.members.values().next()?;
         let names = first.protocols.iter().map(|protocol| &protocol.name);
@@ -201,7 +200,7 @@ impl ClassicGroup {
         votes.into_iter().find(|(_, count)| *count == most).map(|(name, _)| name.clone())
     }
 
-    /// What the members read; `None` where they are no consumers, or do not say it in a way that can be read.
+    /// Sets `subscribed_topics`: `None` if the members are not consumers or a subscription cannot be parsed.
     pub(super) fn read_subscriptions(&mut self) {
         self.subscribed_topics = None;
         if !self.is_of_consumers() || (!self.members.is_empty() && self.protocol_name.is_none()) {
@@ -209,7 +208,7 @@ impl ClassicGroup {
         }
         let subscriptions = self.members.values().map(|member| {
             let mut decoder = Decoder::new(member.metadata(self.protocol_name.as_ref()));
-            // The first version is the beginning of every later one.
+            // Version 0 is a prefix of every later version.
             let _version = decoder.int16();
             ConsumerProtocolSubscription::decode(&mut decoder, 0).map(|subscription| subscription.topics)
         });
@@ -219,7 +218,6 @@ impl ClassicGroup {
     }
 }
 
-/// Answers a waiting JoinGroup with an error.
 pub(super) fn fail_pending_join(
     step: &mut Step<'_>,
     member: &mut ClassicMember,
@@ -231,7 +229,6 @@ pub(super) fn fail_pending_join(
     }
 }
 
-/// Answers a waiting SyncGroup with an error.
 pub(super) fn fail_pending_sync(step: &mut Step<'_>, member: &mut ClassicMember, code: ErrorCode) {
     if let Some(token) = member.waiting_sync.take() {
         respond_to_sync(step, token, sync_error(code));
@@ -246,7 +243,7 @@ pub(super) fn respond_to_sync(step: &mut Step<'_>, token: Token, response: SyncG
     step.effects.answer(token, crate::Answer::SyncGroup(response));
 }
 
-/// A JoinGroup that is refused. Without a protocol: a name is due before version 7, and empty then.
+/// The protocol name is empty rather than null, because it is not nullable before version 7.
 pub(crate) fn join_error(code: ErrorCode, member_id: Str) -> JoinGroupResponse {
     JoinGroupResponse {
         error_code: code.code(),
@@ -256,7 +253,6 @@ pub(crate) fn join_error(code: ErrorCode, member_id: Str) -> JoinGroupResponse {
     }
 }
 
-/// A SyncGroup that is refused.
 pub(crate) fn sync_error(code: ErrorCode) -> SyncGroupResponse {
     SyncGroupResponse { error_code: code.code(), ..SyncGroupResponse::default() }
 }

@@ -1,9 +1,9 @@
-//! A classic group: who is a member, what they voted for, what their leader assigned.
+//! A classic group: its members, their selected protocol, and the leader's assignment.
 //!
 //! ```text
-//!            join                  all joined, or time is up            the leader has synced
+//!            join                  all joined, or timeout               the leader has synced
 //!  Empty ----------> PreparingRebalance ----------> CompletingRebalance ----------> Stable
-//!    ^                 ^         | nobody is left            |                        |
+//!    ^                 ^         | no members left           |                        |
 //!    +-----------------|---------+                           |  join, leave, expiry   |
 //!                      +-------------------------------------+------------------------+
 //! ```
@@ -24,18 +24,16 @@ pub use rebalance::InitialDelay;
 
 use crate::api::Token;
 
-/// Where a classic group stands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClassicState {
     /// No members; it may have offsets.
     Empty,
-    /// Members are to join.
+    /// Waiting for members to send JoinGroup.
     PreparingRebalance,
-    /// All have joined; the leader is to say who gets what.
+    /// Waiting for the leader's assignment in SyncGroup.
     CompletingRebalance,
-    /// Everybody has an assignment.
     Stable,
-    /// It is being taken away.
+    /// The group is being deleted.
     Dead,
 }
 
@@ -53,7 +51,7 @@ impl ClassicState {
     }
 }
 
-/// An assignment strategy that a member can follow, with what it says about itself for it.
+/// An assignment strategy that a member supports, with the member's metadata for it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClassicProtocol {
     /// `range`, `cooperative-sticky`.
@@ -62,66 +60,58 @@ pub struct ClassicProtocol {
     pub metadata: Bytes,
 }
 
-/// A member of a classic group.
 #[derive(Debug, Clone)]
 pub struct ClassicMember {
     pub id: Str,
     /// `group.instance.id` of a static member.
     pub instance_id: Option<Str>,
     pub client_id: Str,
-    /// Where it connected from.
     pub client_host: Str,
-    /// How long others wait for it to join.
+    /// How long a rebalance waits for it to rejoin.
     pub rebalance_timeout_ms: i32,
-    /// How long it may be silent.
     pub session_timeout_ms: i32,
-    /// What it can do, the best first.
+    /// In order of preference.
     pub protocols: Vec<ClassicProtocol>,
-    /// What the leader gave it in this generation.
+    /// The leader's assignment in this generation.
     pub assignment: Bytes,
-    /// Its JoinGroup that waits for the others.
+    /// Its JoinGroup, pending until the join phase completes.
     pub waiting_join: Option<Token>,
-    /// Its SyncGroup that waits for the leader.
+    /// Its SyncGroup, pending until the leader's assignment arrives.
     pub waiting_sync: Option<Token>,
     /// It joins for the first time.
     pub is_new: bool,
 }
 
-/// A classic group.
 #[derive(Debug)]
 pub struct ClassicGroup {
     pub id: Str,
-    /// Where it stands.
     pub state: ClassicState,
-    /// When it came to its state.
+    /// The time of the last state transition.
     pub state_timestamp_ms: Option<i64>,
     /// `consumer`, `connect`.
     pub protocol_type: Option<Str>,
-    /// The strategy that was voted for.
+    /// The selected assignment strategy.
     pub protocol_name: Option<Str>,
-    /// The member that assigns.
     pub leader: Option<Str>,
-    /// Counts the rebalances.
+    /// Incremented by each rebalance.
     pub generation: i32,
-    /// By id.
-    /// Boxed: a map of few is allocated for eleven, and most groups are small.
+    /// Boxed, because a map node has space for eleven entries and most groups are small.
     pub members: BTreeMap<Str, Box<ClassicMember>>,
-    /// The members that are static, by instance id.
+    /// Member ids by instance id.
     pub static_members: HashMap<Str, Str>,
-    /// Ids that were given out and not joined with yet.
+    /// Ids sent with MEMBER_ID_REQUIRED that have not joined yet.
     pub pending_members: BTreeSet<Str>,
     /// Members that have yet to sync in this generation.
     pub pending_sync: BTreeSet<Str>,
-    /// Somebody came while the first rebalance was waiting for company.
+    /// A member joined during the initial rebalance delay.
     pub new_member_added: bool,
-    /// The first rebalance is waiting for company.
+    /// Set during the initial rebalance delay.
     pub initial_delay: Option<InitialDelay>,
-    /// What the members read, where their subscriptions say it.
+    /// `None` if the subscriptions cannot be parsed.
     pub subscribed_topics: Option<HashSet<Str>>,
 }
 
 impl ClassicGroup {
-    /// An empty group.
     #[must_use]
     pub fn new(id: Str) -> Self {
         Self {
@@ -142,8 +132,8 @@ impl ClassicGroup {
         }
     }
 
-    /// Makes a record of this group hold: its generation, members and assignments. Members that are here
-    /// already keep what is not in records.
+    /// Applies a group metadata record: generation, members and assignments. Existing members retain their in-memory
+    /// state.
     pub fn apply(&mut self, value: &GroupMetadataValue) {
         self.protocol_type = Some(value.protocol_type.detached()).filter(|it| !it.is_empty());
         self.protocol_name = value.protocol.as_ref().map(Str::detached);
@@ -167,7 +157,7 @@ impl ClassicGroup {
         self.state = if self.members.is_empty() { ClassicState::Empty } else { ClassicState::Stable };
     }
 
-    /// Whether a member reads this topic. Where consumers' subscriptions cannot be read, it may be so.
+    /// Assumes `true` for consumers whose subscriptions cannot be parsed.
     #[must_use]
     pub fn is_subscribed_to(&self, topic: &str) -> bool {
         self.subscribed_topics
@@ -176,7 +166,6 @@ impl ClassicGroup {
     }
 }
 
-/// A member as a record has it.
 fn loaded(recorded: &MemberMetadata, protocol: Option<&Str>) -> ClassicMember {
     let metadata = Bytes::copy_from_slice(&recorded.subscription);
     ClassicMember {

@@ -1,5 +1,5 @@
-//! A rebalance of a classic group: it is prepared, members join, the next generation begins, the leader's
-//! assignment is handed out.
+//! The rebalance of a classic group: it is prepared, members rejoin, the generation is bumped, and the leader's
+//! assignment is distributed.
 
 use std::collections::HashMap;
 
@@ -17,12 +17,12 @@ use crate::records::GroupRecord;
 use crate::step::Step;
 use crate::timers::Timer;
 
-/// The first rebalance of an empty group waits for company.
+/// The first rebalance of an empty group waits for more members (`group.initial.rebalance.delay.ms`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct InitialDelay {
-    /// The period that is running.
+    /// The current period.
     pub delay_ms: i64,
-    /// How much longer it may take after that.
+    /// How much longer the delay may be extended after it.
     pub left_ms: i64,
 }
 
@@ -32,7 +32,7 @@ impl ClassicGroup {
         self.state_timestamp_ms = Some(step.now.wall_ms);
     }
 
-    /// Has everybody join again, or sees whether they all have.
+    /// Starts a rebalance, or completes the join phase of the current one if all members have rejoined.
     pub(crate) fn rebalance_or_complete(&mut self, step: &mut Step<'_>, reason: &str) {
         match self.state {
             ClassicState::Empty | ClassicState::Stable | ClassicState::CompletingRebalance => {
@@ -43,7 +43,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Has everybody join again.
+    /// Starts a rebalance: every member must rejoin.
     pub(crate) fn prepare_rebalance(&mut self, step: &mut Step<'_>, reason: &str) {
         if self.state == ClassicState::CompletingRebalance {
             for member in self.members.values_mut() {
@@ -57,7 +57,7 @@ impl ClassicGroup {
         debug!(group = %self.id, generation = self.generation, state = self.state.name(), reason, "preparing to rebalance");
         self.transition(step, ClassicState::PreparingRebalance);
         if is_first {
-            // Registries of schemas have nothing to share out: the first one stays their writer, whoever comes later.
+            // Schema registries only elect a leader, and the first to join stays the leader, so a delay gains nothing.
             let is_registry = self.protocol_type.as_deref() == Some("sr");
             let delay_ms =
                 if is_registry { 0 } else { i64::from(step.settings.initial_rebalance_delay_ms.max(0)) };
@@ -72,7 +72,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Goes on once all have joined; a first rebalance waits for its time all the same.
+    /// The initial rebalance waits out its delay even if all members have joined.
     pub(super) fn complete_join_if_all_joined(&mut self, step: &mut Step<'_>) {
         let is_first = self.initial_delay.is_some();
         if self.state == ClassicState::PreparingRebalance && !is_first && self.have_all_joined() {
@@ -80,7 +80,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Time is up for joining, or for waiting for company.
+    /// The rebalance timeout or the initial rebalance delay has expired.
     pub(super) fn join_timer(&mut self, step: &mut Step<'_>) {
         if self.state != ClassicState::PreparingRebalance {
             return;
@@ -97,7 +97,7 @@ impl ClassicGroup {
         }
     }
 
-    /// The next generation: whoever has not joined is out, unless static.
+    /// Starts the next generation. Dynamic members that have not rejoined are removed.
     fn complete_join(&mut self, step: &mut Step<'_>) {
         step.timers.cancel(&self.id, Timer::Join);
         self.initial_delay = None;
@@ -108,7 +108,7 @@ impl ClassicGroup {
             self.remove(step, member_id);
         }
         if !self.elect_joined_leader() && !self.members.is_empty() {
-            // Only static members are left, none of them here: their sessions decide.
+            // Only static members are left and none has rejoined: wait until their sessions expire.
             step.timers.set(&self.id, Timer::Join, step.now.timer_ms + self.rebalance_timeout_ms());
             return;
         }
@@ -142,7 +142,7 @@ impl ClassicGroup {
         }
     }
 
-    /// What a member that joined is told: the leader about everybody, the others about themselves.
+    /// Only the leader's response lists the members.
     pub(super) fn join_response(&self, member_id: &Str, skip_assignment: bool) -> JoinGroupResponse {
         let member = |member: &ClassicMember| JoinGroupResponseMember {
             member_id: member.id.clone(),
@@ -167,7 +167,7 @@ impl ClassicGroup {
         }
     }
 
-    /// The leader has said who gets what: it is written down and handed out.
+    /// Writes the leader's assignment to the log and responds to the pending SyncGroup requests.
     pub(super) fn assign(&mut self, step: &mut Step<'_>, assignments: &HashMap<&Str, &Bytes>) {
         let mut value = self.to_value();
         for member in &mut value.members {
@@ -196,7 +196,6 @@ impl ClassicGroup {
         }
     }
 
-    /// What a member that synced is told.
     pub(super) fn sync_response(&self, member_id: &Str) -> SyncGroupResponse {
         SyncGroupResponse {
             protocol_type: self.protocol_type.clone(),
@@ -222,7 +221,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Whoever has not synced in time is out.
+    /// Removes the members that did not send SyncGroup in time.
     pub(super) fn sync_timer(&mut self, step: &mut Step<'_>) {
         let is_due = matches!(self.state, ClassicState::CompletingRebalance | ClassicState::Stable);
         if !is_due || self.pending_sync.is_empty() {
@@ -234,7 +233,6 @@ impl ClassicGroup {
         self.prepare_rebalance(step, "members did not send SyncGroup in time");
     }
 
-    /// The group as it stands, for the log.
     #[must_use]
     pub(crate) fn to_value(&self) -> GroupMetadataValue {
         let member = |member: &ClassicMember| MemberMetadata {
@@ -259,7 +257,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Decides on a record of this group: it holds from now on, and is on its way to the log.
+    /// Applies a record of this group and queues it for the log.
     pub(crate) fn write(&mut self, step: &mut Step<'_>, value: GroupMetadataValue) {
         self.apply(&value);
         let key = GroupMetadataKey { group: self.id.clone() };
@@ -267,7 +265,7 @@ impl ClassicGroup {
     }
 }
 
-/// About how many bytes a record of this value takes.
+/// An estimate of the record's size in bytes.
 pub(super) fn encoded_size(value: &GroupMetadataValue) -> usize {
     const MEMBER_OVERHEAD: usize = 32;
     let member = |member: &MemberMetadata| {

@@ -1,4 +1,5 @@
-//! SyncGroup, Heartbeat and LeaveGroup of a classic group, its timers, and what it says of itself.
+//! SyncGroup, Heartbeat, LeaveGroup and DescribeGroups of a classic group, its timers, and its checks of offset
+//! commits.
 
 use std::collections::HashMap;
 
@@ -17,7 +18,7 @@ use crate::step::Step;
 use crate::timers::Timer;
 
 impl ClassicGroup {
-    /// SyncGroup: answered now, or when the leader has assigned.
+    /// Responds immediately, or when the leader's assignment arrives.
     pub(crate) fn sync(&mut self, step: &mut Step<'_>, token: Token, request: &SyncGroupRequest) {
         if let Err(code) = self.check_sync(request) {
             return respond_to_sync(step, token, sync_error(code));
@@ -75,7 +76,6 @@ impl ClassicGroup {
         }
     }
 
-    /// Heartbeat.
     pub(crate) fn heartbeat(&mut self, step: &mut Step<'_>, request: &HeartbeatRequest) -> ErrorCode {
         if self.state == ClassicState::Dead {
             return ErrorCode::CoordinatorNotAvailable;
@@ -94,7 +94,6 @@ impl ClassicGroup {
         }
     }
 
-    /// The member has been heard of.
     pub(crate) fn renew_session(&self, step: &mut Step<'_>, member_id: &str) {
         if let Some(member) = self.members.get(member_id) {
             let at_ms = step.now.timer_ms + i64::from(member.session_timeout_ms);
@@ -102,7 +101,6 @@ impl ClassicGroup {
         }
     }
 
-    /// LeaveGroup, of one member or many.
     pub(crate) fn leave(&mut self, step: &mut Step<'_>, request: &LeaveGroupRequest) -> LeaveGroupResponse {
         let mut has_changed = false;
         let mut members = Vec::with_capacity(request.members.len());
@@ -133,7 +131,7 @@ impl ClassicGroup {
         LeaveGroupResponse { members, ..LeaveGroupResponse::default() }
     }
 
-    /// Whom a LeaveGroup means: an administrator names a static member by its instance alone.
+    /// The member that a LeaveGroup identifies. An administrator may name a static member by instance id alone.
     fn leaving(&self, member: &MemberIdentity) -> Result<Str, ErrorCode> {
         if member.member_id.is_empty() {
             let by_instance = member.group_instance_id.as_ref().and_then(|id| self.static_members.get(id));
@@ -145,7 +143,6 @@ impl ClassicGroup {
         Ok(member.member_id.detached())
     }
 
-    /// One of the group's timers is due.
     pub(crate) fn timer(&mut self, step: &mut Step<'_>, timer: &Timer) {
         match timer {
             Timer::Join => self.join_timer(step),
@@ -172,7 +169,7 @@ impl ClassicGroup {
         self.rebalance_or_complete(step, "a member's session timed out");
     }
 
-    /// The group has been loaded: its members are given their time from now on.
+    /// Starts the members' session timers after the group is loaded.
     pub(crate) fn loaded(&mut self, step: &mut Step<'_>) {
         self.read_subscriptions();
         for member in self.members.values() {
@@ -186,8 +183,7 @@ impl ClassicGroup {
         }
     }
 
-    /// For DescribeGroups. The protocol and what members said is shown of a stable group only, what they were given
-    /// last always.
+    /// The protocol and the members' metadata are shown only for a stable group; the last assignments always.
     pub(crate) fn describe(&self) -> DescribedGroup {
         let is_stable = self.state == ClassicState::Stable;
         let member = |member: &ClassicMember| DescribedGroupMember {
@@ -213,7 +209,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Whether offsets may be committed by whoever says this of itself.
+    /// Validates the member and generation of an OffsetCommit.
     pub(crate) fn check_offset_commit(
         &self,
         member_id: &str,
@@ -236,7 +232,6 @@ impl ClassicGroup {
         Ok(())
     }
 
-    /// Whether this is a member of the group as it is now.
     pub(crate) fn check_generation(
         &self,
         member_id: &str,

@@ -1,6 +1,6 @@
-//! Members of a consumer group that use the classic protocol. JoinGroup is their heartbeat with news, SyncGroup
-//! tells them what they have, Heartbeat tells them when to join again. To themselves they are followers of a
-//! leader that they never see; their generation is their member epoch.
+//! Classic protocol members of a consumer group. JoinGroup acts as their full heartbeat, SyncGroup delivers their
+//! assignment, and Heartbeat tells them when to rejoin. They see themselves as followers of an absent leader; their
+//! generation is their member epoch.
 
 use klamm_protocol::messages::consumer_protocol_subscription::ConsumerProtocolSubscription;
 use klamm_protocol::messages::heartbeat_request::HeartbeatRequest;
@@ -20,17 +20,17 @@ use crate::state::State;
 use crate::step::Step;
 use crate::timers::Timer;
 
-/// From this version of JoinGroup on, a new dynamic member is first told its id.
+/// From this JoinGroup version on, a new dynamic member first gets MEMBER_ID_REQUIRED.
 const FIRST_VERSION_WITH_KNOWN_IDS: i16 = 4;
 
-/// A classic member that may join, with what it reads.
+/// An admitted classic member and its subscription.
 struct Joiner {
     lookup: MemberLookup,
     subscription: ConsumerProtocolSubscription,
 }
 
 impl State {
-    /// JoinGroup of a classic member, where the group is a consumer group with members.
+    /// JoinGroup for a non-empty consumer group.
     pub(crate) fn join_consumer_group(
         &mut self,
         step: &mut Step<'_>,
@@ -147,7 +147,6 @@ impl State {
 }
 
 impl ConsumerGroup {
-    /// Whether a classic member may join at all.
     fn check_joining(
         &self,
         step: &Step<'_>,
@@ -164,7 +163,7 @@ impl ConsumerGroup {
             return Err(ApiError::new(ErrorCode::InconsistentGroupProtocol, message));
         }
         self.check_size(step, member_id)?;
-        // The subscription is kept as it was said, and as it was read.
+        // The record stores the subscription twice: raw and parsed.
         let sent = request.protocols.iter().map(|protocol| protocol.name.len() + protocol.metadata.len());
         check_record_size(step, sent.sum::<usize>() * 2)?;
         let all_support = |name: &str| self.classic_protocols.of(name) == self.classic_members;
@@ -213,7 +212,7 @@ impl ConsumerGroup {
         step.timers.set(&self.id, Timer::Session(member.id.clone()), at_ms);
     }
 
-    /// The member has been told to join again: it has its rebalance timeout for that.
+    /// Starts the rebalance timeout within which the member must rejoin.
     fn expect_rejoin(&self, step: &mut Step<'_>, member: &Member) {
         if step.timers.deadline_ms(&self.id, Timer::Rejoin(member.id.clone())).is_none() {
             let at_ms = step.now.timer_ms + i64::from(member.rebalance_timeout_ms);
@@ -221,7 +220,7 @@ impl ConsumerGroup {
         }
     }
 
-    /// Whether others still have partitions that this member should have.
+    /// Whether other members still own partitions of this member's target assignment.
     fn waits_for_others(&self, member: &Member) -> bool {
         let target = self.target(&member.id);
         target.is_some_and(|target| {
@@ -241,7 +240,7 @@ fn check_generation(member: &Member, generation: i32) -> Result<(), ApiError> {
     Err(ApiError::new(ErrorCode::IllegalGeneration, message))
 }
 
-/// Version 0 has no time for rebalances but the session's.
+/// JoinGroup version 0 has no rebalance timeout; the session timeout applies.
 fn rebalance_timeout_ms(request: &JoinGroupRequest) -> i32 {
     if request.rebalance_timeout_ms < 0 { request.session_timeout_ms } else { request.rebalance_timeout_ms }
 }

@@ -1,5 +1,5 @@
-//! What classic consumers put into their members' metadata and assignments: Kafka's "consumer protocol". Two
-//! bytes of version, then the message; a later version is read as the highest that is known here.
+//! The embedded consumer protocol: the subscription and assignment bytes of classic consumers. A two-byte version
+//! precedes the message; a newer version is parsed as the highest known one.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use klamm_metadata::Image;
@@ -11,7 +11,6 @@ use klamm_protocol::{Decoder, Encoder, Message, Str};
 
 use crate::assignor::Partitions;
 
-/// The protocol type of groups of consumers.
 pub(super) const PROTOCOL_TYPE: &str = "consumer";
 
 fn version(bytes: &Bytes, highest: i16) -> Option<i16> {
@@ -24,12 +23,12 @@ fn decode<M: Message>(bytes: &Bytes) -> Option<M> {
     M::decode(&mut Decoder::new(bytes.slice(2..)), version).ok()
 }
 
-/// What a member's metadata says that it reads and owns; `None` where it cannot be read.
+/// `None` if the metadata is malformed.
 pub(super) fn subscription(metadata: &Bytes) -> Option<ConsumerProtocolSubscription> {
     decode(metadata)
 }
 
-/// What a leader gave to a member; nothing where it gave nothing, `None` where it cannot be read.
+/// Empty bytes are an empty assignment; `None` if they are malformed.
 pub(super) fn assignment(bytes: &Bytes) -> Option<ConsumerProtocolAssignment> {
     if bytes.is_empty() { Some(ConsumerProtocolAssignment::default()) } else { decode(bytes) }
 }
@@ -40,7 +39,7 @@ pub(super) fn assigned(assignment: &ConsumerProtocolAssignment, image: &Image) -
     existing(topics.map(|entry| (&entry.topic, &*entry.partitions)), image)
 }
 
-/// The partitions that a member says it owns and that exist.
+/// The existing partitions that a member reports as owned.
 pub(super) fn owned(subscription: &ConsumerProtocolSubscription, image: &Image) -> Partitions {
     let topics = subscription.owned_partitions.iter();
     existing(topics.map(|entry| (&entry.topic, &*entry.partitions)), image)
@@ -56,7 +55,7 @@ fn existing<'a>(topics: impl Iterator<Item = (&'a Str, &'a [i32])>, image: &Imag
         .collect()
 }
 
-/// An assignment for a member with this metadata, in the version that it speaks.
+/// Encodes an assignment in the version of the member's metadata.
 pub(super) fn assignment_bytes(partitions: &Partitions, metadata: &Bytes, image: &Image) -> Bytes {
     let version = version(metadata, *ConsumerProtocolAssignment::VERSIONS.end()).unwrap_or(0);
     let topics = partitions.iter().filter_map(|(topic, partitions)| {
@@ -68,7 +67,7 @@ pub(super) fn assignment_bytes(partitions: &Partitions, metadata: &Bytes, image:
     let assignment =
         ConsumerProtocolAssignment { assigned_partitions: topics.collect(), ..Default::default() };
     let mut encoder = Encoder::new();
-    // Every field has every version: neither can fail.
+    // Cannot fail: every field is valid in every version.
     let encoded = assignment.encode(&mut encoder, version).ok().and_then(|()| encoder.into_bytes().ok());
     let body = encoded.unwrap_or_default();
     let mut bytes = BytesMut::with_capacity(2 + body.len());

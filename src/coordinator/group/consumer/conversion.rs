@@ -1,6 +1,6 @@
-//! A classic group becomes a consumer group when the first member of the consumer protocol joins it, and a
-//! consumer group a classic one when the last of them leaves; members of the classic protocol go on as they are.
-//! `group.consumer.migration.policy` says which of it is allowed; empty groups may always change.
+//! Online migration between the protocols. A classic group is upgraded when the first consumer protocol member joins,
+//! and a consumer group is downgraded when the last one leaves; classic members continue unchanged.
+//! `group.consumer.migration.policy` controls both; empty groups can always be converted.
 
 use std::collections::BTreeSet;
 
@@ -26,7 +26,7 @@ use crate::step::Step;
 use crate::timers::Timer;
 
 impl State {
-    /// Makes way for a member of the consumer protocol. What the group is was checked before.
+    /// Upgrades a classic group that a consumer protocol member joins. The caller has run `check_upgrade`.
     pub(super) fn upgrade_to_consumer_group(
         &mut self,
         step: &mut Step<'_>,
@@ -61,8 +61,8 @@ impl State {
         for member in members {
             self.write(step, records::member(group_id, member));
         }
-        // What the classic leader gave out need not be what is read today, as where a static member came back with other
-        // topics and nobody rebalanced: a hash of nothing makes the next heartbeat, this one, ask for a target.
+        // The classic assignment may not match the current subscriptions, e.g. if a static member returned with other
+        // topics and no rebalance followed. The empty hash makes this heartbeat compute a new target assignment.
         self.write(step, records::epoch(group_id, generation, metadata_hash::EMPTY));
         for member in members {
             self.write(step, records::target(group_id, &member.id, &member.assigned.partitions()));
@@ -76,10 +76,10 @@ impl State {
         }
     }
 
-    /// Makes a classic group of the members that stay, all of whom use the classic protocol. Their target is
-    /// what they have in it until they have joined again: members may have left, and none of them leads, so that
-    /// nobody would see a topic grow. The record names no leader, so that a coordinator that loads it knows as much.
-    /// Returns the generation that the group begins with.
+    /// Downgrades to a classic group of the remaining members, which all use the classic protocol. They own their
+    /// target assignment until they rejoin. A rebalance is required, because members may have left and no leader would
+    /// notice a topic growing; the record has no leader, so a coordinator that loads it rebalances too. Returns the
+    /// first generation.
     pub(super) fn downgrade_to_classic_group(
         &mut self,
         step: &mut Step<'_>,
@@ -120,7 +120,7 @@ impl State {
 }
 
 impl ConsumerGroup {
-    /// Whether the group becomes a classic one when these members have left.
+    /// Whether the group is downgraded once these members leave.
     pub(super) fn may_downgrade_without(&self, step: &Step<'_>, leaving: &[Str]) -> bool {
         let leaving = leaving.iter().filter_map(|member_id| self.members.get(member_id));
         let (all, classic) = leaving.fold((0, 0), |(all, classic), member| {
@@ -130,7 +130,7 @@ impl ConsumerGroup {
         staying > 0 && self.classic_members - classic == staying && may_be_classic(step, staying)
     }
 
-    /// Whether the group becomes a classic one when this member comes back as a classic one.
+    /// Whether the group is downgraded if this static member returns with the classic protocol.
     pub(super) fn may_downgrade_replacing(&self, step: &Step<'_>, member: &Member) -> bool {
         let all = self.members.len();
         member.classic.is_none() && self.classic_members + 1 == all && may_be_classic(step, all)
@@ -142,7 +142,7 @@ fn may_be_classic(step: &Step<'_>, size: usize) -> bool {
 }
 
 impl ClassicGroup {
-    /// Whether the group, which has members, may become a consumer group.
+    /// Whether this non-empty group may be upgraded.
     pub(super) fn check_upgrade(&self, step: &Step<'_>) -> Result<(), ApiError> {
         let reject = |why: &str| {
             let message = format!("cannot upgrade classic group {} to the consumer protocol: {why}", self.id);
@@ -160,8 +160,8 @@ impl ClassicGroup {
         Ok(())
     }
 
-    /// The members as they go on in the consumer group. What their leader gave them is theirs; what it gave to several
-    /// is the first one's, and the others are told to join again without it.
+    /// Converts the members, which retain the leader's assignment. A partition assigned to several goes to the first;
+    /// the others must rejoin without it.
     fn upgraded_members(&self, image: &Image) -> Result<Vec<Member>, ApiError> {
         let reject = |why: &str| {
             let message = format!("cannot upgrade classic group {} to the consumer protocol: {why}", self.id);
@@ -207,7 +207,7 @@ impl ClassicGroup {
     }
 }
 
-/// Whoever waits for the others of a classic group is told to begin anew.
+/// Fails a member's pending JoinGroup and SyncGroup with REBALANCE_IN_PROGRESS.
 fn rebalance_responses(member: &ClassicMember) -> Vec<(Token, Answer)> {
     let error_code = ErrorCode::RebalanceInProgress.code();
     let join = member.waiting_join.map(|token| {

@@ -1,5 +1,4 @@
-//! ConsumerGroupDescribe (69), versions 0 and 1: a group as it stands. Version 1 says which members use the
-//! classic protocol.
+//! ConsumerGroupDescribe (69), versions 0 and 1. Version 1 adds which members use the classic protocol.
 
 use klamm_metadata::Image;
 use klamm_protocol::messages::consumer_group_describe_response::{
@@ -15,13 +14,11 @@ use crate::partition::is_group_id;
 use crate::state::State;
 use crate::step::Step;
 
-/// Kafka's number of a member that uses the classic protocol.
+/// Values of the MemberType field.
 const CLASSIC_MEMBER: i8 = 0;
-/// Kafka's number of a member that uses the consumer protocol.
 const CONSUMER_MEMBER: i8 = 1;
 
 impl State {
-    /// ConsumerGroupDescribe, of one group.
     pub(crate) fn describe_consumer_group(&self, step: &Step<'_>, group_id: &Str) -> DescribedGroup {
         let (code, message) = match self.groups.get(group_id) {
             _ if !is_group_id(group_id) => (ErrorCode::InvalidGroupId, "GroupId is empty".to_owned()),
@@ -75,7 +72,7 @@ impl ConsumerGroup {
     }
 }
 
-/// Partitions with their topics' names; topics that are gone are left out.
+/// Deleted topics are omitted.
 fn with_topic_names(partitions: &Partitions, image: &Image) -> Assignment {
     let topics = partitions.iter().filter_map(|(topic_id, partitions)| {
         let topic = image.topic_by_id(topic_id)?;

@@ -1,7 +1,8 @@
-//! ConsumerGroupHeartbeat (68), versions 0 and 1: a member joins (epoch 0), stays, leaves (-1), or leaves for a
-//! while (-2, static members only). Version 0 may leave the member's id to the coordinator.
+//! ConsumerGroupHeartbeat (68), versions 0 and 1: a member joins (epoch 0), stays, leaves (-1), or leaves temporarily
+//! (-2, static members only). In version 0 the coordinator may generate the member id. Heartbeats drive the group's
+//! rebalance.
 //!
-//! Everything that can be refused is refused before the first record is written.
+//! All validation happens before the first record is written.
 
 use klamm_protocol::messages::consumer_group_heartbeat_request::ConsumerGroupHeartbeatRequest;
 use klamm_protocol::messages::consumer_group_heartbeat_response::{
@@ -22,22 +23,21 @@ use crate::state::State;
 use crate::step::Step;
 use crate::timers::Timer;
 
-/// A request with what it says that its member owns.
+/// A request with the partitions that it reports as owned.
 struct Heartbeat<'a> {
     request: &'a ConsumerGroupHeartbeatRequest,
     owned: Option<Partitions>,
 }
 
-/// A member that a request is for.
+/// The member that a request refers to.
 pub(super) struct MemberLookup {
-    /// As it is, or as a new one begins.
+    /// The existing member, or a new one.
     pub(super) member: Member,
-    /// The id under which a static member was known before.
+    /// The previous member id of a returning static member.
     pub(super) replaces: Option<Str>,
 }
 
 impl State {
-    /// The consumer group of this id.
     pub(super) fn consumer_group(&self, group_id: &str) -> Option<&ConsumerGroup> {
         match self.groups.get(group_id) {
             Some(Group::Consumer(group)) => Some(group),
@@ -52,7 +52,6 @@ impl State {
         }
     }
 
-    /// ConsumerGroupHeartbeat, of any group.
     pub(crate) fn consumer_group_heartbeat(
         &mut self,
         step: &mut Step<'_>,
@@ -86,7 +85,7 @@ impl State {
         }
         self.upgrade_to_consumer_group(step, group_id, joins)?;
         let lookup = self.find_member(step, heartbeat)?;
-        // Who is not a member any more is to hear that first.
+        // UNKNOWN_MEMBER_ID takes precedence over an invalid pattern.
         if !joins {
             self.check_pattern(request)?;
         }
@@ -110,7 +109,7 @@ impl State {
         })
     }
 
-    /// Whether the group can take this request at all.
+    /// Checks the group's type and size.
     fn check_group(&self, step: &Step<'_>, heartbeat: &Heartbeat<'_>) -> Result<(), ApiError> {
         let request = heartbeat.request;
         let joins = request.member_epoch == 0;
@@ -135,7 +134,7 @@ impl State {
         Ok(())
     }
 
-    /// Whether a member's pattern can be read, where the group does not know it yet.
+    /// Validates the subscription regex, unless the group already has it.
     fn check_pattern(&self, request: &ConsumerGroupHeartbeatRequest) -> Result<(), ApiError> {
         let pattern = request.subscribed_topic_regex.as_ref().filter(|pattern| !pattern.is_empty());
         let Some(pattern) = pattern else { return Ok(()) };
@@ -149,7 +148,7 @@ impl State {
         })
     }
 
-    /// The member that a heartbeat is for, if it may be.
+    /// Looks up or creates the member and validates its epoch.
     fn find_member(
         &mut self,
         step: &mut Step<'_>,
@@ -184,8 +183,8 @@ impl State {
         Ok(lookup)
     }
 
-    /// Writes down what a member says of itself, and bumps the group epoch where that asks for another target.
-    /// Says whether what it reads has changed.
+    /// Writes the member's metadata and bumps the group epoch if a new target assignment is needed. Returns whether the
+    /// subscription changed.
     pub(super) fn update_member_metadata(
         &mut self,
         step: &mut Step<'_>,
@@ -201,7 +200,7 @@ impl State {
         }
         let topics_changed = before.topics != after.topics;
         let pattern = self.on_pattern_change(step, group_id, before, after);
-        // A classic member cannot have a pattern: where it had one, what it reads is known at once.
+        // A classic member cannot have a pattern: if it had one, its new subscription is known immediately.
         let bump = match pattern {
             PatternChange::None => topics_changed,
             PatternChange::Unresolved => topics_changed || after.classic.is_some(),
@@ -218,7 +217,7 @@ impl State {
         topics_changed || pattern != PatternChange::None
     }
 
-    /// Makes a new target if it is time, and takes the member one step towards its own.
+    /// Computes a new target assignment if one is due, then reconciles the member.
     pub(super) fn advance(
         &mut self,
         step: &mut Step<'_>,
@@ -241,7 +240,7 @@ impl State {
         self.reconcile(step, group_id, member_id, has_changed, owned)
     }
 
-    /// Takes a member one step towards its target.
+    /// Moves a member one step toward its target assignment.
     pub(super) fn reconcile(
         &mut self,
         step: &mut Step<'_>,
@@ -272,7 +271,7 @@ impl State {
         Ok(after)
     }
 
-    /// A static member is back under another id: the new one takes over all that the old one had. Returns it.
+    /// Transfers a returning static member's state to its new member id. Returns the new member.
     pub(super) fn replace_member(
         &mut self,
         step: &mut Step<'_>,
@@ -294,7 +293,6 @@ impl ConsumerGroup {
         check_size(step, self.members.len(), self.members.contains_key(member_id))
     }
 
-    /// A dynamic member, made where it `may_be_new`.
     pub(super) fn dynamic_member(&self, member_id: &Str, may_be_new: bool) -> Result<MemberLookup, ApiError> {
         match self.members.get(member_id) {
             Some(member) => Ok(MemberLookup { member: Member::clone(member), replaces: None }),
@@ -305,7 +303,7 @@ impl ConsumerGroup {
         }
     }
 
-    /// The member of an instance id. Where it `joins`, it takes over what the id's last holder had.
+    /// Looks up a static member. A joining member inherits the state of the instance id's previous owner.
     pub(super) fn static_member_for(
         &self,
         member_id: &Str,
@@ -332,7 +330,7 @@ impl ConsumerGroup {
     }
 }
 
-/// The holder of an instance id, if it is this member.
+/// Checks that this member owns the instance id.
 pub(super) fn check_instance<'a>(
     held: Option<&'a Member>,
     member_id: &str,
@@ -350,7 +348,6 @@ pub(super) fn check_instance<'a>(
     Ok(held)
 }
 
-/// A group is no consumer group, and cannot become one.
 pub(super) fn not_a_consumer_group(group_id: &str) -> ApiError {
     ApiError::new(
         ErrorCode::GroupIdNotFound,
@@ -367,8 +364,8 @@ fn check_size(step: &Step<'_>, size: usize, is_member: bool) -> Result<(), ApiEr
     Ok(())
 }
 
-/// An older epoch is taken only from a member whose last answer was lost: it says the previous epoch, and owns
-/// nothing but what that answer left it.
+/// An older epoch is accepted only if the member's last response was lost: it sends the previous epoch and owns only
+/// partitions that are still assigned to it.
 fn check_epoch(member: &Member, epoch: i32, owned: Option<&Partitions>) -> Result<(), ApiError> {
     let is_subset = |owned: &Partitions| {
         owned.flat().all(|(topic, partition)| member.assigned.contains(topic, partition))
@@ -393,7 +390,7 @@ fn check_epoch(member: &Member, epoch: i32, owned: Option<&Partitions>) -> Resul
     Err(ApiError::new(ErrorCode::FencedMemberEpoch, message))
 }
 
-/// A member with what a request says of it; what the request leaves out stays.
+/// Applies a request's fields to a member; omitted fields are unchanged.
 fn updated_member(before: &Member, request: &ConsumerGroupHeartbeatRequest, client: &Client) -> Member {
     let mut member = before.clone();
     let keep = |field: &mut Option<Str>, sent: &Option<Str>| {
@@ -417,7 +414,7 @@ fn updated_member(before: &Member, request: &ConsumerGroupHeartbeatRequest, clie
     member
 }
 
-/// The assignment is told to who joins, who says everything about itself, and where it changed.
+/// The response includes the assignment on join, for a full request, and whenever it changed.
 fn assignment_for(heartbeat: &Heartbeat<'_>, before: &Member, after: &Member) -> Option<Assignment> {
     let request = heartbeat.request;
     let subscribes = request.subscribed_topic_names.is_some() || request.subscribed_topic_regex.is_some();

@@ -1,4 +1,4 @@
-//! Members that leave, or are thrown out because they were not heard of in time.
+//! Members that leave a consumer group or are fenced by a timeout, and the group's timers.
 
 use klamm_protocol::ErrorCode;
 use klamm_protocol::Str;
@@ -56,7 +56,7 @@ impl State {
         })
     }
 
-    /// A static member keeps its place, and its session goes on running out.
+    /// A static member retains its assignment until its session times out.
     fn leave_static(&mut self, step: &mut Step<'_>, group_id: &Str, member_id: &Str) {
         let Some(group) = self.consumer_group(group_id) else { return };
         let Some(mut member) = group.members.get(member_id).cloned() else { return };
@@ -68,7 +68,7 @@ impl State {
         self.write(step, records::current_assignment(group_id, &member));
     }
 
-    /// LeaveGroup, where the group is a consumer group.
+    /// LeaveGroup for a consumer group.
     pub(crate) fn leave_consumer_group(
         &mut self,
         step: &mut Step<'_>,
@@ -94,8 +94,8 @@ impl State {
         Ok(LeaveGroupResponse { members, ..LeaveGroupResponse::default() })
     }
 
-    /// Takes members out of a group. The group epoch grows, so that others get what they had; or, where only
-    /// members of the classic protocol are left, the group becomes a classic one.
+    /// Removes members and bumps the group epoch, so that their partitions are reassigned. If only classic members
+    /// remain, the group is downgraded instead.
     pub(super) fn fence_members(&mut self, step: &mut Step<'_>, group_id: &Str, leaving: &[Str]) {
         let Some(group) = self.consumer_group(group_id) else { return };
         if leaving.is_empty() {
@@ -130,14 +130,13 @@ impl State {
         self.write(step, record);
     }
 
-    /// The tombstones of one member.
+    /// Writes the tombstones of one member.
     pub(super) fn write_removal(&mut self, step: &mut Step<'_>, group_id: &Str, member_id: &Str) {
         self.write(step, records::current_assignment_tombstone(group_id, member_id));
         self.write(step, records::target_tombstone(group_id, member_id));
         self.write(step, records::member_tombstone(group_id, member_id));
     }
 
-    /// A timer of a consumer group is due.
     pub(crate) fn consumer_group_timer(&mut self, step: &mut Step<'_>, due: &TimerKey) {
         let group_id = &due.group_id;
         let Some(group) = self.consumer_group(group_id) else { return };
@@ -158,7 +157,7 @@ impl State {
         }
     }
 
-    /// All consumer groups are loaded: sets their timers.
+    /// Starts the timers of all consumer groups after loading.
     pub(crate) fn consumer_groups_loaded(&mut self, step: &mut Step<'_>) {
         for group in self.groups.values() {
             let Group::Consumer(group) = group else { continue };
@@ -173,7 +172,7 @@ impl State {
         }
     }
 
-    /// The topics of these names were made, changed or deleted: groups that read them look again at their next
+    /// Marks the groups that subscribe to these created, changed or deleted topics for a refresh at their next
     /// heartbeat.
     pub(crate) fn consumer_groups_follow(&mut self, _step: &mut Step<'_>, topics: &[Str]) {
         for group in self.groups.values_mut() {
@@ -185,7 +184,7 @@ impl State {
 }
 
 impl ConsumerGroup {
-    /// The member that a LeaveGroup names. Of a static member, the instance id is enough.
+    /// The member that a LeaveGroup identifies. For a static member the instance id is enough.
     fn leaving_member(&self, identity: &MemberIdentity) -> Result<Str, ApiError> {
         let lookup = match &identity.group_instance_id {
             None => self
@@ -205,7 +204,6 @@ impl ConsumerGroup {
     }
 }
 
-/// Nothing is awaited from this member any more.
 pub(super) fn cancel_timers(step: &mut Step<'_>, group_id: &Str, member_id: &Str) {
     for timer in [Timer::Session, Timer::Rebalance, Timer::Rejoin, Timer::Resync] {
         step.timers.cancel(group_id, timer(member_id.clone()));

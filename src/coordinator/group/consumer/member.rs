@@ -1,10 +1,10 @@
-//! A member of a consumer group: what it said of itself, and where its assignment stands.
+//! A member of a consumer group: its metadata and the reconciliation state of its assignment.
 //!
 //! ```text
-//!                    has to give partitions back
+//!                    must revoke partitions
 //!        STABLE ----------------------------------> UNREVOKED_PARTITIONS
 //!         ^  |                                          |
-//!         |  | others still have some of its partitions | it gave them back
+//!         |  | others still own some of its partitions  | it revoked them
 //!         |  v                                          |
 //!   UNRELEASED_PARTITIONS <-----------------------------+--> STABLE
 //! ```
@@ -20,19 +20,18 @@ use super::owned::AssignedPartitions;
 use crate::group::ClassicProtocol;
 use crate::group::heartbeats::sorted;
 
-/// In a heartbeat: the static member leaves and will be back.
+/// The member epoch of a static member that leaves temporarily.
 pub(crate) const LEAVE_STATIC: i32 = -2;
 
-/// Where a member's assignment stands. Kafka's numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum MemberState {
-    /// It has what it should have at its epoch.
+    /// Fully reconciled at its epoch.
     Stable,
-    /// It has yet to give partitions back.
+    /// It must revoke partitions.
     UnrevokedPartitions,
-    /// Others have yet to give partitions back that it should have.
+    /// It waits for other members to revoke partitions.
     UnreleasedPartitions,
-    /// A later Kafka's.
+    /// Written by a newer Kafka.
     Unknown,
 }
 
@@ -56,21 +55,20 @@ impl MemberState {
     }
 }
 
-/// What a member that uses the classic protocol said of itself.
+/// The metadata of a member that uses the classic protocol.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ClassicMetadata {
     pub(crate) session_timeout_ms: i32,
-    /// The best first.
+    /// In order of preference.
     pub(crate) protocols: Vec<ClassicProtocol>,
 }
 
-/// A member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Member {
     pub(crate) id: Str,
-    /// The assignment epoch that it has come to; [`LEAVE_STATIC`] while a static member is away.
+    /// The assignment epoch that it has reached; [`LEAVE_STATIC`] while a static member is away.
     pub(crate) epoch: i32,
-    /// The one before: a member whose answer was lost still says this one.
+    /// A member whose last response was lost still sends this epoch.
     pub(crate) previous_epoch: i32,
     pub(crate) state: MemberState,
     pub(crate) instance_id: Option<Str>,
@@ -78,19 +76,18 @@ pub(crate) struct Member {
     pub(crate) rebalance_timeout_ms: i32,
     pub(crate) client_id: Str,
     pub(crate) client_host: Str,
-    /// In ascending order, each once.
+    /// Sorted, without duplicates.
     pub(crate) topics: Box<[Str]>,
-    /// A pattern of topics; empty or none: no pattern.
+    /// Empty and `None` both mean no regex subscription.
     pub(crate) regex: Option<Str>,
     pub(crate) assignor: Option<Str>,
     pub(crate) assigned: AssignedPartitions,
     pub(crate) pending_revocation: AssignedPartitions,
-    /// It uses the classic protocol.
+    /// Set if it uses the classic protocol.
     pub(crate) classic: Option<Box<ClassicMetadata>>,
 }
 
 impl Member {
-    /// A member of whom nothing is known.
     pub(crate) fn new(id: Str) -> Self {
         Self {
             id,
@@ -111,28 +108,23 @@ impl Member {
         }
     }
 
-    /// The pattern, if it has one.
     pub(crate) fn pattern(&self) -> Option<&Str> {
         self.regex.as_ref().filter(|regex| !regex.is_empty())
     }
 
-    /// Whether it has what it should have at this assignment epoch.
     pub(crate) fn is_reconciled_to(&self, assignment_epoch: i32) -> bool {
         self.state == MemberState::Stable && self.epoch == assignment_epoch
     }
 
-    /// The next epoch; what it was becomes the previous one.
     pub(crate) fn move_to(&mut self, epoch: i32) {
         self.previous_epoch = self.epoch;
         self.epoch = epoch;
     }
 
-    /// The classic strategies that it supports.
     pub(crate) fn classic_protocols(&self) -> &[ClassicProtocol] {
         self.classic.as_ref().map_or(&[], |classic| &classic.protocols)
     }
 
-    /// Takes over what a record says of it.
     pub(super) fn apply_metadata(&mut self, value: &ConsumerGroupMemberMetadataValue) {
         let own = |text: &Option<Str>| text.as_ref().map(Str::detached);
         self.instance_id = own(&value.instance_id);
@@ -155,7 +147,6 @@ impl Member {
         });
     }
 
-    /// What [`Member::apply_metadata`] takes over.
     pub(super) fn to_metadata_value(&self) -> ConsumerGroupMemberMetadataValue {
         let classic = self.classic.as_ref().map(|classic| ClassicMemberMetadata {
             session_timeout_ms: classic.session_timeout_ms,
@@ -184,7 +175,6 @@ impl Member {
         }
     }
 
-    /// Takes over where a record says that its assignment stands.
     pub(super) fn apply_current_assignment(&mut self, value: &ConsumerGroupCurrentMemberAssignmentValue) {
         self.epoch = value.member_epoch;
         self.previous_epoch = value.previous_member_epoch;
@@ -194,7 +184,6 @@ impl Member {
             AssignedPartitions::from_record(&value.partitions_pending_revocation, value.member_epoch);
     }
 
-    /// What [`Member::apply_current_assignment`] takes over.
     pub(super) fn current_assignment(&self) -> ConsumerGroupCurrentMemberAssignmentValue {
         ConsumerGroupCurrentMemberAssignmentValue {
             member_epoch: self.epoch,

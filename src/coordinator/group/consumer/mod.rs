@@ -1,25 +1,27 @@
-//! A consumer group (KIP-848): members say what they read, the coordinator assigns and reconciles step by step.
+//! A consumer group (KIP-848): members send their subscriptions, and the coordinator computes the assignment and
+//! rebalances incrementally.
 //!
-//! Three epochs: the **group epoch** counts changes of members, subscriptions and topics; the **assignment
-//! epoch** is the group epoch that the target assignment was made for; a **member's epoch** is the assignment
-//! epoch that it has come to. A partition goes to a member only when nobody else has it.
+//! The **group epoch** is bumped by changes of members, subscriptions and topics. The **assignment epoch** is the group
+//! epoch that the target assignment was computed for. A **member epoch** is the assignment epoch that the member has
+//! reached. A partition is assigned only after its previous owner has revoked it.
 //!
 //! ```text
-//! group epoch > assignment epoch   Assigning     the next heartbeat makes the target, not too soon after the last
-//! a member is not there yet        Reconciling
-//! all are                          Stable
+//! group epoch > assignment epoch   Assigning     a heartbeat computes the target after the assignment interval
+//! a member is not reconciled       Reconciling
+//! all members are reconciled       Stable
 //! ```
 //!
-//! | file | what it is |
+//! | module | contents |
 //! |---|---|
-//! | `heartbeat` | join, and stay a member |
-//! | `leaving` | leave, or be thrown out; timers |
-//! | `target` | who should have what |
-//! | `reconcile` | one member's next step towards it |
-//! | `regex_refresh` | patterns of topics, looked up again as topics come |
+//! | `heartbeat` | joining and heartbeats |
+//! | `leaving` | leaving, fencing, timers |
+//! | `target` | the target assignment |
+//! | `reconcile` | one member's next step toward it |
+//! | `regex_refresh` | resolving regex subscriptions |
+//! | `offset_checks` | member epoch checks of offset commits and fetches |
 //! | `classic_members` | members that use the classic protocol |
-//! | `conversion` | a classic group becomes a consumer group, and the other way round |
-//! | `replay` | records to state, the only way in which state changes |
+//! | `conversion` | upgrade from and downgrade to a classic group |
+//! | `replay` | applying records, the only way persistent state changes |
 
 mod classic_members;
 mod consumer_protocol;
@@ -60,7 +62,7 @@ use crate::step::Step;
 /// The assignor where no member prefers one and none is configured.
 const DEFAULT_ASSIGNOR: &str = "uniform";
 
-/// A consumer group. What is in records is changed by [`ConsumerGroup::apply`] alone.
+/// Only [`ConsumerGroup::apply`] changes the fields that are stored in records.
 #[derive(Debug)]
 pub struct ConsumerGroup {
     pub id: Str,
@@ -71,27 +73,26 @@ pub struct ConsumerGroup {
     members: BTreeMap<Str, Box<Member>>,
     targets: BTreeMap<Str, Partitions>,
     static_members: BTreeMap<Str, Str>,
-    /// The topics that members read, by their names or by patterns that were looked up.
+    /// The subscribed topics, by name or by resolved pattern.
     topics: Topics,
     assignors: Counts,
     patterns: Counts,
     resolved: BTreeMap<Str, Resolved>,
     classic_members: usize,
     classic_protocols: Counts,
-    /// The epoch of the member that has a partition, be it that it has yet to give it back.
+    /// The epoch of each partition's owner, including partitions pending revocation.
     partition_epochs: HashMap<(Uuid, i32), i32>,
-    /// An older Kafka's record of the topics' partitions is still there.
+    /// An older Kafka's partition metadata record still exists.
     has_partition_metadata: bool,
-    /// Its topics are to be looked at again: not in records.
+    /// The metadata hash must be recomputed. In memory only.
     metadata_is_stale: bool,
-    /// There may be topics that its patterns have not been looked up in: not in records.
+    /// Topics may have been created since the patterns were resolved. In memory only.
     topics_are_new: bool,
-    /// Of who had its patterns looked up last: not in records.
+    /// That of the member that last triggered a regex refresh. In memory only.
     rights: Rights,
 }
 
 impl ConsumerGroup {
-    /// A group without members.
     #[must_use]
     pub fn new(id: Str) -> Self {
         Self {
@@ -117,7 +118,6 @@ impl ConsumerGroup {
         }
     }
 
-    /// Its state, as Kafka names it.
     #[must_use]
     pub fn state_name(&self) -> &'static str {
         if self.members.is_empty() {
@@ -131,25 +131,22 @@ impl ConsumerGroup {
         }
     }
 
-    /// How many members there are.
     #[must_use]
     pub fn member_count(&self) -> usize {
         self.members.len()
     }
 
-    /// Whether it has no members.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.members.is_empty()
     }
 
-    /// Whether a member reads this topic.
     #[must_use]
     pub fn is_subscribed_to(&self, topic: &str) -> bool {
         self.topics.contains(topic)
     }
 
-    /// The tombstones of everything that is recorded of the group.
+    /// The tombstones of all records of the group.
     #[must_use]
     pub fn tombstones(&self) -> Vec<GroupRecord> {
         let members = self.members.keys();
@@ -164,22 +161,20 @@ impl ConsumerGroup {
         tombstones
     }
 
-    /// The member that holds this instance id.
     fn static_member(&self, instance_id: &str) -> Option<&Member> {
         self.members.get(self.static_members.get(instance_id)?).map(|member| &**member)
     }
 
-    /// What a member should own.
     fn target(&self, member_id: &str) -> Option<&Partitions> {
         self.targets.get(member_id)
     }
 
-    /// Whether somebody has this partition, be it that it has yet to give it back.
+    /// Whether a member owns this partition, including pending revocation.
     fn is_owned(&self, topic: Uuid, partition: i32) -> bool {
         self.partition_epochs.contains_key(&(topic, partition))
     }
 
-    /// Whether all members read the same topics, by names or by one pattern that stands for all of them.
+    /// Whether all members subscribe to the same topics, by name or by one shared pattern.
     fn is_homogeneous(&self) -> bool {
         let count = self.members.len();
         match self.patterns.iter().next() {
@@ -192,13 +187,12 @@ impl ConsumerGroup {
         }
     }
 
-    /// The assignor that most members prefer; where it is undecided, as it comes out in Kafka.
+    /// The assignor that most members prefer. Ties resolve as in Kafka.
     fn preferred_assignor(&self) -> Option<&Str> {
-        // "uniform" beats "range" there: the last of the maxima, by name.
+        // In Kafka "uniform" wins a tie with "range": the last maximum by name.
         self.assignors.iter().max_by_key(|(_, count)| *count).map(|(name, _)| name)
     }
 
-    /// The settings of the group.
     fn settings(&self, step: &Step<'_>) -> MemberTimes {
         step.settings.consumer_group(&group_overrides(step, &self.id))
     }

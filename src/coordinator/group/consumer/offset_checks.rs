@@ -1,4 +1,4 @@
-//! Which offsets a member of a consumer group may commit and fetch.
+//! Validates OffsetCommit and OffsetFetch against the member epochs of a consumer group.
 
 use klamm_metadata::Image;
 use klamm_protocol::messages::offset_commit_request::{OffsetCommitRequest, OffsetCommitRequestTopic};
@@ -12,9 +12,8 @@ use super::member::Member;
 const FIRST_VERSION_WITH_EPOCHS: i16 = 9;
 
 impl ConsumerGroup {
-    /// Whether these offsets may be committed, all of them. A commit that was under way while its member came to
-    /// a newer epoch is taken for partitions that the member has had all the time. Who is no member may commit
-    /// while the group is empty.
+    /// Accepts or rejects the whole commit. A commit with an older member epoch is accepted for partitions that the
+    /// member has owned ever since. A non-member may commit only while the group is empty.
     pub fn check_offset_commit(
         &self,
         image: &Image,
@@ -46,7 +45,6 @@ impl ConsumerGroup {
         }
     }
 
-    /// Whether offsets may be fetched.
     pub fn check_offset_fetch(&self, member_id: Option<&Str>, member_epoch: i32) -> Result<(), ErrorCode> {
         if member_id.is_none() && member_epoch < 0 {
             return Ok(());
@@ -58,20 +56,19 @@ impl ConsumerGroup {
 }
 
 impl Member {
-    /// Whether it has had this partition since this epoch, and still has it or has yet to give it back.
+    /// Whether the member has owned the partition since `epoch`, including while it is pending revocation.
     fn has_owned_since(&self, topic: Uuid, partition: i32, epoch: i32) -> bool {
         let assigned = self.assigned.epoch_of(topic, partition);
         let since = assigned.or_else(|| self.pending_revocation.epoch_of(topic, partition));
         since.is_some_and(|since| epoch >= since)
     }
 
-    /// The code for an epoch that is not its own.
     fn stale_epoch_error(&self) -> ErrorCode {
         if self.classic.is_some() { ErrorCode::IllegalGeneration } else { ErrorCode::StaleMemberEpoch }
     }
 }
 
-/// Older versions name the topic only.
+/// Older versions identify the topic by name only.
 fn topic_id(topic: &OffsetCommitRequestTopic, image: &Image) -> Uuid {
     if topic.topic_id.is_zero() {
         image.topic(&topic.name).map(|topic| topic.id).unwrap_or_default()

@@ -1,4 +1,4 @@
-//! [`AssignedPartitions`]: partitions, each with the epoch at which its member was given it.
+//! [`AssignedPartitions`]: a member's partitions, each with the epoch at which it was assigned.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use klamm_types::Uuid;
 
 use crate::assignor::Partitions;
 
-/// A partition's number and the epoch at which its member was given it.
+/// A partition number and its assignment epoch.
 type Since = (i32, i32);
 
 /// Partitions by topic id, with the epoch of their assignment, in ascending order. No topic is empty.
@@ -26,29 +26,26 @@ impl AssignedPartitions {
         self.0.is_empty()
     }
 
-    /// The epoch at which this partition was assigned, if it is here.
     pub(crate) fn epoch_of(&self, topic: Uuid, partition: i32) -> Option<i32> {
         let (_, partitions) = self.0.get(self.0.binary_search_by_key(&topic, |(id, _)| *id).ok()?)?;
         let at = partitions.binary_search_by_key(&partition, |(number, _)| *number).ok()?;
         partitions.get(at).map(|(_, epoch)| *epoch)
     }
 
-    /// Whether this partition is here.
     pub(crate) fn contains(&self, topic: Uuid, partition: i32) -> bool {
         self.epoch_of(topic, partition).is_some()
     }
 
-    /// Without the epochs.
     pub(crate) fn partitions(&self) -> Partitions {
         self.iter().map(|(topic, partition, _)| (topic, partition)).collect()
     }
 
-    /// The same partitions, all since this epoch.
+    /// These partitions, all assigned at `epoch`.
     pub(crate) fn since(partitions: &Partitions, epoch: i32) -> Self {
         partitions.flat().map(|(topic, partition)| (topic, partition, epoch)).collect()
     }
 
-    /// As a record has it. Epochs that an older Kafka did not write count as `default_epoch`.
+    /// Epochs that an older Kafka did not write default to `default_epoch`.
     pub(crate) fn from_record(topics: &[TopicPartitions], default_epoch: i32) -> Self {
         let entries = topics.iter().flat_map(|topic| {
             let epochs = topic.assignment_epochs.as_deref().unwrap_or_default();
@@ -61,7 +58,6 @@ impl AssignedPartitions {
         entries.collect()
     }
 
-    /// As a record has it.
     pub(crate) fn to_record(&self) -> Vec<TopicPartitions> {
         let topic = |(topic_id, partitions): &(Uuid, Box<[Since]>)| TopicPartitions {
             topic_id: *topic_id,

@@ -1,14 +1,13 @@
-//! RE2's language in that of the engine that patterns run on here, which knows a superset of it; a few texts mean
-//! something else there. What RE2 refuses is refused, what only it knows is spelled out.
+//! Translates RE2 syntax for the `regex` crate, which accepts a superset and interprets a few constructs differently.
+//! Patterns that RE2 rejects are rejected, and RE2-only constructs are rewritten.
 
 use std::fmt::Write as _;
 
 use super::regex::InvalidPattern;
 
-/// Larger counts of repetitions are refused by RE2.
+/// RE2 rejects larger repetition counts.
 const REPEAT_MAX: u32 = 1000;
 
-/// RE2's spelling in that of the engine.
 pub(super) fn translate(pattern: &str) -> Result<String, InvalidPattern> {
     let mut rest = pattern;
     let mut out = String::with_capacity(pattern.len());
@@ -64,7 +63,7 @@ pub(super) fn translate(pattern: &str) -> Result<String, InvalidPattern> {
     }
 }
 
-/// A repetition and, behind it, the `?` that makes it lazy.
+/// Copies a repetition and the `?` after it that makes it lazy.
 fn push_repeat<'a>(first: char, body: &str, rest: &'a str, out: &mut String) -> &'a str {
     out.push(first);
     out.push_str(body);
@@ -77,7 +76,7 @@ fn push_repeat<'a>(first: char, body: &str, rest: &'a str, out: &mut String) -> 
     }
 }
 
-/// How long `n}`, `n,}` or `n,m}` is, if the text begins with one; otherwise the brace stands for itself.
+/// The length of a leading `n}`, `n,}` or `n,m}`; `None` if the brace is a literal.
 fn repeat_length(text: &str) -> Result<Option<usize>, InvalidPattern> {
     let Some(end) = text.find('}') else { return Ok(None) };
     let (least, most) = text[..end].split_once(',').unwrap_or((&text[..end], ""));
@@ -93,7 +92,7 @@ fn repeat_length(text: &str) -> Result<Option<usize>, InvalidPattern> {
     Ok(Some(end + 1))
 }
 
-/// What follows a backslash outside of a class.
+/// Translates what follows a backslash outside a class.
 fn escape<'a>(tail: &'a str, out: &mut String) -> Result<&'a str, InvalidPattern> {
     let Some(escaped) = tail.chars().next() else {
         return Err(InvalidPattern("trailing backslash at end of expression: ``".to_owned()));
@@ -105,7 +104,7 @@ fn escape<'a>(tail: &'a str, out: &mut String) -> Result<&'a str, InvalidPattern
             out.push_str(&regex::escape(literal));
             Ok(rest)
         }
-        // Any byte: names of topics are ASCII.
+        // Any byte; topic names are ASCII.
         'C' => {
             out.push('.');
             Ok(rest)
@@ -119,7 +118,7 @@ fn escape<'a>(tail: &'a str, out: &mut String) -> Result<&'a str, InvalidPattern
 /// An escape that means the same inside and outside of a class.
 fn push_escape<'a>(escaped: char, rest: &'a str, out: &mut String) -> Result<&'a str, InvalidPattern> {
     if matches!(escaped, 'p' | 'P') {
-        // Else the engine would take whatever follows for the name, a parenthesis too.
+        // Otherwise the engine would take whatever follows as the name, even a parenthesis.
         let length = unicode_name_length(rest).ok_or_else(|| invalid_escape(&escaped.to_string()))?;
         let _ = write!(out, "\\{escaped}{}", &rest[..length]);
         return Ok(&rest[length..]);
@@ -133,7 +132,7 @@ fn push_escape<'a>(escaped: char, rest: &'a str, out: &mut String) -> Result<&'a
     }
     if escaped.is_ascii_punctuation() || known {
         out.push('\\');
-        // The engine's name for a punctuation mark is its number: it gives some of them a meaning of their own.
+        // The engine treats `\<` and `\>` as word boundaries, so they are written as hex escapes.
         if matches!(escaped, '<' | '>') {
             let _ = write!(out, "x{:02x}", u32::from(escaped));
         } else {
@@ -144,7 +143,7 @@ fn push_escape<'a>(escaped: char, rest: &'a str, out: &mut String) -> Result<&'a
     Err(invalid_escape(&escaped.to_string()))
 }
 
-/// How long the `L` or `{Greek}` is that the text begins with.
+/// The length of a leading `L` or `{Greek}`.
 fn unicode_name_length(text: &str) -> Option<usize> {
     let Some(braced) = text.strip_prefix('{') else {
         return text.starts_with(|first: char| first.is_ascii_alphabetic()).then_some(1);
@@ -153,7 +152,7 @@ fn unicode_name_length(text: &str) -> Option<usize> {
     name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_').then_some(name.len() + 2)
 }
 
-/// `\0` to `\777`; a single digit but 0 would refer back to a group, which RE2 has not.
+/// `\0` to `\777`. A single nonzero digit would be a backreference, which RE2 does not support.
 fn octal<'a>(first: char, rest: &'a str, out: &mut String) -> Result<&'a str, InvalidPattern> {
     let more = rest.bytes().take(2).take_while(|byte| (b'0'..=b'7').contains(byte)).count();
     if first != '0' && more == 0 {
@@ -169,7 +168,7 @@ fn invalid_escape(escaped: &str) -> InvalidPattern {
     InvalidPattern(format!("invalid escape sequence: `\\{escaped}`"))
 }
 
-/// What follows an opening bracket. Classes do not nest in RE2, nor do they intersect.
+/// Translates what follows an opening bracket. RE2 classes neither nest nor intersect.
 fn class<'a>(tail: &'a str, out: &mut String) -> Result<&'a str, InvalidPattern> {
     out.push('[');
     let mut rest = tail;
@@ -204,7 +203,7 @@ fn class<'a>(tail: &'a str, out: &mut String) -> Result<&'a str, InvalidPattern>
                 out.push(next);
                 tail
             }
-            // A hyphen beside an end stands for itself; the engine takes two of them for a difference.
+            // A hyphen at either end is a literal; the engine would read two of them as a set difference.
             '-' if first || tail.starts_with(']') => {
                 out.push_str("\\-");
                 tail
@@ -235,7 +234,7 @@ fn class_escape<'a>(tail: &'a str, out: &mut String) -> Result<&'a str, InvalidP
     }
 }
 
-/// What follows an opening parenthesis: flags that RE2 has not are refused.
+/// Translates what follows an opening parenthesis, rejecting flags that RE2 lacks.
 fn group<'a>(tail: &'a str, out: &mut String) -> Result<&'a str, InvalidPattern> {
     out.push('(');
     let Some(special) = tail.strip_prefix('?') else { return Ok(tail) };

@@ -1,5 +1,5 @@
-//! One member's next step towards its target: give back what it should not have; only then come to the new
-//! epoch; take what nobody else has, and wait for the rest.
+//! Reconciliation: one member's next step toward its target assignment. It first revokes the partitions it must give
+//! up, only then moves to the new epoch, takes the unowned partitions, and waits for the rest.
 
 use std::collections::BTreeSet;
 
@@ -11,20 +11,19 @@ use super::member::{Member, MemberState};
 use super::owned::AssignedPartitions;
 use crate::assignor::Partitions;
 
-/// What a step depends on.
 pub(super) struct Reconciliation<'a> {
     pub(super) group: &'a ConsumerGroup,
     pub(super) member: &'a Member,
-    /// The topics that it reads and that exist.
+    /// The existing topics that it subscribes to.
     pub(super) topics: &'a BTreeSet<Uuid>,
     /// Its subscription has just changed.
     pub(super) has_changed: bool,
-    /// What it says that it owns; `None` where it does not say.
+    /// The partitions that it reports as owned; `None` if the request omits them.
     pub(super) owned: Option<&'a Partitions>,
 }
 
 impl ConsumerGroup {
-    /// The topics that a member reads and that exist.
+    /// The existing topics that a member subscribes to.
     pub(super) fn topics_of(&self, member: &Member, image: &Image) -> BTreeSet<Uuid> {
         let resolved = member.pattern().and_then(|pattern| self.resolved.get(pattern));
         let by_pattern = resolved.map_or(&[][..], |resolved| &resolved.topics);
@@ -34,7 +33,7 @@ impl ConsumerGroup {
 }
 
 impl Reconciliation<'_> {
-    /// The member as it stands after the step; `None` where nothing changes.
+    /// The member after the step; `None` if nothing changes.
     pub(super) fn step(&self) -> Option<Member> {
         let member = self.member;
         let after = match member.state {
@@ -49,7 +48,7 @@ impl Reconciliation<'_> {
         (after != *member).then_some(after)
     }
 
-    /// Whether the member says that it still has one of these, or does not say.
+    /// Whether the member reports owning one of these partitions, or reports nothing.
     fn has_any_of(&self, partitions: &AssignedPartitions) -> bool {
         match self.owned {
             None => true,
@@ -57,7 +56,7 @@ impl Reconciliation<'_> {
         }
     }
 
-    /// Within its epoch: what it no longer reads is to be given back at once.
+    /// Revokes the partitions of unsubscribed topics immediately, within the current epoch.
     fn revoke_unsubscribed(&self) -> Option<Member> {
         let member = self.member;
         let reads = |(topic, _, _): &(Uuid, i32, i32)| self.topics.contains(topic);
@@ -76,7 +75,6 @@ impl Reconciliation<'_> {
         Some(after)
     }
 
-    /// Towards the target.
     fn next(&self) -> Member {
         let member = self.member;
         let nothing = Partitions::default();

@@ -33,7 +33,7 @@ fn epoch_key(group_id: &Str) -> ConsumerGroupMetadataKey {
     ConsumerGroupMetadataKey { group_id: group_id.clone() }
 }
 
-/// Older Kafkas recorded the topics' partitions; what they wrote is taken away.
+/// Older Kafka versions stored the topics' partition metadata; this deletes it.
 pub(super) fn partition_metadata_tombstone(group_id: &Str) -> GroupRecord {
     let key = ConsumerGroupPartitionMetadataKey { group_id: group_id.clone() };
     GroupRecord::ConsumerGroupPartitionMetadata(key, None)

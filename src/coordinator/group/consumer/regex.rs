@@ -1,4 +1,4 @@
-//! Patterns of topics, as Kafka 4.3 understands them: the language of RE2, matched against whole names.
+//! Regex subscriptions as Kafka 4.3 interprets them: RE2 syntax, matched against whole topic names.
 
 use klamm_metadata::Image;
 use klamm_protocol::Str;
@@ -7,21 +7,20 @@ use thiserror::Error;
 
 use super::re2::translate;
 
-/// Compiled patterns may be this large: with topic names of 249 characters nobody needs more.
+/// The size limit of a compiled pattern; ample for topic names of up to 249 characters.
 const SIZE_MAX: usize = 1 << 20;
 
-/// The topics that a pattern stands for, as of an offset of the metadata log.
+/// The topics that a pattern matched at an offset of the metadata log.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Resolved {
-    /// In ascending order, each once.
+    /// Sorted, without duplicates.
     pub(crate) topics: Box<[Str]>,
-    /// The offset.
+    /// The metadata log offset.
     pub(crate) version: i64,
-    /// When it was looked up, in milliseconds since the Unix epoch.
+    /// When it was resolved, in milliseconds since the Unix epoch.
     pub(crate) timestamp_ms: i64,
 }
 
-/// A pattern that is none.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{0}")]
 pub(crate) struct InvalidPattern(pub(super) String);
@@ -32,7 +31,7 @@ pub(super) fn compile(pattern: &str) -> Result<Regex, InvalidPattern> {
     let built = RegexBuilder::new(&whole).size_limit(SIZE_MAX).build();
     built.map_err(|error| match error {
         regex::Error::CompiledTooBig(_) => InvalidPattern("expression too large".to_owned()),
-        // The last line says what; those before draw where, in the rewritten pattern.
+        // The last line is the reason; the lines before it point into the translated pattern.
         error => {
             let text = error.to_string();
             let last = text.lines().last().unwrap_or_default();
@@ -41,7 +40,7 @@ pub(super) fn compile(pattern: &str) -> Result<Regex, InvalidPattern> {
     })
 }
 
-/// The names of the topics that match and are seen, in ascending order. A pattern that does not compile matches none.
+/// The sorted names of the matching, authorized topics. A pattern that does not compile matches none.
 pub(super) fn matching(pattern: &str, image: &Image, is_authorized: impl Fn(&str) -> bool) -> Box<[Str]> {
     let Ok(regex) = compile(pattern) else { return Box::default() };
     let names = image.topics().iter().map(|topic| topic.name.as_str());

@@ -1,6 +1,6 @@
-//! Patterns of topics in a group: a new one is looked up after the heartbeat that brings it, all of them again when topics
-//! were created, and every so often. A pattern finds only topics that the member who brought it may describe. Until the next
-//! look a member has what the last one found.
+//! Resolves a group's regex subscriptions: a new pattern after the heartbeat that introduces it, and all patterns when
+//! topics are created and periodically. A pattern matches only topics that the member that triggered the refresh may
+//! describe. The last result applies until the next refresh.
 
 use klamm_protocol::Str;
 use klamm_security::rights::{Operation, ResourceType};
@@ -12,22 +12,22 @@ use crate::state::State;
 use crate::step::Step;
 use crate::timers::Timer;
 
-/// Patterns are looked up no more often than this.
+/// The minimum time between two refreshes.
 const REFRESH_INTERVAL_MIN_MS: i64 = 10_000;
 
-/// What a heartbeat changed about its member's pattern.
+/// How a heartbeat changed its member's pattern.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum PatternChange {
     None,
-    /// The new one is yet to be looked up.
+    /// The new pattern is not resolved yet.
     Unresolved,
-    /// The group knows which topics the new one stands for; or there is none any more.
+    /// The new pattern is already resolved, or the member no longer has one.
     Resolved,
 }
 
 impl State {
-    /// After a member's description was written, `before` it being the group's counts of its patterns: forgets a
-    /// pattern that nobody has any more, and has patterns looked up where that is due.
+    /// Runs after the member's metadata was written, so the group's pattern counts are current. Deletes a pattern that
+    /// no member uses, and schedules a refresh if one is due.
     pub(super) fn on_pattern_change(
         &mut self,
         step: &mut Step<'_>,
@@ -68,7 +68,7 @@ impl State {
         change
     }
 
-    /// Looks up all patterns of a group.
+    /// Resolves all patterns of a group.
     pub(super) fn refresh_patterns(&mut self, step: &mut Step<'_>, group_id: &Str) {
         let Some(group) = self.consumer_group_mut(group_id) else { return };
         group.topics_are_new = false;
@@ -82,7 +82,7 @@ impl State {
                 version: step.image.end_offset().0 - 1,
                 timestamp_ms: step.now.wall_ms,
             };
-            // Nothing found by a new pattern is a change, too: its member may have read what an older one found.
+            // A new pattern that matches nothing is a change too: its member may own topics of its previous pattern.
             let before = group.resolved.get(pattern);
             bump |= before.is_none_or(|before| before.topics != resolved.topics);
             lookup.push(records::regex(group_id, pattern, &resolved));
@@ -93,7 +93,7 @@ impl State {
         self.bump_epoch_if(step, group_id, bump);
     }
 
-    /// Writes the next group epoch, if asked for or if the topics' metadata differs from what it was.
+    /// Bumps the group epoch if `bump` is set or the metadata hash has changed.
     pub(super) fn bump_epoch_if(&mut self, step: &mut Step<'_>, group_id: &Str, bump: bool) {
         let Some(group) = self.consumer_group_mut(group_id) else { return };
         group.metadata_is_stale = false;

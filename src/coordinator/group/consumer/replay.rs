@@ -1,4 +1,5 @@
-//! Records to state. A tombstone for what is not there is passed over: a compacted log may begin with it.
+//! Applies consumer group records to the state. A tombstone for a missing entry is ignored, because a compacted log may
+//! begin with one.
 
 use std::collections::HashMap;
 
@@ -18,8 +19,7 @@ use crate::group::heartbeats::{LEAVE, sorted};
 use crate::records::GroupRecord;
 
 impl ConsumerGroup {
-    /// Makes one of its records hold. Takes all groups: the first record makes the group, its tombstone takes it
-    /// away.
+    /// Takes all groups, because the first record creates a group and its tombstone removes it.
     pub(crate) fn apply(groups: &mut HashMap<Str, Group>, record: &GroupRecord) {
         match record {
             GroupRecord::ConsumerGroupMetadata(key, None) => {
@@ -141,7 +141,7 @@ impl ConsumerGroup {
         self.resolved.insert(regex.detached(), resolved);
     }
 
-    /// Takes a member in, with all that follows from it.
+    /// Inserts a member and adds it to the derived counts and indexes.
     fn count(&mut self, member: Box<Member>) {
         for topic in &member.topics {
             self.topics.change(topic, |subscribers| subscribers.by_name += 1);
@@ -168,7 +168,7 @@ impl ConsumerGroup {
         self.members.insert(member.id.clone(), member);
     }
 
-    /// Takes back what [`ConsumerGroup::count`] did. What meanwhile belongs to somebody else stays.
+    /// Reverses [`ConsumerGroup::count`]. Entries that now belong to another member remain.
     fn uncount(&mut self, member: &Member) {
         for topic in &member.topics {
             self.topics
@@ -199,8 +199,8 @@ impl ConsumerGroup {
     }
 }
 
-/// The group, if it is there; made where the record says that it is. What was there under its id then, a group
-/// that merely committed offsets, is replaced.
+/// Looks up the group, creating it if `is_there`. A simple group with the same id, which only committed offsets, is
+/// replaced.
 fn find<'a>(
     groups: &'a mut HashMap<Str, Group>,
     group_id: &Str,

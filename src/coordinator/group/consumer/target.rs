@@ -1,4 +1,4 @@
-//! Who should have what: the assignor's result as records.
+//! Computes the target assignment and turns it into records.
 
 use std::collections::{BTreeSet, HashMap};
 use std::rc::Rc;
@@ -12,17 +12,17 @@ use crate::group::heartbeats::until_next_target_ms;
 use crate::records::GroupRecord;
 use crate::step::Step;
 
-/// What a member reads: names and a pattern.
+/// Topic names and a pattern.
 type Subscription<'a> = (&'a [Str], Option<&'a Str>);
 
 impl ConsumerGroup {
-    /// Whether the group has outgrown its target, and the last target is old enough for another.
+    /// Whether the group epoch is ahead of the target assignment and the assignment interval has passed.
     pub(super) fn target_is_due(&self, step: &Step<'_>) -> bool {
         self.assignment_epoch < self.group_epoch
             && until_next_target_ms(step, self.settings(step), self.assignment_timestamp_ms) == 0
     }
 
-    /// The records of a target for the group as it is.
+    /// The records of a new target assignment.
     pub(super) fn next_target(&self, step: &Step<'_>) -> Result<Vec<GroupRecord>, AssignorError> {
         let assigned = self.assignor(step).assign(&self.spec(step))?;
         let mut next = Vec::new();
@@ -46,7 +46,7 @@ impl ConsumerGroup {
 
     fn spec<'a>(&'a self, step: &Step<'_>) -> GroupSpec<'a> {
         let mut spec = GroupSpec { homogeneous: self.is_homogeneous(), ..GroupSpec::default() };
-        // Most members share their subscription with others: looked up once.
+        // Most members share a subscription, so each is resolved once.
         let mut topics_by_subscription: HashMap<Subscription<'a>, Rc<[Uuid]>> = HashMap::new();
         for (id, member) in &self.members {
             let subscription = (&*member.topics, member.pattern());

@@ -1,4 +1,4 @@
-//! ShareGroupDescribe (77), version 1: a group as it stands.
+//! ShareGroupDescribe (77), version 1.
 
 use klamm_metadata::Image;
 use klamm_protocol::Str;
@@ -12,7 +12,6 @@ use crate::assignor::simple;
 use crate::state::State;
 
 impl State {
-    /// ShareGroupDescribe, of one group.
     pub(crate) fn describe_share_group(&mut self, image: &Image, group_id: Str) -> DescribedGroup {
         match check_id(&group_id).and_then(|()| self.share_group(&group_id)) {
             Ok(group) => DescribedGroup {
@@ -33,7 +32,7 @@ impl State {
 }
 
 impl Member {
-    /// Topics that are gone are left out.
+    /// Deleted topics are omitted.
     fn describe(&self, id: &Str, image: &Image) -> DescribedMember {
         let topics = self.current_assignment.assigned.iter().filter_map(|(topic_id, partitions)| {
             let topic_name = image.topic_by_id(topic_id)?.name.as_str().into();

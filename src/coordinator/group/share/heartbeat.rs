@@ -1,6 +1,6 @@
 //! ShareGroupHeartbeat (76), version 1: a member joins (epoch 0), stays, or leaves (-1).
 //!
-//! Everything that can be refused is refused before the first record is written.
+//! All validation happens before the first record is written.
 
 use klamm_config::MemberTimes;
 use klamm_protocol::messages::share_group_heartbeat_request::ShareGroupHeartbeatRequest;
@@ -19,11 +19,10 @@ use crate::state::State;
 use crate::step::Step;
 use crate::timers::{Timer, TimerKey};
 
-/// No member is told to come back sooner.
+/// The minimum heartbeat interval that a response gives.
 const SHORTEST_INTERVAL_MS: i32 = 10;
 
 impl State {
-    /// ShareGroupHeartbeat, of any group.
     pub(crate) fn share_group_heartbeat(
         &mut self,
         step: &mut Step<'_>,
@@ -45,7 +44,7 @@ impl State {
         }
     }
 
-    /// The group of a heartbeat, if it takes it.
+    /// Validates a heartbeat and returns its group.
     fn admit(
         &mut self,
         step: &Step<'_>,
@@ -64,7 +63,6 @@ impl State {
         Ok(group)
     }
 
-    /// A timer of a share group is due.
     pub(crate) fn share_group_timer(&mut self, step: &mut Step<'_>, due: &TimerKey) {
         let Ok(group) = self.share_group(&due.group_id) else { return };
         match &due.timer {
@@ -82,7 +80,7 @@ impl State {
 }
 
 impl ShareGroup {
-    /// Its records have been replayed: members are given their time from now on.
+    /// Starts the members' session timers after the group is loaded.
     pub(crate) fn loaded(&mut self, step: &mut Step<'_>) {
         let times = self.times(step);
         self.members.keys().for_each(|member_id| self.renew_session(step, times, member_id));
@@ -142,7 +140,7 @@ impl ShareGroup {
         if let Some(CurrentAssignment { epoch, assigned, .. }) =
             self.members.get(member_id).map(|member| &member.current_assignment)
         {
-            // Who says an older epoch may have lost the answer that had its assignment.
+            // A member with an older epoch may have lost the response with its assignment.
             let is_included =
                 has_moved || request.member_epoch != *epoch || request.subscribed_topic_names.is_some();
             response.member_epoch = *epoch;
@@ -151,7 +149,7 @@ impl ShareGroup {
         response
     }
 
-    /// Writes down what a member says of itself; what it leaves out stays. Says whether its topics have changed.
+    /// Writes the member's metadata; omitted fields are unchanged. Returns whether its subscription changed.
     fn update_member_metadata(
         &mut self,
         step: &mut Step<'_>,
@@ -173,7 +171,8 @@ impl ShareGroup {
         has_resubscribed
     }
 
-    /// Gives a member its target, without topics that it has left since. Says whether its partitions have changed.
+    /// Gives a member its target assignment, without topics that it has since unsubscribed from. Returns whether its
+    /// partitions changed.
     fn reconcile(&mut self, step: &mut Step<'_>, member_id: &Str, has_resubscribed: bool) -> bool {
         let Some(member) = self.members.get(member_id) else { return false };
         let (before, epoch) = (&member.current_assignment, self.assignment_epoch);
@@ -193,13 +192,13 @@ impl ShareGroup {
         has_moved
     }
 
-    /// How long it is until the next target is made; `None` where the group needs none.
+    /// The time until the next target assignment; `None` if the group needs none.
     fn until_target_ms(&self, step: &Step<'_>, times: MemberTimes) -> Option<i64> {
         let is_needed = self.assignment_epoch < self.group_epoch;
         is_needed.then(|| until_next_target_ms(step, times, self.assignment_timestamp_ms))
     }
 
-    /// Members learn of partitions only by heartbeats: where some are about to come, they are called back for them.
+    /// Members learn of partitions only from heartbeats, so the interval is shortened while an assignment is pending.
     fn interval_ms(&self, step: &Step<'_>, times: MemberTimes) -> i32 {
         let waits_ms = [self.until_target_ms(step, times), self.until_state_ms(step)];
         let soonest_ms = waits_ms.into_iter().flatten().min().and_then(|ms| i32::try_from(ms).ok());

@@ -1,18 +1,18 @@
-//! A share group (KIP-932): its members, and who reads which partitions. What became of each record is with the
-//! partitions' leaders and the share coordinators.
+//! A share group (KIP-932): its members and their assignment. The delivery state of records belongs to the partition
+//! leaders and the share coordinators.
 //!
-//! The epochs are those of a consumer group. Several members may read one partition, so nobody waits for another to give
-//! it back: a member has its target with its next heartbeat. A partition is assigned only after its share coordinator has
-//! initialised its state.
+//! The epochs are those of a consumer group. Several members may consume one partition, so there is no revocation: a
+//! member gets its target assignment with its next heartbeat. A partition is assigned only after its share coordinator
+//! has initialized its state.
 //!
-//! | file | what it is |
+//! | module | contents |
 //! |---|---|
-//! | `heartbeat` | join, stay a member, leave |
-//! | `target` | the group epoch, and who should read what |
+//! | `heartbeat` | joining, heartbeats, leaving |
+//! | `target` | the group epoch and the target assignment |
 //! | `partition_metadata` | which partitions have state |
-//! | `state_tasks` | what share coordinators are asked, and what follows from their answers |
-//! | `offsets` | state that administrators set or delete |
-//! | `describe` | a group as it stands |
+//! | `state_tasks` | requests to share coordinators and their results |
+//! | `offsets` | altering and deleting share group offsets |
+//! | `describe` | ShareGroupDescribe |
 //! | `records`, `replay` | state to records and back |
 
 mod describe;
@@ -43,7 +43,7 @@ use crate::assignor::Partitions;
 use crate::state::State;
 use crate::step::Step;
 
-/// A share group. What is in records changes only by records.
+/// Fields that are stored in records change only by applying records.
 #[derive(Debug)]
 pub struct ShareGroup {
     id: Str,
@@ -56,11 +56,11 @@ pub struct ShareGroup {
     /// The topics that members subscribe to.
     topics: Counts,
     partition_metadata: PartitionMetadata,
-    /// Its topics are to be looked at again. This and the following are not in records.
+    /// The metadata hash must be recomputed. This and the following fields are in memory only.
     metadata_is_stale: bool,
     pending_task: Option<PendingTask>,
     retry: Retry,
-    /// The highest state epoch that is known to have been used under this id, by an earlier group.
+    /// The highest state epoch known to have been used by an earlier group with this id.
     used_epoch: i32,
 }
 
@@ -70,21 +70,19 @@ struct Member {
     current_assignment: CurrentAssignment,
 }
 
-/// What a member said of itself.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct MemberMetadata {
     rack_id: Option<Str>,
     client_id: Str,
     client_host: Str,
-    /// In ascending order, each once.
+    /// Sorted, without duplicates.
     topics: Box<[Str]>,
 }
 
-/// What a member was told.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct CurrentAssignment {
     epoch: i32,
-    /// A member whose answer was lost still says this one.
+    /// A member whose last response was lost still sends this epoch.
     previous_epoch: i32,
     assigned: Partitions,
 }
@@ -108,19 +106,16 @@ impl ShareGroup {
         }
     }
 
-    /// Its state, as Kafka names it.
     #[must_use]
     pub fn state_name(&self) -> &'static str {
         if self.members.is_empty() { "Empty" } else { "Stable" }
     }
 
-    /// How many members there are.
     #[must_use]
     pub fn member_count(&self) -> usize {
         self.members.len()
     }
 
-    /// Whether a member reads this topic.
     #[must_use]
     pub fn is_subscribed_to(&self, topic: &str) -> bool {
         self.topics.of(topic) > 0
@@ -142,7 +137,6 @@ impl ShareGroup {
 }
 
 impl State {
-    /// The share group of this id.
     pub(crate) fn share_group(&mut self, group_id: &str) -> Result<&mut ShareGroup, ApiError> {
         let message = match self.groups.get_mut(group_id) {
             Some(Group::Share(group)) => return Ok(group),
@@ -152,7 +146,7 @@ impl State {
         Err(ApiError::new(ErrorCode::GroupIdNotFound, message))
     }
 
-    /// The share group of this id, made where the id is free. The caller then writes a record of it.
+    /// Creates the group if the id is unused. The caller must then write a record for it.
     fn share_group_or_new(&mut self, group_id: &Str) -> Result<&mut ShareGroup, ApiError> {
         if !self.groups.contains_key(group_id) {
             let group =
@@ -162,7 +156,7 @@ impl State {
         self.share_group(group_id)
     }
 
-    /// Whether the group's record of its partitions has room for those of these topics too.
+    /// Checks that the partition metadata record still fits with these topics added.
     fn check_partition_metadata_size<'a>(
         &mut self,
         step: &Step<'_>,

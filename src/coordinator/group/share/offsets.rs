@@ -1,5 +1,5 @@
-//! AlterShareGroupOffsets (91), DeleteShareGroupOffsets (92), and DeleteGroups (42) of a share group. Each needs a group
-//! without members, and is answered when the share coordinators have made its changes.
+//! AlterShareGroupOffsets (91), DeleteShareGroupOffsets (92), and DeleteGroups (42) for a share group. Each requires an
+//! empty group and responds once the share coordinators have applied its changes.
 
 use std::collections::BTreeMap;
 
@@ -27,7 +27,7 @@ use crate::partition::is_group_id;
 use crate::state::State;
 use crate::step::Step;
 
-/// An answer as it is if the share coordinators make every change.
+/// The response to send if every state change succeeds.
 #[derive(Debug)]
 pub(super) enum PendingResponse {
     Alter(Vec<AlterShareGroupOffsetsResponseTopic>),
@@ -36,7 +36,7 @@ pub(super) enum PendingResponse {
 }
 
 impl State {
-    /// AlterShareGroupOffsets. It makes a group that does not exist.
+    /// Creates the group if it does not exist.
     pub(crate) fn alter_share_offsets(
         &mut self,
         step: &mut Step<'_>,
@@ -63,7 +63,6 @@ impl State {
         step.effects.answer(token, Answer::AlterShareGroupOffsets(response));
     }
 
-    /// DeleteShareGroupOffsets.
     pub(crate) fn delete_share_offsets(
         &mut self,
         step: &mut Step<'_>,
@@ -90,7 +89,7 @@ impl State {
         }
     }
 
-    /// DeleteGroups. The group goes last: while any of its state may be left, it can be deleted again.
+    /// The group is deleted last, so the request can be retried while any of its state may remain.
     pub(crate) fn delete_share_group(&mut self, step: &mut Step<'_>, token: Token, group_id: &Str) {
         match self.share_group(group_id).and_then(ShareGroup::check_empty) {
             Ok(group) => {
@@ -123,7 +122,7 @@ impl State {
         }
     }
 
-    /// Answers with the share coordinators' failures put in.
+    /// Sends the response, with the share coordinators' failures filled in.
     pub(super) fn respond_with_failures(
         &mut self,
         step: &mut Step<'_>,
@@ -170,7 +169,7 @@ impl State {
 }
 
 impl ShareGroup {
-    /// The group, if it has neither members nor an errand.
+    /// Fails if the group has members or a task in flight.
     fn check_empty(&mut self) -> Result<&mut Self, ApiError> {
         if !self.members.is_empty() {
             return Err(has_members(&self.id));
@@ -242,12 +241,12 @@ fn alter_partition(
     Ok(())
 }
 
-/// Of all partitions, since a topic that is being deleted is recorded without them.
+/// Covers all partitions, because a topic that is being deleted is recorded without them.
 fn deletions(topic: &Topic) -> impl Iterator<Item = ((Uuid, i32), StateChange)> {
     topic.partitions.keys().map(|partition| ((topic.id, *partition), StateChange::Delete))
 }
 
-/// The topic, if the client may read it.
+/// The topic, if the client is authorized to read it.
 fn readable<'a>(step: &'a Step<'_>, name: &str) -> Result<&'a Topic, ApiError> {
     if let Err(denied) = step.rights.topic(Operation::Read, name) {
         return Err(ApiError::new(denied.into(), "the client is not authorized to read the topic"));

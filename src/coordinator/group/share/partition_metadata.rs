@@ -1,10 +1,10 @@
-//! Which partitions a share group has state for: Kafka's ShareGroupStatePartitionMetadata.
+//! The partitions that a share group has state for: Kafka's ShareGroupStatePartitionMetadata.
 //!
 //! ```text
 //! unknown --> initializing --> initialized --> deleting --> unknown
 //! ```
 //!
-//! A partition is written down here before its share coordinator is asked, so that no state outlives its group.
+//! A partition is recorded here before its share coordinator is contacted, so that no state outlives its group.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +19,7 @@ use crate::api::ApiError;
 use crate::assignor::Partitions;
 use crate::step::Step;
 
-/// The most that a topic takes in the record beside its name and its partitions.
+/// The maximum size of a topic entry, excluding its name and partitions.
 const TOPIC_BYTES_MAX: usize = 24;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -97,7 +97,7 @@ impl PartitionMetadata {
         self.0.get(&topic_id).is_some_and(|entry| entry.initialized.contains(&partition))
     }
 
-    /// A partition that has state keeps it until it has the new one: a failure must not make it start afresh.
+    /// An initialized partition stays initialized while its state is replaced: a failure must not reset it.
     pub(super) fn begin_initializing(&mut self, topic: &Topic, partition: i32) {
         let entry = self.entry(topic.id, topic.name.as_str());
         entry.is_deleting = false;
@@ -106,7 +106,7 @@ impl PartitionMetadata {
         }
     }
 
-    /// A topic that was deleted meanwhile stays forgotten.
+    /// Has no effect on a topic that was deleted in the meantime.
     pub(super) fn end_initializing(&mut self, topic_id: Uuid, partition: i32) {
         if let Some(entry) = self.0.get_mut(&topic_id) {
             entry.initializing.remove(&partition);
@@ -124,13 +124,13 @@ impl PartitionMetadata {
         self.0.remove(&topic_id);
     }
 
-    /// Share coordinators delete the state of deleted topics unasked.
+    /// Share coordinators delete the state of deleted topics on their own.
     pub(super) fn forget_deleted(&mut self, image: &Image) {
         self.0.retain(|topic_id, _| image.topic_by_id(*topic_id).is_some());
     }
 
-    /// Whether the log takes the record with these topics added. One that it refused would cost all groups of its
-    /// partition their coordinator for a while.
+    /// Checks that the record still fits with these topics added. A record that the log rejects would force a reload of
+    /// the whole shard.
     pub(super) fn check_record_size<'a>(
         &self,
         step: &Step<'_>,
@@ -144,7 +144,7 @@ impl PartitionMetadata {
                 TOPIC_BYTES_MAX + topic.name.as_str().len() + size_of::<i32>() * topic.partitions.len()
             })
             .sum();
-        // The rest is for topics that grow.
+        // The rest is reserved for topics that gain partitions.
         let limit = step.record_bytes_max / 4 * 3;
         if bytes <= limit || ids.len() == self.0.len() {
             return Ok(());

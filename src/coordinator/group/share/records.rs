@@ -1,4 +1,4 @@
-//! The records of a share group, as Kafka 4.4 writes them. `None` makes a tombstone.
+//! The records of a share group, as Kafka 4.4 writes them. `None` produces a tombstone.
 
 use klamm_protocol::Str;
 use klamm_protocol::messages::share_group_current_member_assignment_key::ShareGroupCurrentMemberAssignmentKey;

@@ -1,4 +1,5 @@
-//! Records to state. A compacted log may have them in any order, and tombstones of what is not there.
+//! Applies share group records to the state. A compacted log may contain them in any order, and tombstones for missing
+//! entries.
 
 use klamm_protocol::Str;
 use klamm_protocol::messages::share_group_current_member_assignment_value::ShareGroupCurrentMemberAssignmentValue;
@@ -13,7 +14,7 @@ use crate::state::State;
 use crate::step::Step;
 
 impl State {
-    /// Makes a record of a share group hold: the first one makes the group, the tombstone of its epoch takes it away.
+    /// The first record creates the group; the tombstone of its epoch record removes it.
     pub(crate) fn apply_to_share_group(&mut self, group_id: &Str, is_tombstone: bool, record: &GroupRecord) {
         if !is_tombstone && !matches!(self.groups.get(group_id), Some(Group::Share(_))) {
             let id = group_id.detached();
@@ -30,13 +31,13 @@ impl State {
 }
 
 impl ShareGroup {
-    /// Decides on a record: it holds from now on, and is on its way to the log.
+    /// Applies a record and queues it for the log.
     pub(super) fn write(&mut self, step: &mut Step<'_>, record: GroupRecord) {
         self.apply(&record);
         step.effects.records.push(record);
     }
 
-    /// Writes the inventory as `change` leaves it, if that is another.
+    /// Writes the partition metadata if `change` modifies it.
     pub(super) fn update_partition_metadata(
         &mut self,
         step: &mut Step<'_>,
@@ -49,7 +50,7 @@ impl ShareGroup {
         }
     }
 
-    /// The tombstones of a group without members, in the order that Kafka checks when it loads them.
+    /// The tombstones of an empty group, in the order that Kafka requires when it loads them.
     pub(crate) fn tombstones(&self) -> Vec<GroupRecord> {
         let id = &self.id;
         vec![records::target_epoch(id, None), records::partition_metadata(id, None), records::epoch(id, None)]

@@ -1,8 +1,9 @@
-//! What a share group asks of share coordinators, and what follows from their answers.
+//! State tasks: a share group's requests to share coordinators to initialize or delete partition state, and the
+//! handling of their results.
 //!
-//! A group has one errand at a time, so that its changes of state cannot overtake each other. Each errand that sets state
-//! has a group epoch of its own as the state epoch: that fences an older errand which arrives late, and the leader of a
-//! partition who still has the older state.
+//! A group runs one task at a time, so that its state changes cannot be reordered. Each task that sets state uses a new
+//! group epoch as the state epoch, which fences a delayed older task and a partition leader that still has the older
+//! state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,49 +18,47 @@ use crate::state::State;
 use crate::step::Step;
 use crate::timers::Timer;
 
-/// The start offset that leaves it to `share.auto.offset.reset`.
+/// The start offset that defers to `share.auto.offset.reset`.
 const BY_OFFSET_RESET: i64 = -1;
-/// The pause after the first failure; it doubles up to `group.share.initialize.retry.interval.ms`.
+/// Doubles after each failure, up to `group.share.initialize.retry.interval.ms`.
 const INITIAL_BACKOFF_MS: i64 = 100;
-/// How long after an errand's deadline its report is still waited for.
+/// How long after a task's deadline its report is still awaited.
 const REPORT_GRACE_MS: i64 = 1000;
 
 /// Changes by topic id and partition.
 pub(super) type Changes = BTreeMap<(Uuid, i32), StateChange>;
 
-/// What is to become of one partition's state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StateChange {
-    /// It begins anew at this offset; at -1, where `share.auto.offset.reset` says.
+    /// Resets the state to this start offset; -1 defers to `share.auto.offset.reset`.
     Initialize(i64),
     Delete,
 }
 
-/// What share coordinators are to be asked once the records of a step are committed.
+/// The requests to send to share coordinators once the step's records are committed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StateErrand {
     pub id: Uuid,
     pub group_id: Str,
     pub state_epoch: i32,
-    /// By topic id and partition.
     pub changes: Changes,
-    /// Nothing is to be sent later, by [`crate::Now::timer_ms`]: the group may have another errand by then.
+    /// In [`crate::Now::timer_ms`]. Nothing may be sent after it, because the group may have started another task.
     pub deadline_ms: i64,
 }
 
-/// What came of an errand.
+/// The result of a [`StateTask`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StateReport {
     task_id: Uuid,
     group_id: Str,
-    /// By topic id and partition. The other changes were made.
+    /// By topic id and partition. All other changes succeeded.
     pub failures: BTreeMap<(Uuid, i32), ErrorCode>,
     /// The highest state epoch that fenced a change, or 0.
     pub fencing_epoch: i32,
 }
 
 impl StateErrand {
-    /// The report as long as no share coordinator has answered: every change has failed.
+    /// The initial report, in which every change has failed.
     #[must_use]
     pub fn report(&self) -> StateReport {
         let failures = self.changes.keys().map(|partition| (*partition, ErrorCode::CoordinatorNotAvailable));
@@ -72,16 +71,15 @@ impl StateErrand {
     }
 }
 
-/// An errand whose report has yet to come.
 #[derive(Debug)]
 pub(super) struct PendingTask {
     task: StateErrand,
     since_ms: i64,
-    /// An administrator's request that waits for it.
+    /// The admin request that waits for the task.
     waiting: Option<(Token, PendingResponse)>,
 }
 
-/// When state is initialised again after a failure.
+/// When initialization is retried after a failure.
 #[derive(Debug, Default)]
 pub(super) struct Retry {
     at_ms: i64,
@@ -89,7 +87,7 @@ pub(super) struct Retry {
 }
 
 impl State {
-    /// An errand has ended. The report of one that was given up counts for nothing.
+    /// The report of a task that has already timed out is ignored.
     pub(crate) fn hear(&mut self, step: &mut Step<'_>, report: &StateReport) {
         let Ok(group) = self.share_group(&report.group_id) else { return };
         let Some(pending_task) = group.pending_task.take_if(|it| it.task.id == report.task_id) else {
@@ -103,7 +101,7 @@ impl State {
         }
         group.plan_retry(step, report);
         if has_changed && !group.members.is_empty() {
-            // Nobody reads these partitions yet: they do not wait for the assignment interval.
+            // No member consumes these partitions yet, so they do not wait for the assignment interval.
             group.bump_epoch(step);
             group.assign(step);
         }
@@ -111,7 +109,7 @@ impl State {
 }
 
 impl ShareGroup {
-    /// Whether no errand is under way.
+    /// Fails while a task is in flight.
     pub(super) fn check_idle(&self) -> Result<(), ApiError> {
         if self.pending_task.is_none() {
             return Ok(());
@@ -120,7 +118,7 @@ impl ShareGroup {
         Err(ApiError::new(ErrorCode::CoordinatorLoadInProgress, message))
     }
 
-    /// Whether members may join: an administrator's change needs the group empty to its end.
+    /// Fails during an administrator's change, which needs the group to stay empty until it completes.
     pub(super) fn check_open(&self) -> Result<(), ApiError> {
         match &self.pending_task {
             Some(PendingTask { waiting: Some(_), .. }) => self.check_idle(),
@@ -128,7 +126,7 @@ impl ShareGroup {
         }
     }
 
-    /// The partitions that members subscribe to and that have no state, if it is time to ask for it.
+    /// The subscribed partitions without state, unless a task is in flight or a retry backoff is running.
     pub(super) fn due_initializations(&self, step: &Step<'_>) -> Changes {
         let mut changes = Changes::new();
         if self.pending_task.is_some() || step.now.timer_ms < self.retry.at_ms {
@@ -137,7 +135,7 @@ impl ShareGroup {
         for topic in self.topic_names().filter_map(|name| step.image.topic(name)) {
             let start_offset = match self.partition_metadata.initialized_count(topic.id) {
                 0 => BY_OFFSET_RESET,
-                // The group reads the topic already: it must not miss what a new partition has got meanwhile.
+                // The group already consumes the topic, so it must not miss records already written to a new partition.
                 count if count < topic.partitions.len() => 0,
                 _ => continue,
             };
@@ -150,14 +148,13 @@ impl ShareGroup {
         changes
     }
 
-    /// Asks for state on behalf of the members.
     pub(super) fn initialize(&mut self, step: &mut Step<'_>, changes: Changes) {
         if !changes.is_empty() {
             self.send(step, changes, None);
         }
     }
 
-    /// Writes down what is about to change, and sends the errand.
+    /// Records the intended changes, then queues the task.
     pub(super) fn send(
         &mut self,
         step: &mut Step<'_>,
@@ -190,21 +187,21 @@ impl ShareGroup {
         self.pending_task = Some(PendingTask { task, since_ms: step.now.timer_ms, waiting });
     }
 
-    /// The report of an errand that nobody has run, because its records were not committed in time.
+    /// The report of a task that never ran, because its records were not committed in time.
     pub(super) fn timeout_report(&self) -> Option<StateReport> {
         self.pending_task.as_ref().map(|pending_task| pending_task.task.report())
     }
 
-    /// When it is worth looking again whether partitions have got their state; `None` where none waits for it.
+    /// The time until members should check again for initialized partitions; `None` if none is pending.
     pub(super) fn until_state_ms(&self, step: &Step<'_>) -> Option<i64> {
         match &self.pending_task {
-            // The longer it takes, the less often members ask.
+            // The longer it takes, the less often members heartbeat.
             Some(pending_task) => Some((step.now.timer_ms - pending_task.since_ms) / 2),
             None => Some(self.retry.at_ms - step.now.timer_ms).filter(|left_ms| *left_ms > 0),
         }
     }
 
-    /// Writes down the changes that were made. Says whether there are any.
+    /// Records the changes that succeeded. Returns whether there were any.
     fn record_changes(
         &mut self,
         step: &mut Step<'_>,
@@ -215,7 +212,8 @@ impl ShareGroup {
         let mut has_changed = false;
         self.update_partition_metadata(step, |partition_metadata| {
             for (&(topic_id, partition), change) in &pending_task.task.changes {
-                // The members' topics count as a whole: else the rest of one would be taken for new partitions.
+                // A subscribed topic is initialized as a whole; otherwise its remaining partitions would look newly
+                // added.
                 let counts_alone =
                     pending_task.waiting.is_some() && !report.failures.contains_key(&(topic_id, partition));
                 let is_whole = !failed_topics.contains(&topic_id);

@@ -1,4 +1,4 @@
-//! The group epoch, and who should read what.
+//! The group epoch and the target assignment of a share group.
 
 use klamm_metadata::Image;
 
@@ -9,7 +9,7 @@ use crate::shard::TopicChanges;
 use crate::step::Step;
 
 impl ShareGroup {
-    /// Topics were made, changed or deleted: the next heartbeat looks at those that members read.
+    /// The next heartbeat rechecks the subscribed topics that were created, changed or deleted.
     pub(crate) fn follow(&mut self, step: &mut Step<'_>, changes: &TopicChanges) {
         self.metadata_is_stale |= changes.changed.iter().any(|topic| self.is_subscribed_to(topic));
         if !changes.gone.is_empty() {
@@ -22,8 +22,8 @@ impl ShareGroup {
         self.update_partition_metadata(step, |partition_metadata| partition_metadata.forget_deleted(image));
     }
 
-    /// Whether the topics have changed since the group epoch began. Kafka also leaves logs in which partitions have
-    /// got their state and the epoch has yet to follow.
+    /// Whether the topics changed since the last epoch bump. A log written by Kafka may also have initialized
+    /// partitions for which the epoch was not bumped yet.
     pub(super) fn needs_epoch_bump(&self, image: &Image) -> bool {
         let targeted: Partitions = self.targets.values().flat_map(Partitions::flat).collect();
         let mut topics = self.topic_names().filter_map(|name| image.topic(name));
@@ -38,12 +38,12 @@ impl ShareGroup {
         let hash = metadata_hash::of_group(self.topic_names(), step.image);
         self.write(step, records::epoch(&self.id, Some((epoch, hash))));
         if self.members.is_empty() {
-            // Without a time, so that the next member does not wait for the assignment interval.
+            // No timestamp, so that the next member does not wait for the assignment interval.
             self.write(step, records::target_epoch(&self.id, Some((epoch, 0))));
         }
     }
 
-    /// Makes the target for the group as it is.
+    /// Computes and writes the target assignment.
     pub(super) fn assign(&mut self, step: &mut Step<'_>) {
         let nothing = Partitions::default();
         let subscribers = self.members.iter().map(|(id, member)| Subscriber {

@@ -1,4 +1,4 @@
-//! Share groups through the shard that serves them, with the test in the place of the share coordinators.
+//! Tests share groups through the shard, with the test acting as the share coordinators.
 
 use std::collections::BTreeSet;
 
@@ -57,7 +57,7 @@ fn assigned(response: ShareGroupHeartbeatResponse) -> Vec<i32> {
     response.assignment.unwrap().topic_partitions.into_iter().flat_map(|topic| topic.partitions).collect()
 }
 
-/// Ends the oldest errand, in which these partitions fail. Returns what it asked for.
+/// Completes the oldest state task, failing these partitions. Returns its changes.
 fn run(fixture: &mut Fixture, failing: &[i32]) -> Vec<StateChange> {
     let task = fixture.errands.remove(0);
     let mut report = task.report();
@@ -99,7 +99,7 @@ fn a_members_life_leaves_the_records_that_kafka_writes() {
     heartbeat(&mut fixture, "a", -1, None);
     fixture.send(2, Request::DeleteGroup(GROUP));
     run(&mut fixture, &[]);
-    // Their types; those of tombstones are negative.
+    // The record types; negative for tombstones.
     let types: Vec<i32> =
         fixture.log.iter().map(|(key, value)| i32::from(key[1]) * value.as_ref().map_or(-1, |_| 1)).collect();
     assert_eq!(
@@ -246,7 +246,7 @@ fn a_group_is_deleted_after_its_state_and_is_recreated_with_higher_epochs() {
     assert_eq!(fixture.errands[0].state_epoch, 5);
 }
 
-/// Everything about the group that is in records.
+/// All persistent state of the group.
 fn recorded(shard: &Shard) -> Option<String> {
     let Some(Group::Share(it)) = shard.group(&GROUP) else { return None };
     let epochs = (it.group_epoch, it.metadata_hash, it.assignment_epoch, it.assignment_timestamp_ms);

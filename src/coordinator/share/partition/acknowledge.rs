@@ -1,4 +1,4 @@
-//! What members say of the records that they hold. All that one request says of a partition counts, or none of it.
+//! Acknowledgements of acquired records. Those of one request for one partition apply atomically.
 
 use klamm_protocol::ErrorCode;
 use thiserror::Error;
@@ -7,19 +7,17 @@ use super::window::{Cause, State};
 use super::{SharePartition, Terms};
 use crate::share::DeliveryState;
 
-/// Kafka's acknowledge types.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Verdict {
-    /// The log has no record there.
+    /// The log has no record at this offset.
     Gap,
     Accept,
     Release,
     Reject,
-    /// The member is still at work.
+    /// Extends the acquisition lock.
     Renew,
 }
 
-/// One verdict on a range of offsets.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Acknowledgement {
     pub first: i64,
@@ -27,7 +25,6 @@ pub struct Acknowledgement {
     pub verdict: Verdict,
 }
 
-/// Why acknowledgements do not count.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Error)]
 pub enum AcknowledgeError {
     #[error("the acknowledgement batch at offset {0} is out of order, or ends before it begins")]
@@ -47,7 +44,6 @@ pub enum AcknowledgeError {
 }
 
 impl AcknowledgeError {
-    /// What Kafka answers.
     #[must_use]
     pub fn code(self) -> ErrorCode {
         match self {
@@ -60,10 +56,8 @@ impl AcknowledgeError {
 }
 
 impl Acknowledgement {
-    /// Reads a partition's batches as requests have them: first offset, last offset and types.
-    ///
-    /// # Errors
-    /// They are malformed, or renew although the request does not say so.
+    /// Parses a partition's acknowledgement batches: first offset, last offset and types. Renew is valid only with
+    /// `may_renew`.
     pub fn parse<'a>(
         batches: impl Iterator<Item = (i64, i64, &'a [i8])>,
         may_renew: bool,
@@ -98,14 +92,12 @@ impl Acknowledgement {
     }
 }
 
-/// More ranges than any member can hold records: a byte of a request would become 24.
+/// More ranges than any member can acquire. It bounds memory: one byte of a request becomes 24.
 const RANGES_MAX: usize = 1 << 16;
 
 impl SharePartition {
-    /// Takes what a member says, in the order of offsets. What lies below the start offset is passed over, as in Kafka.
-    ///
-    /// # Errors
-    /// The member does not hold all of these records; nothing has changed then.
+    /// Applies acknowledgements in offset order. Offsets below the start offset are ignored, as in Kafka. Fails without
+    /// any change unless the member has acquired all of the records.
     pub fn acknowledge(
         &mut self,
         member: &str,
@@ -147,7 +139,7 @@ impl SharePartition {
                 AcknowledgeError::NotHeld(ack.first)
             });
         }
-        // Offsets without records are finished before anybody gets them; a member may call them gaps all the same.
+        // Offsets without records are archived before they are acquired; a member may still acknowledge them as gaps.
         let needs_all = ack.verdict != Verdict::Gap;
         let mut next = ack.first;
         for run in self.window.within(ack.first, ack.last) {

@@ -1,5 +1,5 @@
-//! Handing records out: new and due ones come into the window as far as it has room, and a member gets the lowest that
-//! are available.
+//! Record acquisition: new records and due delayed records enter the in-flight window up to its capacity, and a member
+//! acquires the lowest available offsets.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -9,52 +9,49 @@ use super::window::{Lock, Run, State};
 use super::{SharePartition, Terms};
 use crate::share::DeliveryState;
 
-/// How much of the log one acquisition looks through before it lets others have their turn.
+/// How much of the log one acquisition scans before it yields.
 const SCAN_BYTES_MAX: usize = 2 << 20;
-/// What looking at a batch's header counts as.
+/// The scan cost charged for reading a batch header.
 const HEADER_SCAN_BYTES: usize = 256;
-/// A member gets whole batches beyond the limit of locks, as in Kafka, but no more records of one than this: their states
-/// have to fit into one record of the share coordinator.
+/// As in Kafka, a member acquires whole batches even beyond the lock limit, but at most this many records of one batch:
+/// their states must fit into one share coordinator record.
 const BATCH_RECORDS_MAX: i64 = 10_000;
 
-/// The partition's log as the group may see it, and the answer that is being filled from it.
+/// The partition's log as visible to the group, and the fetch response being filled from it.
 pub trait ShareLog {
-    /// The log start offset.
     fn start_offset(&self) -> i64;
 
-    /// The batch that has `offset`, or the first behind it. `None` at the end, and where the log cannot be read.
+    /// The batch that contains `offset`, or the first after it. `None` at the end or on a read error.
     fn batch(&mut self, offset: i64) -> Option<LogBatch>;
 
-    /// Those of a batch's records that name their earliest time, by offset. `None` where the log cannot be read.
+    /// The batch's records that have a not-before time, by offset. `None` on a read error.
     fn times(&mut self, batch: LogBatch) -> Option<Vec<Timed>>;
 
-    /// Adds these records of a batch to the answer; `false` where it cannot, or they do not fit.
+    /// Adds these records of a batch to the response; `false` on an error or if they do not fit.
     fn send(&mut self, batch: LogBatch, records: &[Acquired]) -> bool;
 }
 
-/// A batch of the log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LogBatch {
     pub first: i64,
     pub last: i64,
     /// In bytes.
     pub size: usize,
-    /// It has nothing for the group: a marker, no records, or aborted ones that the group does not read.
+    /// It has nothing to deliver: a control batch, an empty batch, or aborted records under `read_committed`.
     pub is_void: bool,
 }
 
-/// What a member asks for.
 #[derive(Clone, Copy, Debug)]
 pub struct Wanted<'a> {
     pub member: &'a Arc<str>,
     pub records_max: i64,
-    /// From how many records on the next batch begins a range of its own.
+    /// Once a range has this many records, the next batch starts a new range.
     pub batch_size: i64,
-    /// It takes no more than `records_max`, even of one batch (KIP-1206).
+    /// Never exceed `records_max`, even within one batch (KIP-1206).
     pub is_strict: bool,
 }
 
-/// Records that a member gets.
+/// A range of acquired offsets.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Acquired {
     pub first: i64,
@@ -63,24 +60,22 @@ pub struct Acquired {
 }
 
 impl Acquired {
-    /// How many offsets.
     #[must_use]
     pub fn count(&self) -> i64 {
         self.last - self.first + 1
     }
 }
 
-/// What comes of asking.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Acquisition {
     /// By offset.
     pub records: Vec<Acquired>,
-    /// After how long there may be more, even if nothing else happens.
+    /// When more records may become available without any other event.
     pub again_after_ms: Option<i64>,
 }
 
 impl SharePartition {
-    /// Locks records for a member, and has `log` send them.
+    /// Acquires records for a member and adds them to the response through `log`.
     pub fn acquire(
         &mut self,
         log: &mut dyn ShareLog,
@@ -93,15 +88,15 @@ impl SharePartition {
         has_more |= self.admit(log, request, context);
         let count_before = self.window.count();
         let records = self.lock_available(log, request, context);
-        // Offsets without records have made room.
+        // Archiving offsets without records has freed capacity.
         has_more |= self.window.count() < count_before;
-        // One that is due already waits for room, not for time.
+        // A record that is already due waits for capacity, not for time.
         let due_ms = self.delays.next_due_ms().filter(|due_ms| *due_ms > context.due_until_ms());
         let due_after_ms = due_ms.map(|due_ms| due_ms.saturating_sub(context.due_until_ms()));
         Acquisition { records, again_after_ms: if has_more { Some(0) } else { due_after_ms } }
     }
 
-    /// Archives what the log has deleted. Members may still acknowledge what they hold.
+    /// Archives the records below the log start offset. Members may still acknowledge those they have acquired.
     fn follow_log_start(&mut self, log_start: i64) {
         if self.start_offset() < log_start {
             self.archive_available(0, log_start - 1);
@@ -113,7 +108,7 @@ impl SharePartition {
         }
     }
 
-    /// Goes on finding the records that waited under the last leader; `true` where it has paused.
+    /// Continues to rebuild the previous leader's delayed records from the log; `true` if it yielded early.
     fn rescan_delays(&mut self, log: &mut dyn ShareLog) -> bool {
         let mut scanned = 0;
         while let Some(batch) = self.delays.next_unread().and_then(|offset| log.batch(offset)) {
@@ -129,15 +124,15 @@ impl SharePartition {
         false
     }
 
-    /// How many more records the window takes. As in Kafka it spans the limit of locks from the start offset on; where
-    /// records are delayed, only those count that are in it.
+    /// As in Kafka, the window spans the lock limit from the start offset. With delayed records, only the records in
+    /// the window count.
     fn free_capacity(&self, context: Terms<'_>) -> i64 {
         let locks_max = i64::from(context.settings.record_locks_max);
         let is_sparse = context.delays || !self.delays.is_empty();
         locks_max - if is_sparse { self.window.count() } else { self.end - self.start_offset() }
     }
 
-    /// Brings records into the window until enough are available; `true` where it has paused before that.
+    /// Adds records to the window until enough are available; `true` if it yielded early.
     fn admit(&mut self, log: &mut dyn ShareLog, request: Wanted<'_>, context: Terms<'_>) -> bool {
         let available: i64 = self.window.available_from(0).map(Run::count).sum();
         let count_wanted = self.window.count() - available + request.records_max;
@@ -174,7 +169,7 @@ impl SharePartition {
         true
     }
 
-    /// Takes up to `count` records of a batch that need not wait.
+    /// Admits up to `count` records of a batch that are not delayed.
     fn admit_batch(&mut self, last: i64, mut count: i64, context: Terms<'_>) {
         while count > 0 && self.end <= last {
             let first = self.end;
@@ -220,7 +215,7 @@ impl SharePartition {
             let Some(first) = self.window.available_from(from).next().map(|run| run.first) else { break };
             let Some(batch) = log.batch(first.max(from)) else { break };
             from = batch.last + 1;
-            // Compaction may have taken them since they came into the window.
+            // Compaction may have removed them since they entered the window.
             self.archive_available(first, if batch.is_void { batch.last } else { batch.first - 1 });
             let count = if request.is_strict { left } else { left.max(BATCH_RECORDS_MAX) };
             let (chosen, is_last) = self.choose(batch, count, acquired.is_empty(), context);
@@ -243,7 +238,7 @@ impl SharePartition {
         acquired
     }
 
-    /// Up to `count` available records of a batch, and whether the answer has to end with them.
+    /// Up to `count` available records of a batch, and whether the response must end with them.
     fn choose(
         &self,
         batch: LogBatch,
@@ -277,16 +272,17 @@ impl SharePartition {
     }
 }
 
-/// The times of the batch that is coming into the window, so that it is read once.
+/// The not-before times of the batch being admitted, cached so that it is read once.
 #[derive(Debug, Default)]
 pub(super) struct ReadAhead {
     times: VecDeque<Timed>,
-    /// The offset behind the batch.
+    /// The offset after the batch.
     until: i64,
 }
 
-/// Records that have used up half of their deliveries go out apart from others, and the last time alone: one that kills its
-/// consumers then takes no others with it. Where a batch is split already, fewer come each time. `None` for all other records.
+/// Isolates poison records: records past half of the delivery limit are delivered apart from others, and alone on the
+/// last attempt, so that they do not get their neighbors archived. An already split batch is halved on each attempt.
+/// `None` for all other records.
 fn redelivery_limit(run: &Run, batch: LogBatch, limit: i16) -> Option<i64> {
     let beyond_half = run.delivery_count - ((limit + 1) / 2).max(2);
     if beyond_half < 0 {
@@ -300,7 +296,7 @@ fn redelivery_limit(run: &Run, batch: LogBatch, limit: i16) -> Option<i64> {
     }
 }
 
-/// Joins records to the last range, where they continue it and it has fewer than `count_max`.
+/// Extends the last range if the records continue it and it has fewer than `count_max`.
 fn add(acquired: &mut Vec<Acquired>, records: Acquired, count_max: i64) {
     match acquired.last_mut() {
         Some(last)

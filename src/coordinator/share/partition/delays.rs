@@ -1,8 +1,8 @@
-//! The records of a share partition that wait for their time: 16 bytes of memory each, and none of stored state.
+//! The delayed records of a share partition. Each takes 16 bytes of memory and no stored state.
 //!
-//! They are released strictly in the order of time and offset. So the log and one [`DelayMark`] say which they are: of
-//! the records from `first_waiting` to `scanned_to`, those that come after the one that was released last. A new leader
-//! reads that part of the log again, and releases nothing until it has.
+//! They are released strictly in order of time, then offset. The log and one [`DelayMark`] therefore identify them: the
+//! records from `first_waiting` to `scanned_to` that sort after the last released one. A new leader rescans that part
+//! of the log and releases nothing until it has finished.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -10,7 +10,7 @@ use std::ops::Range;
 
 use crate::share::DelayMark;
 
-/// A record that names its earliest time, in the order in which such records are released.
+/// A record with a not-before time. Sorts in release order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Timed {
     pub not_before_ms: i64,
@@ -22,18 +22,18 @@ const BEFORE_ALL: Timed = Timed { not_before_ms: i64::MIN, offset: i64::MIN };
 #[derive(Debug, Default)]
 pub(super) struct Delays {
     waiting: BinaryHeap<Reverse<Timed>>,
-    /// The same records as a bit each, in words by `offset / 64`: the lowest holds the start offset back.
+    /// The same records as a bitmap, in words keyed by `offset / 64`. The lowest pins the start offset.
     offsets: BTreeMap<i64, u64>,
-    /// The last that was released since nothing waited.
+    /// The last record released since the queue was last empty.
     released: Option<Timed>,
-    /// What a new leader has yet to read again.
+    /// The range that a new leader has yet to rescan.
     unread: Range<i64>,
-    /// How many records are thought to wait there.
+    /// The estimated number of delayed records in that range.
     unread_count: usize,
 }
 
 impl Delays {
-    /// Goes on from a stored mark, under which about `count` records wait.
+    /// Resumes from a stored mark that covers about `count` delayed records.
     pub(super) fn resume(mark: &DelayMark, count: usize) -> Self {
         Self {
             released: Some(Timed { not_before_ms: mark.released_ms, offset: mark.released_offset }),
@@ -43,7 +43,7 @@ impl Delays {
         }
     }
 
-    /// The mark that stands for the offsets below `scanned_to`.
+    /// The mark that covers the offsets below `scanned_to`.
     pub(super) fn mark(&self, scanned_to: i64) -> DelayMark {
         let first_waiting = self.first_offset().unwrap_or(scanned_to);
         let Timed { not_before_ms: released_ms, offset: released_offset } =
@@ -51,29 +51,30 @@ impl Delays {
         DelayMark { first_waiting, scanned_to, released_ms, released_offset }
     }
 
-    /// Whether it is known that nothing waits.
+    /// Whether it is known that no record is delayed.
     pub(super) fn is_empty(&self) -> bool {
         self.waiting.is_empty() && self.unread.is_empty()
     }
 
-    /// How many records wait: an estimate until the log has been read again.
+    /// An estimate until the rescan has finished.
     pub(super) fn count(&self) -> usize {
         self.waiting.len() + if self.unread.is_empty() { 0 } else { self.unread_count }
     }
 
-    /// The lowest offset that may wait.
+    /// The lowest offset that may be delayed.
     pub(super) fn first_offset(&self) -> Option<i64> {
         let known =
             self.offsets.first_key_value().map(|(word, bits)| word * 64 + i64::from(bits.trailing_zeros()));
         known.into_iter().chain(self.next_unread()).min()
     }
 
-    /// When the next record is due; not known until the log has been read again.
+    /// `None` until the rescan has finished.
     pub(super) fn next_due_ms(&self) -> Option<i64> {
         self.waiting.peek().filter(|_| self.unread.is_empty()).map(|first| first.0.not_before_ms)
     }
 
-    /// Has a new record wait, if it has to. While others wait, one that is due takes its turn among them.
+    /// Delays a new record if necessary. While others are delayed, a due record is queued too, to preserve the release
+    /// order.
     pub(super) fn hold(&mut self, record: Timed, now_ms: i64) -> bool {
         if self.is_empty() {
             self.released = None;
@@ -84,7 +85,7 @@ impl Delays {
         self.add(record)
     }
 
-    /// The offset of the next record, if its time has come.
+    /// Removes the next record if it is due, and returns its offset.
     pub(super) fn release(&mut self, now_ms: i64) -> Option<i64> {
         self.next_due_ms().filter(|due_ms| *due_ms <= now_ms)?;
         let Reverse(record) = self.waiting.pop()?;
@@ -96,12 +97,12 @@ impl Delays {
         Some(record.offset)
     }
 
-    /// Where reading the log again goes on.
+    /// The offset at which the rescan continues.
     pub(super) fn next_unread(&self) -> Option<i64> {
         self.unread.clone().next()
     }
 
-    /// The log has been read again up to `next`, and had these records.
+    /// Adds the records that the rescan found below `next`.
     pub(super) fn restore(&mut self, records: &[Timed], next: i64) {
         for record in records {
             if self.unread.contains(&record.offset) && self.add(*record) {
@@ -111,7 +112,7 @@ impl Delays {
         self.unread.start = next;
     }
 
-    /// Forgets the records that the log has deleted; `true` where there may have been any.
+    /// Drops the records below the log start offset; `true` if there may have been any.
     pub(super) fn forget_below(&mut self, offset: i64) -> bool {
         if self.first_offset().is_none_or(|first| first >= offset) {
             return false;

@@ -1,4 +1,4 @@
-//! A share partition: what one share group has done with the records of one partition. The partition's leader holds it.
+//! A share partition: one share group's delivery state for one partition, held by the partition leader.
 //!
 //! ```text
 //!            acquire               accept
@@ -8,9 +8,9 @@
 //!   release, lock expires, session ends
 //! ```
 //!
-//! Below `end`, a record is unfinished (`window`), waits for its time (`delays`), or is finished and forgotten. Changes
-//! count here at once; a member is told so when the share coordinator has them (`progress`). Locks are not stored: under
-//! a new leader what was acquired is available again.
+//! Below `end`, a record is unfinished (`window`), delayed (`delays`), or finished and no longer tracked. Changes apply
+//! in memory immediately, but are confirmed to a member only once the share coordinator has stored them (`progress`).
+//! Locks are not stored: under a new leader, acquired records are available again.
 
 mod acknowledge;
 mod acquire;
@@ -36,7 +36,6 @@ use window::{Run, State, Window};
 use super::{DeliveryState, StateBatch};
 use crate::step::Now;
 
-/// What a step of a share partition goes by.
 #[derive(Clone, Copy)]
 pub struct Terms<'a> {
     pub now: Now,
@@ -46,13 +45,13 @@ pub struct Terms<'a> {
 }
 
 impl Terms<'_> {
-    /// When a lock that begins now expires, by the timer's clock.
+    /// The expiration of a lock taken now, on the monotonic clock.
     #[must_use]
     pub fn lock_end_ms(self) -> i64 {
         self.now.timer_ms + i64::from(self.settings.lock_duration_ms)
     }
 
-    /// Records up to this time are due: all of them, once the topic delays no more.
+    /// Records up to this time are due; all are, once the topic's delays are disabled.
     fn due_until_ms(self) -> i64 {
         if self.delays { self.now.wall_ms } else { i64::MAX }
     }
@@ -61,11 +60,11 @@ impl Terms<'_> {
 #[derive(Debug)]
 pub struct SharePartition {
     state_epoch: i32,
-    /// The first offset that has not been looked at.
+    /// The first offset that has not been scanned.
     end: i64,
     window: Window,
     delays: Delays,
-    /// The topic has had delays: the state may have a mark.
+    /// The topic has had delays, so the stored state may have a delay mark.
     has_delayed: bool,
     read_ahead: ReadAhead,
     unwritten: Unwritten,
@@ -79,11 +78,11 @@ pub struct DeadLetters {
     pub cause: Cause,
 }
 
-/// What is not finished, for people to look at.
+/// A snapshot of the unfinished records, for inspection.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct InFlight {
     pub records: Vec<Unfinished>,
-    /// How many records wait for their time.
+    /// The number of delayed records.
     pub delayed: usize,
     /// When the first of them is due, by the wall clock.
     pub next_due_ms: Option<i64>,
@@ -91,14 +90,14 @@ pub struct InFlight {
     pub first_due_offset: i64,
 }
 
-/// Records that are in the same state.
+/// A range of records in the same state.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Unfinished {
     pub first: i64,
     pub last: i64,
     pub state: DeliveryState,
     pub delivery_count: i16,
-    /// Who has acquired them.
+    /// The member that has acquired them.
     pub member: Option<Arc<str>>,
     /// 0 without a lock.
     pub lock_left_ms: i64,
@@ -118,13 +117,13 @@ impl SharePartition {
         self.window.available_from(0).next().map_or(self.end, |run| run.first)
     }
 
-    /// When the first lock expires, by the timer's clock.
+    /// When the first lock expires, on the monotonic clock.
     #[must_use]
     pub fn next_expiry_ms(&self) -> Option<i64> {
         self.window.runs().filter_map(|run| Some(run.lock()?.until_ms)).min()
     }
 
-    /// Takes back the records whose locks have expired; `true` where there were any.
+    /// Releases the records whose locks have expired; `true` if there were any.
     pub fn expire_locks(&mut self, context: Terms<'_>) -> bool {
         let expired = self
             .window
@@ -134,21 +133,21 @@ impl SharePartition {
         has_any
     }
 
-    /// Takes back all that a member holds, because its session has ended.
+    /// Releases all records of a member whose share session has ended.
     pub fn release_member(&mut self, member: &str, context: Terms<'_>) {
         for run in self.window.take_where(|run| run.is_held_by(member)) {
             self.release(run, context);
         }
     }
 
-    /// Takes back all that a member holds, as if it had not been delivered. The stored counts do not have that delivery yet.
+    /// Releases a member's records without counting the delivery, which the stored counts do not include yet.
     pub fn release_member_uncounted(&mut self, member: &str) {
         for run in self.window.take_where(|run| run.is_held_by(member)) {
             self.change(Run { delivery_count: run.delivery_count - 1, ..run }, State::Available);
         }
     }
 
-    /// The records that the share coordinator knows to be on their way to the dead letters. Ask between two writes.
+    /// The records whose Archiving state the share coordinator has stored. Call it between two writes.
     #[must_use]
     pub fn dead_letters(&self) -> Vec<DeadLetters> {
         let letters = self.window.runs().filter_map(|run| match run.state {
@@ -160,7 +159,7 @@ impl SharePartition {
         letters.collect()
     }
 
-    /// The dead letters of these records are written, or never will be.
+    /// Archives records whose dead letters were written or abandoned.
     pub fn archive(&mut self, offsets: &RangeInclusive<i64>) {
         for run in self.window.take(*offsets.start(), *offsets.end()) {
             match run.state {
@@ -170,7 +169,7 @@ impl SharePartition {
         }
     }
 
-    /// What is locked, has been tried, or waits.
+    /// The records that are acquired, were delivered before, or are delayed.
     #[must_use]
     pub fn in_flight(&self, context: Terms<'_>) -> InFlight {
         let records = self.window.runs().filter(|run| run.delivery_count > 0).map(|run| Unfinished {
@@ -185,7 +184,7 @@ impl SharePartition {
             member: run.lock().map(|lock| Arc::clone(&lock.member)),
             lock_left_ms: run.lock().map_or(0, |lock| (lock.until_ms - context.now.timer_ms).max(0)),
         });
-        // A leader that still reads the log again knows of no next time.
+        // A leader that is still rescanning the log has no next due time.
         let is_none_due = self.delays.next_due_ms().is_some_and(|due_ms| due_ms > context.due_until_ms());
         let first_unfinished = self.window.runs().next().map_or(self.end, |run| run.first);
         InFlight {

@@ -1,8 +1,9 @@
-//! What a share partition tells the share coordinator, one write at a time, and how it goes on from what was told.
+//! The state that a share partition writes to the share coordinator, one write at a time, and how it resumes from that
+//! state.
 //!
-//! An offset that no stored batch has is available, as in Kafka. Only while records are delayed is it the other way round,
-//! below the mark's `scanned_to`: the unfinished records have batches, and the finished ones between a million that wait
-//! need none.
+//! An offset without a stored batch is available, as in Kafka. While records are delayed this is reversed below the
+//! mark's `scanned_to`: unfinished records have batches, so that finished records among millions of delayed ones need
+//! none.
 
 use klamm_config::DeliverySettings;
 
@@ -12,11 +13,11 @@ use super::delays::Delays;
 use super::window::{Cause, Run, State, Window};
 use crate::share::{DeliveryState, Progress, StateBatch};
 
-/// Over how many offsets finished records are stored as batches. On a topic with delays, one record that is worked on for
-/// long holds nothing up, so that there may be any number of them behind it.
+/// The maximum offset span for which finished records are stored as batches. On a topic with delays a slow record does
+/// not block the window, so any number of finished records may follow it.
 const SPAN_MAX: i64 = 10_000;
 
-/// What the share coordinator may not have yet, besides the runs that say so themselves.
+/// Changes that the share coordinator may not have yet, besides runs without `is_written`.
 #[derive(Debug, Default)]
 pub(super) struct Unwritten {
     pub finished: Vec<StateBatch>,
@@ -33,7 +34,7 @@ struct Write {
 }
 
 impl SharePartition {
-    /// Goes on from what the share coordinator has. The start offset has to be known: not -1.
+    /// Resumes from the stored state, whose start offset must not be -1.
     #[must_use]
     pub fn resume(stored: &Progress, settings: &DeliverySettings) -> Self {
         let start = stored.start_offset;
@@ -72,12 +73,12 @@ impl SharePartition {
         }
     }
 
-    /// Has the next [`Self::begin_write`] give a write, even if nothing has changed.
+    /// Makes the next [`Self::begin_write`] return a write, even if nothing has changed.
     pub fn want_write(&mut self) {
         self.unwritten.is_due = true;
     }
 
-    /// Whether there are changes that no write has begun with.
+    /// Whether there are changes that no write includes yet.
     #[must_use]
     pub fn is_write_due(&self) -> bool {
         self.unwritten.is_due
@@ -89,7 +90,7 @@ impl SharePartition {
         !self.unwritten.is_due && self.unwritten.in_flight.is_none()
     }
 
-    /// All changes so far, where there are any and no write is under way. [`Self::end_write`] has to follow.
+    /// The pending changes, if there are any and no write is in flight. [`Self::end_write`] must follow.
     pub fn begin_write(&mut self) -> Option<Progress> {
         if self.unwritten.in_flight.is_some() || !std::mem::take(&mut self.unwritten.is_due) {
             return None;
@@ -120,7 +121,7 @@ impl SharePartition {
         Some(Progress { state_epoch: self.state_epoch, start_offset, complete_count, batches, delay })
     }
 
-    /// The write has ended. What one that failed had, the next has too.
+    /// The changes of a failed write are included in the next one.
     pub fn end_write(&mut self, is_stored: bool) {
         let Some(write) = self.unwritten.in_flight.take() else { return };
         if !is_stored {
@@ -132,7 +133,7 @@ impl SharePartition {
     }
 }
 
-/// A run as the next leader is to find it: a delivery that is under way has not happened.
+/// A run as the next leader should see it: a delivery in flight is not counted.
 fn stored_form(run: &Run) -> StateBatch {
     let (state, delivery_count) = match run.state {
         State::Available => (DeliveryState::Available, run.delivery_count),

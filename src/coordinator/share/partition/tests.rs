@@ -1,4 +1,4 @@
-//! A share partition under one leader, with the test in the place of the log and the share coordinator.
+//! Tests a share partition under one leader, with the test acting as the log and the share coordinator.
 
 use std::collections::BTreeMap;
 
@@ -76,7 +76,7 @@ impl Leader {
         self.share.acknowledge(member, &[Acknowledgement { first, last, verdict }], context)
     }
 
-    /// Accepts all that is handed out now, and says how many records that were.
+    /// Accepts all records that can be acquired now, and returns their number.
     fn drain(&mut self) -> i64 {
         let mut count = 0;
         while let acquired @ [_, ..] = &self.acquire("a", 500)[..] {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Why a group gave a record up.
+/// Why a record is archived as a dead letter.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Cause {
     Rejected,
@@ -13,7 +13,7 @@ pub enum Cause {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Lock {
     pub member: Arc<str>,
-    /// By the timer's clock.
+    /// On the monotonic clock.
     pub until_ms: i64,
 }
 
@@ -29,29 +29,26 @@ pub(super) struct Run {
     pub first: i64,
     pub last: i64,
     pub state: State,
-    /// With the delivery that is under way.
+    /// Includes the delivery in flight.
     pub delivery_count: i16,
-    /// A write has told the share coordinator all that it keeps of the run.
+    /// A write has sent the run's current state to the share coordinator.
     pub is_written: bool,
 }
 
 impl Run {
-    /// Records that nobody has had yet.
+    /// Records that were never delivered.
     pub(super) fn fresh(first: i64, last: i64) -> Self {
         Self { first, last, state: State::Available, delivery_count: 0, is_written: false }
     }
 
-    /// How many offsets.
     pub(super) fn count(&self) -> i64 {
         self.last - self.first + 1
     }
 
-    /// Its lock, while it is acquired.
     pub(super) fn lock(&self) -> Option<&Lock> {
         if let State::Acquired(lock) = &self.state { Some(lock) } else { None }
     }
 
-    /// Whether this member has its lock.
     pub(super) fn is_held_by(&self, member: &str) -> bool {
         self.lock().is_some_and(|lock| &*lock.member == member)
     }
@@ -66,13 +63,13 @@ impl Run {
 /// Runs that do not overlap.
 #[derive(Debug, Default)]
 pub(super) struct Window {
-    /// By their last offsets, so that the run of an offset is the first at or behind it.
+    /// Keyed by last offset, so that the run of an offset is the first at or after it.
     runs: BTreeMap<i64, Run>,
     count: i64,
 }
 
 impl Window {
-    /// How many records it has.
+    /// The number of records.
     pub(super) fn count(&self) -> i64 {
         self.count
     }
@@ -82,22 +79,22 @@ impl Window {
         self.runs.values()
     }
 
-    /// The same, for changes that leave their offsets alone.
+    /// The caller must not change the offsets.
     pub(super) fn runs_mut(&mut self) -> impl Iterator<Item = &mut Run> {
         self.runs.values_mut()
     }
 
-    /// The runs that have any of these offsets.
+    /// The runs that overlap these offsets.
     pub(super) fn within(&self, first: i64, last: i64) -> impl Iterator<Item = &Run> {
         self.runs.range(first..).map(|(_, run)| run).take_while(move |run| run.first <= last)
     }
 
-    /// The available runs that end at `offset` or behind it.
+    /// The available runs that end at or after `offset`.
     pub(super) fn available_from(&self, offset: i64) -> impl Iterator<Item = &Run> {
         self.within(offset, i64::MAX).filter(|run| run.state == State::Available)
     }
 
-    /// Adds a run whose offsets it does not have.
+    /// The run must not overlap an existing one.
     pub(super) fn put(&mut self, mut run: Run) {
         self.count += run.count();
         let before = run.first - 1;
@@ -108,7 +105,7 @@ impl Window {
         self.runs.insert(run.last, run);
     }
 
-    /// Removes just these offsets.
+    /// Removes exactly these offsets, splitting runs as needed.
     pub(super) fn take(&mut self, first: i64, last: i64) -> Vec<Run> {
         if first > last {
             return Vec::new();

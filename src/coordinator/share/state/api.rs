@@ -1,4 +1,4 @@
-//! What a share coordinator is asked, what it answers, and what it may look at meanwhile.
+//! The requests, responses and step context of a share coordinator shard.
 
 use klamm_config::ShareCoordinatorSettings;
 use klamm_metadata::Image;
@@ -9,26 +9,25 @@ use thiserror::Error;
 use crate::Now;
 use crate::share::{Progress, ShareKey, Summary};
 
-/// What a step may look at.
 pub struct Surroundings<'a> {
     pub now: Now,
     pub image: &'a Image,
     pub settings: &'a ShareCoordinatorSettings,
-    /// The largest batch that the log takes.
+    /// The largest batch that the log accepts.
     pub record_bytes_max: usize,
-    /// Where the step's first record will stand.
+    /// The offset of the step's first record.
     pub log_end: Offset,
 }
 
-/// The state of a share partition, or as much of it as a request, an answer or a record has.
+/// The state of a share partition, or the part of it that a request, response or record carries.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct State {
-    /// Of the partition that the group reads.
+    /// The leader epoch of the data partition.
     pub leader_epoch: i32,
-    /// klamm's leaders number their reads and writes, going on from the number that a read gives them. Kafka's do not.
+    /// klamm's leaders number their reads and writes, continuing from the number that a read returns. Kafka's do not.
     ///
-    /// Under a delay mark the coordinator forgets finished records, so that only this number can tell it that a write
-    /// has been overtaken, on a connection that the leader gave up.
+    /// Under a delay mark the coordinator does not store finished records, so only this number lets it detect a stale
+    /// write from a connection that the leader has abandoned.
     pub sequence: Option<i64>,
     pub progress: Progress,
 }
@@ -40,7 +39,7 @@ impl State {
         Self { progress: Progress { state_epoch, start_offset, ..Progress::default() }, ..Self::default() }
     }
 
-    /// What ReadShareGroupStateSummary tells of it.
+    /// The fields of ReadShareGroupStateSummary.
     #[must_use]
     pub fn summary(&self) -> Summary {
         let Progress { state_epoch, start_offset, complete_count, .. } = self.progress;
@@ -52,17 +51,16 @@ impl State {
     }
 }
 
-/// What can be done with the state of a share partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Operation {
-    /// The group's coordinator begins it anew, with a state epoch and a start offset.
+    /// The group coordinator resets the state to a state epoch and a start offset.
     Initialize,
-    /// The partition's leader takes it over, and so fences earlier leaders.
+    /// The partition leader loads the state, which fences earlier leaders.
     Read,
-    /// The partition's leader changes it.
+    /// The partition leader updates the state.
     Write,
     Delete,
-    /// Anybody reads it without its batches, and fences nobody.
+    /// Reads the state without its batches, and fences no leader.
     Summarize,
 }
 
@@ -74,10 +72,10 @@ pub struct Request {
     pub state: State,
 }
 
-/// The state where it was asked for, else an empty one.
+/// The state for reads; an empty state otherwise.
 pub type Answer = Result<State, Refusal>;
 
-/// Why a request has changed nothing.
+/// A failed request changes nothing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum Refusal {
     #[error("the {0} must not be negative")]
@@ -99,7 +97,6 @@ pub enum Refusal {
 }
 
 impl Refusal {
-    /// Kafka's code for it.
     #[must_use]
     pub fn code(self) -> ErrorCode {
         match self {

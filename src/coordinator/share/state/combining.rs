@@ -1,15 +1,15 @@
-//! Combines state batches. The result is sorted, has each offset once, and has no two neighbours that could be one. It
-//! does not depend on the order in which batches arrive, so that a write may be repeated.
+//! Merges state batches. The result is sorted, has no overlaps, and joins adjacent equal batches. It does not depend on
+//! the order of arrival, so a write can be retried.
 
 use crate::share::{DeliveryState, Progress, StateBatch};
 
-/// Of two batches for one offset, the greater counts: as in Kafka by delivery count, then by state. Before both stands
-/// that no record comes back from its end, since a leader may count from less than a late write says.
+/// Of two batches for one offset the greater wins: by delivery count, then by state, as in Kafka. A finished or
+/// archiving state ranks above both, because a leader may count from a lower delivery count than a delayed write has.
 fn rank(batch: &StateBatch) -> (bool, bool, i16, DeliveryState) {
     (batch.state.is_finished(), batch.state == DeliveryState::Archiving, batch.delivery_count, batch.state)
 }
 
-/// Adds `changed` to the batches of `progress`, and drops what its start offset and its delay mark make needless.
+/// Merges `changed` into `progress`, and drops the batches that its start offset and delay mark make redundant.
 pub(super) fn combine(progress: &mut Progress, changed: &[StateBatch]) {
     let start = progress.start_offset;
     for batch in changed.iter().filter(|batch| batch.last >= start) {
@@ -23,7 +23,7 @@ pub(super) fn combine(progress: &mut Progress, changed: &[StateBatch]) {
 }
 
 fn insert(batches: &mut Vec<StateBatch>, new: StateBatch) {
-    // With the neighbours that only touch it: they may become one with it.
+    // Includes adjacent batches, which may merge with the new one.
     let from = batches.partition_point(|old| old.last < new.first - 1);
     let to = batches.partition_point(|old| old.first <= new.last + 1);
     let mut pieces: Vec<StateBatch> = Vec::new();

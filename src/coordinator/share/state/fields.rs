@@ -1,10 +1,10 @@
-//! What the records and the messages of the share coordinator have in common: state batches, and klamm's tagged fields.
-//! Kafka passes over tags that it does not know. Each of these is a row of big-endian int64:
+//! What the share coordinator's records and messages have in common: state batches, and klamm's tagged fields. Kafka
+//! ignores unknown tags. Each field is a sequence of big-endian int64:
 //!
 //! ```text
 //! 10000  the delay mark: first_waiting, scanned_to, released_ms, released_offset
 //! 10001  the sequence of a read or a write
-//! 10002  the count of finished records, in the answer to a numbered read: Kafka has no field for it there
+//! 10002  the count of finished records in the response to a numbered read, which has no Kafka field for it
 //! ```
 
 use klamm_protocol::UnknownTags;
@@ -30,7 +30,7 @@ fn get<const N: usize>(tags: &UnknownTags, wanted: u32) -> Option<[i64; N]> {
 }
 
 impl State {
-    /// The state that Kafka's fields and klamm's tags make together.
+    /// Combines Kafka's fields with klamm's tagged fields.
     pub(super) fn tagged(leader_epoch: i32, mut progress: Progress, tags: &UnknownTags) -> Self {
         progress.delay =
             get(tags, DELAY_MARK).map(|[first_waiting, scanned_to, released_ms, released_offset]| {
@@ -42,7 +42,7 @@ impl State {
         Self { leader_epoch, sequence: get(tags, SEQUENCE).map(|[sequence]| sequence), progress }
     }
 
-    /// What Kafka has no fields for.
+    /// The state that Kafka has no fields for.
     pub(super) fn tags(&self) -> UnknownTags {
         let mut tags = UnknownTags::default();
         if let Some(mark) = self.progress.delay {
@@ -58,7 +58,7 @@ impl State {
         tags
     }
 
-    /// The same, in the answer to a read.
+    /// The tagged fields of a read response.
     pub(super) fn tags_of_read(&self) -> UnknownTags {
         let mut tags = self.tags();
         if self.sequence.is_some() {
@@ -68,7 +68,7 @@ impl State {
     }
 }
 
-/// A state batch as one of Kafka's messages has it.
+/// The state batch type of one of Kafka's messages.
 pub(super) trait WireBatch: Sized {
     fn encode_all(batches: &[StateBatch]) -> Vec<Self>;
     fn decode_all(batches: &[Self]) -> Result<Vec<StateBatch>, Refusal>;

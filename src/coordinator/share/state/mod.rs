@@ -1,18 +1,18 @@
-//! The share coordinator, pure and of the same shape as the others: a request becomes records and an answer; the answer
-//! may be given once the records are committed; loading a partition of `__share_group_state` applies the same records
+//! The share coordinator, a pure state machine like the others. A request produces records and a response; the response
+//! may be sent once the records are committed; loading a partition of `__share_group_state` applies the same records
 //! through the same function.
 //!
-//! The topic is not compacted. Each share partition has a snapshot and updates behind it, and whoever holds a [`Shard`]
+//! The topic is not compacted. Each share partition has a snapshot followed by updates, and the owner of a [`Shard`]
 //! deletes the log below [`Shard::needed_from`].
 //!
-//! | file | what it is |
+//! | module | contents |
 //! |---|---|
-//! | `shard` | one partition's states: fencing, snapshots, tombstones |
-//! | `api` | requests, answers, what a step may look at |
-//! | `combining` | what a write makes of the batches that are there |
-//! | `records` | what stands in the log |
-//! | `wire` | the five APIs between brokers, in both directions |
-//! | `fields` | what records and messages share: batches, and klamm's tagged fields |
+//! | `shard` | the states in one partition: fencing, snapshots, tombstones |
+//! | `api` | requests, responses, the step context |
+//! | `combining` | merging a write into the stored batches |
+//! | `records` | the record format |
+//! | `wire` | the five inter-broker APIs, in both directions |
+//! | `fields` | state batches and klamm's tagged fields |
 
 mod api;
 mod combining;

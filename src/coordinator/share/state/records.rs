@@ -1,5 +1,5 @@
-//! The records of `__share_group_state`, and the batches that they are written in. Keys start with the type, values with
-//! their version, each two bytes, and are Kafka's to the letter for a share partition that has never had a delay mark.
+//! The records of `__share_group_state`. A key starts with a two-byte record type and a value with a two-byte version.
+//! They are byte-compatible with Kafka's for a share partition that has never had a delay mark.
 
 use bytes::Bytes;
 use klamm_protocol::messages::share_snapshot_key::ShareSnapshotKey;
@@ -21,9 +21,9 @@ use crate::share::{Progress, ShareKey};
 
 const SNAPSHOT: i16 = <ShareSnapshotKey as Message>::TYPE;
 const UPDATE: i16 = <ShareUpdateKey as Message>::TYPE;
-/// What a state batch takes in a record.
+/// The encoded size of a state batch.
 const STATE_BATCH_BYTES: usize = 20;
-/// More than all else takes in a batch of one record, but for the group's id.
+/// An upper bound for the rest of a one-record batch, excluding the group id.
 const FRAME_BYTES: usize = 256;
 
 /// One record of `__share_group_state`.
@@ -33,14 +33,20 @@ pub struct StateRecord {
     pub change: Change,
 }
 
-/// What a record says of its share partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Change {
-    /// All of its state. The two times differ where the snapshot was only repeated to let the log be pruned.
-    Snapshot { snapshot_epoch: i32, created_ms: i64, written_ms: i64, state: State },
-    /// The batches that have changed, and all else but the state epoch.
-    Update { snapshot_epoch: i32, state: State },
-    /// It is forgotten.
+    /// The full state. The two timestamps differ if the snapshot was only rewritten to allow pruning.
+    Snapshot {
+        snapshot_epoch: i32,
+        created_ms: i64,
+        written_ms: i64,
+        state: State,
+    },
+    /// The changed batches, and all other fields except the state epoch.
+    Update {
+        snapshot_epoch: i32,
+        state: State,
+    },
     Tombstone,
 }
 
@@ -57,7 +63,7 @@ enum RecordError {
 }
 
 impl StateRecord {
-    /// The most that a batch takes which has one record with so many state batches.
+    /// An upper bound for the size of a batch with one record that has this many state batches.
     pub(super) fn bytes_max(key: &ShareKey, state_batches: usize) -> usize {
         FRAME_BYTES + key.group.len() + state_batches * STATE_BATCH_BYTES
     }
@@ -149,8 +155,8 @@ pub fn batches_of(
     build_batches(ProducerState::NONE, encoded, (now_ms, compression, batch_bytes_max))
 }
 
-/// Makes the whole batches in `bytes` that stand at `from` or behind it hold in a shard. Returns the offset behind the
-/// last. A record that is none of this topic's is passed over with a line in the log.
+/// Applies the complete batches at or after `from` to a shard, and returns the offset after the last. A malformed
+/// record is logged and skipped.
 pub fn replay(shard: &mut Shard, bytes: &Bytes, from: Offset) -> Result<Offset, LogError> {
     read_batches(bytes, from, |header, record| {
         if header.is_control() {

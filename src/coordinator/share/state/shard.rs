@@ -1,7 +1,7 @@
-//! The states of the share partitions that live in one partition of `__share_group_state`.
+//! The share partition states that one partition of `__share_group_state` stores.
 //!
-//! Within a state epoch a request that arrives late or twice takes nothing back: not the start offset, not a delay mark,
-//! not a delivery count, and no finished record.
+//! Within a state epoch, a delayed or duplicated request never moves anything backward: not the start offset, a delay
+//! mark, a delivery count, or a finished record.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -14,44 +14,43 @@ use super::combining::combine;
 use super::records::{Change, StateRecord};
 use crate::share::{NO_OFFSET, Progress, ShareKey};
 
-/// One partition's states. Each step returns records, which hold already and are to be appended in their order.
+/// Each step returns records that are already applied and must be appended in order.
 #[derive(Debug, Default)]
 pub struct Shard {
     entries: BTreeMap<ShareKey, Entry>,
     next_tick_ms: Option<i64>,
-    /// Where the log ended after the last tick. A share partition whose snapshot is still below it at the next is cold.
+    /// The log end offset after the last tick. A share partition whose snapshot is still below it at the next tick is
+    /// cold.
     cold_below: Offset,
 }
 
 #[derive(Debug, Default)]
 struct Entry {
-    /// As the log has it: with a sequence only from the first delay mark on.
+    /// As stored in the log, which has a sequence only from the first delay mark on.
     state: State,
     snapshot_epoch: i32,
     snapshot_offset: Offset,
     created_ms: i64,
     /// Since the snapshot.
     updates: usize,
-    /// The highest of any read or write, in the log or not.
+    /// The highest sequence of any read or write, whether logged or not.
     sequence: Option<i64>,
-    /// The start offset that it was initialized with, where that was since the shard was loaded.
+    /// The start offset that it was initialized with, if that happened since the shard was loaded.
     initial_offset: Option<i64>,
 }
 
 impl Shard {
-    /// How many share partitions it knows.
     #[must_use]
     pub fn count(&self) -> usize {
         self.entries.len()
     }
 
-    /// What it knows of one.
     #[must_use]
     pub fn state(&self, key: &ShareKey) -> Option<&State> {
         self.entries.get(key).map(|entry| &entry.state)
     }
 
-    /// Its log has been replayed.
+    /// Call after the log is replayed.
     pub fn loaded(&mut self, context: &Surroundings<'_>) {
         self.next_tick_ms = Some(context.now.timer_ms + context.settings.cold_snapshot_interval_ms);
         self.cold_below = context.log_end;
@@ -63,14 +62,14 @@ impl Shard {
         self.next_tick_ms
     }
 
-    /// The log below this offset says nothing that the rest does not, once the rest is committed.
+    /// The log below this offset is redundant once the rest is committed.
     #[must_use]
     pub fn needed_from(&self, log_end: Offset) -> Offset {
         self.entries.values().map(|entry| entry.snapshot_offset).min().unwrap_or(log_end)
     }
 
-    /// Repeats the snapshots of cold share partitions, which would keep the log from being pruned. A log that has
-    /// nothing but the newest snapshots is left in peace.
+    /// Rewrites the snapshots of cold share partitions, which would prevent pruning. Does nothing if the log has only
+    /// the latest snapshots.
     pub fn tick(&mut self, context: &Surroundings<'_>) -> Vec<StateRecord> {
         let has_waste = context.log_end.0 - self.needed_from(context.log_end).0 > self.entries.len() as i64;
         let cold = self.entries.iter().filter(|(key, entry)| {
@@ -86,7 +85,7 @@ impl Shard {
         records
     }
 
-    /// Forgets the share partitions of topics that are gone.
+    /// Writes tombstones for the share partitions of deleted topics.
     pub fn forget_deleted(&mut self, context: &Surroundings<'_>) -> Vec<StateRecord> {
         let gone = self.entries.keys().filter(|key| context.image.topic_by_id(key.topic_id).is_none());
         let records: Vec<_> =
@@ -95,7 +94,6 @@ impl Shard {
         records
     }
 
-    /// Decides on a request.
     pub fn handle(&mut self, context: &Surroundings<'_>, request: Request) -> (Option<StateRecord>, Answer) {
         let Request { operation, key, state: asked } = request;
         let (sequence, start_offset) = (asked.sequence, asked.progress.start_offset);
@@ -146,7 +144,7 @@ impl Shard {
         }
     }
 
-    /// Returns the offset behind the records.
+    /// Returns the offset after the records.
     fn apply_all(&mut self, context: &Surroundings<'_>, records: &[StateRecord]) -> Offset {
         records.iter().fold(context.log_end, |offset, record| {
             self.apply(offset, record);
@@ -164,7 +162,7 @@ impl Shard {
                     Progress { state_epoch: state.progress.state_epoch, ..Progress::default() };
                 entry.take(state);
             }
-            // Where its snapshot has been pruned, another snapshot or a tombstone follows.
+            // If its snapshot was pruned, another snapshot or a tombstone follows.
             Change::Update { state, .. } => {
                 if let Some(entry) = self.entries.get_mut(key) {
                     entry.updates += 1;
@@ -186,7 +184,7 @@ impl Entry {
         let current = self.state.progress.state_epoch;
         match asked.state_epoch.cmp(&current) {
             Ordering::Less => Err(Refusal::StateEpoch { asked: asked.state_epoch, current }),
-            // Kafka begins anew here, so that a request which arrives twice has finished records handed out again.
+            // Kafka resets the state here, so a duplicated request redelivers finished records.
             Ordering::Equal if self.initial_offset.is_none_or(|offset| offset == asked.start_offset) => {
                 Ok(None)
             }
@@ -202,7 +200,7 @@ impl Entry {
         self.next_snapshot(context, context.now.wall_ms, state)
     }
 
-    /// The update that fences what was written before this read, where one is needed.
+    /// The update that fences writes issued before this read, if one is needed.
     fn read(&self, asked: &State) -> Option<State> {
         let sequence = self.state.sequence.and(self.sequence.max(asked.sequence));
         let has_changed = (asked.leader_epoch, sequence) != (self.state.leader_epoch, self.state.sequence);
@@ -213,10 +211,10 @@ impl Entry {
         })
     }
 
-    /// The update that a write comes to.
+    /// The update that a write produces.
     fn write(&self, State { sequence, mut progress, .. }: State) -> Result<State, Refusal> {
         let known = &self.state.progress;
-        // A higher epoch is as wrong as a lower one: it is that of a deleted group of the same name.
+        // A higher epoch is as wrong as a lower one: it belongs to a deleted group with the same id.
         if progress.state_epoch != known.state_epoch {
             return Err(Refusal::StateEpoch { asked: progress.state_epoch, current: known.state_epoch });
         }
@@ -224,7 +222,7 @@ impl Entry {
         if sequence.is_some() && (is_unread || sequence < self.sequence) {
             return Err(Refusal::Overtaken);
         }
-        // Kafka's leaders have several writes on their way, in any order.
+        // Kafka's leaders have several writes in flight, which arrive in any order.
         match progress.start_offset.cmp(&known.start_offset) {
             Ordering::Less => progress = Progress { batches: progress.batches, ..*known },
             Ordering::Equal if sequence.is_none() => {
@@ -238,7 +236,8 @@ impl Entry {
         Ok(State { leader_epoch: self.state.leader_epoch, sequence, progress })
     }
 
-    /// An update as a record: a snapshot where one is due. A state too large for a record goes on with updates.
+    /// Turns an update into a record, or into a snapshot if one is due. A state too large for one record continues with
+    /// updates.
     fn change(&self, context: &Surroundings<'_>, key: &ShareKey, update: State) -> Change {
         if self.updates >= context.settings.updates_per_snapshot {
             let mut state = self.state.clone();
@@ -256,7 +255,7 @@ impl Entry {
     }
 }
 
-/// In the updates of older Kafkas, -1 stands for a leader epoch or a start offset that has not changed.
+/// In updates from older Kafka versions, -1 means an unchanged leader epoch or start offset.
 fn merge(state: &mut State, update: &State) {
     state.leader_epoch = state.leader_epoch.max(update.leader_epoch);
     state.sequence = update.sequence;
@@ -272,7 +271,7 @@ fn fits(context: &Surroundings<'_>, key: &ShareKey, state: &State) -> bool {
     StateRecord::bytes_max(key, state.progress.batches.len()) <= context.record_bytes_max
 }
 
-/// Refuses what is wrong whatever the shard knows.
+/// The validation that does not depend on the shard's state.
 fn check(context: &Surroundings<'_>, key: &ShareKey, asked: &State) -> Result<(), Refusal> {
     let numbers = [
         ("partition", key.partition),
@@ -281,7 +280,7 @@ fn check(context: &Surroundings<'_>, key: &ShareKey, asked: &State) -> Result<()
     ];
     match numbers.into_iter().find(|(_, number)| *number < 0) {
         Some((name, _)) => Err(Refusal::Negative(name)),
-        // A failed append would cost all share partitions of the shard a load.
+        // A failed append would force a reload of the whole shard.
         None if !fits(context, key, asked) => Err(Refusal::Code(ErrorCode::MessageTooLarge)),
         None => Ok(()),
     }

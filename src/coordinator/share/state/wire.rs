@@ -1,5 +1,5 @@
-//! The five APIs of the share coordinator (83 to 87), for the broker that asks and the one that answers. All have one
-//! shape: a group, its topics, and something for each of their partitions.
+//! The five share coordinator APIs (83 to 87), for both the sending and the receiving broker. All have the same shape:
+//! a group, its topics, and an entry per partition.
 
 use std::collections::BTreeMap;
 
@@ -10,31 +10,24 @@ use super::api::{Answer, Operation, Refusal, State};
 use super::fields::WireBatch;
 use crate::share::Progress;
 
-/// A topic's id and a partition.
 pub type Place = (Uuid, i32);
 
 /// The request of one of the five APIs.
 pub trait StateApi: Request<Response: Send + 'static> + Send + 'static {
-    /// What it asks for.
     const OPERATION: Operation;
 
-    /// One request for these partitions of a group.
     fn asking(group: &str, asked: Vec<(Place, State)>) -> Self;
 
-    /// The group that it is for.
     fn group(&self) -> &str;
 
-    /// What it says of each partition.
     fn asked(&self) -> Vec<(Place, Result<State, Refusal>)>;
 
-    /// One response with these answers.
     fn answering(answers: Vec<(Place, Answer)>) -> Self::Response;
 
-    /// What a response says of each partition.
     fn answered(response: &Self::Response) -> Vec<(Place, Answer)>;
 }
 
-/// What a message has for a partition besides its number and its error.
+/// The fields of a partition entry besides its index and error.
 trait Fields: Default {
     fn of(_: &State) -> Self {
         Self::default()
@@ -123,7 +116,7 @@ impl Fields for initialize_share_group_state_response::PartitionResult {}
 impl Fields for write_share_group_state_response::PartitionResult {}
 impl Fields for delete_share_group_state_request::PartitionData {}
 impl Fields for delete_share_group_state_response::PartitionResult {}
-// It has a leader epoch, which Kafka does not look at either.
+// It has a leader epoch, which Kafka ignores too.
 impl Fields for read_share_group_state_summary_request::PartitionData {}
 
 impl Fields for initialize_share_group_state_request::PartitionData {

@@ -1,4 +1,4 @@
-//! Who may write: InitProducerId and EndTxn (rules 1 to 6 of the facts).
+//! Producer ids, epochs and fencing: InitProducerId and EndTxn.
 
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;
@@ -8,7 +8,7 @@ use crate::transactions::{Answer, MarkerResult, Request, Status};
 
 const LAST: i16 = i16::MAX - 1;
 
-/// A producer that has come to this epoch.
+/// A producer at this epoch.
 fn aged(fixture: &mut Fixture, epoch: i16) -> (i64, i16) {
     let (producer_id, _) = fixture.init(None).unwrap();
     fixture.rewrite(|known| known.producer_epoch = epoch);
@@ -208,7 +208,7 @@ fn end_txn_v1_depends_only_on_the_state() {
     }
 }
 
-/// The facts' table: abort and commit, each sent again (with the epoch before) and with the current epoch.
+/// Abort and commit, each as a retry (with the previous epoch) and with the current epoch.
 #[test]
 fn kip_890_end_txn_v2_distinguishes_a_retry_from_the_next_transaction() {
     use ErrorCode::{InvalidTxnState, ProducerFenced};

@@ -1,4 +1,4 @@
-//! A shard with a log, a clock, a pool of producer ids and a cluster of topics: what a broker would be around it.
+//! A shard with what a broker would supply: a log, a clock, a producer id pool and topics.
 
 use std::sync::Arc;
 
@@ -28,7 +28,7 @@ pub(super) const TIMEOUT_MS: i32 = 60_000;
 /// AddPartitionsToTxn of clients, and of brokers.
 pub(super) const BY_CLIENT: i16 = 3;
 pub(super) const BY_BROKER: i16 = 5;
-/// EndTxn of the two protocols.
+/// The EndTxn versions of transactions v1 and v2.
 pub(super) const END_TXN_V1: i16 = 4;
 pub(super) const END_TXN_V2: i16 = 5;
 
@@ -103,7 +103,7 @@ impl Fixture {
         self.change(vec![RemoveTopicRecord { topic_id, ..RemoveTopicRecord::default() }.into()]);
     }
 
-    /// Does something with the shard, appends its records and keeps its markers.
+    /// Calls the shard, appends its records and collects its markers.
     pub(super) fn call(
         &mut self,
         act: impl FnOnce(&mut Shard, Surroundings<'_>) -> Effects,
@@ -125,7 +125,7 @@ impl Fixture {
         effects.answers
     }
 
-    /// Something else stands in the log from now on.
+    /// Appends a modified state to the log and reloads the shard.
     pub(super) fn rewrite(&mut self, change: impl FnOnce(&mut Transaction)) {
         let mut transaction = self.known().clone();
         change(&mut transaction);
@@ -143,7 +143,7 @@ impl Fixture {
         }
     }
 
-    /// What the log gives back.
+    /// A shard replayed from the log.
     pub(super) fn loaded(&self) -> Shard {
         let mut loaded = Shard::new();
         assert_eq!(replay(&mut loaded, &self.log.clone().into(), Offset(0)).unwrap(), self.end);
@@ -158,7 +158,7 @@ impl Fixture {
         }
     }
 
-    /// The end of the log is where its last batch ends.
+    /// Recomputes the log end offset after a test has replaced the log.
     pub(super) fn forget_end(&mut self) {
         self.end = replay(&mut Shard::new(), &self.log.clone().into(), Offset(0)).unwrap();
     }
@@ -198,7 +198,7 @@ impl Fixture {
         }
     }
 
-    /// InitProducerId of a new producer, as it comes out: perhaps not at all.
+    /// InitProducerId of a new producer; `None` if it was deferred.
     pub(super) fn send_init(&mut self) -> Option<Answer> {
         let request = InitProducerIdRequest {
             transactional_id: Some(ID.into()),
@@ -210,7 +210,7 @@ impl Fixture {
         self.send(5, Request::InitProducerId(request))
     }
 
-    /// InitProducerId in its newest version, from whoever was `before`.
+    /// InitProducerId in its newest version, with the producer id and epoch `before`.
     pub(super) fn init(&mut self, before: Option<Producer>) -> Result<Producer, ErrorCode> {
         self.init_with(5, InitProducerIdRequest::default(), before)
     }
@@ -280,7 +280,7 @@ impl Fixture {
         partitions.map(|result| ErrorCode::from_wire(result.partition_error_code)).collect()
     }
 
-    /// EndTxn; in the second protocol, with the producer id and epoch to go on with.
+    /// EndTxn; in transactions v2 it returns the next producer id and epoch.
     pub(super) fn end(
         &mut self,
         version: i16,
@@ -300,7 +300,7 @@ impl Fixture {
         code(response.error_code).map_or(Ok((response.producer_id, response.producer_epoch)), Err)
     }
 
-    /// Tells the shard what became of all markers that were to be sent.
+    /// Reports this result for all pending markers.
     pub(super) fn mark(&mut self, result: MarkerResult) {
         let results: Vec<Marked> = std::mem::take(&mut self.markers)
             .into_iter()
@@ -313,7 +313,7 @@ impl Fixture {
         self.call(|shard, context| shard.marked(context, &results));
     }
 
-    /// A whole transaction of the second protocol.
+    /// A complete v2 transaction.
     pub(super) fn transact(&mut self, producer: Producer, commits: bool) -> Producer {
         assert_eq!(self.add(BY_BROKER, producer, &[("a", 0)]), [ErrorCode::None]);
         let next = self.end(END_TXN_V2, producer, commits).unwrap();

@@ -1,4 +1,4 @@
-//! Time limits, and what is shown of transactions (rules 10 and 11 of the facts).
+//! Transaction timeouts, expiration, DescribeTransactions and ListTransactions.
 
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;
@@ -25,7 +25,7 @@ fn a_timed_out_transaction_is_aborted_and_its_producer_fenced() {
         assert_eq!(fixture.markers[0].producer_epoch.0, producer.1 + 1);
         fixture.mark(MarkerResult::Written);
         assert_eq!(fixture.add(BY_CLIENT, producer, &[("a", 0)]), [ErrorCode::ProducerFenced]);
-        // In the second protocol the producer takes it for its own abort, and goes on.
+        // In transactions v2 the producer sees this as a retry of its own abort, and continues.
         let ended = fixture.end(END_TXN_V2, producer, false);
         let expected = if version == 2 { Ok((producer.0, 1)) } else { Err(ErrorCode::ProducerFenced) };
         assert_eq!(ended, expected);
@@ -72,7 +72,7 @@ fn idle_transactional_ids_expire() {
     fixture.call(Shard::expire);
     assert!(fixture.shard.transaction(ID).is_some(), "seven days from its last use");
     fixture.pass(1);
-    // The first tombstone is lost: the shard is loaded again, and the id goes in the next round.
+    // The first tombstone is lost: the shard is reloaded, and the id expires in the next round.
     let log = fixture.log.clone();
     fixture.call(Shard::expire);
     assert!(fixture.shard.transaction(ID).is_none());

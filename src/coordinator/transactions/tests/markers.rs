@@ -1,4 +1,4 @@
-//! What follows a decision (rules 7 to 9 and 12 of the facts).
+//! Commit and abort markers, their retries, and the completion of transactions.
 
 use klamm_protocol::ErrorCode;
 

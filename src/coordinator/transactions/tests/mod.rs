@@ -1,5 +1,5 @@
-//! The coordinator's rules, one test each, through the shard that serves them. After every call the log gives back all
-//! that the shard knows.
+//! Tests the transaction coordinator through its shard. After every call, replaying the log must reproduce the shard's
+//! state.
 
 mod epochs;
 mod fixture;

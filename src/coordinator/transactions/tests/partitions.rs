@@ -1,4 +1,4 @@
-//! Where a transaction writes (rule 13 of the facts, and verification).
+//! Adding partitions to a transaction, and verifying them.
 
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::add_offsets_to_txn_request::AddOffsetsToTxnRequest;

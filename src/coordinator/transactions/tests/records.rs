@@ -1,4 +1,4 @@
-//! What stands in the log.
+//! The records of `__transaction_state`.
 
 use bytes::Bytes;
 use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;

@@ -1,4 +1,4 @@
-//! Consumers of the classic protocol as clients are, eager ones: who is to join again gives up everything first.
+//! Simulated classic consumers with eager rebalancing: a member revokes all partitions before it rejoins.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +19,7 @@ use crate::{Answer, Request, Token};
 enum Phase {
     Joins,
     WaitsToJoin(Token),
-    /// With what it gives to the members, if it leads.
+    /// With the members' assignments, if it is the leader.
     Syncs(Vec<(Str, Bytes)>),
     WaitsToSync(Token),
     Member,
@@ -36,8 +36,8 @@ pub(super) struct Classic {
     pub(super) owned: BTreeSet<Partition>,
     pub(super) generation: i32,
     phase: Phase,
-    /// As a leader: the topics of all members, and the partitions that it shared out. Where they differ from what is
-    /// there, it joins again; a follower does not look.
+    /// For the leader: all members' topics, and the partition counts that it assigned. It rejoins if they change; a
+    /// follower does not check.
     watched: BTreeSet<String>,
     seen: Vec<(String, usize)>,
 }
@@ -49,7 +49,7 @@ impl Classic {
         Self { id, instance, topics, owned, generation: -1, phase: Phase::Joins, watched, seen }
     }
 
-    /// Goes on: asks, or looks for the answer. `loses` is whether an answer is lost.
+    /// Sends the next request or polls for a response. With `loses`, the response is lost.
     pub(super) fn beat(&mut self, fixture: &mut Fixture, loses: bool) {
         match &self.phase {
             Phase::Joins => self.join(fixture, loses),
@@ -84,7 +84,7 @@ impl Classic {
         matches!(self.phase, Phase::Member)
     }
 
-    /// Its coordinator was loaded anew: what waited there is lost.
+    /// The coordinator was reloaded, so pending requests are lost.
     pub(super) fn lose_coordinator(&mut self) {
         if matches!(self.phase, Phase::WaitsToJoin(_) | Phase::WaitsToSync(_)) {
             self.phase = Phase::Joins;
@@ -139,7 +139,7 @@ impl Classic {
         }
     }
 
-    /// What a leader gives: each topic's partitions in turn to those who read it.
+    /// The leader's assignment: each topic's partitions round-robin over its subscribers.
     fn give(&self, fixture: &Fixture, response: &JoinGroupResponse) -> Vec<(Str, Bytes)> {
         let mut given: BTreeMap<&Str, BTreeMap<String, Vec<i32>>> =
             response.members.iter().map(|member| (&member.member_id, BTreeMap::new())).collect();

@@ -1,4 +1,4 @@
-//! Consumers as clients are: each keeps what it believes to own, and does what answers tell it.
+//! Simulated consumers: each tracks the partitions it believes it owns and follows the coordinator's responses.
 
 use std::collections::BTreeSet;
 
@@ -46,7 +46,6 @@ impl Random {
     }
 }
 
-/// What a consumer reads.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Subscription {
     pub(super) names: Vec<String>,
@@ -60,12 +59,11 @@ pub(super) struct Consumer {
     pub(super) instance: Option<String>,
     pub(super) epoch: i32,
     pub(super) owned: BTreeSet<Partition>,
-    /// Told, and not yet taken up.
+    /// An assignment that was received but not applied yet.
     pub(super) told: Option<BTreeSet<Partition>>,
     pub(super) subscription: Subscription,
-    /// The next heartbeat says everything.
     pub(super) sends_full_request: bool,
-    /// What it owns has changed since it last said so.
+    /// The owned partitions changed since they were last reported.
     pub(super) owned_changed: bool,
 }
 
@@ -116,7 +114,7 @@ impl Consumer {
         }
     }
 
-    /// Does what the answer says; assignments are taken up by [`Consumer::apply_assignment`].
+    /// Handles a response; [`Consumer::apply_assignment`] applies its assignment later.
     pub(super) fn on_response(&mut self, response: &ConsumerGroupHeartbeatResponse) {
         match ErrorCode::from_code(response.error_code).unwrap() {
             ErrorCode::None => {
@@ -140,9 +138,9 @@ impl Consumer {
         }
     }
 
-    /// No answer came: whether the request did, nobody knows. Where it said what is owned, what was told before and is
-    /// not taken up yet may have been given to others on the strength of that: it is not taken up any more. (A client
-    /// that does so all the same reads until its next heartbeat what another one has; its commits are refused.)
+    /// No response arrived, so the request may or may not have been processed. If it reported the owned partitions, an
+    /// assignment that is not applied yet may since have gone to other members, so it is dropped. (A client that
+    /// applies it anyway consumes another member's partitions until its next heartbeat; its commits are rejected.)
     pub(super) fn on_timeout(&mut self, reported_owned: bool) {
         self.sends_full_request = true;
         if reported_owned {
@@ -189,7 +187,7 @@ fn versioned<M: Message>(message: &M, version: i16) -> Bytes {
     bytes.freeze()
 }
 
-/// A classic consumer's JoinGroup, with the topics that it reads and the partitions that it has.
+/// A classic consumer's JoinGroup, with its subscription and owned partitions.
 pub(super) fn join_request(
     member: &str,
     instance: Option<&str>,
@@ -221,7 +219,7 @@ pub(super) fn join_request(
     }
 }
 
-/// What a leader gives to a member.
+/// Encodes a leader's assignment for one member.
 pub(super) fn assignment_bytes(partitions: &[(&str, &[i32])]) -> Bytes {
     let topics = partitions
         .iter()
@@ -229,7 +227,7 @@ pub(super) fn assignment_bytes(partitions: &[(&str, &[i32])]) -> Bytes {
     versioned(&ConsumerProtocolAssignment { assigned_partitions: topics.collect(), ..Default::default() }, 1)
 }
 
-/// The other way round.
+/// The inverse of `assignment_bytes`.
 pub(super) fn assignment_of(bytes: &Bytes) -> Vec<(String, Vec<i32>)> {
     if bytes.is_empty() {
         return Vec::new();
@@ -241,7 +239,7 @@ pub(super) fn assignment_of(bytes: &Bytes) -> Vec<(String, Vec<i32>)> {
     topics.map(|topic| (topic.topic.to_string(), topic.partitions)).collect()
 }
 
-/// The topics that a subscription stands for now.
+/// The topics that a subscription currently matches.
 pub(super) fn reads(subscription: &Subscription, fixture: &Fixture) -> BTreeSet<Uuid> {
     let topics = fixture.image.topics().iter().filter(|topic| {
         let name = topic.name.as_str();

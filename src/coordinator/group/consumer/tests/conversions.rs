@@ -120,7 +120,8 @@ fn system_consumer_protocol_migration_test_moves_a_group_under_its_member_there_
     assert_eq!((leader.error_code, &leader.leader), (0, &classic));
 }
 
-/// Whatever a leader gave out: what it gave twice has one owner, what is not there has none, and nobody is stuck.
+/// Whatever the leader assigned, a duplicated partition gets one owner, a missing one gets none, and no member is
+/// stuck.
 #[test]
 fn a_partition_that_a_classic_leader_gave_to_two_has_one_owner_in_the_consumer_group() {
     let mut fixture = Fixture::new();
@@ -221,15 +222,15 @@ fn the_last_consumer_member_may_come_back_as_a_classic_one() {
     assert_eq!((back.error_code, back.generation_id), (0, 2));
     let Some(Group::Classic(group)) = fixture.group() else { panic!("{:?}", fixture.group()) };
     assert_eq!((group.state, group.generation), (ClassicState::PreparingRebalance, 2));
-    // It joins once more, and leads: who does not lead would not see that the topic grows.
+    // It rejoins and becomes the leader; a follower would not notice the topic growing.
     let synced = sync(&mut fixture, &back.member_id, 2, &[]);
     assert_eq!(synced.error_code, ErrorCode::RebalanceInProgress.code());
     let again = joined(&mut fixture, join_request(&back.member_id, Some("i1"), &["a"], &[]));
     assert_eq!((again.generation_id, &again.leader), (3, &back.member_id));
 }
 
-/// What the one that left had is nobody's until those that stay have joined again; that they are to is not forgotten
-/// with the coordinator's memory.
+/// The departed member's partitions are unowned until the others rejoin, and the pending rebalance must survive a
+/// reload.
 #[test]
 fn a_group_that_became_classic_rebalances_when_it_is_loaded_before_its_members_came() {
     let mut fixture = Fixture::new();

@@ -1,4 +1,4 @@
-//! A shard with a log, a clock and a cluster of topics: what a broker would be around it.
+//! A shard with what a broker would supply: a log, a clock and topics.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,13 +32,10 @@ pub(in crate::group) struct Fixture {
     pub(in crate::group) image: Arc<Image>,
     pub(in crate::group) settings: GroupSettings,
     pub(in crate::group) now: Now,
-    /// Batches of records, as they stand in the log.
     pub(in crate::group) log: Vec<(Key, Value)>,
-    /// Answers that belong to requests of an earlier call.
+    /// Responses to the requests of earlier calls.
     pub(in crate::group) late_responses: Vec<(Token, Answer)>,
-    /// Errands of share groups that have yet to be run.
     pub(in crate::group) errands: Vec<StateErrand>,
-    /// What its coordinator does wrong.
     pub(super) bug: Option<PlantedBug>,
     metadata_offset: i64,
     next_token: u64,
@@ -94,7 +91,7 @@ impl Fixture {
         self.append(effects);
     }
 
-    /// Asks, and returns the token with the answer, if it came at once.
+    /// Sends a request. Returns its token, and the response if it was immediate.
     pub(in crate::group) fn send(&mut self, version: i16, request: Request) -> (Token, Option<Answer>) {
         self.next_token += 1;
         let token = Token(self.next_token);
@@ -119,7 +116,7 @@ impl Fixture {
         }
     }
 
-    /// Lets time pass; what becomes due happens on the way.
+    /// Advances time, firing timers on the way.
     pub(in crate::group) fn pass(&mut self, ms: i64) {
         let until = self.now.timer_ms + ms;
         while let Some(due) = self.shard.next_deadline_ms().filter(|due| *due <= until) {
@@ -182,13 +179,11 @@ impl Fixture {
         }
     }
 
-    /// What the log from here on says, as text.
     pub(in crate::group) fn records_since(&self, start: usize) -> Vec<GroupRecord> {
         let records = self.log[start..].iter();
         records.map(|(key, value)| GroupRecord::decode(Some(key), value.as_ref()).unwrap()).collect()
     }
 
-    /// What a shard knows that has loaded these records.
     pub(in crate::group) fn loaded_from<'a>(records: impl Iterator<Item = (&'a Key, &'a Value)>) -> Shard {
         let mut shard = Shard::new();
         for (offset, (key, value)) in (0..).zip(records) {
@@ -205,7 +200,7 @@ impl Fixture {
         self.log.iter().enumerate().filter(is_last).map(|(_, record)| record.clone()).collect()
     }
 
-    /// The shard is loaded from its log, be it a compacted one; requests that waited are lost.
+    /// Reloads the shard from its log, which may be compacted. Pending requests are lost.
     pub(in crate::group) fn reload(&mut self) {
         if self.bug == Some(PlantedBug::ReplaysOutOfOrder) {
             self.log.chunks_mut(2).for_each(<[_]>::reverse);
@@ -229,7 +224,7 @@ fn partition_record(topic_id: Uuid, partition_id: i32) -> MetadataRecord {
     .into()
 }
 
-/// Everything about a group that is in records, as text.
+/// All persistent state of a group, as text.
 pub(in crate::group) fn recorded(group: Option<&Group>) -> String {
     match group {
         Some(Group::Consumer(group)) => {

@@ -1,5 +1,4 @@
-//! Consumer groups through the shard that serves them: step by step, and by the thousand with members that do
-//! what clients do.
+//! Tests consumer groups through the shard: step by step, and in a simulation with client-like members.
 
 mod classic;
 mod consumers;

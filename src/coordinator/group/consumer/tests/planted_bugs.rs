@@ -1,4 +1,4 @@
-//! Mistakes of a coordinator of consumer groups, put back one by one: a run of the simulation finds each.
+//! Plants bugs in the consumer group coordinator, one at a time, and checks that the simulation finds each.
 
 use std::collections::HashMap;
 
@@ -11,25 +11,24 @@ use crate::group::consumer::ConsumerGroup;
 /// How many seeds a mistake may take to be found.
 const SEEDS_TO_FIND: u64 = 100;
 
-/// A mistake that is put back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum PlantedBug {
-    /// A partition is handed out while its owner has yet to give it back.
+    /// A partition is assigned before its owner has revoked it.
     AssignsBeforeRevocation,
-    /// A member that says nothing of what it owns counts as having given everything back.
+    /// A heartbeat without owned partitions is treated as having revoked all of them.
     AssumesRevocation,
     /// A target misses a partition.
     OmitsPartition,
-    /// Groups do not hear of topics.
+    /// Groups are not notified of topic changes.
     IgnoresTopicChanges,
-    /// A commit of somebody who is no member is taken for that of one who is.
+    /// A non-member's commit is treated as a member's.
     AcceptsNonMemberCommits,
     LosesRecords,
     ReplaysOutOfOrder,
 }
 
 impl Fixture {
-    /// What a coordinator that does not look closely takes a request for.
+    /// The request as the buggy coordinator would interpret it.
     pub(super) fn with_planted_bug(&self, mut request: Request) -> Request {
         match (self.bug, &mut request, self.consumer_group()) {
             (Some(PlantedBug::AssumesRevocation), Request::ConsumerGroupHeartbeat(beat), _)

@@ -42,7 +42,7 @@ fn owning(
     ConsumerGroupHeartbeatRequest { topic_partitions: Some(topics), ..request }
 }
 
-/// Epoch and partitions of an answer without an error.
+/// The epoch and partitions of a successful response.
 fn told(response: &ConsumerGroupHeartbeatResponse) -> (i32, Option<Vec<i32>>) {
     assert_eq!(response.error_code, 0, "{response:?}");
     let assignment = response.assignment.as_ref();
@@ -63,7 +63,7 @@ pub(super) fn describe(fixture: &mut Fixture) -> DescribedGroup {
     }
 }
 
-/// The assignment of `group.consumer.assignment.interval.ms` may be made again.
+/// Waits out `group.consumer.assignment.interval.ms`.
 fn later(fixture: &mut Fixture) {
     fixture.pass(1_001);
 }
@@ -241,7 +241,7 @@ fn patterns_are_resolved_after_the_heartbeat_and_when_topics_are_created() {
     assert!(fixture.records_since(start).iter().any(forgotten));
 }
 
-/// The topics that the group reads are the same ones: that one member reads none of them any more is what counts.
+/// The group's subscribed topics are unchanged, but one member no longer subscribes to any of them.
 #[test]
 fn a_new_pattern_that_matches_nothing_makes_the_group_rebalance() {
     let mut fixture = Fixture::new();

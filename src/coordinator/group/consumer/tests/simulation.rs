@@ -1,9 +1,8 @@
-//! Members that join, leave, lag, crash, time out and come back, lose answers and change what they read, while
-//! topics come, grow and go and the coordinator is loaded again from its records, compacted or not.
+//! A simulation of members that join, leave, lag, crash, time out, return, lose responses and change subscriptions,
+//! while topics are created, grown and deleted and the coordinator is reloaded from its log, compacted or not.
 //!
-//! What must hold: a partition never has two owners among those whom the coordinator takes for members; no commit
-//! is taken from whoever is no owner; in the end everybody has come to rest, with every partition that is read
-//! owned by one who reads it; and what is replayed is what was there.
+//! The invariants: a partition never has two owners among the current members; only an owner's commit is accepted; the
+//! group converges, with every subscribed partition owned by a subscriber; and replay reproduces the state.
 //!
 //! `KLAMM_SIMULATION_SEEDS=100000 cargo test --lib consumer::tests::simulation` is the long run.
 
@@ -172,7 +171,8 @@ impl Run {
         }
     }
 
-    /// One member's heartbeat; it, or its answer, may be lost, and its owner may be slow to do what it says.
+    /// One member's heartbeat. The request or the response may be lost, and the member may be slow to apply its
+    /// assignment.
     fn beat(&mut self, with_faults: bool) {
         if self.members.is_empty() {
             return;
@@ -260,7 +260,7 @@ impl Run {
         self.members[at].sends_full_request = true;
     }
 
-    /// What is loaded from the log, whole or compacted, is what was there.
+    /// Replaying the log, whole or compacted, must reproduce the state.
     fn reload(&mut self) {
         let live = recorded(self.fixture.group());
         if self.random.one_in(2) {
@@ -269,13 +269,13 @@ impl Run {
         let is_consumer_group = self.fixture.consumer_group().is_some();
         self.fixture.reload();
         self.classic.iter_mut().for_each(Classic::lose_coordinator);
-        // Of a classic group, who joins is in memory only.
+        // A classic group's join state is in memory only.
         if is_consumer_group || self.fixture.consumer_group().is_some() {
             assert_eq!(recorded(self.fixture.group()), live, "replayed state differs");
         }
     }
 
-    /// A member commits a partition that it believes to own. If it is taken, nobody else owns it.
+    /// A member commits a partition that it believes it owns. If the commit is accepted, no other member owns it.
     fn commit(&mut self) {
         let owners = self.members.iter().enumerate();
         let owned: Vec<(usize, Partition)> =
@@ -325,11 +325,11 @@ impl Run {
         }
     }
 
-    /// Whoever the coordinator takes for a member owns alone. (Whoever was thrown out and does not know it yet
-    /// is kept from committing instead.)
+    /// No two current members own the same partition. A fenced member that does not know it yet is kept from committing
+    /// instead.
     fn check(&self) {
-        // Commits of a classic member are taken at the generation that the coordinator knows it by: a static one
-        // that slept through a rebalance is still a member, and fenced by that.
+        // A classic member's commits are accepted only at its current generation: a static member that missed a
+        // rebalance is still a member, but fenced.
         let epoch = |id: &str| match self.fixture.group() {
             Some(Group::Consumer(group)) => group.members.get(id).map(|member| member.epoch),
             Some(Group::Classic(group)) => group.members.get(id).map(|_| group.generation),
@@ -373,7 +373,7 @@ impl Run {
         }
     }
 
-    /// A change of a topic makes the group rebalance if somebody reads it, and not otherwise.
+    /// A topic change triggers a rebalance only if a member subscribes to the topic.
     fn change_after_convergence(&mut self) {
         let topic = TOPICS[self.random.below(TOPICS.len())];
         let before = self.epoch_and_whether_it_is_read(topic);
@@ -381,7 +381,7 @@ impl Run {
         let after = self.epoch_and_whether_it_is_read(topic);
         self.converge();
         self.check_converged();
-        // Read before or now: a pattern may take up what has come.
+        // Subscribed before or after: a pattern may match a new topic.
         let (Some((epoch, read)), Some((_, reads))) = (before, after) else { return };
         let now = self.epoch_and_whether_it_is_read(topic).map(|(epoch, _)| epoch);
         assert_eq!(now > Some(epoch), read || reads, "{topic} was changed at epoch {epoch}, now {now:?}");
