@@ -1,5 +1,5 @@
-//! The APIs of a listener as a table: a row each, with the right that it needs and its handler. What has no row is neither
-//! advertised nor served, and no handler sees a version that its API does not have.
+//! The APIs of a listener as a table: one row per API, with its authorization and its handler. An API without a row is
+//! neither advertised nor served, and a handler never sees an unsupported version.
 
 use std::sync::Arc;
 
@@ -16,39 +16,38 @@ use crate::request::refusals::{Refusable, refuse};
 use crate::request::sasl::Taken;
 use crate::request::session::Session;
 
-/// Serves one API for `S`, which stands behind the listener.
+/// `S` is the state behind the listener.
 type Handler<S> = fn(&Arc<S>, &mut Session, Call) -> Result<Reply, DecodeError>;
 
-/// One API.
 pub(crate) struct Row<S> {
     key: ApiKey,
     needs: Option<ClusterRight>,
     handle: Handler<S>,
 }
 
-/// A right to the cluster without which a request does not reach its handler, and how it is refused.
+/// A cluster operation that is authorized before the handler runs, and how to respond if it is denied.
 #[derive(Clone, Copy)]
 struct ClusterRight {
     operation: Operation,
     refuse: fn(&Call, &Denied) -> Result<Reply, DecodeError>,
 }
 
-/// An API that anybody may use.
+/// An API that requires no authorization.
 pub(crate) const fn anyone<S>(key: ApiKey, handle: Handler<S>) -> Row<S> {
     Row { key, needs: None, handle }
 }
 
-/// An API that needs rights to what its requests name: the handler asks [`Call::rights`] for them.
+/// An API whose handler authorizes the resources in the request through [`Call::rights`].
 pub(crate) const fn named<S>(key: ApiKey, handle: Handler<S>) -> Row<S> {
     Row { key, needs: None, handle }
 }
 
-/// An API that needs a right to the cluster.
+/// An API that requires an operation on the cluster resource.
 pub(crate) const fn needs<R: Refusable, S>(operation: Operation, handle: Handler<S>) -> Row<S> {
     Row { key: R::KEY, needs: Some(ClusterRight { operation, refuse: refuse::<R> }), handle }
 }
 
-/// An API that the controller decides, by the rights that it knows of.
+/// An API that the active controller handles and authorizes.
 pub(crate) const fn decided<R: Decided, S: AsksController>() -> Row<S> {
     Row { key: R::KEY, needs: None, handle: decide::<R, S> }
 }
@@ -56,7 +55,7 @@ pub(crate) const fn decided<R: Decided, S: AsksController>() -> Row<S> {
 pub(crate) struct ApiTable<S: 'static>(&'static [Row<S>]);
 
 impl<S: AsksController> ApiTable<S> {
-    /// One row for each API, sorted by key: anything else does not compile.
+    /// Fails to compile unless the rows are sorted by API key and unique.
     pub(crate) const fn new(rows: &'static [Row<S>]) -> Self {
         let mut next = 1;
         while next < rows.len() {
@@ -66,12 +65,12 @@ impl<S: AsksController> ApiTable<S> {
         Self(rows)
     }
 
-    /// The APIs that have a handler, by key.
+    /// The APIs that have a handler, in key order.
     pub(crate) fn served(&self) -> impl Iterator<Item = &'static Api> {
         self.0.iter().map(|row| row.key.api())
     }
 
-    /// Serves one frame. What cannot be served ends its connection.
+    /// Handles one frame. A request that cannot be handled closes its connection.
     pub(crate) fn answer(&self, service: &Arc<S>, session: &mut Session, frame: Bytes) -> Reply {
         if let Some(login) = &mut session.login {
             match login.take(&session.peer, &frame) {
@@ -88,7 +87,7 @@ impl<S: AsksController> ApiTable<S> {
             .unwrap_or_else(|refusal| Reply::Now(Answer::Close { reason: refusal.to_string() }))
     }
 
-    /// Serves one request, if its client may ask it.
+    /// Checks the version and cluster-level authorization, then calls the handler.
     pub(crate) fn serve(
         &self,
         service: &Arc<S>,

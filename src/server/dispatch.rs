@@ -1,5 +1,4 @@
-//! The one table of APIs that are served: a row each, with the right that it needs and its handler. What has no row is not
-//! advertised.
+//! The APIs of a broker listener, like Kafka's `KafkaApis`: one row per API, with its authorization and its handler.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -54,7 +53,6 @@ use crate::quorum;
 use crate::request::refusals::Refusable;
 use crate::request::session::Session;
 
-/// What a broker serves.
 pub(crate) static APIS: ApiTable<Broker> = ApiTable::new(&[
     named(ApiKey::Produce, produce::handle),
     named(ApiKey::Fetch, fetch::handle),
@@ -166,7 +164,7 @@ pub(crate) static APIS: ApiTable<Broker> = ApiTable::new(&[
     decided::<UnregisterControllerRequest, _>(),
 ]);
 
-/// An API of the share coordinator, which only brokers may ask.
+/// A share coordinator API, which only brokers may call.
 const fn share_state<A: StateApi + Refusable>() -> Row<Broker> {
     needs::<A, _>(Operation::ClusterAction, |broker, _, call| {
         share_states::handle::<A>(&broker.share_states, call)

@@ -1,8 +1,8 @@
-//! Finds dead brokers before their session ends. A process that dies closes its connections and its listening
-//! sockets. So when a broker's heartbeat connection has ended and its port refuses, the active controller fences it
-//! at once. A new active controller has no such connections yet: it tries every broker's port once.
+//! Detects crashed brokers before their session times out. A process that dies closes its connections and its listening
+//! sockets. So if a broker's heartbeat connection has closed and its port refuses connections, the active controller
+//! fences it immediately. A newly active controller has no heartbeat connections yet, so it probes every broker once.
 //!
-//! A broker that is only unreachable or suspended refuses no connection: its session has to end.
+//! An unreachable or suspended broker refuses no connections, and is fenced when its session times out.
 
 use std::io::ErrorKind;
 use std::time::Duration;
@@ -14,13 +14,13 @@ use klamm_types::{Clock as _, SystemClock, task};
 use tokio::runtime::Handle;
 use tracing::info;
 
-/// How long a port may take to answer; one that takes longer refuses nothing.
+/// A probe that times out does not count as refused.
 const PATIENCE: Duration = Duration::from_secs(2);
-/// How often a port is tried: a process that dies closes its sockets one after the other.
+/// Probes are repeated because a dying process closes its sockets one at a time.
 const PROBES: usize = 5;
 const PROBE_PAUSE: Duration = Duration::from_millis(100);
 
-/// What stands in the session of a connection over which a broker's heartbeats come.
+/// Stored in the session of a heartbeat connection. Dropping it probes the broker.
 #[derive(Debug)]
 pub struct Lifeline {
     controller: Controller,
@@ -41,7 +41,7 @@ impl Lifeline {
 
 impl Drop for Lifeline {
     fn drop(&mut self) {
-        // The runtime may be going down with everything else.
+        // The runtime may be shutting down.
         if let Ok(runtime) = Handle::try_current() {
             runtime.spawn(probe(self.controller.clone(), self.broker, self.epoch));
         }
@@ -52,7 +52,7 @@ fn is_its_life(controller: &Controller, broker: i32, epoch: i64) -> bool {
     controller.image().broker(broker).is_some_and(|registered| registered.epoch == epoch)
 }
 
-/// Looks at every broker's port when this node takes office. Runs until it is stopped.
+/// Probes every broker whenever this node becomes the active controller. Runs until aborted.
 pub async fn watch(controller: Controller, own: i32) {
     let mut leader = controller.leader();
     loop {
@@ -67,7 +67,7 @@ pub async fn watch(controller: Controller, own: i32) {
     }
 }
 
-/// Has the broker fenced if nobody is where it was in that life.
+/// Fences this incarnation of the broker if its port refuses connections.
 async fn probe(controller: Controller, broker: i32, epoch: i64) {
     let unfenced = |registered: &&BrokerRegistration| registered.epoch == epoch && !registered.fenced;
     let image = controller.image();
@@ -92,7 +92,7 @@ async fn probe(controller: Controller, broker: i32, epoch: i64) {
     }
 }
 
-/// Whether nobody listens there. Whoever is silent, or answers nonsense, is there.
+/// Whether nothing listens at `address`. A silent or misbehaving peer counts as alive.
 async fn is_gone(address: &Address) -> bool {
     let clock = SystemClock::new();
     tokio::select! {
@@ -112,7 +112,7 @@ mod tests {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = Address::Tcp { host: "127.0.0.1".into(), port: listener.local_addr().unwrap().port() };
         let accepted = tokio::spawn(async move {
-            // Hangs up at once, as a listener whose connections are all taken.
+            // Closes immediately, like a listener at its connection limit.
             drop(listener.accept().await.unwrap());
         });
         assert!(!is_gone(&address).await);

@@ -1,11 +1,12 @@
-//! The audit log as JSON: an object a line of a file, or a record of a topic, for each request that was denied.
+//! The audit log: one JSON object for each denied request, and optionally each allowed one, as a line in a file or a
+//! record in a topic.
 //!
 //! ```text
 //! {"time":"2026-12-22T10:00:00.5Z","principal":"User:anna","host":"10.0.0.7","operation":"READ","resource_type":"TOPIC",
 //!  "resource":"orders","allowed":false,"rule":"DefaultDeny","request":"Fetch","references":1}
 //! ```
-//! No request waits for it. Lines that wait to be written have [`BYTES_MAX`] together; what comes on top of them is lost, and
-//! counted: `{"time":…,"lost":17}`.
+//! Requests never wait for it. Up to [`BYTES_MAX`] of entries are buffered; further ones are dropped and counted:
+//! `{"time":…,"lost":17}`.
 
 use std::fmt;
 use std::fs::{self, OpenOptions};
@@ -26,18 +27,15 @@ use tokio::sync::Notify;
 use tokio::task::{JoinHandle, spawn_blocking};
 use tracing::{info, warn};
 
-/// How much waits to be written.
 const BYTES_MAX: usize = 4 << 20;
-/// Names longer than this are cut: clients choose them.
+/// Longer names are truncated, because clients choose them.
 const NAME_CHARACTERS_MAX: usize = 1_000;
-/// The pause before lines that could not be written are tried again.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// Where the audit log goes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AuditTarget {
     File(PathBuf),
-    /// A topic of the cluster itself.
+    /// A topic in this cluster.
     Topic(TopicName),
 }
 
@@ -55,15 +53,15 @@ pub struct AuditLog {
     lines: Arc<Lines>,
 }
 
-/// The task that writes a file.
+/// The task that writes the audit log to a file.
 pub struct AuditFile {
     lines: Arc<Lines>,
     task: JoinHandle<()>,
 }
 
-/// What takes the lines; prints as what it is.
+/// A destination for audit entries. `Display` names it in log messages.
 pub(crate) trait Place: fmt::Display + Send + Sync {
-    /// How many bytes it takes at a time.
+    /// The most bytes per write.
     fn bytes_max(&self) -> usize;
 
     /// Writes whole lines.
@@ -72,7 +70,7 @@ pub(crate) trait Place: fmt::Display + Send + Sync {
 
 struct File(PathBuf);
 
-/// Lines on their way.
+/// The buffer of unwritten entries.
 pub(crate) struct Lines {
     waiting: Mutex<Waiting>,
     changed: Notify,
@@ -83,21 +81,21 @@ pub(crate) struct Lines {
 struct Waiting {
     text: Vec<u8>,
     lost: u64,
-    /// Nothing comes after these.
+    /// Shutdown has begun.
     is_last: bool,
 }
 
-/// What hears of every decision.
+/// Receives every authorization decision.
 struct Listening {
     lines: Arc<Lines>,
-    /// What was allowed is of interest, too.
+    /// Allowed requests are logged too.
     has_allowed: bool,
-    /// Producers write there.
+    /// The audit topic, if there is one.
     topic: Option<TopicName>,
 }
 
 impl AuditLog {
-    /// Has every decision of this process go to `target` from now on; those that allow something only `with_allowed`.
+    /// Starts recording this process's authorization decisions: denials, and with `with_allowed` also grants.
     pub fn open(target: AuditTarget, with_allowed: bool) -> io::Result<Self> {
         let topic = match &target {
             AuditTarget::File(path) => append(path, b"").map(|()| None)?,
@@ -108,7 +106,7 @@ impl AuditLog {
         Ok(Self { target, lines })
     }
 
-    /// The topic, and what is to be written there.
+    /// The topic and its buffer, if the target is a topic.
     pub(crate) fn for_topic(&self) -> Option<(TopicName, Arc<Lines>)> {
         match &self.target {
             AuditTarget::Topic(topic) => Some((topic.clone(), Arc::clone(&self.lines))),
@@ -116,7 +114,7 @@ impl AuditLog {
         }
     }
 
-    /// Writes the file from now on, where there is one.
+    /// Starts the writer task, if the target is a file.
     #[must_use]
     pub fn into_file(self) -> Option<AuditFile> {
         let AuditTarget::File(path) = self.target else { return None };
@@ -127,10 +125,9 @@ impl AuditLog {
 }
 
 impl AuditFile {
-    /// Writes what is left.
     pub async fn close(self) {
         self.lines.end();
-        // A task that has panicked has said so.
+        // A panic has already been logged.
         let _ = self.task.await;
     }
 }
@@ -153,13 +150,13 @@ impl Lines {
         self.changed.notify_one();
     }
 
-    /// What comes now is the end.
+    /// Lets the writer finish once the buffer is empty.
     pub(crate) fn end(&self) {
         self.waiting.lock().is_last = true;
         self.changed.notify_one();
     }
 
-    /// Whole lines of at most so many bytes, or one that is longer; `None` at the end.
+    /// Whole lines of at most `bytes_max` in total, or one longer line. `None` after shutdown.
     async fn next(&self, bytes_max: usize) -> Option<Vec<u8>> {
         loop {
             {
@@ -181,7 +178,7 @@ impl Lines {
         }
     }
 
-    /// Has `place` take all lines, until the end. What it cannot take it is given again.
+    /// Writes entries to `place` until shutdown, retrying after errors.
     pub(crate) async fn write_to(&self, place: &impl Place) {
         let mut is_failing = false;
         while let Some(text) = self.next(place.bytes_max()).await {
@@ -219,7 +216,7 @@ impl Place for File {
     }
 }
 
-/// Takes whole lines from the front.
+/// Removes whole lines from the front of `text`.
 fn cut(text: &mut Vec<u8>, bytes_max: usize) -> Vec<u8> {
     if text.len() <= bytes_max {
         return std::mem::take(text);
@@ -230,13 +227,13 @@ fn cut(text: &mut Vec<u8>, bytes_max: usize) -> Vec<u8> {
     std::mem::replace(text, rest)
 }
 
-/// Opened for each write: whoever renames the file finds another one in its place. A part of a line does not stay.
+/// Reopens the file for each write, so that it can be rotated by renaming. A partial line is truncated away.
 fn append(path: &Path, text: &[u8]) -> io::Result<()> {
     let mut file = OpenOptions::new().append(true).create(true).mode(0o600).open(path)?;
     let before = fs::metadata(path)?;
     file.write_all(text).inspect_err(|_| {
         if before.is_file() {
-            // What is left of it is repeated.
+            // If this fails, the retry duplicates the partial write.
             let _ = file.set_len(before.len());
         }
     })
@@ -264,7 +261,7 @@ impl Journal for Listening {
 }
 
 impl Listening {
-    /// Whether it is about a write to the topic that the log goes to: each entry would bring the next one.
+    /// Whether this is a write to the audit topic itself, where each entry would cause the next.
     fn is_by_itself(&self, wish: &Wish<'_>) -> bool {
         wish.api == ApiKey::Produce
             && wish.operation == Operation::Write

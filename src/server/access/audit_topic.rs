@@ -1,4 +1,4 @@
-//! Writes the audit log to a topic of the cluster: to a partition that this broker leads, else to another's leader.
+//! Writes the audit log to a topic, preferring a partition that this broker leads.
 
 use std::fmt;
 use std::sync::Arc;
@@ -12,13 +12,13 @@ use crate::access::audit_log::{Lines, Place};
 use crate::core::Core;
 use crate::inter_broker::internal_producer::{OwnProducer, make_topic};
 
-/// How many bytes of lines go into a batch: less than any sensible topic refuses.
+/// The batch size, below any reasonable `max.message.bytes`.
 const BATCH_BYTES_MAX: usize = 256 << 10;
 
-/// How long a node that stops waits for another one to take the end of the log.
+/// How long a stopping broker waits for another broker to accept the last entries.
 const LAST_PATIENCE: Duration = Duration::from_secs(1);
 
-/// Writes until the node stops.
+/// Runs until the broker stops.
 pub async fn run(core: Arc<Core>, topic: TopicName, lines: Arc<Lines>) {
     let writer = TopicWriter { core: Arc::clone(&core), topic, producer: OwnProducer::default() };
     tokio::join!(lines.write_to(&writer), async {
@@ -70,7 +70,7 @@ async fn write(core: &Core, producer: &OwnProducer, topic: &TopicName, text: &[u
     let stopped = async {
         core.stopping().await;
         if is_here {
-            // It is in the log, and the others may still fetch it.
+            // The batch is in the local log, and followers may still fetch it.
             return Ok(());
         }
         core.clock.wait(LAST_PATIENCE).await;

@@ -1,7 +1,7 @@
-//! TLS of this node: what its listeners show to whoever connects, and how it connects to the listeners of others.
+//! The TLS certificates of this node, for its listeners and for its connections to other nodes.
 //!
-//! New certificates are taken while it runs: the files are looked at every few seconds, and at once when somebody asks.
-//! Those that cannot be used change nothing, and the log says why. Connections live on as they are.
+//! Certificates are reloaded at runtime: the files are checked every few seconds, and immediately on request. Unusable
+//! files change nothing, and the reason is logged. Open connections are not affected.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -20,9 +20,8 @@ use tracing::{info, warn};
 
 use crate::access::authentication::{LoginError, login_to};
 
-/// How often the files are looked at.
 const LOOK: Duration = Duration::from_secs(3);
-/// A certificate that ends so soon is worth a line.
+/// Warn if a certificate expires within this many days.
 const DAYS_LEFT_MIN: i64 = 30;
 
 /// A listener's TLS settings or files cannot be used.
@@ -33,25 +32,26 @@ pub struct ListenerTlsError {
     pub error: TlsError,
 }
 
-/// The certificates of this node, by the name of the listener.
+/// The certificates of this node, by listener name.
 pub struct Certificates {
     servers: BTreeMap<String, Arc<TlsServer>>,
     clients: BTreeMap<String, Arc<TlsClient>>,
     made_of: Mutex<BTreeMap<String, Made>>,
 }
 
-/// What the certificates of a listener were made of.
+/// The settings and files that a listener's certificates were loaded from.
 struct Made {
     tls: ListenerTls,
     files: Stamps,
-    /// Files as they were at the last look. Those that still change are waited for: a key comes after its certificate.
+    /// The files at the last check. A reload waits until they stop changing, because the key may be written after its
+    /// certificate.
     seen: Stamps,
 }
 
-/// How files look from outside: one that was written anew, or has another in its place, looks different.
+/// Inode, modification time and size of each file, to detect a rewrite or a replacement.
 type Stamps = Vec<Option<(u64, i64, i64, u64)>>;
 
-/// How this node connects to others: as the listener that it calls has it.
+/// TLS and SASL options for connections to other nodes.
 #[derive(Clone, Default)]
 pub struct Calls {
     pub brokers: ConnectionOptions,
@@ -71,7 +71,6 @@ fn stamps(tls: &ListenerTls) -> Stamps {
 }
 
 impl Certificates {
-    /// Reads the files that the configuration names.
     pub fn load(config: &BrokerConfig) -> Result<Self, ListenerTlsError> {
         let wrong =
             |listener: &str, error: TlsError| ListenerTlsError { listener: listener.to_owned(), error };
@@ -92,12 +91,12 @@ impl Certificates {
         Ok(Self { servers, clients, made_of: Mutex::new(made_of) })
     }
 
-    /// What the listener of this name greets with; `None` where it speaks plain text.
+    /// `None` for a listener without TLS.
     pub fn of_listener(&self, name: &str) -> Option<Arc<TlsServer>> {
         self.servers.get(name).cloned()
     }
 
-    /// How this node connects to others.
+    /// The options for connecting to the inter-broker and controller listeners of other nodes.
     pub fn calls(&self, config: &BrokerConfig, clock: &Arc<dyn Clock>) -> Result<Calls, LoginError> {
         let by = |name: Option<&String>| -> Result<ConnectionOptions, LoginError> {
             let options = ConnectionOptions { clock: Arc::clone(clock), ..ConnectionOptions::default() };
@@ -111,17 +110,16 @@ impl Certificates {
         })
     }
 
-    /// Whether there are any.
     pub fn is_empty(&self) -> bool {
         self.servers.is_empty() && self.clients.is_empty()
     }
 
-    /// The last second of each listener's certificate, since 1970.
+    /// When each listener's certificate expires, in seconds since the Unix epoch.
     pub fn valid_until(&self) -> Vec<(String, i64)> {
         self.servers.iter().map(|(name, server)| (name.clone(), server.valid_until())).collect()
     }
 
-    /// Takes new files for as long as it is polled.
+    /// Reloads changed files for as long as it is polled.
     pub async fn watch(self: Arc<Self>, clock: Arc<dyn Clock>) {
         while !self.is_empty() {
             clock.wait(LOOK).await;
@@ -129,7 +127,7 @@ impl Certificates {
         }
     }
 
-    /// Takes the files anew that have changed; those that may still change only where `at_once`.
+    /// Reloads files that have changed. Unless `at_once`, they must also be unchanged since the previous check.
     pub fn look(&self, at_once: bool) {
         for (name, made) in &mut *self.made_of.lock() {
             let files = stamps(&made.tls);
@@ -144,7 +142,7 @@ impl Certificates {
         }
     }
 
-    /// Takes other settings over.
+    /// Applies changed TLS settings.
     pub fn follow(&self, config: &BrokerConfig) {
         for (name, made) in &mut *self.made_of.lock() {
             let Some(tls) = config.tls.get(name).filter(|tls| **tls != made.tls) else { continue };
@@ -154,7 +152,7 @@ impl Certificates {
         }
     }
 
-    /// Why certificates as `config` has them would not be taken.
+    /// Why the certificates in `config` could not be loaded, if so.
     pub fn refuse(&self, config: &BrokerConfig) -> Option<String> {
         let made_of = self.made_of.lock();
         config.tls.iter().find_map(|(name, tls)| {
@@ -192,7 +190,7 @@ fn warn_of_its_end(listener: &str, server: &TlsServer) {
     }
 }
 
-/// Whether this node connects to listeners of that name. One that is alone connects to nobody.
+/// Whether this node connects to listeners of that name. A standalone node connects to none.
 fn is_called(config: &BrokerConfig, name: &str) -> bool {
     let called = [config.replication.inter_broker_listener.as_deref(), config.controller_listener.as_deref()];
     config.quorum.is_some() && called.contains(&Some(name))

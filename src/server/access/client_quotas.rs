@@ -1,7 +1,7 @@
-//! What clients are held to: their quotas, and how much of them they have used lately.
+//! Client quotas, and the recent usage that is measured against them.
 //!
-//! A request is charged to its client when it is answered. The answer says for how long the client is over a quota, and
-//! the connection is not read for that time (KIP-219, `net/connection`). While nobody has a quota nothing is counted.
+//! A request is charged when its response is encoded. The response carries the throttle time, and the connection is not
+//! read for that long (KIP-219). Without any quotas nothing is measured.
 
 use std::fmt;
 use std::sync::Arc;
@@ -16,16 +16,15 @@ use klamm_types::{Clock, Rate, RateWindow};
 use parking_lot::Mutex;
 use tracing::debug;
 
-/// The quotas of users and clients at this broker.
 pub struct ClientQuotas {
     clock: Arc<dyn Clock>,
     window: RateWindow,
-    /// `None` where nobody is limited.
+    /// `None` if no quotas are configured.
     limits: ArcSwapOption<Limits>,
     limits_time: AtomicBool,
-    /// What the limits were made from.
+    /// The metadata that `limits` was built from.
     settings: Mutex<Arc<Settings>>,
-    /// What was used lately.
+    /// Recent usage.
     used: Mutex<Shares<Rate>>,
 }
 
@@ -36,7 +35,6 @@ impl fmt::Debug for ClientQuotas {
 }
 
 impl ClientQuotas {
-    /// Quotas that are measured over `window`.
     #[must_use]
     pub fn new(clock: Arc<dyn Clock>, window: RateWindow, settings: &Arc<Settings>) -> Arc<Self> {
         let quotas = Self {
@@ -51,7 +49,7 @@ impl ClientQuotas {
         Arc::new(quotas)
     }
 
-    /// Takes over what the cluster has agreed on; whether that is something else. What was used until now stays used.
+    /// Applies the quotas from the metadata, and returns whether they changed. Recorded usage is kept.
     pub fn follow(&self, settings: &Arc<Settings>) -> bool {
         let mut known = self.settings.lock();
         if Arc::ptr_eq(&known, settings) {
@@ -69,13 +67,13 @@ impl ClientQuotas {
         true
     }
 
-    /// Whether the processor time of connections is limited.
+    /// Whether any `request_percentage` quota is set.
     #[must_use]
     pub fn limits_time(&self) -> bool {
         self.limits_time.load(Ordering::Relaxed)
     }
 
-    /// Adds to what a client has used: for how many milliseconds it is over its limit.
+    /// Records usage, and returns the throttle time in milliseconds.
     fn charge(&self, limits: &Limits, client: &Client, quota: Quota, amount: f64) -> i64 {
         let Some(share) = client.share(limits, quota) else { return 0 };
         let now_ms = self.clock.elapsed_ms();
@@ -97,7 +95,7 @@ impl ClientQuotas {
     }
 }
 
-/// Whom a request comes from, as quotas tell clients apart.
+/// The quota entity of a request: user and client id.
 #[derive(Debug)]
 struct Client {
     principal: Arc<Principal>,
@@ -110,16 +108,15 @@ impl Client {
     }
 }
 
-/// Whom the requests of a connection are charged to.
+/// Charges the requests of one connection.
 #[derive(Debug)]
 pub struct Account {
     quotas: Arc<ClientQuotas>,
-    /// Who asked last. A connection seldom has more than one client id.
+    /// The entity of the last request, cached because a connection rarely changes its client id.
     client: Option<Arc<Client>>,
 }
 
 impl Account {
-    /// Nothing was asked yet.
     #[must_use]
     pub fn new(quotas: &Arc<ClientQuotas>) -> Self {
         Self { quotas: Arc::clone(quotas), client: None }
@@ -135,12 +132,12 @@ impl Account {
         Charge { quotas: Arc::clone(&self.quotas), client, request_bytes }
     }
 
-    /// Whether there is no quota for anybody.
+    /// Whether no quotas are configured at all.
     pub(crate) fn is_free(&self) -> bool {
         self.quotas.limits.load().is_none()
     }
 
-    /// The connection took processor time, which counts when the next request is answered.
+    /// Records CPU time. It affects the throttle time of the next response.
     pub fn spend(&self, time: Duration) {
         if let (Some(client), Some(limits)) = (&self.client, &*self.quotas.limits.load()) {
             self.quotas.charge(limits, client, Quota::RequestPercentage, time.as_secs_f64() * 100.0);
@@ -148,7 +145,7 @@ impl Account {
     }
 }
 
-/// A request that is charged to its client once it is answered.
+/// The pending charge for one request.
 #[derive(Debug)]
 pub struct Charge {
     quotas: Arc<ClientQuotas>,
@@ -157,7 +154,7 @@ pub struct Charge {
 }
 
 impl Charge {
-    /// Charges the request, whose answer has so many bytes: for how many milliseconds its client is to be held back.
+    /// Charges the request and its response, and returns the throttle time in milliseconds.
     #[must_use]
     pub fn settle(&self, key: ApiKey, answer_bytes: usize) -> i32 {
         let limits = self.quotas.limits.load();
@@ -168,17 +165,17 @@ impl Charge {
             ApiKey::Fetch | ApiKey::ShareFetch => charge(Quota::ConsumerByteRate, answer_bytes as f64),
             _ => 0,
         };
-        // As in Kafka, nobody is held back for longer than one sample because of processor time.
+        // As in Kafka, throttling for CPU time is capped at one sample.
         let time_ms = charge(Quota::RequestPercentage, 0.0).min(self.quotas.window.sample_ms);
         i32::try_from(bytes_ms.max(time_ms)).unwrap_or(i32::MAX)
     }
 
-    /// The most bytes that a fetch may bring: more would hold the client back for longer than a window.
+    /// The largest fetch that does not throttle the client for longer than one quota window.
     #[must_use]
     pub fn fetch_bytes_max(&self) -> usize {
         let limits = self.quotas.limits.load();
         let share = limits.as_ref().and_then(|limits| self.client.share(limits, Quota::ConsumerByteRate));
-        // Rounds down, and ends at the largest number.
+        // The cast rounds down and saturates.
         share.map_or(usize::MAX, |share| self.quotas.window.burst(share.rate) as usize)
     }
 }

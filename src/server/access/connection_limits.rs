@@ -1,4 +1,4 @@
-//! How many connections the broker takes, and what each may use, by its configuration.
+//! Derives connection limits from the broker configuration.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -9,14 +9,14 @@ use klamm_net::Limits;
 use klamm_net::quotas::{ConnectionLimit, ConnectionLimits};
 use thiserror::Error;
 
-/// A time that does not come, and can be added to another all the same.
+/// Effectively infinite, but safe to add to another time.
 const NEVER_MS: u64 = i64::MAX as u64;
 
 #[derive(Debug, Error)]
 #[error("max.connections.per.ip.overrides: {0:?} is not an IP address")]
 pub struct InvalidOverride(pub String);
 
-/// The limits of clients and brokers.
+/// The limits on the number and creation rate of connections.
 pub fn of(config: &BrokerConfig) -> Result<ConnectionLimits, InvalidOverride> {
     let limit = |limit: &klamm_config::ConnectionLimit| ConnectionLimit {
         max: limit.max,
@@ -33,7 +33,7 @@ pub fn of(config: &BrokerConfig) -> Result<ConnectionLimits, InvalidOverride> {
     })
 }
 
-/// What one connection may use.
+/// The limits of a single connection.
 pub fn of_each(config: &BrokerConfig) -> Limits {
     let defaults = Limits::default();
     Limits {
@@ -45,7 +45,7 @@ pub fn of_each(config: &BrokerConfig) -> Limits {
     }
 }
 
-/// The listener by which other brokers come, where clients have another one.
+/// The inter-broker listener, if clients have a separate one.
 fn between_brokers(config: &BrokerConfig) -> Option<String> {
     if config.quorum.is_none() || config.client_listeners().count() < 2 {
         return None;

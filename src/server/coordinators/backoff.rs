@@ -1,27 +1,27 @@
-//! Pauses for a coordinator whose log takes no records, as under `min.insync.replicas`.
+//! Backoff for a coordinator whose appends fail, for example below `min.insync.replicas`.
 //!
-//! After a failed write the shard is loaded again and finds the same thing to do, such as a transaction to abort. So its
-//! timers rest for a while, and it answers whatever needs no write. Where the write follows from the load itself, the
-//! load waits too.
+//! After a failed write the shard is reloaded and finds the same work again, such as a transaction to abort. So its
+//! timers are suspended for a while, and it still serves requests that need no write. If loading itself causes the
+//! write, the reload is delayed too.
 
 /// The pause after the second failure in a row; it doubles with each further one.
 const FIRST_PAUSE_MS: i64 = 200;
-/// As often as Kafka looks for transactions to abort.
+/// The interval at which Kafka checks for transactions to abort.
 const PAUSE_MS_MAX: i64 = 10_000;
-/// Shorter, because a shard that is not loaded answers nobody.
+/// Shorter, because an unloaded shard serves no requests.
 const LOAD_PAUSE_MS_MAX: i64 = 2_000;
 
-/// What made a shard write.
+/// What caused a write.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Trigger {
-    /// A client, who pauses by itself and must not delay the others.
+    /// A client backs off by itself, and must not delay other clients.
     Request,
     Timer,
-    /// The load, or what followed from it or from the metadata.
+    /// Loading, a result of a side effect, or a metadata change.
     Event,
 }
 
-/// The writes of one shard that have failed in a row.
+/// Tracks the consecutive failed writes of one shard.
 #[derive(Debug, Default)]
 pub(super) struct Backoff {
     next_pause_ms: i64,
@@ -30,7 +30,7 @@ pub(super) struct Backoff {
 }
 
 impl Backoff {
-    /// Notes a failed write; returns how long to wait before the shard is loaded again.
+    /// Records a failed write, and returns how long to wait before reloading the shard.
     pub(super) fn failed(&mut self, trigger: Trigger, now_ms: i64) -> i64 {
         if trigger == Trigger::Request {
             return 0;

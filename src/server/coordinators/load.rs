@@ -1,4 +1,4 @@
-//! Reading a coordinator's partition from its log, in the background, a few at a time.
+//! Loads coordinator shards from their logs, a few at a time and in the background.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -17,12 +17,10 @@ use tracing::{error, info};
 use super::shard::Shard;
 use super::slot::Slot;
 
-/// How many partitions are read at a time, as in Kafka.
+/// How many partitions are loaded concurrently, as in Kafka.
 const AT_A_TIME: usize = 2;
-/// How much is read at a time.
 const READ_BYTES: usize = 1 << 20;
 
-/// Why a partition could not be loaded.
 #[derive(Debug, Error)]
 enum LoadError {
     #[error(transparent)]
@@ -36,7 +34,7 @@ enum LoadError {
 }
 
 impl LoadError {
-    /// Whether the log itself is damaged, so that asking again will not help.
+    /// Whether the log is corrupt, so that a retry cannot succeed.
     fn is_damage(&self) -> bool {
         matches!(
             self,
@@ -47,14 +45,14 @@ impl LoadError {
     }
 }
 
-/// Loads these: at once where nothing has been written yet, else in the background.
+/// Loads empty logs immediately, and the others in the background.
 pub(super) fn load_all<S: Shard>(slots: Vec<Arc<Slot<S>>>) {
     let (short, long): (Vec<_>, Vec<_>) = slots.into_iter().partition(|slot| is_empty(&slot.partition));
     short.into_iter().for_each(|slot| load(&slot));
     in_background(long);
 }
 
-/// Loads one again after a pause.
+/// Reloads a shard after `pause`.
 pub(super) fn after<S: Shard>(slot: Arc<Slot<S>>, pause: Duration) {
     if pause.is_zero() {
         return in_background(vec![slot]);
@@ -68,7 +66,7 @@ pub(super) fn after<S: Shard>(slot: Arc<Slot<S>>, pause: Duration) {
     });
 }
 
-/// Loads these; whoever asks meanwhile is told so.
+/// Requests get COORDINATOR_LOAD_IN_PROGRESS until their shard is loaded.
 fn in_background<S: Shard>(slots: Vec<Arc<Slot<S>>>) {
     if slots.is_empty() {
         return;
@@ -101,7 +99,7 @@ fn load<S: Shard>(slot: &Arc<Slot<S>>) {
                 info!(partition = %slot.partition.id(), count, took_ms, "loaded {}", S::WHAT);
             }
         }
-        // Another leader was elected meanwhile: its coordinator reads the log.
+        // Another leader was elected meanwhile, and its coordinator loads the log.
         Err(LoadError::Partition(PartitionError::FencedLeaderEpoch { .. })) => {
             slot.failed(ErrorCode::NotCoordinator);
         }
@@ -112,7 +110,7 @@ fn load<S: Shard>(slot: &Arc<Slot<S>>) {
                 S::WHAT,
                 slot.partition.directory().display()
             );
-            // Clients would look for another coordinator for ever.
+            // With NOT_COORDINATOR, clients would look for another coordinator forever.
             slot.failed(ErrorCode::UnknownServerError);
         }
         Err(error) => {
@@ -125,7 +123,7 @@ fn load<S: Shard>(slot: &Arc<Slot<S>>) {
     }
 }
 
-/// Everything that is in the log in this leader epoch.
+/// Replays the whole log. Fails if the leader epoch changes meanwhile.
 fn read<S: Shard>(partition: &Partition, epoch: LeaderEpoch) -> Result<(S, Offset), LoadError> {
     let mut shard = S::default();
     let mut next = partition.with_log(epoch.0, |log| Ok(log.log_start_offset()))?;

@@ -1,11 +1,12 @@
-//! The coordinators of this broker: for each kind, a shard for every partition of its topic that this broker leads.
+//! The runtime that the group, transaction and share coordinators have in common. Each has one shard for every
+//! partition of its internal topic that this broker leads.
 //!
-//! A request is decided under its shard's lock, its records go to the page cache there and then, and its answer is
-//! given when everything that the shard has appended is committed. What fails to be appended costs the shard: it
-//! is loaded again from its log, and whoever waited is told to look for its coordinator again. What the shard then
-//! repeats by itself, it repeats with growing pauses (`backoff`).
+//! A request is handled under its shard's lock, and its records are appended to the page cache immediately. The
+//! response is sent once everything that the shard has appended is committed. If an append fails, the shard is reloaded
+//! from its log, and waiting clients are told to find their coordinator again. Writes that the shard retries on its own
+//! back off (`backoff`).
 //!
-//! A new kind is an implementation of [`Shard`].
+//! To add a coordinator, implement [`Shard`].
 
 mod backoff;
 mod load;
@@ -35,22 +36,19 @@ use tracing::info;
 
 use crate::core::Core;
 
-/// How long nothing waits for longer.
+/// The longest sleep of the timer task.
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
 
-/// What a coordinator says, or why it does not.
+/// A coordinator's response, or the error that prevented one.
 pub type Outcome<A> = Result<A, ErrorCode>;
 
-/// An outcome that is there, or to come.
+/// An outcome that is available now or later.
 pub enum Asking<A> {
-    /// There.
     Now(Outcome<A>),
-    /// To come.
     Later(Pin<Box<dyn Future<Output = Outcome<A>> + Send>>),
 }
 
 impl<A> Asking<A> {
-    /// Waits for it.
     pub async fn outcome(self) -> Outcome<A> {
         match self {
             Self::Now(outcome) => outcome,
@@ -59,27 +57,27 @@ impl<A> Asking<A> {
     }
 }
 
-/// The partition of a coordinator's topic that `id` lives in; `None` while there is no such topic.
+/// The partition of the internal `topic` that owns `id`; `None` until the topic exists.
 pub fn partition_of(image: &Image, topic: &str, id: &str) -> Option<i32> {
     let partitions = image.topic(topic)?.partitions.len();
     Some(group_partition(id, i32::try_from(partitions).unwrap_or(i32::MAX)))
 }
 
-/// The broker that coordinates `id`, where there is one that serves.
+/// The coordinator of `id`, if that broker is unfenced.
 pub fn coordinator_of<'a>(image: &'a Image, topic: &str, id: &str) -> Option<&'a BrokerRegistration> {
     let partition = image.partition(topic, partition_of(image, topic, id)?)?;
     image.broker(partition.leader).map(|broker| &**broker).filter(|broker| !broker.fenced)
 }
 
-/// The coordinators of one kind.
+/// The shards of one kind of coordinator on this broker.
 pub struct Coordinators<S: Shard> {
     pub core: Arc<Core>,
     pub services: Arc<S::Services>,
     slots: RwLock<HashMap<i32, Arc<Slot<S>>>>,
-    /// The image that was followed last.
+    /// The image that was applied last.
     followed: Mutex<Option<Arc<Image>>>,
     next_token: AtomicU64,
-    /// A deadline has come nearer.
+    /// Wakes the timer task when a deadline moves closer.
     wake: Arc<Notify>,
 }
 
@@ -95,16 +93,16 @@ impl<S: Shard> Coordinators<S> {
         })
     }
 
-    /// Takes up the partitions that this broker has come to lead, drops those that it leads no longer, and tells
-    /// them what became of topics. Loading goes on in the background. Returns the image that was followed.
+    /// Applies the current image and returns it: starts loading the partitions that this broker now leads, unloads
+    /// those that it no longer leads, and reports topic changes to the shards.
     pub fn follow(&self) -> Arc<Image> {
         let mut followed = self.followed.lock();
         let image = self.core.image();
         let before = followed.replace(Arc::clone(&image));
-        // Also where the image is the same: its partitions may have been made only now.
+        // Also if the image is unchanged: its partitions may have been created only now.
         self.take_up(&image);
         let slots = self.all();
-        // All topics are compared: not for a broker that coordinates nothing of this kind.
+        // This compares all topics, so skip it on a broker without shards.
         let changes = match before {
             Some(before) if !slots.is_empty() && !Arc::ptr_eq(&before, &image) => {
                 TopicChanges::between(&before, &image)
@@ -117,7 +115,8 @@ impl<S: Shard> Coordinators<S> {
         image
     }
 
-    /// The newest image, which the shards have followed by now: what is committed for a topic of it goes with the topic.
+    /// The latest image, after applying it to the shards. Offsets committed for a topic of this image are therefore
+    /// removed when the topic is deleted.
     pub fn newest_image(&self) -> Arc<Image> {
         let known = self.followed.lock().clone();
         let known = known.filter(|known| Arc::ptr_eq(known, &self.core.image()));
@@ -144,7 +143,7 @@ impl<S: Shard> Coordinators<S> {
             let Some(epoch) = ours(index) else { continue };
             let Ok(partition) = self.core.partition(Allowed::by_broker(S::TOPIC), index) else { continue };
             if partition.leader_epoch() != epoch || !partition.is_leader() {
-                // It is not in office yet: its log is read when it is.
+                // The partition has not become leader yet; it is loaded when it has.
                 continue;
             }
             slots.entry(index).or_insert_with(|| {
@@ -161,18 +160,18 @@ impl<S: Shard> Coordinators<S> {
         self.slots.read().values().cloned().collect()
     }
 
-    /// The coordinator of one partition of the topic.
+    /// The shard for one partition of the internal topic.
     pub fn slot_at(&self, partition: i32) -> Result<Arc<Slot<S>>, ErrorCode> {
         self.slots.read().get(&partition).cloned().ok_or(ErrorCode::NotCoordinator)
     }
 
-    /// The coordinator of a group, or of whatever else goes by `id`.
+    /// The shard that owns a group id, transactional id or share key.
     pub fn slot_of(&self, id: &str) -> Result<Arc<Slot<S>>, ErrorCode> {
         let partition = partition_of(&self.core.image(), S::TOPIC, id).ok_or(ErrorCode::NotCoordinator)?;
         self.slot_at(partition)
     }
 
-    /// Asks the coordinator of `id`, if the client may.
+    /// Passes a request to the shard that owns `id`, unless authorization has failed.
     pub fn ask(
         &self,
         id: Result<Allowed<'_, S::Named>, Denied>,
@@ -187,7 +186,7 @@ impl<S: Shard> Coordinators<S> {
         }
     }
 
-    /// Asks every coordinator of this broker.
+    /// Passes a request to every shard on this broker.
     pub fn ask_all(&self, version: i16, request: impl Fn() -> S::Request) -> Vec<Asking<S::Answer>> {
         let ask = |slot: Arc<Slot<S>>| {
             let (token, client) = (self.draw_token(), Client::default());
@@ -196,7 +195,7 @@ impl<S: Shard> Coordinators<S> {
         self.all().into_iter().map(ask).collect()
     }
 
-    /// Looks at one loaded coordinator of this broker after the other.
+    /// Calls `look` on each loaded shard, locking one at a time.
     pub fn look<T>(&self, look: impl Fn(&S) -> T) -> Vec<T> {
         self.all().iter().filter_map(|slot| slot.look(&look)).collect()
     }
@@ -206,7 +205,7 @@ impl<S: Shard> Coordinators<S> {
     }
 }
 
-/// Does what is due by the clock, for as long as the broker runs: sessions, rebalances, expiry.
+/// The timer task: session timeouts, rebalance timeouts and expiration. Runs until aborted.
 pub async fn run<S: Shard>(coordinators: Arc<Coordinators<S>>) {
     info!("started the coordinator for {}", S::WHAT);
     let core = &coordinators.core;
@@ -229,7 +228,6 @@ pub async fn run<S: Shard>(coordinators: Arc<Coordinators<S>>) {
     }
 }
 
-/// Both clocks.
 pub fn now_of(core: &Core) -> Now {
     let timer_ms = core.clock.elapsed_ms();
     Now { wall_ms: core.clock.now_ms(), timer_ms }

@@ -1,4 +1,4 @@
-//! One partition of a coordinator's topic at work: its shard behind a lock, its log, and who waits.
+//! A running coordinator shard: the state machine behind its lock, its log, and the requests that wait for it.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -20,14 +20,11 @@ use crate::core::Core;
 use crate::core::acknowledgement::until_durable;
 use crate::core::error_map;
 
-/// No deadline.
 const NEVER_MS: i64 = i64::MAX;
 
-/// A coordinator of one partition.
 pub struct Slot<S: Shard> {
-    /// The epoch that this broker leads the partition in.
+    /// The leader epoch in which the shard was loaded.
     pub epoch: LeaderEpoch,
-    /// Its log.
     pub partition: Arc<Partition>,
     pub core: Arc<Core>,
     pub services: Arc<S::Services>,
@@ -35,38 +32,37 @@ pub struct Slot<S: Shard> {
     wake: Arc<Notify>,
     state: Mutex<State<S>>,
     next_deadline_ms: AtomicI64,
-    /// Outlives a reload. Locked after `state`, and only for a moment.
+    /// Survives a reload. Locked after `state`, and only briefly.
     backoff: Mutex<Backoff>,
 }
 
 enum State<S: Shard> {
-    /// Its log is being read.
     Loading,
     Active(Box<Active<S>>),
-    /// It is led elsewhere, or cannot be read.
+    /// Another broker leads the partition, or its log cannot be read.
     Gone(ErrorCode),
 }
 
 struct Active<S: Shard> {
     shard: S,
-    /// Behind everything that the shard has appended.
+    /// The offset after the shard's last append.
     end: Offset,
-    /// Requests whose answers come later.
+    /// Requests that the shard responds to in a later step.
     waiting: HashMap<Token, oneshot::Sender<Ready<S>>>,
     expires_at_ms: i64,
-    /// Set while timers rest after failed writes: when they go on.
+    /// While timers are suspended after failed writes: when they resume.
     timers_resume_ms: Option<i64>,
 }
 
-/// An answer, and what has to be committed before it is given.
+/// A response, and the offset up to which the log must be committed before it is sent.
 type Ready<S> = Result<(<S as Shard>::Answer, Offset), ErrorCode>;
 
-/// What a step leaves to do once the lock is released.
+/// What remains to be done after a step, once the lock is released.
 struct Taken<S: Shard> {
-    /// The answer to the request that the step was for.
+    /// The response to the step's own request.
     own: Option<S::Answer>,
     errands: Vec<S::Errand>,
-    /// What has to be committed before either.
+    /// The log must be committed up to here first.
     end: Offset,
 }
 
@@ -90,7 +86,7 @@ impl<S: Shard> Slot<S> {
         (next_ms != NEVER_MS).then_some(next_ms)
     }
 
-    /// Its log has been read, up to `end`.
+    /// Activates a shard that has replayed its log up to `end`.
     pub(super) fn loaded(self: &Arc<Self>, shard: S, end: Offset) {
         let expires_at_ms = now_of(&self.core).timer_ms + S::expiry_interval_ms(&self.core.config());
         let mut state = self.state.lock();
@@ -105,7 +101,6 @@ impl<S: Shard> Slot<S> {
         self.run_errands(taken);
     }
 
-    /// Looks at the shard, if it is loaded.
     pub(super) fn look<T>(&self, look: impl FnOnce(&S) -> T) -> Option<T> {
         match &*self.state.lock() {
             State::Active(active) => Some(look(&active.shard)),
@@ -113,7 +108,7 @@ impl<S: Shard> Slot<S> {
         }
     }
 
-    /// Its log cannot be read.
+    /// Loading failed: requests get `code` from now on.
     pub(super) fn failed(&self, code: ErrorCode) {
         let mut state = self.state.lock();
         if matches!(*state, State::Loading) {
@@ -121,7 +116,7 @@ impl<S: Shard> Slot<S> {
         }
     }
 
-    /// It is led elsewhere: whoever waits is told.
+    /// This broker no longer leads the partition: waiting and future requests get `code`.
     pub(super) fn unload(&self, code: ErrorCode) {
         self.next_deadline_ms.store(NEVER_MS, Ordering::Release);
         let before = std::mem::replace(&mut *self.state.lock(), State::Gone(code));
@@ -130,12 +125,12 @@ impl<S: Shard> Slot<S> {
         }
     }
 
-    /// Decides on a request. Its records are in the log when this returns, its answer may come later.
+    /// Handles a request. Its records are in the log when this returns; the response may come later.
     pub(super) fn ask(self: &Arc<Self>, asked: Asked<S::Request>) -> Asking<S::Answer> {
         self.ask_where(asked, |_| Ok(()))
     }
 
-    /// As [`Slot::ask`], where the log `admits` what is about to be written: nobody else writes between the two.
+    /// Like [`Slot::ask`], but first calls `admits` under the shard's lock, so that no write comes in between.
     pub fn ask_where(
         self: &Arc<Self>,
         asked: Asked<S::Request>,
@@ -171,10 +166,8 @@ impl<S: Shard> Slot<S> {
         }
     }
 
-    /// Appends what others have decided, and lets the shard know. What the log refuses changes nothing.
-    ///
-    /// # Errors
-    /// This broker does not coordinate the partition any more, or not yet; or the log's.
+    /// Appends a batch that the shard did not produce, such as a transaction marker, then calls `tell` under the same
+    /// lock. If the append fails, the shard is unchanged.
     pub fn append_foreign(
         &self,
         (writer, batch): (Writer, &[u8]),
@@ -197,7 +190,7 @@ impl<S: Shard> Slot<S> {
         Ok(accepted)
     }
 
-    /// The answer, now if everything below `end` is committed.
+    /// Returns `answer` once the log is committed up to `end`.
     fn when_committed(self: &Arc<Self>, answer: S::Answer, end: Offset) -> Asking<S::Answer> {
         match self.partition.is_durable(&self.commit_at(end)) {
             Ok(true) => Asking::Now(Ok(answer)),
@@ -212,13 +205,13 @@ impl<S: Shard> Slot<S> {
         }
     }
 
-    /// Everything below `end` is committed, as this coordinator has written it. In a later leader epoch that cannot be
-    /// said: another leader may have cut it off since.
+    /// Requires that the log is committed up to `end` in this shard's leader epoch. In a later epoch another leader may
+    /// have truncated it.
     fn commit_at(&self, end: Offset) -> Durability {
         Durability { leader_epoch: self.epoch, end_offset: end, must_flush: false, must_commit: true }
     }
 
-    /// The answer of a request that waits in its shard.
+    /// Waits for a response that the shard gives in a later step.
     fn parked(self: &Arc<Self>, token: Token, receiver: oneshot::Receiver<Ready<S>>) -> Asking<S::Answer> {
         let parked = Parked { slot: Arc::clone(self), token };
         Asking::Later(Box::pin(async move {
@@ -228,7 +221,7 @@ impl<S: Shard> Slot<S> {
                     Ok(Err(code)) => Err(code),
                     Err(_) => Err(ErrorCode::NotCoordinator),
                 },
-                // A client that is kept waiting would keep the broker from stopping.
+                // A waiting client would delay shutdown.
                 () = parked.slot.core.stopping() => Err(ErrorCode::NotCoordinator),
             };
             drop(parked);
@@ -236,7 +229,7 @@ impl<S: Shard> Slot<S> {
         }))
     }
 
-    /// Waits until everything below `end` is committed.
+    /// Waits until the log is committed up to `end`.
     async fn committed(&self, end: Offset) -> Result<(), ErrorCode> {
         let timeout_ms = S::commit_timeout_ms(&self.core.config());
         let deadline = self.core.clock.elapsed() + duration_of_ms(timeout_ms);
@@ -247,7 +240,7 @@ impl<S: Shard> Slot<S> {
         }
     }
 
-    /// Does what is due.
+    /// Runs the timer steps that are due.
     pub(super) fn tick(self: &Arc<Self>) {
         loop {
             let now_ms = now_of(&self.core).timer_ms;
@@ -269,12 +262,11 @@ impl<S: Shard> Slot<S> {
         }
     }
 
-    /// The cluster has changed.
     pub(super) fn follow(self: &Arc<Self>, changes: &TopicChanges) {
         self.act(Step::Follow(changes));
     }
 
-    /// Something has happened that its shard waits for.
+    /// Reports the result of a side effect to the shard.
     pub fn hear(self: &Arc<Self>, news: S::News) {
         self.act(Step::Hear(news));
     }
@@ -288,7 +280,7 @@ impl<S: Shard> Slot<S> {
         }
     }
 
-    /// Has the shard take a step: its records are in the log and whoever waited has been answered when this returns.
+    /// Runs one step, appends its records, and hands responses to waiting requests.
     fn take(
         self: &Arc<Self>,
         state: &mut State<S>,
@@ -330,7 +322,6 @@ impl<S: Shard> Slot<S> {
             if token == Some(of) {
                 own = Some(answer);
             } else if let Some(sender) = active.waiting.remove(&of) {
-                // Whoever waited may be gone.
                 let _ = sender.send(Ok((answer, active.end)));
             }
         }
@@ -341,10 +332,10 @@ impl<S: Shard> Slot<S> {
         Ok(Taken { own, errands, end: active.end })
     }
 
-    /// Runs errands once the records of their step are committed. Where that cannot be said any more, whoever leads the
-    /// partition next finds in its log what is to be done.
+    /// Starts side effects once the records of their step are committed. If that fails, the next leader finds the
+    /// pending work in the log.
     fn run_errands(self: &Arc<Self>, taken: Result<Taken<S>, ErrorCode>) {
-        // What went wrong has been logged, and whoever waits been told.
+        // The failure has been logged, and waiting requests have been failed.
         let Ok(Taken { errands, end, .. }) = taken else { return };
         if errands.is_empty() {
             return;
@@ -360,7 +351,7 @@ impl<S: Shard> Slot<S> {
         });
     }
 
-    /// Returns the offset behind the batches, if there are any.
+    /// Returns the offset after the batches, if there are any.
     fn append(&self, batches: &[Bytes], now_ms: i64) -> Result<Option<Offset>, AppendFailure> {
         let mut end = None;
         for batch in batches {
@@ -372,7 +363,7 @@ impl<S: Shard> Slot<S> {
         Ok(end)
     }
 
-    /// What the shard knows is ahead of its log: it begins again from there.
+    /// The shard's state is ahead of its log after a failed append, so it is discarded and loaded again.
     fn reload(
         self: &Arc<Self>,
         state: &mut State<S>,
@@ -404,7 +395,7 @@ impl<S: Shard> Active<S> {
     }
 }
 
-/// A request that waits in its shard; nothing is kept of it once nobody waits for it.
+/// Removes a waiting request from its shard when the caller goes away.
 struct Parked<S: Shard> {
     slot: Arc<Slot<S>>,
     token: Token,
@@ -418,7 +409,6 @@ impl<S: Shard> Drop for Parked<S> {
     }
 }
 
-/// Why records are not in the log.
 #[derive(Debug, thiserror::Error)]
 enum AppendFailure {
     #[error(transparent)]
@@ -428,7 +418,7 @@ enum AppendFailure {
 }
 
 impl AppendFailure {
-    /// What clients are told, as Kafka translates what its log says.
+    /// The error code for clients.
     fn code(&self) -> ErrorCode {
         match self {
             Self::Records(_) => ErrorCode::UnknownServerError,
@@ -437,7 +427,7 @@ impl AppendFailure {
     }
 }
 
-/// What a failure of the partition means to whoever asks a coordinator.
+/// Translates a partition error for a coordinator's client, as Kafka does.
 pub fn code_of(error: &PartitionError) -> ErrorCode {
     match error_map::of_partition(error) {
         ErrorCode::UnknownTopicOrPartition

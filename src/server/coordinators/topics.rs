@@ -1,4 +1,4 @@
-//! The topics that coordinators write to. The first request that needs one has it made, with Kafka's settings.
+//! Creates a coordinator's internal topic, with Kafka's settings, when the first request needs it.
 
 use klamm_protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
 use klamm_protocol::{ErrorCode, Str};
@@ -6,21 +6,21 @@ use tracing::{info, warn};
 
 use super::{Coordinators, Shard};
 
-/// Replicas where nothing says otherwise and there are as many brokers.
+/// The default replication factor, if the cluster has enough brokers.
 const REPLICAS: usize = 3;
-/// Replicas that have to be in sync where nothing says otherwise and there are as many.
+/// The default `min.insync.replicas`, if the topic has enough replicas.
 pub const MIN_IN_SYNC: i32 = 2;
 
 impl<S: Shard> Coordinators<S> {
-    /// Makes the topic of a kind of coordinator, where it is missing, and waits until this broker coordinates what it leads
-    /// of it. What could not be made is missing from the image afterwards, and the client is told to try again.
+    /// Creates the internal topic if it is missing, and starts the shards that this broker leads. After a failure the
+    /// topic is still missing from the image, and the client is told to retry.
     pub async fn make_topic(&self) {
         let core = &self.core;
         let image = core.image();
         if image.topic(S::TOPIC).is_some() {
             return;
         }
-        // Brokers that are away for a moment count: the topic outlives that.
+        // Fenced brokers count too: the topic outlives their downtime.
         let replicas = i16::try_from(image.brokers().len().clamp(1, REPLICAS)).unwrap_or(1);
         let topic = CreatableTopic { name: Str::from_static(S::TOPIC), ..S::topic(&core.config(), replicas) };
         let request = CreateTopicsRequest { topics: vec![topic], ..CreateTopicsRequest::default() };

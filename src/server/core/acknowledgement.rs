@@ -1,4 +1,4 @@
-//! The wait between an append and its acknowledgement, for producers and for the coordinators of groups.
+//! The wait between an append and its acknowledgement, for producers and coordinators.
 
 use std::time::Duration;
 
@@ -8,7 +8,8 @@ use klamm_replication::{Durability, Partition, PartitionError, Waiter};
 use crate::core::Core;
 use crate::core::error_map::Failure;
 
-/// Waits until a part of the log is as safe as it has to be, and no longer than until `deadline`: `false` then.
+/// Waits until the log is flushed and replicated as far as `wanted` requires. Returns `false` if `deadline` passes
+/// first.
 pub async fn until_durable(
     core: &Core,
     partition: &Partition,
@@ -16,7 +17,7 @@ pub async fn until_durable(
     deadline: Duration,
 ) -> Result<bool, PartitionError> {
     loop {
-        // Registered before it is looked at: no change falls between the two.
+        // Register before checking, so that no change is missed in between.
         let waiter = Waiter::new(i64::MAX);
         partition.wait_until_durable(&waiter, wanted);
         if partition.is_durable(wanted)? {
@@ -30,10 +31,8 @@ pub async fn until_durable(
     }
 }
 
-/// Waits until an append is as safe as it has to be, and no longer than until `deadline`.
-///
-/// # Errors
-/// What its writer is told: it may be in the log all the same.
+/// Like [`until_durable`], but returns the error for the writer, including NOT_ENOUGH_REPLICAS_AFTER_APPEND. After an
+/// error the records may still be in the log.
 pub async fn until_safe(
     core: &Core,
     partition: &Partition,

@@ -1,4 +1,4 @@
-//! What the layers below call wrong, in Kafka's error codes: here and nowhere else.
+//! The mapping from errors of the lower layers to Kafka's error codes.
 
 use std::fmt;
 
@@ -8,19 +8,17 @@ use klamm_record::{BatchError, RecordError, WalkError, WalkErrorKind};
 use klamm_replication::PartitionError;
 use klamm_storage::{AppendError, ReadError, StorageError};
 
-/// An error on its way to a client.
+/// An error to return to a client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
-    /// Kafka's code.
     pub code: ErrorCode,
-    /// For people, where there is more to say than the code does.
+    /// Set if there is more to say than the code does.
     pub message: Option<String>,
-    /// The records to blame.
+    /// The records that caused the error.
     pub record_errors: Vec<RecordError>,
 }
 
 impl Failure {
-    /// A code with a message.
     #[must_use]
     pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         Self { code, message: Some(message.into()), record_errors: Vec::new() }
@@ -75,7 +73,6 @@ impl From<PartitionError> for Failure {
     }
 }
 
-/// The code of what went wrong at a partition.
 #[must_use]
 pub fn of_partition(error: &PartitionError) -> ErrorCode {
     match error {
@@ -111,13 +108,12 @@ fn of_append(error: &AppendError) -> ErrorCode {
 
 fn of_read(error: &ReadError) -> ErrorCode {
     match error {
-        // As in Kafka, where a topic has no tiered storage.
+        // As in Kafka for a topic without tiered storage.
         ReadError::OutOfRange { .. } | ReadError::NotLocal { .. } => ErrorCode::OffsetOutOfRange,
         ReadError::Storage(error) => of_storage(error),
     }
 }
 
-/// The code of a disk's failure.
 #[must_use]
 pub fn of_storage(error: &StorageError) -> ErrorCode {
     match error {

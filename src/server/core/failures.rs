@@ -11,7 +11,6 @@ use klamm_types::Uuid;
 use tokio::sync::watch;
 use tracing::error;
 
-/// What is done when a disk fails.
 #[derive(Clone)]
 pub struct Failures {
     partitions: Arc<Partitions>,
@@ -19,7 +18,7 @@ pub struct Failures {
     controller: Controller,
     metadata_dir: PathBuf,
     failed: watch::Sender<bool>,
-    /// How many directories have failed, as far as it was looked.
+    /// The number of failed directories at the last check.
     known: watch::Sender<usize>,
 }
 
@@ -46,7 +45,8 @@ impl Failures {
         let _ = self.failed.subscribe().wait_for(|failed| *failed).await;
     }
 
-    /// Looks where a directory has failed since: not every error is a partition's.
+    /// Runs [`Failures::look`] if another directory has failed since the last check. Not every I/O error belongs to a
+    /// partition.
     pub(crate) fn look_again(&self) {
         let failed = self.directories.all().iter().filter(|directory| directory.health().failure().is_some());
         if failed.count() > *self.known.borrow() {
@@ -54,8 +54,8 @@ impl Failures {
         }
     }
 
-    /// Takes the partitions of failed directories offline; the others go on. Without a directory, or without
-    /// that of the metadata log, the broker has failed.
+    /// Takes the partitions of failed directories offline; the others keep serving. The broker fails if no directory is
+    /// left, or if that of the metadata log has failed.
     pub(crate) fn look(&self) {
         if self.partitions.drop_failed_directories() == 0 {
             error!("every log directory has failed");

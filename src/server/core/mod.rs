@@ -38,33 +38,33 @@ pub struct Core {
     pub(crate) stopping: watch::Sender<bool>,
 }
 
-/// Why a partition that a request names cannot be asked.
+/// Why a requested partition is not available on this broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Absence {
-    /// The cluster has it, and its log is being made here.
+    /// It is assigned to this broker, and its log is still being created.
     Expected,
     /// Its log directory has failed.
     Offline,
-    /// Other brokers have it.
+    /// It is assigned to other brokers only.
     Elsewhere,
-    /// There is no such partition here.
+    /// It does not exist.
     Unknown,
 }
 
 impl Core {
-    /// What the cluster has agreed on.
+    /// The latest committed metadata.
     #[must_use]
     pub fn image(&self) -> Arc<Image> {
         self.controller.image()
     }
 
-    /// The configuration in force.
+    /// The effective configuration, including dynamic settings.
     #[must_use]
     pub fn config(&self) -> Arc<BrokerConfig> {
         self.config.load_full()
     }
 
-    /// A partition that a request names by topic.
+    /// The local replica of a partition, or the error code for the client.
     pub fn partition(&self, topic: AllowedTopic<'_>, index: i32) -> Result<Arc<Partition>, ErrorCode> {
         let topic = topic.name();
         let found = self.partitions.topic(topic);
@@ -91,7 +91,7 @@ impl Core {
         }
     }
 
-    /// Resolves when every partition of the image as it is now has been made here, or deleted.
+    /// Resolves when the current image has been applied to the local partitions, or when the broker begins to stop.
     pub async fn partitions_made(&self) {
         let wanted = self.image().end_offset();
         let mut applied = self.partitions.applied();
@@ -104,7 +104,7 @@ impl Core {
     /// Resolves when the broker begins to stop.
     pub async fn stopping(&self) {
         let mut stopping = self.stopping.subscribe();
-        // The sender lives in this node.
+        // The sender lives in `self`.
         let _ = stopping.wait_for(|stopping| *stopping).await;
     }
 
@@ -112,7 +112,7 @@ impl Core {
         *self.stopping.borrow()
     }
 
-    /// Looks whether a directory has failed, after an error at one of its partitions.
+    /// After a storage error on a partition, logs it and checks for failed directories.
     pub fn note_failure(&self, partition: &Partition, error: &PartitionError) {
         let is_storage = matches!(
             error,
@@ -126,8 +126,8 @@ impl Core {
         }
     }
 
-    /// Writes the log start offsets of all partitions to their checkpoints. One write serves all that was deleted before
-    /// it; there is none where nothing was.
+    /// Checkpoints the log start offsets of all partitions. One write covers all preceding deletions; nothing is
+    /// written if there were none.
     pub fn store_log_starts(&self) {
         self.partitions.with_points(None, |points| {
             self.directories.write_checkpoint(Checkpoint::LogStartOffset, &points);
@@ -135,24 +135,24 @@ impl Core {
         self.failures.look_again();
     }
 
-    /// The topic of this id, if its partitions are here.
+    /// `None` unless the topic has replicas on this broker.
     #[must_use]
     pub fn topic_by_id(&self, id: Uuid) -> Option<TopicById> {
         self.partitions.topic_by_id(id).map(TopicById)
     }
 
-    /// The topic of this name, if its partitions are here.
+    /// `None` unless the topic has replicas on this broker.
     #[must_use]
     pub fn topic_by_name(&self, name: AllowedTopic<'_>) -> Option<Arc<Topic>> {
         self.partitions.topic(name.name())
     }
 }
 
-/// A topic that a request names by its id: only now can be asked whether the client may have it.
+/// A topic that a request names by id. Authorization needs the name, so it can only follow the lookup.
 pub struct TopicById(Arc<Topic>);
 
 impl TopicById {
-    /// The topic, for somebody who may do this to it; the request names so many partitions of it.
+    /// Authorizes `operation` on the topic. `partitions` is how many the request names, for the audit log.
     pub fn for_client(
         self,
         rights: &Rights,

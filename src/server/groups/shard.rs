@@ -1,4 +1,4 @@
-//! Groups as the runtime has them coordinated, in `__consumer_offsets`.
+//! The group coordinator's [`Shard`]: one partition of `__consumer_offsets`.
 
 use std::sync::Arc;
 
@@ -14,7 +14,6 @@ use crate::coordinators::{Around, Asked, Coordinators, Effects, Shard, Slot, Ste
 use crate::inter_broker::internal_producer::setting;
 use crate::share::Persister;
 
-/// The coordinators of groups.
 pub type Groups = Coordinators<klamm_coordinator::Shard>;
 
 impl Shard for klamm_coordinator::Shard {

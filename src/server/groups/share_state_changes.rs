@@ -1,4 +1,5 @@
-//! The errands of share groups: their coordinator has share coordinators initialise and delete state.
+//! Side effects of share groups: the group coordinator has share coordinators initialize and delete share partition
+//! state.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +12,7 @@ use tokio::task::JoinSet;
 use crate::coordinators::Slot;
 use crate::share::Persister;
 
-/// Asks for all changes at once, and reports when all are answered or the errand's time is over.
+/// Requests all changes concurrently, and reports to the shard when all have completed or the deadline has passed.
 pub(super) async fn run(slot: Arc<Slot<Shard>>, errand: StateErrand) {
     let group: Arc<str> = errand.group_id.as_str().into();
     let mut report = errand.report();
@@ -44,7 +45,7 @@ pub(super) async fn run(slot: Arc<Slot<Shard>>, errand: StateErrand) {
     slot.hear(report);
 }
 
-/// Makes one change. A failure comes with the state epoch that fenced it, or 0.
+/// Applies one change. An error comes with the state epoch that fenced it, or 0.
 async fn make(
     persister: &Persister,
     key: &ShareKey,

@@ -1,5 +1,5 @@
-//! Transactions that have offsets in `__consumer_offsets`. The end of one and what that does to its offsets are one step:
-//! nobody sees the marker without it.
+//! Offsets that are committed in transactions. Appending the marker to `__consumer_offsets` and applying or dropping
+//! the pending offsets are one step, so no client sees one without the other.
 
 use std::sync::Arc;
 
@@ -13,23 +13,17 @@ use klamm_types::ProducerId;
 use super::Groups;
 use crate::coordinators::{Asked, Asking};
 
-/// The end of a transaction, as the logs take it.
+/// A transaction marker, ready to append.
 pub struct EndOfTransaction {
-    /// Whose transaction.
     pub producer_id: ProducerId,
-    /// Committed, or aborted.
+    /// `false` for an abort.
     pub commits: bool,
-    /// Who ends it.
     pub writer: Writer,
-    /// The marker.
     pub batch: Bytes,
 }
 
 impl Groups {
-    /// Writes the marker of a transaction to a partition of `__consumer_offsets`.
-    ///
-    /// # Errors
-    /// This broker does not coordinate the partition, or its log took no marker.
+    /// Appends a transaction marker to a partition of `__consumer_offsets`, and completes the pending offsets.
     pub fn end_transaction(
         &self,
         partition_index: i32,
@@ -42,7 +36,8 @@ impl Groups {
         Ok((Arc::clone(&slot.partition), accepted))
     }
 
-    /// Asks the coordinator of a group to keep offsets until their transaction ends. With `guard`, that is verified.
+    /// Stores offsets as pending until their transaction ends. If `guard` is set, the log first checks that the
+    /// transaction is verified.
     pub fn ask_in_transaction(
         &self,
         (client, version): (Client, i16),

@@ -1,5 +1,4 @@
-//! DescribeAcls (29), versions 1 to 3, at brokers and at controllers: the access control entries that a filter finds, by
-//! what they are about.
+//! DescribeAcls (29), versions 1 to 3, on brokers and controllers: the ACLs that match a filter, grouped by resource.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +13,6 @@ use klamm_security::rights::{Acl, AclFilter};
 use super::decided::AsksController;
 use crate::request::call::{Call, text};
 
-/// Answers from the image.
 pub(crate) fn describe<S: AsksController>(service: &S, call: &Call) -> Result<Reply, DecodeError> {
     let request: DescribeAclsRequest = call.decode()?;
     if service.authorizer().is_none() {

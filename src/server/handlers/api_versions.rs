@@ -1,4 +1,4 @@
-//! ApiVersions (18), versions 0 to 5: what this broker serves. Always answered, whatever the version.
+//! ApiVersions (18), versions 0 to 5. A request of any version gets a response.
 
 use klamm_controller::{Controller, supported_features};
 use klamm_metadata::{Image, VersionRange};
@@ -14,18 +14,17 @@ use crate::handlers::telemetry;
 use crate::request::call::{Call, code};
 use crate::request::session::Session;
 
-/// From this version on a client says what it is.
+/// The first version with the client's software name and version.
 const SOFTWARE_FROM: i16 = 3;
 
-/// The node of a client that does not say which one it means to reach.
+/// The node id of a client that does not say which node it expects.
 const NO_NODE: i32 = -1;
 
-/// From this version on a client understands a feature whose lowest level is 0. Java's before that (3.3 to 3.7) read
-/// no answer that has one.
+/// The first version that allows a feature with minimum level 0. Java clients 3.3 to 3.7 cannot parse a response that
+/// has one.
 const LEVEL_0_FROM: i16 = 4;
 
-/// Answers with the APIs that have a handler. A client that means to reach another cluster or node is told to begin
-/// again with its bootstrap servers (KIP-1242).
+/// Lists `apis`. A client that expects another cluster or node is told to rebootstrap (KIP-1242).
 pub fn handle(
     apis: impl Iterator<Item = &'static Api>,
     core: &Core,
@@ -50,8 +49,7 @@ pub fn handle(
     })
 }
 
-/// The same at the controller's listener, with the APIs that are served there, and what this version supports. Whom
-/// the client means to reach does not matter there, as in Kafka.
+/// ApiVersions on the controller listener. As in Kafka, the expected cluster and node are not compared there.
 pub fn of_controller(
     apis: impl Iterator<Item = &'static Api>,
     controller: &Controller,
@@ -59,7 +57,7 @@ pub fn of_controller(
     call: &Call,
 ) -> Result<Reply, DecodeError> {
     let request: ApiVersionsRequest = call.decode()?;
-    // Nodes of the quorum ask without saying what they are.
+    // Quorum nodes send no software name, so it is not validated.
     session.greet(&request.client_software_name, &request.client_software_version);
     if let Err(code) = goal_of(&request) {
         return Ok(refused(call, code));
@@ -73,13 +71,12 @@ pub fn of_controller(
     Ok(call.reply(&response(apis, controller, features.collect(), call.version)))
 }
 
-/// Whether clients are told of an API.
 fn is_told(key: ApiKey, core: &Core) -> bool {
     let is_telemetry = matches!(key, ApiKey::GetTelemetrySubscriptions | ApiKey::PushTelemetry);
     !is_telemetry || telemetry::is_served(core)
 }
 
-/// The cluster and the node that the client means to reach, if it says so: both or neither.
+/// The cluster id and node id that the client expects. It must set both or neither.
 fn goal_of(request: &ApiVersionsRequest) -> Result<Option<(&str, i32)>, ErrorCode> {
     match (&request.cluster_id, request.node_id) {
         (None, NO_NODE) => Ok(None),
@@ -92,8 +89,8 @@ fn refused(call: &Call, error: ErrorCode) -> Reply {
     call.reply(&ApiVersionsResponse { error_code: code(error), ..ApiVersionsResponse::default() })
 }
 
-/// The answer to a version that does not exist: version 0, with the versions of ApiVersions itself, so that
-/// the client can ask again (KIP-511).
+/// The response to an unknown version: version 0, listing the versions of ApiVersions so that the client can retry
+/// (KIP-511).
 pub fn unsupported_version(call: &Call) -> Answer {
     let row = ApiKey::ApiVersions.api();
     let response = ApiVersionsResponse {
@@ -132,7 +129,7 @@ fn response(
     }
 }
 
-/// What this broker registered with.
+/// The features that this broker registered with.
 fn supported(core: &Core) -> Vec<SupportedFeatureKey> {
     let image = core.image();
     let features = image.broker(core.id.0).map(|broker| broker.features.clone()).unwrap_or_default();
@@ -145,7 +142,7 @@ fn supported(core: &Core) -> Vec<SupportedFeatureKey> {
     features.into_iter().map(feature).collect()
 }
 
-/// The quorum's protocol has no record of a feature's level, but one of its own.
+/// `kraft.version` is stored in a control record, not in a feature level record.
 fn finalized(image: &Image, kraft_version: i16) -> Vec<FinalizedFeatureKey> {
     let feature = |(name, level): (&str, i16)| FinalizedFeatureKey {
         name: Str::from(name),
@@ -158,7 +155,7 @@ fn finalized(image: &Image, kraft_version: i16) -> Vec<FinalizedFeatureKey> {
     levels.filter(|(_, level)| *level > 0).map(feature).collect()
 }
 
-/// KIP-511: letters, digits, `-` and `.`, neither of these two first or last.
+/// KIP-511: letters, digits, `-` and `.`, starting and ending with a letter or digit.
 fn is_valid(software: &str) -> bool {
     let (Some(first), Some(last)) = (software.bytes().next(), software.bytes().last()) else { return false };
     first.is_ascii_alphanumeric()

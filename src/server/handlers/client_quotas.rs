@@ -1,5 +1,5 @@
-//! DescribeClientQuotas (48), versions 0 and 1: the quotas of the users, clients and addresses that a filter names
-//! (KIP-546).
+//! DescribeClientQuotas (48), versions 0 and 1: the quotas of the users, client ids and IP addresses that match a
+//! filter (KIP-546).
 
 use std::collections::BTreeSet;
 
@@ -15,14 +15,13 @@ use crate::core::Core;
 use crate::core::error_map::Failure;
 use crate::request::call::{Call, text};
 
-/// What a part of an entity must be.
+/// How a filter component matches an entity's name.
 enum Name<'a> {
     Exactly(&'a str),
     Default,
     Any,
 }
 
-/// Answers from the image.
 pub fn describe(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
     let request: DescribeClientQuotasRequest = call.decode()?;
     let answer = match filter(&request.components) {
@@ -74,7 +73,7 @@ fn filter(components: &[ComponentData]) -> Result<Vec<(&str, Name<'_>)>, Failure
     Ok(filter)
 }
 
-/// The entities that have all parts of the filter; with `strict` those that have no others.
+/// The entities that match every component of the filter; with `strict`, only those without further components.
 fn matching(image: &Image, filter: &[(&str, Name<'_>)], strict: bool) -> DescribeClientQuotasResponse {
     let has = |entity: &QuotaEntity, kind: &str, wanted: &Name<'_>| {
         let part = entity.iter().find(|(found, _)| found == kind);

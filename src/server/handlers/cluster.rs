@@ -1,4 +1,4 @@
-//! DescribeCluster (60), versions 0 to 2: the cluster's id, its brokers, its controller.
+//! DescribeCluster (60), versions 0 to 2: the cluster id, the brokers and the controller.
 
 use klamm_metadata::Rights;
 use klamm_net::Reply;
@@ -12,7 +12,6 @@ use super::metadata::controller_id;
 use crate::core::Core;
 use crate::request::call::{Call, text};
 
-/// What a listener's DescribeCluster is about.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum EndpointType {
     Brokers = 1,
@@ -20,12 +19,11 @@ pub(crate) enum EndpointType {
 }
 
 impl EndpointType {
-    /// Of the number on the wire.
     fn of(number: i8) -> Option<Self> {
         [Self::Brokers, Self::Controllers].into_iter().find(|known| *known as i8 == number)
     }
 
-    /// Why a listener that serves `self` does not describe the others.
+    /// The error message if a listener of this type gets a request for the other.
     fn mismatch(self) -> &'static str {
         match self {
             Self::Brokers => {
@@ -38,12 +36,11 @@ impl EndpointType {
     }
 }
 
-/// Answers from the image.
 pub fn describe(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
     describe_served(call, EndpointType::Brokers, |response, request| fill(response, core, call, request))
 }
 
-/// Answers at a listener that serves endpoints of one type: `fill` puts them into the answer.
+/// Handles DescribeCluster on a listener of type `served`; `fill` adds the endpoints.
 pub(crate) fn describe_served(
     call: &Call,
     served: EndpointType,
@@ -73,7 +70,7 @@ pub(crate) fn describe_served(
     Ok(call.reply(&response))
 }
 
-/// What the client may do to the cluster, for who may know that.
+/// The client's authorized operations on the cluster, if it may describe the cluster.
 pub(crate) fn cluster_operations(rights: &Rights) -> i32 {
     match rights.cluster(Operation::Describe) {
         Ok(()) => rights.operations(ResourceType::Cluster, CLUSTER_NAME),

@@ -1,5 +1,5 @@
-//! DescribeConfigs (32), AlterConfigs (33), IncrementalAlterConfigs (44), ListConfigResources (74): settings
-//! of topics and brokers, from the one table of keys. What concerns one broker is taken at that broker alone.
+//! DescribeConfigs (32), AlterConfigs (33), IncrementalAlterConfigs (44), ListConfigResources (74). A request about one
+//! broker's configuration must be sent to that broker.
 
 use std::sync::Arc;
 
@@ -28,25 +28,23 @@ use crate::core::Core;
 use crate::core::error_map::Failure;
 use crate::request::call::{Call, text};
 
-/// The operation that gives a key a value.
+/// The SET operation of IncrementalAlterConfigs.
 const SET: i8 = 0;
 
-/// Whose settings are described, and what they come from.
+/// The node whose configuration is described.
 pub(crate) struct Described<'a> {
     pub node_id: i32,
-    /// What the cluster has agreed on.
     pub image: &'a Image,
-    /// The configuration in force.
+    /// The effective configuration.
     pub config: &'a BrokerConfig,
 }
 
-/// DescribeConfigs at a broker.
 pub fn describe(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
     let (image, config) = (core.image(), core.config());
     describe_of(&Described { node_id: core.id.0, image: &image, config: &config }, call)
 }
 
-/// DescribeConfigs, versions 1 to 4: the same at a broker and at a controller.
+/// DescribeConfigs, versions 1 to 4, on a broker or a controller.
 pub(crate) fn describe_of(node: &Described<'_>, call: &Call) -> Result<Reply, DecodeError> {
     let request: DescribeConfigsRequest = call.decode()?;
     let results =
@@ -84,7 +82,6 @@ fn describe_resource(
     result
 }
 
-/// The settings of topics and groups are theirs; all others are the cluster's.
 fn settings_of(
     node: &Described<'_>,
     resource: &DescribeConfigsResource,
@@ -143,7 +140,7 @@ fn entry(config: DescribedConfig, request: &DescribeConfigsRequest) -> DescribeC
     }
 }
 
-/// AlterConfigs, versions 0 to 2: decided by the controller.
+/// AlterConfigs, versions 0 to 2, forwarded to the controller.
 pub fn alter(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
     let mut request: AlterConfigsRequest = call.decode()?;
     let refused = take_out(&mut request.resources, |resource| {
@@ -160,7 +157,7 @@ pub fn alter(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
     Ok(decided::answer(broker, call, rest, |response| put_back(&mut response.responses, refused)))
 }
 
-/// IncrementalAlterConfigs, versions 0 and 1: decided by the controller.
+/// IncrementalAlterConfigs, versions 0 and 1, forwarded to the controller.
 pub fn alter_incrementally(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
     let mut request: IncrementalAlterConfigsRequest = call.decode()?;
     let refused = take_out(&mut request.resources, |resource| {
@@ -178,7 +175,7 @@ pub fn alter_incrementally(broker: &Arc<Broker>, call: Call) -> Result<Reply, De
     Ok(decided::answer(broker, call, rest, |response| put_back(&mut response.responses, refused)))
 }
 
-/// A broker's settings are changed at that broker, which alone knows what stands in its file.
+/// A broker's configuration must be altered through that broker, because only it knows its static configuration.
 fn refuse_here(core: &Core, call: &Call, resource_type: i8, name: &str) -> Option<Failure> {
     if ConfigResourceType::from_id(resource_type) != Some(ConfigResourceType::Broker) {
         return None;
@@ -193,7 +190,7 @@ fn refuse_here(core: &Core, call: &Call, resource_type: i8, name: &str) -> Optio
     Some(Failure::new(ErrorCode::InvalidRequest, message))
 }
 
-/// New certificates are tried before the change is decided, at the broker that has their files.
+/// Validates new certificates on the broker that has their files, before the change goes to the controller.
 fn unusable_certificates(broker: &Broker, resource: &AlterConfigsResource) -> Option<Failure> {
     let core = &broker.core;
     let is_own = ConfigResourceType::from_id(resource.resource_type) == Some(ConfigResourceType::Broker)
@@ -216,7 +213,7 @@ fn unusable_certificates(broker: &Broker, resource: &AlterConfigsResource) -> Op
     Some(Failure::new(ErrorCode::InvalidRequest, broker.certificates.refuse(&next)?))
 }
 
-/// Takes those out that are refused here; the answers to them, and where they stood.
+/// Removes the resources that are rejected locally. Returns their results with their original positions.
 fn take_out<T, A>(resources: &mut Vec<T>, refuse: impl Fn(&T) -> Option<A>) -> Vec<(usize, A)> {
     let mut refused = Vec::new();
     let mut place = 0;
@@ -228,14 +225,14 @@ fn take_out<T, A>(resources: &mut Vec<T>, refuse: impl Fn(&T) -> Option<A>) -> V
     refused
 }
 
-/// Answers stand in the order of what was asked.
+/// Inserts the local results, so that all are in request order.
 fn put_back<A>(answers: &mut Vec<A>, refused: Vec<(usize, A)>) {
     for (place, answer) in refused {
         answers.insert(place.min(answers.len()), answer);
     }
 }
 
-/// ListConfigResources, versions 0 (subscriptions to client metrics only) and 1.
+/// ListConfigResources, versions 0 (client metrics subscriptions only) and 1.
 pub fn list_resources(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
     let request: ListConfigResourcesRequest = call.decode()?;
     let asked = match (call.version, request.resource_types.as_slice()) {

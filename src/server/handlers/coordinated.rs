@@ -1,4 +1,4 @@
-//! What all requests to a coordinator share: who the client is, and the answer once the coordinator has decided.
+//! Helpers for requests that go to a coordinator.
 
 use klamm_coordinator::Client;
 use klamm_net::Reply;
@@ -7,13 +7,13 @@ use klamm_protocol::{ErrorCode, Message, Str};
 use crate::coordinators::{Asking, Outcome};
 use crate::request::call::Call;
 
-/// Who asks, as members are described.
+/// The client as group descriptions show it.
 pub fn client_of(call: &Call) -> Client {
     let host = call.peer.ip.map(|ip| format!("/{ip}")).unwrap_or_default();
     Client { id: call.client_id(), host: Str::from(host), rights: call.rights.clone() }
 }
 
-/// Answers a request once its coordinator has.
+/// Responds once the coordinator has.
 pub fn answer<A: Send + 'static, M: Message + Send + 'static>(
     mut call: Call,
     asking: Asking<A>,
@@ -31,7 +31,7 @@ pub fn answer<A: Send + 'static, M: Message + Send + 'static>(
     }
 }
 
-/// Answers a request once all coordinators that it is for have.
+/// Responds once every coordinator involved has.
 pub fn answer_all<T: Send + 'static, A: Send + 'static, M: Message + Send + 'static>(
     mut call: Call,
     asked: Vec<(T, Asking<A>)>,
@@ -54,7 +54,7 @@ pub fn answer_all<T: Send + 'static, A: Send + 'static, M: Message + Send + 'sta
     }))
 }
 
-/// The code of what is no answer of this request.
+/// The error code for an outcome that is not the expected response.
 pub fn failure<A>(outcome: &Outcome<A>) -> i16 {
     match outcome {
         Err(code) => code.code(),

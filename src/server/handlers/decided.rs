@@ -1,5 +1,5 @@
-//! Requests that the active controller decides, at the listeners of brokers and of controllers. They are answered when
-//! the node that was asked has carried out the decision, so that the next request finds what was made.
+//! Requests for the active controller, such as CreateTopics, on broker and controller listeners. The response is sent
+//! once this node has applied the change, so that the client's next request sees it.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -33,21 +33,20 @@ use klamm_security::rights::Authorizer;
 use crate::request::call::Call;
 use crate::request::session::Session;
 
-/// What stands behind a listener and has the controller decide.
+/// The state behind a listener that can reach the controller.
 pub(crate) trait AsksController: Send + Sync + 'static {
-    /// The controller.
     fn controller(&self) -> &Controller;
 
-    /// Who decides what clients may do; nobody where they may do everything.
+    /// `None` if ACLs are not enforced.
     fn authorizer(&self) -> Option<&Arc<Authorizer>>;
 
-    /// Resolves when this node has carried out what was decided so far.
+    /// Resolves when this node has applied the current metadata image.
     fn carried_out(&self) -> impl Future<Output = ()> + Send;
 }
 
-/// A request that the active controller decides.
+/// A request that the active controller handles.
 pub(crate) trait Decided: Request<Response: Send> + Send + 'static {
-    /// Has it decided; `version` is the request's.
+    /// Sends it to the controller. `version` is that of the client's request.
     fn ask(self, controller: &Controller, version: i16) -> impl Future<Output = Self::Response> + Send;
 }
 
@@ -85,7 +84,7 @@ decided! {
     UnregisterControllerRequest => unregister_controller,
 }
 
-/// Has the controller decide, and answers.
+/// The handler of every [`Decided`] request.
 pub(crate) fn decide<R: Decided, S: AsksController>(
     service: &Arc<S>,
     _: &mut Session,
@@ -95,8 +94,8 @@ pub(crate) fn decide<R: Decided, S: AsksController>(
     Ok(answer(service, call, Some(request), |_| {}))
 }
 
-/// Answers when the controller has decided on `request`, and `finish` has seen its answer. Without a request the answer
-/// is what `finish` makes of an empty one.
+/// Sends `request` to the controller, lets `finish` amend the response, and responds. Without a request, `finish`
+/// starts from an empty response.
 pub(crate) fn answer<R: Decided, S: AsksController>(
     service: &Arc<S>,
     mut call: Call,

@@ -1,4 +1,4 @@
-//! DeleteRecords (21), versions 0 to 2: moves a partition's log start offset.
+//! DeleteRecords (21), versions 0 to 2: advances the log start offset of partitions.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,11 +19,10 @@ use crate::core::Core;
 use crate::core::error_map;
 use crate::request::call::Call;
 
-/// "Everything that can be read now."
+/// The offset that stands for the high watermark.
 const HIGH_WATERMARK: i64 = -1;
 
-/// Deletes what is below the offsets asked for. Answers when that holds after a crash, too, and every living replica
-/// has followed, or the time is over.
+/// Responds when the new log start offsets are checkpointed and every live replica has followed, or at the timeout.
 pub fn handle(core: &Arc<Core>, mut call: Call) -> Result<Reply, DecodeError> {
     let request: DeleteRecordsRequest = call.decode()?;
     let topics = request.topics.iter().map(|topic| {
@@ -60,17 +59,17 @@ pub fn handle(core: &Arc<Core>, mut call: Call) -> Result<Reply, DecodeError> {
     })))
 }
 
-/// A log start that has moved here, and is to move on the other replicas.
+/// A log start offset that has advanced on the leader.
 struct Trimmed {
     partition: Arc<Partition>,
     offset: Offset,
 }
 
 impl Trimmed {
-    /// Where the last of the living replicas begins, once that is where it should.
+    /// Waits until the lowest log start offset of the live replicas has reached `self.offset`.
     async fn low_watermark(&self, core: &Core, deadline: Duration) -> Result<Offset, ErrorCode> {
         loop {
-            // Registered before it is looked at: no change falls between the two.
+            // Register before checking, so that no change is missed in between.
             let waiter = Waiter::new(i64::MAX);
             self.partition.wait_for_low_watermark(&waiter);
             let low = self.partition.low_watermark().map_err(|error| error_map::of_partition(&error))?;

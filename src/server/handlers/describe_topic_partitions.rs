@@ -17,8 +17,8 @@ use super::partition_state::{Standing, Standings};
 use crate::core::Core;
 use crate::request::call::{Call, text};
 
-/// Answers with the topics asked for, or all, in the order of their names, from the cursor on, up to the
-/// smaller of the client's limit and `max.request.partition.size.limit`.
+/// Describes the requested topics, or all, in name order from the cursor on, up to the smaller of the client's limit
+/// and `max.request.partition.size.limit`.
 pub fn handle(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
     let request: DescribeTopicPartitionsRequest = call.decode()?;
     let image = core.image();
@@ -38,7 +38,7 @@ pub fn handle(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
     Ok(call.reply(&response))
 }
 
-/// The topics that are to be described, and those that the client names but may not know of.
+/// The topics to describe, and the requested topics that the client is not authorized to describe.
 fn names_for<'a>(
     call: &Call,
     image: &'a Image,

@@ -1,4 +1,4 @@
-//! ElectLeaders (43), versions 0 to 2: the controller elects leaders for the partitions that a client names.
+//! ElectLeaders (43), versions 0 to 2.
 
 use klamm_controller::Controller;
 use klamm_protocol::ErrorCode;
@@ -10,12 +10,12 @@ use klamm_protocol::messages::elect_leaders_response::{
 use super::decided::Decided;
 use crate::request::call::text;
 
-/// From this version on ElectLeaders has a code for the whole.
+/// The first version with a top-level error code.
 const WHOLE_REFUSED_FROM: i16 = 1;
 
 impl Decided for ElectLeadersRequest {
-    /// Where the controller refuses the whole, each partition that was asked for is told so, as by Kafka: version 0 has
-    /// no other place for it.
+    /// As in Kafka, a top-level error is repeated for each requested partition, because version 0 has no other field
+    /// for it.
     async fn ask(self, controller: &Controller, version: i16) -> ElectLeadersResponse {
         let asked = self.topic_partitions.clone().unwrap_or_default();
         let mut response = controller.elect_leaders(self).await;

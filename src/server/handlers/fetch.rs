@@ -1,11 +1,11 @@
-//! Fetch (1), versions 4 to 18: records from partitions, whole batches from the page cache.
+//! Fetch (1), versions 4 to 18: whole record batches, sent from the page cache.
 //!
-//! Waits up to `max_wait_ms` until `min_bytes` are there; nobody polls meanwhile. The first partition that
-//! has records gives at least one whole batch, whatever the limits. Sessions as in KIP-227. All offsets of a
-//! partition in an answer are of one moment, and no record at or above the high watermark (with
-//! read_committed: the last stable offset) is in a consumer's. A follower reads to the end of the leader's log, and
-//! the offset that it asks for says what it has. A consumer that says where it is may be sent to a nearer replica
-//! (KIP-392), which serves it below its own high watermark.
+//! A fetch waits up to `max_wait_ms` for `min_bytes`, without polling (Kafka's purgatory). The first partition with
+//! records returns at least one batch, regardless of the limits. Fetch sessions follow KIP-227. The offsets of one
+//! partition in a response are a consistent snapshot. A consumer gets no record at or above the high watermark, or with
+//! read_committed the last stable offset. A follower reads to the log end, and its fetch offset reports its progress. A
+//! consumer that sends its rack may be redirected to a closer replica (KIP-392), which serves it up to that replica's
+//! high watermark.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,14 +37,14 @@ use crate::core::error_map;
 use crate::request::call::Call;
 use crate::request::session::Session;
 
-/// From this version on topics are named by id.
+/// The first version that names topics by id.
 const TOPIC_IDS_FROM: i16 = 13;
-/// From this version on a consumer says where it is, and may read from followers.
+/// The first version with a rack id and with fetching from followers.
 const RACKS_FROM: i16 = 11;
-/// From this version on answers say who leads.
+/// The first version whose response names the current leader.
 const HINTS_FROM: i16 = 16;
 
-/// Reads at once what is there, or waits for more.
+/// Responds immediately if there is enough data, and otherwise waits for more.
 pub fn handle(broker: &Arc<Broker>, _: &mut Session, mut call: Call) -> Result<Reply, DecodeError> {
     let request: FetchRequest = call.decode()?;
     let items = items_of(&request, call.version);
@@ -75,22 +75,22 @@ struct Fetch {
     /// One for each item of the context.
     found: Vec<Result<Arc<Partition>, ErrorCode>>,
     isolation: Isolation,
-    /// The follower that asks, and the epoch of its broker.
+    /// The follower's broker id and broker epoch.
     replica: Option<(i32, i64)>,
-    /// Where the consumer is, if a nearer replica may be chosen for it.
+    /// The consumer's rack, if a preferred read replica may be chosen.
     rack: Option<String>,
     max_bytes: usize,
-    /// The limit of the whole is below zero.
+    /// The request's `max_bytes` is negative.
     is_negative: bool,
     min_bytes: usize,
     max_wait: Duration,
 }
 
-/// What one look at all partitions gave.
+/// The result of reading all partitions once.
 struct Attempt {
     reads: Vec<Result<ReadOutcome, ErrorCode>>,
     bytes: usize,
-    /// An error or a divergence: the client is told at once.
+    /// There is an error, a diverging epoch or a preferred replica, so respond immediately.
     is_news: bool,
 }
 
@@ -101,11 +101,11 @@ impl Fetch {
             (_, id) if id >= 0 => Some((id, -1)),
             _ => None,
         };
-        // Whoever says that it is a replica has to have the right of one.
+        // Fetching as a follower requires CLUSTER_ACTION.
         let rights = if replica.is_some() { call.rights.as_broker() } else { Ok(call.rights.clone()) };
         let rights = rights.map_err(|_| ErrorCode::TopicAuthorizationFailed);
         if replica.is_some() && rights.is_ok() {
-            // Replication has throttles of its own.
+            // Replication has its own throttles.
             call.charge = None;
         }
         let mut found = Vec::with_capacity(context.items.len());
@@ -138,7 +138,7 @@ impl Fetch {
         }
     }
 
-    /// Looks at all partitions. What a follower asks for counts the first time only: later it says nothing new.
+    /// Reads all partitions. `count` is true on the first read only, which updates the follower's state.
     fn read(&self, broker: &Broker, count: bool) -> Attempt {
         let mut attempt = Attempt { reads: Vec::with_capacity(self.found.len()), bytes: 0, is_news: false };
         for (item, found) in self.context.items.iter().zip(&self.found) {
@@ -193,7 +193,7 @@ impl Fetch {
             error_map::of_partition(&error)
         })?;
         if !outcome.is_empty() && (self.is_negative || item.partition_max_bytes < 0) {
-            // As Kafka: a limit that is none would otherwise get one batch at a time, and nobody would know why.
+            // As in Kafka. A negative limit would otherwise silently return one batch at a time.
             return Err(ErrorCode::UnknownServerError);
         }
         if let Some(rack) = &self.rack {
@@ -212,7 +212,7 @@ impl Fetch {
             || self.context.items.is_empty()
     }
 
-    /// Waits until there is enough, the time is over, or the broker stops. `bytes` were there at the last look.
+    /// Waits for enough data, the timeout, or shutdown. `bytes` is what the last read found.
     async fn wait(&self, broker: &Arc<Broker>, mut bytes: usize) -> Attempt {
         let mut deadline = broker.core.clock.wait(self.max_wait);
         let mut stopping = std::pin::pin!(broker.core.stopping());
@@ -230,7 +230,7 @@ impl Fetch {
                 return attempt;
             }
             if std::mem::replace(&mut bytes, attempt.bytes) != attempt.bytes {
-                // Something came before the waiter was there: it would wait for too much.
+                // Data arrived before the waiter was registered, so it would wait for too much.
                 continue;
             }
             let is_over = tokio::select! {
@@ -245,13 +245,13 @@ impl Fetch {
         }
     }
 
-    /// Counts what is answered, however often the partitions were looked at.
+    /// Updates the metrics once per response, however often the partitions were read.
     fn count(&self, attempt: &Attempt) {
         for (found, read) in self.found.iter().zip(&attempt.reads) {
             let Ok(partition) = found else { continue };
             match read {
                 Ok(read) if self.replica.is_none() => partition.traffic().fetched(read.len()),
-                // A client that knows an older state of the cluster is nobody's failure.
+                // Errors from a client's stale metadata are not failed fetches.
                 Err(
                     ErrorCode::CorruptMessage | ErrorCode::KafkaStorageError | ErrorCode::UnknownServerError,
                 ) => {
@@ -298,7 +298,7 @@ impl Fetch {
     }
 }
 
-/// Reads for a follower; one that is throttled gets nothing while the rate is exceeded.
+/// Reads for a follower. A throttled follower gets nothing while the quota is exceeded.
 fn read_for_replica(
     broker: &Broker,
     partition: &Arc<Partition>,
@@ -368,14 +368,14 @@ fn key_of(name: &Str, id: Uuid, version: i16) -> TopicKey {
     }
 }
 
-/// A topic that a client may read.
+/// A topic that the client is authorized to read.
 enum Readable<'a> {
     Here(Arc<Topic>),
-    /// Nothing of it is here; it may be elsewhere.
+    /// It has no replica on this broker.
     Absent(AllowedTopic<'a>),
 }
 
-/// The topic that all of these items are of.
+/// Looks up and authorizes the topic that all `items` belong to.
 fn find_topic<'a>(
     broker: &Broker,
     rights: &Rights,
@@ -467,7 +467,7 @@ fn partition_data(
     data
 }
 
-/// Partitions of one topic that follow each other share an entry.
+/// Consecutive partitions of one topic share an entry.
 fn push(responses: &mut Vec<FetchableTopicResponse>, topic: TopicKey, data: PartitionData) {
     match responses.last_mut() {
         Some(last) if last.topic == topic.name && last.topic_id == topic.id => last.partitions.push(data),

@@ -1,5 +1,5 @@
-//! FindCoordinator (10), versions 0 to 6: of groups, transactions and share partitions. The first one that is asked for
-//! has the topic made that it writes to.
+//! FindCoordinator (10), versions 0 to 6, for groups, transactions and share partitions. The first request of each kind
+//! creates the internal topic.
 
 use std::sync::Arc;
 
@@ -18,17 +18,16 @@ use crate::broker::Broker;
 use crate::coordinators::{Shard as _, coordinator_of};
 use crate::request::call::{Call, text};
 
-/// From this version on a request asks for several coordinators.
+/// The first version with several keys per request.
 const MANY_FROM: i16 = 4;
-/// From this version on share groups have coordinators.
+/// The first version with share coordinators.
 const SHARE_FROM: i16 = 6;
-/// What old versions have for a message where all is well.
+/// The error message that older versions carry on success.
 const NO_ERROR: &str = "NONE";
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
 const SHARE: i8 = 2;
 
-/// FindCoordinator.
 pub fn find(broker: &Arc<Broker>, mut call: Call) -> Result<Reply, DecodeError> {
     let request: FindCoordinatorRequest = call.decode()?;
     call.forget_frame();
@@ -58,7 +57,7 @@ fn topic_of(key_type: i8, version: i16) -> Option<&'static str> {
     }
 }
 
-/// Whether the client may know of any of the keys that it names.
+/// Whether the client is authorized for at least one of its keys.
 fn may_find_some(rights: &Rights, request: &FindCoordinatorRequest) -> bool {
     if request.key_type == SHARE {
         let is_key = |key: &Str| ShareKey::parse(key).is_some();

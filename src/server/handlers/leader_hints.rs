@@ -1,4 +1,4 @@
-//! The current leader, for clients that asked another broker (KIP-951). They need no further Metadata request.
+//! The current leader in NOT_LEADER_OR_FOLLOWER responses (KIP-951), which saves clients a Metadata request.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use klamm_types::Uuid;
 use crate::core::Core;
 use crate::request::call::Call;
 
-/// A leader and its epoch; -1 each where nothing is known.
+/// A leader and its epoch, each -1 if unknown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LeaderHint {
     pub leader: i32,
@@ -17,18 +17,17 @@ pub struct LeaderHint {
 }
 
 impl LeaderHint {
-    /// Nothing to say.
     pub const NONE: Self = Self { leader: -1, epoch: -1 };
 }
 
-/// The leaders that one answer names.
+/// Collects the leaders that one response names.
 #[derive(Debug, Default)]
 pub struct LeaderHints {
     named: BTreeSet<i32>,
 }
 
 impl LeaderHints {
-    /// Who leads the partition, where `error_code` says that it is not this broker.
+    /// The partition's leader, if `error_code` says that this broker is not.
     pub fn look_up(&mut self, core: &Core, (topic, index): (&str, i32), error_code: i16) -> LeaderHint {
         let is_elsewhere = error_code == ErrorCode::NotLeaderOrFollower.code()
             || error_code == ErrorCode::FencedLeaderEpoch.code();
@@ -43,7 +42,6 @@ impl LeaderHints {
         LeaderHint { leader: partition.leader, epoch: partition.leader_epoch }
     }
 
-    /// The same for a topic that is named by its id.
     pub fn look_up_by_id(&mut self, core: &Core, (id, index): (Uuid, i32), error_code: i16) -> LeaderHint {
         match core.image().topic_by_id(id) {
             Some(topic) => self.look_up(core, (topic.name.as_str(), index), error_code),
@@ -51,7 +49,7 @@ impl LeaderHints {
         }
     }
 
-    /// Where the leaders that were named are reached, each as `make` says it.
+    /// The endpoints of the collected leaders, each converted by `make`.
     pub fn endpoints<T>(
         &self,
         core: &Core,

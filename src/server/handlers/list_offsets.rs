@@ -1,5 +1,5 @@
-//! ListOffsets (2), versions 1 to 11: the offset for a time, or for one of Kafka's special times. The leader
-//! answers; a debugging consumer gets the offsets of this broker's own replica.
+//! ListOffsets (2), versions 1 to 11: the offset for a timestamp, or for one of Kafka's special timestamps. Only the
+//! leader responds, except to a debugging consumer, which gets the local replica's offsets.
 
 use std::collections::HashSet;
 
@@ -20,24 +20,23 @@ use crate::core::error_map;
 use crate::inter_broker::end_offsets::LATEST;
 use crate::request::call::Call;
 
-/// From this version on an answer names the leader epoch.
+/// The first version whose response has the leader epoch.
 const LEADER_EPOCH_FROM: i16 = 4;
 
-/// From this version on a client understands that an offset is not known yet.
+/// The first version that supports OFFSET_NOT_AVAILABLE.
 const OFFSET_NOT_AVAILABLE_FROM: i16 = 5;
 
-/// Who asks.
 #[derive(Clone, Copy)]
 struct Reader {
     version: i16,
     isolation: Isolation,
-    /// A follower or a debugger: all that is in the log counts.
+    /// A follower or debugging consumer, which sees the whole log.
     is_replica: bool,
-    /// Whoever leads, this broker's copy is meant.
+    /// Reads the local replica even if it is not the leader.
     is_debugger: bool,
 }
 
-/// The replica id of a debugger.
+/// The replica id of a debugging consumer.
 const DEBUGGER: i32 = -2;
 
 const EARLIEST: i64 = -2;
@@ -46,10 +45,9 @@ const EARLIEST_LOCAL: (i64, i16) = (-4, 8);
 const LATEST_TIERED: (i64, i16) = (-5, 9);
 const EARLIEST_PENDING_UPLOAD: (i64, i16) = (-6, 11);
 
-/// What was found: timestamp, offset, leader epoch; each may be unknown.
+/// Timestamp, offset and leader epoch; each may be unknown.
 type Found = Option<(i64, Offset, LeaderEpoch)>;
 
-/// Answers for each partition.
 pub fn handle(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
     let request: ListOffsetsRequest = call.decode()?;
     let reader = Reader {
@@ -99,7 +97,7 @@ fn look_up(
         false => partition.with_led_log(asked.current_leader_epoch, look),
     };
     let (found, is_behind) = found.map_err(|error| error_map::of_partition(&error))?;
-    // A leader that has just been elected may not know yet how much of its log is committed.
+    // A newly elected leader's high watermark may still be behind.
     let depends_on_end = asked.timestamp == LATEST || (asked.timestamp != EARLIEST && found.is_none());
     match is_behind && depends_on_end {
         true if reader.version < OFFSET_NOT_AVAILABLE_FROM => Err(ErrorCode::LeaderNotAvailable),
@@ -136,14 +134,14 @@ fn offset_for(
         LATEST => Some((NO_TIME, end, partition.leader_epoch())),
         EARLIEST => Some(earliest(log.log_start_offset(), log)),
         time if time == EARLIEST_LOCAL.0 => Some(earliest(log.local_log_start_offset(), log)),
-        // There is no tiered storage here, hence nothing in it.
+        // klamm has no tiered storage.
         time if time == LATEST_TIERED.0 || time == EARLIEST_PENDING_UPLOAD.0 => None,
         time if time == MAX_TIMESTAMP.0 => below(end, log.max_timestamp()?),
         time => below(end, log.offset_for_timestamp(time)?),
     })
 }
 
-/// A record that was found, unless readers may not see it yet.
+/// The record that was found, unless it is not yet visible to the reader.
 fn below(end: Offset, found: Option<TimestampOffset>) -> Found {
     let found = found.filter(|found| found.offset < end)?;
     Some((found.timestamp_ms, found.offset, found.leader_epoch))

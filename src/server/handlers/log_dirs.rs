@@ -1,6 +1,7 @@
-//! DescribeLogDirs (35), versions 1 to 5: the replicas in each log directory, and its free space.
-//! AlterReplicaLogDirs (34), versions 1 and 2: moves replicas between log directories. The answer says that the
-//! moves have begun; [`crate::tasks::mover`] carries them out.
+//! DescribeLogDirs (35), versions 1 to 5: the replicas and the free space of each log directory.
+//!
+//! AlterReplicaLogDirs (34), versions 1 and 2: starts moving replicas between log directories. [`crate::tasks::mover`]
+//! completes the moves after the response.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -30,14 +31,14 @@ use crate::tasks::mover::Mover;
 
 type Partitions = BTreeMap<TopicName, Vec<DescribeLogDirsPartition>>;
 
-/// Answers for each directory, failed ones included.
+/// Describes every log directory, including failed ones.
 pub fn describe(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
     let request: DescribeLogDirsRequest = call.decode()?;
     let asked = core.partitions.all().into_iter().filter(|partition| {
         let id = partition.id();
         is_asked(&request, id.topic.as_str(), id.partition)
     });
-    // Each is looked at once. One that arrives while this is answered would else be in none of the directories.
+    // Read each partition's location once, or a replica that moves meanwhile could be missing from both directories.
     let logs: Vec<(TopicPartition, Places)> =
         asked.map(|partition| (partition.id().clone(), partition.places())).collect();
     let working = core.directories.log_dirs().map(|directory| describe_one(directory, &logs));
@@ -83,13 +84,12 @@ fn partitions_of(directory: &Path, logs: &[(TopicPartition, Places)]) -> Partiti
     found
 }
 
-/// AlterReplicaLogDirs.
 pub fn alter(core: &Arc<Core>, mover: &Arc<Mover>, mut call: Call) -> Result<Reply, DecodeError> {
     let request: AlterReplicaLogDirsRequest = call.decode()?;
     call.forget_frame();
     let (core, mover) = (Arc::clone(core), Arc::clone(mover));
     Ok(Reply::Later(Box::pin(async move {
-        // Making a log waits for the disk.
+        // Creating a log blocks on the disk.
         let begun = spawn_blocking(move || begin_moves(&core, &mover, &request)).await;
         call.answer(&begun.unwrap_or_default())
     })))
@@ -125,8 +125,8 @@ fn begin_moves(
     AlterReplicaLogDirsResponse { results: results.collect(), ..AlterReplicaLogDirsResponse::default() }
 }
 
-/// Begins one move, as Kafka does: a move to where the log is ends the one that is under way, and none begins
-/// while a directory is offline, which may hold the same log.
+/// Starts one move. As in Kafka, a move to the current directory cancels the move in progress, and no move starts while
+/// a directory is offline, because it may hold the same log.
 fn begin_move(core: &Core, mover: &Mover, path: &str, topic: &str, index: i32) -> Result<(), Failure> {
     let failure = |code: ErrorCode, why: String| Failure::new(code, why);
     let id = TopicName::new(topic)
@@ -179,7 +179,7 @@ fn is_asked(request: &DescribeLogDirsRequest, topic: &str, partition: i32) -> bo
     topics.iter().any(|asked| asked.topic == topic && asked.partitions.contains(&partition))
 }
 
-/// As Kafka names it: absolute, however it was given.
+/// The absolute path, as Kafka reports it.
 fn name_of(path: &Path) -> Str {
     let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
     Str::from(path.display().to_string())

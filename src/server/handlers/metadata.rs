@@ -1,5 +1,5 @@
-//! Metadata (3), versions 0 to 13: brokers, topics, and the leaders of partitions. Creates a missing topic if the
-//! client asks for it and `auto.create.topics.enable` allows it.
+//! Metadata (3), versions 0 to 13: brokers, topics and partition leaders. Creates missing topics if the request and
+//! `auto.create.topics.enable` allow it.
 
 use std::sync::Arc;
 
@@ -19,10 +19,9 @@ use super::topics;
 use crate::core::Core;
 use crate::request::call::{Call, text};
 
-/// From this version on topics may be asked for by id.
+/// The first version that can request topics by id.
 const TOPIC_IDS_FROM: i16 = 12;
 
-/// Answers from the image, after creating what is to be created.
 pub fn handle(core: &Arc<Core>, mut call: Call) -> Result<Reply, DecodeError> {
     let request: MetadataRequest = call.decode()?;
     call.forget_frame();
@@ -40,7 +39,7 @@ pub fn handle(core: &Arc<Core>, mut call: Call) -> Result<Reply, DecodeError> {
     })))
 }
 
-/// Names are not to be mixed with ids, and ids not to come before version 12.
+/// Each topic needs a name or, from version 12 on, an id.
 fn refuse(request: &MetadataRequest, version: i16) -> Option<ErrorCode> {
     let is_wrong = |topic: &MetadataRequestTopic| match version {
         ..TOPIC_IDS_FROM => topic.name.is_none() || !topic.topic_id.is_zero(),
@@ -50,7 +49,7 @@ fn refuse(request: &MetadataRequest, version: i16) -> Option<ErrorCode> {
     topics.iter().any(is_wrong).then_some(ErrorCode::InvalidRequest)
 }
 
-/// The error for the whole, and for each topic: versions before 13 have no other place for it.
+/// Sets the error at the top level and on each topic, because versions before 13 have no top-level code.
 fn refusal(request: &MetadataRequest, error: ErrorCode) -> MetadataResponse {
     let topic = |asked: &MetadataRequestTopic| MetadataResponseTopic {
         error_code: error.code(),
@@ -65,7 +64,7 @@ fn refusal(request: &MetadataRequest, error: ErrorCode) -> MetadataResponse {
     }
 }
 
-/// The missing topics that the client has made by asking for them, and those that it may not make.
+/// The missing topics to create automatically, and those that the client is not authorized to create.
 fn to_create(core: &Core, rights: &Rights, request: &MetadataRequest) -> (Vec<TopicName>, Vec<TopicName>) {
     if !request.allow_auto_topic_creation || !core.config().auto_create_topics_enable {
         return Default::default();
@@ -86,7 +85,7 @@ fn to_create(core: &Core, rights: &Rights, request: &MetadataRequest) -> (Vec<To
     missing.into_iter().partition(|name| rights.topic(Operation::Create, name.as_str()).is_ok())
 }
 
-/// Topics in `refused` are missing, and the client may not make them.
+/// `refused` lists the missing topics that the client is not authorized to create.
 fn respond(core: &Core, call: &Call, request: &MetadataRequest, refused: &[TopicName]) -> MetadataResponse {
     let (image, rights) = (core.image(), &call.rights);
     let mut topics: Vec<MetadataResponseTopic> = match &request.topics {
@@ -121,13 +120,13 @@ fn respond(core: &Core, call: &Call, request: &MetadataRequest, refused: &[Topic
     response
 }
 
-/// Where clients send what only the controller decides: any broker that serves passes it on.
+/// The broker that clients should treat as the controller. Any unfenced broker will do, because it forwards.
 pub(crate) fn controller_id(core: &Core, image: &Image) -> i32 {
     let mut serving = image.brokers().values().filter(|broker| !broker.fenced).map(|broker| broker.id);
     if serving.clone().any(|id| id == core.id.0) { core.id.0 } else { serving.next().unwrap_or(-1) }
 }
 
-/// The unfenced brokers, by the addresses of the listener that was asked.
+/// The unfenced brokers, with their endpoints on the listener that the request came in on.
 fn brokers(image: &Image, call: &Call) -> Vec<MetadataResponseBroker> {
     let unfenced = image.brokers().values().filter(|broker| !broker.fenced);
     unfenced

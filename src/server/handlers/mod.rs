@@ -1,5 +1,4 @@
-//! One file a family of requests: what Kafka calls an API is decoded, decided and answered here. Their table is
-//! [`super::dispatch`].
+//! The request handlers. Files and functions are named after Kafka's APIs; [`crate::dispatch`] maps API keys to them.
 
 pub(crate) mod acls;
 pub(crate) mod api_versions;

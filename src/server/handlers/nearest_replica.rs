@@ -1,6 +1,5 @@
-//! The replica that a consumer should read from (KIP-392): one in its own rack, if `replica.selector.class` is
-//! Kafka's RackAwareReplicaSelector. Of several, the one with the most records; of these, the one that caught up
-//! last.
+//! The preferred read replica (KIP-392): one in the consumer's rack, if `replica.selector.class` is Kafka's
+//! RackAwareReplicaSelector. Among several, the highest log end offset wins, then the most recently caught up.
 
 use klamm_protocol::Str;
 use klamm_replication::{Partition, ReadableReplica};
@@ -8,10 +7,10 @@ use klamm_types::Offset;
 
 use crate::core::Core;
 
-/// The one selector there is, by the name of Kafka's class.
+/// The only supported selector.
 pub const RACK_AWARE: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
 
-/// The consumer's rack, where it said one and replicas are chosen by it.
+/// The consumer's rack, if it sent one and the selector is enabled.
 #[must_use]
 pub fn rack_of(core: &Core, rack_id: &Str) -> Option<String> {
     if rack_id.is_empty() {
@@ -22,7 +21,7 @@ pub fn rack_of(core: &Core, rack_id: &Str) -> Option<String> {
     is_aware.then(|| rack_id.to_string())
 }
 
-/// The follower to read from at `fetch_offset`; `None` where this broker is as good as any, or does not lead.
+/// The follower to read `fetch_offset` from; `None` if this broker is as good as any, or is not the leader.
 #[must_use]
 pub fn choose(core: &Core, partition: &Partition, fetch_offset: Offset, rack: &str) -> Option<i32> {
     let image = core.image();

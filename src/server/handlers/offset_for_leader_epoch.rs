@@ -1,5 +1,4 @@
-//! OffsetForLeaderEpoch (23), versions 2 to 4: the end offset of a leader epoch. Clients find with it where a log
-//! was truncated (KIP-320).
+//! OffsetForLeaderEpoch (23), versions 2 to 4, which clients use to detect log truncation (KIP-320).
 
 use klamm_metadata::Rights;
 use klamm_metadata::rights::AllowedTopic;
@@ -19,7 +18,7 @@ use crate::core::Core;
 use crate::core::error_map;
 use crate::request::call::Call;
 
-/// Answers for each partition: the largest epoch at or below the one asked for, and its end.
+/// For each partition, returns the largest epoch at or below the requested one, and its end offset.
 pub fn handle(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
     let request: OffsetForLeaderEpochRequest = call.decode()?;
     let mut response = OffsetForLeaderEpochResponse::default();

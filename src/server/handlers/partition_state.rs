@@ -1,5 +1,5 @@
-//! The state of a topic's partitions for Metadata and DescribeTopicPartitions: leaders, and offline replicas. A log
-//! directory of this node counts as offline from the moment that it fails.
+//! Leaders and offline replicas of a topic's partitions, for Metadata and DescribeTopicPartitions. A local log
+//! directory counts as offline from the moment that it fails.
 
 use std::sync::Arc;
 
@@ -9,18 +9,16 @@ use klamm_replication::{PartitionError, Topic as LocalTopic};
 
 use crate::core::Core;
 
-/// What is said of one partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Standing {
-    /// `LeaderNotAvailable` where nobody leads.
+    /// `LeaderNotAvailable` if there is no leader.
     pub(crate) error: ErrorCode,
-    /// -1 where nobody leads.
+    /// -1 if there is no leader.
     pub(crate) leader: i32,
-    /// The replicas whose broker, or whose directory on it, is not there.
+    /// The replicas whose broker is fenced or whose log directory is offline.
     pub(crate) offline_replicas: Vec<i32>,
 }
 
-/// The partitions of one topic.
 pub(crate) struct Standings<'a> {
     image: &'a Image,
     node: i32,
@@ -54,7 +52,7 @@ impl<'a> Standings<'a> {
         is_elsewhere || replica == self.node && self.has_failed(index)
     }
 
-    /// Whether this node's own log of the partition cannot be used: the image does not know that.
+    /// Whether the local replica is offline, which the image may not reflect yet.
     fn has_failed(&self, index: i32) -> bool {
         let Some(topic) = &self.here else { return false };
         let log = topic.partition(index).map(|partition| partition.check_online());

@@ -1,4 +1,4 @@
-//! Producers without transactional ids (InitProducerId, 22), and what partitions remember of all (DescribeProducers, 61).
+//! InitProducerId (22) without a transactional id, and DescribeProducers (61).
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ use crate::core::error_map;
 use crate::request::call::{Call, text};
 use crate::transactions::Transactions;
 
-/// Gives an id nobody else has, to a producer without a transactional id.
+/// Assigns a new producer id to an idempotent producer.
 pub fn init(
     coordinator: &Transactions,
     mut call: Call,
@@ -53,7 +53,7 @@ fn init_response(id: Result<ProducerId, ErrorCode>) -> InitProducerIdResponse {
     response
 }
 
-/// The producers that a partition remembers.
+/// The active producers of each requested partition.
 pub fn describe(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
     let request: DescribeProducersRequest = call.decode()?;
     let topics = request.topics.iter().map(|topic| {

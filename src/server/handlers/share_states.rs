@@ -1,5 +1,6 @@
-//! What brokers ask a share coordinator: InitializeShareGroupState (83), ReadShareGroupState (84) and
-//! DeleteShareGroupState (86), version 0; WriteShareGroupState (85) and ReadShareGroupStateSummary (87), versions 0 and 1.
+//! The APIs of the share coordinator: InitializeShareGroupState (83), ReadShareGroupState (84) and
+//! DeleteShareGroupState (86), version 0; WriteShareGroupState (85) and ReadShareGroupStateSummary (87), versions 0 and
+//! 1.
 
 use std::sync::Arc;
 
@@ -14,11 +15,11 @@ use crate::coordinators::Asking;
 use crate::request::call::Call;
 use crate::share::ShareStates;
 
-/// Asks the coordinator of each partition that the request names.
+/// Passes each partition of the request to its shard.
 pub fn handle<A: StateApi>(coordinator: &ShareStates, call: Call) -> Result<Reply, DecodeError> {
     let request: A = call.decode()?;
     if !is_group_id(request.group()) {
-        // As in Kafka: the response has no code for the whole.
+        // As in Kafka: the response has no top-level error code.
         return Ok(call.reply(&A::answering(Vec::new())));
     }
     let group: Arc<str> = request.group().into();

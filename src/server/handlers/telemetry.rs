@@ -1,4 +1,4 @@
-//! Metrics that clients push: which ones (GetTelemetrySubscriptions, 71), and the push (PushTelemetry, 72).
+//! Client metrics (KIP-714): GetTelemetrySubscriptions (71) and PushTelemetry (72).
 
 use klamm_net::Reply;
 use klamm_protocol::messages::get_telemetry_subscriptions_request::GetTelemetrySubscriptionsRequest;
@@ -12,12 +12,12 @@ use crate::request::call::{Call, code};
 use crate::request::session::Session;
 use crate::telemetry::{CODECS, ClientFacts, Push, Telemetry};
 
-/// Whether clients are told of these requests: their metrics are of use where somebody can see them.
+/// These APIs are advertised only if there is a metrics listener to expose the results.
 pub fn is_served(core: &Core) -> bool {
     core.config().metrics_listener.is_some()
 }
 
-/// Tells a client which of its metrics are wanted. Totals are asked for as totals, so that a lost push loses nothing.
+/// Tells a client which metrics to push. It requests cumulative values, so that a lost push loses nothing.
 pub fn subscriptions(
     core: &Core,
     telemetry: &Telemetry,
@@ -46,7 +46,6 @@ pub fn subscriptions(
     Ok(call.reply(&response))
 }
 
-/// Takes a client's metrics.
 pub fn push(
     core: &Core,
     telemetry: &Telemetry,
@@ -72,7 +71,7 @@ pub fn push(
     Ok(call.reply(&PushTelemetryResponse { error_code, ..PushTelemetryResponse::default() }))
 }
 
-/// What a subscription can choose the client by.
+/// The client properties that a subscription can match.
 fn facts(session: &Session, call: &Call) -> ClientFacts {
     let software = session.software();
     let peer = &session.peer;

@@ -1,6 +1,6 @@
-//! DescribeDelegationToken (41), versions 1 to 3: the tokens that somebody owns, has asked for or may renew, and those that
-//! their rights show. The answer has the HMACs: whoever sees a token may log in by it. And what CreateDelegationToken (38)
-//! answers to older clients.
+//! DescribeDelegationToken (41), versions 1 to 3: the tokens that the caller owns, requested or may renew, and those
+//! that its ACLs allow. The response contains the HMACs, so a caller that sees a token can authenticate with it. Also
+//! adapts CreateDelegationToken (38) responses for older clients.
 
 use klamm_controller::Controller;
 use klamm_metadata::tokens::may_renew;
@@ -20,7 +20,7 @@ use super::decided::Decided;
 use crate::core::Core;
 use crate::request::call::{Call, code};
 
-/// From this version of either answer on it says who has asked for the token.
+/// The first version of both responses that names the token's requester.
 const REQUESTERS_FROM: i16 = 3;
 
 impl Decided for CreateDelegationTokenRequest {
@@ -34,7 +34,6 @@ impl Decided for CreateDelegationTokenRequest {
     }
 }
 
-/// Answers from the image.
 pub fn describe(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
     let request: DescribeDelegationTokenRequest = call.decode()?;
     let refused = |error| {
@@ -65,7 +64,7 @@ pub fn describe(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
     Ok(call.reply(&DescribeDelegationTokenResponse { tokens, ..Default::default() }))
 }
 
-/// Whether the token is theirs in any way.
+/// Whether `principal` is the token's owner, requester or renewer.
 fn concerns(token: &DelegationTokenRecord, principal: &str) -> bool {
     may_renew(token, principal) || *token.requester == *principal
 }

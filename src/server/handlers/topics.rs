@@ -1,4 +1,4 @@
-//! Topics that are created because a client asked about them (`auto.create.topics.enable`).
+//! Automatic topic creation (`auto.create.topics.enable`).
 
 use std::sync::Arc;
 
@@ -10,11 +10,11 @@ use tracing::{info, warn};
 use crate::core::Core;
 use crate::request::call::Call;
 
-/// "As the broker's configuration says."
+/// Stands for the broker's default.
 const BROKER_DEFAULT: i32 = -1;
 
-/// Creates topics that a client asked about, with the broker's defaults. What could not be created is
-/// missing from the image afterwards, and the client is told so.
+/// Creates topics with the broker's defaults. A topic that could not be created is still missing from the image, which
+/// the response then reports.
 pub async fn create_automatically(core: &Arc<Core>, call: &Call, names: Vec<TopicName>) {
     let topic = |name: TopicName| CreatableTopic {
         name: Str::from(name.as_str()),
@@ -30,7 +30,7 @@ pub async fn create_automatically(core: &Arc<Core>, call: &Call, names: Vec<Topi
             Some(ErrorCode::None) => {
                 info!(topic = %result.name, "topic created automatically (auto.create.topics.enable)")
             }
-            // The client asks again, and more often than is worth a line.
+            // The client retries, too often to log.
             Some(ErrorCode::TopicAlreadyExists | ErrorCode::ThrottlingQuotaExceeded) => {}
             _ => warn!(
                 topic = %result.name,

@@ -1,5 +1,6 @@
-//! Transactions, as producers and admin clients ask their coordinator for them: InitProducerId (22), AddPartitionsToTxn
-//! (24), AddOffsetsToTxn (25), EndTxn (26), DescribeTransactions (65), ListTransactions (66).
+//! The APIs of the transaction coordinator: InitProducerId (22), AddPartitionsToTxn (24), AddOffsetsToTxn (25), EndTxn
+//! (26), DescribeTransactions (65), ListTransactions (66). [`crate::transactions`] describes how a transaction is
+//! committed.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -29,14 +30,14 @@ use crate::groups::OFFSETS_TOPIC;
 use crate::handlers::coordinated::{answer, answer_all, client_of};
 use crate::request::call::Call;
 
-/// From this version on brokers ask AddPartitionsToTxn, and not clients.
+/// The first AddPartitionsToTxn version that brokers send instead of clients.
 const BROKERS_FROM: i16 = 4;
 
-/// InitProducerId, versions 0 to 5: an id and an epoch, of its own or of a transactional id.
+/// InitProducerId, versions 0 to 5, with or without a transactional id.
 pub fn init_producer_id(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
     let request: InitProducerIdRequest = call.decode()?;
     let Some(id) = request.transactional_id.clone() else {
-        // Who may write to any topic may do so without duplicates.
+        // WRITE on any topic also permits idempotent writes.
         let may_write = call.rights.has_some_topic(Operation::Write);
         let allowed = if may_write { Ok(()) } else { call.rights.cluster(Operation::IdempotentWrite) };
         return Ok(super::producers::init(&broker.transactions, call, &request, allowed));
@@ -47,7 +48,8 @@ pub fn init_producer_id(broker: &Arc<Broker>, call: Call) -> Result<Reply, Decod
     }))
 }
 
-/// EndTxn, versions 0 to 5: commits or aborts. From version 5 on the answer has the epoch of the next transaction.
+/// EndTxn, versions 0 to 5: commits or aborts a transaction. From version 5 on, the response has the epoch for the next
+/// one.
 pub fn end(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
     let request: EndTxnRequest = call.decode()?;
     let id = request.transactional_id.clone();
@@ -57,7 +59,7 @@ pub fn end(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
     }))
 }
 
-/// AddOffsetsToTxn, versions 0 to 4: the offsets of a group are to be committed with the transaction.
+/// AddOffsetsToTxn, versions 0 to 4: adds the group's partition of `__consumer_offsets` to the transaction.
 pub fn add_offsets(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
     let request: AddOffsetsToTxnRequest = call.decode()?;
     let (rights, id) = (&call.rights, &request.transactional_id);
@@ -85,7 +87,7 @@ pub fn add_offsets(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeErro
     }))
 }
 
-/// AddPartitionsToTxn, versions 0 to 5: from version 4 on brokers ask it, for several transactions at once.
+/// AddPartitionsToTxn, versions 0 to 5. From version 4 on, brokers send it for several transactions at once.
 pub fn add_partitions(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
     let request: AddPartitionsToTxnRequest = call.decode()?;
     let (client, version) = (client_of(&call), call.version);
@@ -150,7 +152,7 @@ pub fn describe(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> 
     }))
 }
 
-/// ListTransactions, versions 0 to 2: of all coordinators here.
+/// ListTransactions, versions 0 to 2, over all shards on this broker.
 pub fn list(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
     let request: ListTransactionsRequest = call.decode()?;
     let asked = broker.transactions.ask_all(call.version, || Request::ListTransactions(request.clone()));
@@ -165,7 +167,7 @@ pub fn list(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
                     all.unknown_state_filters = listed.unknown_state_filters;
                     all.transaction_states.extend(listed.transaction_states);
                 }
-                // It is another broker's, which will list its transactions itself.
+                // The shard has moved to another broker, which lists its transactions.
                 Err(ErrorCode::NotCoordinator) | Ok(_) => {}
                 Err(code) => all.error_code = code.code(),
             }
@@ -181,7 +183,7 @@ pub fn list(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
     }))
 }
 
-/// Asks once there is a producer id to be had: the coordinator may need one, and cannot wait for it.
+/// Makes sure that a producer id is available first: the coordinator may need one, and cannot wait under its lock.
 fn with_producer_ids<M: Message + Default + Send + 'static>(
     broker: &Arc<Broker>,
     call: Call,
@@ -194,7 +196,7 @@ fn with_producer_ids<M: Message + Default + Send + 'static>(
     }
     let broker = Arc::clone(broker);
     later(async move {
-        // Where there is none, the coordinator says so if it needs one.
+        // If this fails, the coordinator returns an error only if it needs an id.
         let _ = broker.transactions.services.producer_ids.refill(&broker.core).await;
         ask_one(&broker, call, &id, request, pick)
     })
@@ -216,7 +218,7 @@ fn ask_one<M: Message + Default + Send + 'static>(
     })
 }
 
-/// A reply that is known later.
+/// Flattens a future reply.
 fn later(reply: impl Future<Output = Reply> + Send + 'static) -> Reply {
     Reply::Later(Box::pin(async move {
         match reply.await {

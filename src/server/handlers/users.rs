@@ -1,5 +1,5 @@
-//! DescribeUserScramCredentials (50), version 0: which users may log in by SCRAM, and how often their passwords are
-//! hashed. No part of a credential leaves the cluster.
+//! DescribeUserScramCredentials (50), version 0: the users' SCRAM mechanisms and iteration counts. Credentials are
+//! never returned.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ use klamm_protocol::{DecodeError, ErrorCode};
 
 use crate::request::call::{Call, code, text};
 
-/// Describes the users that are named, or all.
+/// Describes the requested users, or all.
 pub fn describe(image: &Image, call: &Call) -> Result<Reply, DecodeError> {
     let request: DescribeUserScramCredentialsRequest = call.decode()?;
     let mut known: BTreeMap<&str, Vec<CredentialInfo>> = BTreeMap::new();

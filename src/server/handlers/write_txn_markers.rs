@@ -1,5 +1,5 @@
-//! WriteTxnMarkers (27), versions 1 and 2: a transaction's coordinator ends it on the partitions that this broker
-//! leads. All are answered when every marker that was taken is committed.
+//! WriteTxnMarkers (27), versions 1 and 2: a transaction coordinator commits or aborts a transaction in partitions that
+//! this broker leads.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,10 +18,10 @@ use crate::groups::Groups;
 use crate::request::call::Call;
 use crate::transactions::marker_writer::{self, Written};
 
-/// Writes markers, and answers when they are committed.
+/// Appends the markers, and responds once they are replicated.
 pub fn write(core: &Arc<Core>, groups: &Groups, mut call: Call) -> Result<Reply, DecodeError> {
     let request: WriteTxnMarkersRequest = call.decode()?;
-    // Either right will do: administrators end hanging transactions with it.
+    // ALTER or CLUSTER_ACTION on the cluster: administrators abort hanging transactions with this API.
     if !call.rights.may(Operation::Alter)
         && let Err(denied) = call.rights.as_broker()
     {
@@ -60,7 +60,7 @@ fn refused(request: &WriteTxnMarkersRequest, error: ErrorCode) -> WriteTxnMarker
     WriteTxnMarkersResponse { markers: markers.collect(), ..WriteTxnMarkersResponse::default() }
 }
 
-/// One result for each producer: whoever reads the answer looks for it by the producer's id.
+/// One result per producer, because the coordinator looks results up by producer id.
 fn respond(written: Vec<Written>) -> WriteTxnMarkersResponse {
     let mut producers: BTreeMap<i64, BTreeMap<Str, Vec<WritableTxnMarkerPartitionResult>>> = BTreeMap::new();
     for written in written {

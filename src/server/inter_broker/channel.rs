@@ -1,6 +1,6 @@
-//! Connections to other brokers, each for one purpose and with one round of requests at a time: what comes up while it is
-//! on its way goes with the next, if somebody still waits for its answer then. Nobody waits for a broker that the cluster
-//! has fenced: it may never answer.
+//! Channels to other brokers, one per broker and purpose. A channel has one round of requests in flight; items that
+//! arrive meanwhile are batched into the next round, unless their caller has gone. Waiting ends when the broker is
+//! fenced, because it may never respond.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::hash::Hash;
@@ -17,37 +17,33 @@ use tracing::{info, warn};
 
 use crate::core::Core;
 
-/// Something that brokers are asked, many at a time.
+/// An item of work that is batched with others into one request.
 pub trait Gathered: Send + Sized + 'static {
-    /// Which answer is whose. What has the same key goes into different requests.
+    /// Matches results to items. Items with the same key go into different requests.
     type Key: Eq + Hash + Clone + Send;
-    /// What is answered.
     type Answer: Send + 'static;
-    /// What carries the questions.
     type Request: Request<Response: Send> + Send;
-    /// What it is for, in client ids.
+    /// Part of the client id.
     const PURPOSE: &'static str;
-    /// The first version that brokers ask each other in.
+    /// The lowest API version that brokers may use with each other.
     const VERSION_MIN: i16;
 
-    /// See [`Gathered::Key`].
     fn key(&self) -> Self::Key;
 
-    /// Its group, where a request is for one group only. The requests of a round leave without waiting for each other.
+    /// Set if a request can cover one group only. The requests of a round are pipelined.
     fn group(&self) -> Option<Arc<str>> {
         None
     }
 
-    /// One request for all.
     fn request(gathered: Vec<Self>) -> Self::Request;
 
-    /// The answers by key, or why there are none.
+    /// The results by key, or the top-level error.
     fn answers(
         response: <Self::Request as Request>::Response,
     ) -> Result<HashMap<Self::Key, Self::Answer>, ErrorCode>;
 }
 
-/// The connections for one purpose.
+/// The channels to all brokers for one purpose.
 pub struct BrokerLanes<G: Gathered> {
     by_broker: Mutex<HashMap<i32, Arc<Lane<G>>>>,
 }
@@ -59,10 +55,8 @@ impl<G: Gathered> Default for BrokerLanes<G> {
 }
 
 impl<G: Gathered> BrokerLanes<G> {
-    /// Asks a broker.
-    ///
-    /// # Errors
-    /// NETWORK_EXCEPTION where no answer came, or none is to be expected; what the broker says where it refuses.
+    /// Sends `question` and waits for its result. Fails with NETWORK_EXCEPTION if no response came or none can be
+    /// expected, and otherwise with the broker's top-level error.
     pub async fn ask(
         &self,
         core: &Core,
@@ -92,11 +86,11 @@ impl<G: Gathered> BrokerLanes<G> {
     }
 }
 
-/// The other end of a lane: a broker in one of its lives.
+/// One incarnation of a broker.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct End {
     pub(crate) broker: i32,
-    /// Of its registration.
+    /// The broker epoch of its registration.
     pub(crate) epoch: i64,
     pub(crate) address: Address,
 }
@@ -108,20 +102,19 @@ impl End {
     }
 }
 
-/// The connection to one broker.
 pub(crate) struct Lane<G: Gathered> {
     end: End,
     queue: Mutex<Queue<G>>,
 }
 
-/// A question, and who waits for its answer.
+/// An item, and the caller that waits for its result.
 type Waiting<G> = (G, oneshot::Sender<Result<<G as Gathered>::Answer, ErrorCode>>);
 
 struct Queue<G: Gathered> {
     waiting: Vec<Waiting<G>>,
-    /// Somebody sends requests until nothing waits.
+    /// A task is sending requests until the queue is empty.
     is_served: bool,
-    /// Kept for the next time.
+    /// The idle connection, for reuse.
     connection: Option<Connection>,
 }
 
@@ -139,19 +132,18 @@ impl<G: Gathered> Lane<G> {
     ) -> Result<G::Answer, ErrorCode> {
         let (answer, receiver) = oneshot::channel();
         if self.enqueue(question, answer) {
-            // A task of its own: whoever asked first may go before the others have their answers.
+            // A separate task, because the first caller may be cancelled before the others have their results.
             task::spawn(Arc::clone(self).serve(options.clone(), changes));
         }
         receiver.await.unwrap_or(Err(ErrorCode::NetworkException))
     }
 
-    /// Whether nothing waits.
     #[cfg(test)]
     pub(crate) fn is_idle(&self) -> bool {
         self.queue.lock().waiting.is_empty()
     }
 
-    /// `true` where nobody serves the queue yet.
+    /// Returns `true` if the caller has to start the sending task.
     fn enqueue(&self, question: G, answer: oneshot::Sender<Result<G::Answer, ErrorCode>>) -> bool {
         let mut queue = self.queue.lock();
         queue.waiting.push((question, answer));
@@ -184,7 +176,7 @@ impl<G: Gathered> Lane<G> {
                     Vec::new()
                 }
             };
-            // Whoever is left without a response finds its channel closed.
+            // Callers without a response see their channel closed.
             for (askers, response) in askers.into_iter().zip(responses) {
                 let mut results = G::answers(response);
                 for (key, answer) in askers {
@@ -192,17 +184,16 @@ impl<G: Gathered> Lane<G> {
                         Ok(results) => results.remove(&key).ok_or(ErrorCode::NetworkException),
                         Err(code) => Err(*code),
                     };
-                    // Whoever asked may be gone.
                     let _ = answer.send(result);
                 }
             }
         }
     }
 
-    /// What each of the next requests carries; `None` where nothing waits: the connection is put by then.
+    /// The items of each request of the next round. If none wait, stores the connection for reuse and returns `None`.
     fn next_round(&self, connection: &mut Option<Connection>) -> Option<Vec<Vec<Waiting<G>>>> {
         let mut queue = self.queue.lock();
-        // Whoever has to be heard waits for the answer: a question that is given up is asked in another way, or not at all.
+        // An item whose caller has gone is either no longer needed or was sent to another broker.
         queue.waiting.retain(|(_, answer)| !answer.is_closed());
         if queue.waiting.is_empty() {
             queue.is_served = false;
@@ -250,7 +241,7 @@ impl<G: Gathered> Lane<G> {
     }
 }
 
-/// Where brokers reach each other: `inter.broker.listener.name`, or the first listener that is not TLS or SASL.
+/// The address of `broker` on `inter.broker.listener.name`, or else on its first PLAINTEXT listener.
 #[must_use]
 pub fn inter_broker_address(config: &BrokerConfig, broker: &BrokerRegistration) -> Option<Address> {
     let wanted = config.replication.inter_broker_listener.as_deref();

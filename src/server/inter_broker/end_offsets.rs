@@ -1,4 +1,4 @@
-//! The ends of partitions, from their leaders: what the lags of groups are measured against.
+//! Fetches the high watermarks of partitions from their leaders, to compute the lag of groups.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -17,20 +17,19 @@ use crate::inter_broker::channel::{BrokerLanes, Gathered};
 
 /// The ListOffsets timestamp that requests the end offset.
 pub(crate) const LATEST: i64 = -1;
-/// Nobody waits longer for another broker: what it does not say is left out.
+/// Brokers that have not responded by then are left out.
 const PATIENCE: Duration = Duration::from_secs(2);
 
 /// High watermarks by topic and partition.
 pub type Ends = HashMap<(Str, i32), i64>;
 
-/// What one broker is asked: partitions by topic.
+/// The partitions to request from one leader, by topic.
 pub struct Question(BTreeMap<Str, Vec<i32>>);
 
-/// The way to the leaders.
 pub type Leaders = BrokerLanes<Question>;
 
 impl Gathered for Question {
-    /// One question at a time: each has an answer of its own.
+    /// Queries are not merged: each gets a request of its own.
     type Key = ();
     type Answer = Ends;
     type Request = ListOffsetsRequest;
@@ -66,7 +65,7 @@ impl Gathered for Question {
     }
 }
 
-/// Asks the leaders of `partitions`.
+/// Partitions whose leader is unavailable or too slow are missing from the result.
 pub async fn ask(core: &Arc<Core>, leaders: &Arc<Leaders>, partitions: Vec<(Str, i32)>) -> Ends {
     let image = core.image();
     let mut questions: BTreeMap<i32, BTreeMap<Str, Vec<i32>>> = BTreeMap::new();
@@ -91,7 +90,6 @@ pub async fn ask(core: &Arc<Core>, leaders: &Arc<Leaders>, partitions: Vec<(Str,
         tokio::select! {
             answered = asked.join_next() => match answered {
                 Some(Ok(Ok(some))) => ends.extend(some),
-                // What a broker does not say is left out.
                 Some(_) => {}
                 None => return ends,
             },

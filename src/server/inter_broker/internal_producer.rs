@@ -1,4 +1,4 @@
-//! The broker as a producer to topics of users: of its audit log and of dead letters. It writes with acks=all.
+//! The broker's internal producer, for the audit log and dead letters. It writes to user topics with acks=all.
 
 use std::collections::HashMap;
 
@@ -25,7 +25,7 @@ pub struct OwnProducer {
 }
 
 impl OwnProducer {
-    /// Writes a batch to a partition, whoever leads it.
+    /// Writes a batch to a partition, locally or through its leader.
     pub async fn write(&self, core: &Core, topic: &str, index: i32, records: Bytes) -> Result<(), ErrorCode> {
         let image = core.image();
         let found = image.topic(topic).ok_or(ErrorCode::UnknownTopicOrPartition)?;
@@ -42,7 +42,7 @@ impl OwnProducer {
 
 async fn write_here(core: &Core, topic: &str, index: i32, mut records: Bytes) -> Result<(), Failure> {
     let partition = core.partition(Allowed::by_broker(topic), index)?;
-    // The topic's rules hold as they would on another broker.
+    // Validate the batch as a remote leader would.
     let rules = partition.walk_rules(core.clock.now_ms());
     let walked = walk(&records, &rules, &mut Scratch::default())?;
     if !matches!(walked.rewrite, Rewrite::None) {
@@ -56,7 +56,7 @@ async fn write_here(core: &Core, topic: &str, index: i32, mut records: Bytes) ->
     until_safe(core, &partition, &accepted.durability, deadline).await
 }
 
-/// Makes a topic with these settings, and with the cluster's defaults for all else.
+/// Creates a topic with these settings and the cluster's defaults. An existing topic is not an error.
 pub async fn make_topic(core: &Core, topic: &str, settings: &[(&str, &str)]) -> Result<(), ErrorCode> {
     let topic = CreatableTopic {
         name: topic.into(),
@@ -77,7 +77,7 @@ pub async fn make_topic(core: &Core, topic: &str, settings: &[(&str, &str)]) -> 
     }
 }
 
-/// One key of a new topic.
+/// One configuration entry of a new topic.
 pub fn setting(name: &str, value: &(impl ToString + ?Sized)) -> CreatableTopicConfig {
     CreatableTopicConfig {
         name: name.into(),
@@ -86,7 +86,6 @@ pub fn setting(name: &str, value: &(impl ToString + ?Sized)) -> CreatableTopicCo
     }
 }
 
-/// A batch for another broker.
 struct Batch {
     topic: Str,
     topic_id: Uuid,
@@ -101,7 +100,7 @@ impl Gathered for Batch {
     const PURPOSE: &'static str = "producer";
     const VERSION_MIN: i16 = 3;
 
-    /// Each request has one.
+    /// One batch per request.
     fn key(&self) {}
 
     fn request(batches: Vec<Self>) -> ProduceRequest {

@@ -1,7 +1,7 @@
-//! What a node tells those who watch it, over HTTP: `/metrics` for Prometheus, `/health` and `/ready` for supervisors.
+//! The monitoring endpoints: `/metrics` for Prometheus, `/health` and `/ready` for supervisors.
 //!
-//! [`table`] has a row for each metric. Whoever serves requests only counts; everything else happens when somebody asks, on a
-//! thread that serves no client, and who asks while a page is being made gets that one.
+//! [`table`] has a row for each metric. Request handling only increments counters. Everything else is computed per
+//! scrape, on a thread that serves no clients, and concurrent scrapes share one page.
 
 mod process;
 mod reading;
@@ -32,25 +32,23 @@ use crate::broker::Broker;
 use crate::inter_broker::end_offsets;
 use crate::share::ShareOffsets;
 
-/// How many wait to be accepted.
 const BACKLOG: i32 = 128;
-/// How long a page waits for the controller's thread, which may be waiting for its disk, and for share coordinators.
+/// How long a scrape waits for the controller thread, which may be blocked on its disk, and for share coordinators.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// The listener, open from the start of the node until this is dropped.
+/// The metrics listener. It is open from the start of the node until dropped.
 pub struct Watched {
     address: ListenAddress,
     desk: Arc<Desk>,
     serving: JoinHandle<()>,
 }
 
-/// What is told of.
 pub struct Subject {
     id: i32,
     controller: Controller,
     directories: Arc<LogDirectories>,
     certificates: Arc<Certificates>,
-    /// `None` for a controller alone.
+    /// `None` on a controller-only node.
     broker: Option<Arc<Broker>>,
 }
 
@@ -77,20 +75,19 @@ impl Subject {
     }
 }
 
-/// Who makes the pages.
 struct Desk {
     clock: Arc<dyn Clock>,
     /// `None` while the node starts, and once it has stopped.
     subject: ArcSwapOption<Subject>,
     recent: ArcSwapOption<Recent>,
-    /// Since 1970.
+    /// Since the Unix epoch.
     started: Duration,
     page: Shared<Page>,
     unread: Arc<Unread>,
 }
 
 impl Watched {
-    /// Listens where the configuration says, which has the real port afterwards. `None` where it says nothing.
+    /// Binds the listener, if one is configured. The returned configuration has the actual port.
     pub fn open(
         config: BrokerConfig,
         clock: &Arc<dyn Clock>,
@@ -112,14 +109,14 @@ impl Watched {
         Ok((config.with_metrics_listener(address.clone()), Some(Self { address, desk, serving })))
     }
 
-    /// The node serves: from now on it is told of.
+    /// Starts reporting on a node that has finished starting.
     pub fn show(&self, subject: Subject) {
         let start = Sums::now(self.desk.clock.elapsed(), &subject.controller);
         self.desk.recent.store(Some(Arc::new(Recent::from(start))));
         self.desk.subject.store(Some(Arc::new(subject)));
     }
 
-    /// Where it listens, with the real port.
+    /// The bound address, with the actual port.
     #[must_use]
     pub fn address(&self) -> &ListenAddress {
         &self.address
@@ -148,7 +145,7 @@ impl Pages for Desk {
 }
 
 impl Desk {
-    /// Why nobody should send requests here.
+    /// Why the node should not receive requests.
     fn unready(&self) -> Option<&'static str> {
         let Some(subject) = self.subject.load_full() else {
             return Some("the node is starting or has stopped");

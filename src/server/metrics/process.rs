@@ -1,4 +1,4 @@
-//! This process, as the operating system sees it. What a system does not say is left out.
+//! Process metrics from the operating system. Values that a system does not provide are omitted.
 
 use std::fs;
 use std::time::Duration;
@@ -6,20 +6,18 @@ use std::time::Duration;
 use nix::sys::resource::{Resource, UsageWho, getrlimit, getrusage};
 use nix::sys::time::TimeValLike as _;
 
-/// What is known of the process now.
 #[derive(Debug, Default)]
 pub struct Process {
     pub open_files: Option<usize>,
     pub open_files_max: Option<u64>,
     pub resident_bytes: Option<u64>,
     pub processor_time: Option<Duration>,
-    /// Read from disks and written to them, by everything that this process does.
+    /// Disk I/O of the whole process.
     pub disk_read_bytes: Option<u64>,
     pub disk_written_bytes: Option<u64>,
 }
 
 impl Process {
-    /// Asks the system.
     #[must_use]
     pub fn now() -> Self {
         let (status, io) = (read("/proc/self/status"), read("/proc/self/io"));
@@ -27,7 +25,7 @@ impl Process {
         let micros =
             usage.map(|usage| usage.user_time().num_microseconds() + usage.system_time().num_microseconds());
         Self {
-            // One of them is the folder that is being read.
+            // One of them is the directory being listed.
             open_files: fs::read_dir("/proc/self/fd").ok().map(|files| files.count().saturating_sub(1)),
             open_files_max: getrlimit(Resource::RLIMIT_NOFILE).ok().map(|(limit, _)| limit),
             resident_bytes: number(&status, "VmRSS:").map(|kib| kib << 10),
@@ -42,7 +40,7 @@ fn read(path: &str) -> String {
     fs::read_to_string(path).unwrap_or_default()
 }
 
-/// The number behind a word at the start of a line.
+/// The number after `word` at the start of a line.
 fn number(text: &str, word: &str) -> Option<u64> {
     let line = text.lines().find_map(|line| line.strip_prefix(word))?;
     line.split_whitespace().next()?.parse().ok()

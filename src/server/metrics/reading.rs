@@ -1,5 +1,4 @@
-//! What a page of metrics says, read once: a node, and its broker where it is one. Each partition and each coordinator is
-//! locked for a moment only, one after the other.
+//! The snapshot from which one scrape is rendered. Partitions and coordinator shards are locked briefly, one at a time.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::path::Path;
@@ -26,80 +25,79 @@ use crate::request::census::Kind;
 use crate::request::request_times::Histogram;
 use crate::share::ShareOffsets;
 
-/// A node.
+/// What every node reports.
 pub struct NodeReading {
     pub id: i32,
     pub image: Arc<Image>,
-    /// It decides for the cluster now.
     pub is_active_controller: bool,
-    /// `None` where its thread does not answer in time.
+    /// `None` if the controller thread did not respond in time.
     pub quorum: Option<QuorumDescription>,
     pub rates: Rates,
     pub unclean_elections: u64,
-    /// Requests and answers of the quorum, each with their bytes.
+    /// Count and bytes of quorum requests, then of responses.
     pub channel: [(u64, u64); 2],
-    /// Log directories that work, with the room there.
+    /// The online log directories and their space.
     pub directories: Vec<(String, DiskSpace)>,
     pub offline_directories: usize,
-    /// The last second of each listener's certificate, since 1970.
+    /// When each listener's certificate expires, in seconds since the Unix epoch.
     pub certificates: Vec<(String, i64)>,
     pub process: Process,
-    /// When the node was started, since 1970.
+    /// Since the Unix epoch.
     pub started: Duration,
 }
 
-/// A broker.
+/// What only brokers report.
 pub struct BrokerReading {
     pub image: Arc<Image>,
-    /// Of all brokers that serve it has the lowest id: it speaks for the cluster, so that sums count everything once.
+    /// It is the unfenced broker with the lowest id. Only that one reports cluster-wide metrics, so that sums are
+    /// correct.
     pub speaks_for_cluster: bool,
     id: i32,
     pub replicas: Vec<Replica>,
     pub groups: Vec<GroupSurvey>,
-    /// Of all partitions that its groups read, as far as they are known.
+    /// The known high watermarks of the partitions that its groups consume.
     pub ends: Ends,
     pub share_offsets: ShareOffsets,
-    /// Behind the places where its groups are, in partitions that it leads.
+    /// The next record at each committed offset, for partitions that it leads.
     unread: Arc<HashMap<Place, Found>>,
     now_ms: i64,
-    /// What passed through this broker, by topic.
+    /// Traffic by topic.
     pub topics: BTreeMap<Str, Counts>,
     pub all_topics: Counts,
     pub isr_shrinks: u64,
     pub isr_expansions: u64,
     pub connections: Vec<(Kind, usize)>,
-    /// The same by listener, those without any included.
+    /// Connections by listener, including listeners without any.
     pub listeners: BTreeMap<String, usize>,
     pub request_times: Vec<(&'static str, Histogram)>,
 }
 
-/// A replica of this broker.
+/// A local replica.
 pub struct Replica {
     pub topic: Str,
     pub index: i32,
-    /// The same as text: labels are.
+    /// The index as a label value.
     pub partition: String,
     pub size_bytes: u64,
     pub log_start_offset: i64,
     pub high_watermark: i64,
-    /// What only its leader says.
+    /// Set on the leader only.
     pub led: Option<Led>,
 }
 
-/// A partition, as its leader knows it.
+/// The leader's view of a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Led {
     pub replicas: usize,
-    /// Those that a reassignment is still adding.
+    /// Replicas that a reassignment is still adding.
     pub arriving: usize,
     pub in_sync: usize,
-    /// `min.insync.replicas`, as far as there are so many.
+    /// `min.insync.replicas`, capped at the replication factor.
     pub in_sync_min: usize,
     pub is_preferred: bool,
 }
 
 impl NodeReading {
-    /// Reads what does not need the broker.
     pub fn take(
         subject: &Subject,
         quorum: Option<QuorumDescription>,
@@ -132,7 +130,6 @@ impl NodeReading {
         }
     }
 
-    /// Partitions that nobody leads.
     #[must_use]
     pub fn offline_partitions(&self) -> usize {
         let partitions = self.image.topics().iter().flat_map(|topic| topic.partitions.values());
@@ -141,7 +138,6 @@ impl NodeReading {
 }
 
 impl BrokerReading {
-    /// Reads all replicas and groups.
     pub fn take(broker: &Broker, unread: &Unread) -> Self {
         let image = broker.core.image();
         let serving = image.brokers().values().find(|broker| !broker.fenced);
@@ -163,7 +159,7 @@ impl BrokerReading {
         let mut replicas: Vec<Replica> =
             partitions.iter().map(|partition| Replica::read(&broker.core, &image, partition)).collect();
         replicas.sort_unstable_by(|one, other| (&one.topic, one.index).cmp(&(&other.topic, other.index)));
-        // A follower may be behind: it does not know where its partition ends.
+        // A follower's high watermark may be stale.
         let led = replicas.iter().filter(|it| it.led.is_some());
         let ends: Ends = led.map(|it| ((it.topic.clone(), it.index), it.high_watermark)).collect();
         let mut groups: Vec<GroupSurvey> =
@@ -197,13 +193,12 @@ impl BrokerReading {
         }
     }
 
-    /// Its node id.
     #[must_use]
     pub fn id(&self) -> i32 {
         self.id
     }
 
-    /// Groups with what they have committed: topic, partition and offset.
+    /// All committed offsets: group, topic, partition and offset.
     pub fn committed(&self) -> impl Iterator<Item = (&str, &Str, i32, i64)> {
         self.groups.iter().flat_map(|group| {
             let topics = group.topics.iter();
@@ -213,7 +208,7 @@ impl BrokerReading {
         })
     }
 
-    /// How long a group has let the next record wait; `None` where that is not known here.
+    /// The age of the next record at `offset`; `None` if this broker does not know it.
     #[must_use]
     pub fn waited(&self, topic: &Str, index: i32, offset: i64) -> Option<Duration> {
         let at = self.replicas.binary_search_by(|it| (&it.topic, it.index).cmp(&(topic, index))).ok()?;
@@ -223,12 +218,12 @@ impl BrokerReading {
         }
         let found = self.unread.get(&Place { topic: topic.clone(), partition: index, offset })?;
         let Some(written_ms) = found.written_ms else { return Some(Duration::ZERO) };
-        // A producer's clock may be ahead of ours.
+        // The producer's clock may be ahead.
         let waited_ms = self.now_ms.saturating_sub(written_ms);
         (written_ms >= 0).then(|| duration_of_ms(waited_ms))
     }
 
-    /// Partitions that groups read, and that are not led here.
+    /// The consumed partitions that other brokers lead.
     #[must_use]
     pub fn missing_ends(&self) -> Vec<(Str, i32)> {
         let mut missing = Vec::new();
@@ -241,7 +236,6 @@ impl BrokerReading {
         missing
     }
 
-    /// The partitions of its share groups.
     #[must_use]
     pub fn share_keys(&self) -> HashSet<ShareKey> {
         let keys = self.groups.iter().flat_map(|group| {
@@ -254,12 +248,11 @@ impl BrokerReading {
         keys.collect()
     }
 
-    /// The partitions that are led here.
     pub fn led(&self) -> impl Iterator<Item = (&Replica, Led)> {
         self.replicas.iter().filter_map(|replica| Some((replica, replica.led?)))
     }
 
-    /// The topics that this broker speaks for: whoever leads the first partition that is led at all.
+    /// The topics that this broker reports on: those whose first online partition it leads.
     pub fn own_topics(&self) -> impl Iterator<Item = (&str, usize)> {
         self.image.topics().iter().filter_map(|topic| {
             let first = topic.partitions.values().find(|partition| partition.leader >= 0)?;
@@ -268,7 +261,7 @@ impl BrokerReading {
     }
 }
 
-/// Where groups have something to read in partitions with these ends.
+/// The committed offsets that are below the high watermarks in `ends`.
 fn places(groups: &[GroupSurvey], ends: &Ends) -> HashSet<Place> {
     let mut places = HashSet::new();
     for (topic, partitions) in groups.iter().flat_map(|group| &group.topics) {

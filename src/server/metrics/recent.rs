@@ -1,4 +1,4 @@
-//! What is told as a rate or a share: sums of now against those of about half a minute before.
+//! Rates and ratios, computed from the current totals and those of about 30 seconds ago.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -7,42 +7,41 @@ use klamm_controller::Controller;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
-/// How far back is looked, where somebody asks often enough.
+/// The measurement window, if scrapes are frequent enough.
 const WINDOW: Duration = Duration::from_secs(30);
-/// Sums that are not so much older than the next ones need not be kept.
+/// The minimum interval between retained samples.
 const STEP: Duration = Duration::from_secs(1);
 
-/// Sums since the start of the node.
+/// Totals since the node started.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub struct Sums {
-    /// On the clock that does not go back.
+    /// On the monotonic clock.
     pub at: Duration,
-    /// How long the threads that serve have worked, all together, and how many they are.
+    /// The total busy time of the runtime's worker threads, and their number.
     pub busy: Duration,
     pub threads: u32,
     /// Records that this node has appended to the metadata log.
     pub appended: u64,
-    /// The end of the metadata that is agreed on.
+    /// The end offset of the committed metadata.
     pub end_offset: i64,
     pub commits: u64,
     pub commit_time: Duration,
 }
 
-/// What follows from two of them.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Rates {
-    /// Which share of their time the threads had nothing to do.
+    /// The fraction of time that the threads were idle.
     pub idle: f64,
-    /// Metadata records that this node has appended in a second.
+    /// Metadata records appended per second.
     pub appended: f64,
-    /// Metadata records that came from the active controller in a second.
+    /// Metadata records fetched from the active controller per second.
     pub fetched: f64,
-    /// How long an append to the metadata log took to be agreed on.
+    /// The average commit latency of the metadata log.
     pub commit: Duration,
 }
 
 impl Sums {
-    /// Those of this node; it must be called inside its runtime.
+    /// Must be called inside the node's runtime.
     #[must_use]
     pub fn now(at: Duration, controller: &Controller) -> Self {
         let runtime = Handle::current().metrics();
@@ -64,7 +63,7 @@ impl Sums {
         let busy = (self.busy.saturating_sub(before.busy)).as_secs_f64();
         let appended = (self.appended - before.appended) as f64;
         let grown = (self.end_offset - before.end_offset) as f64;
-        // Without a commit lately, those of before are all that is known.
+        // Without recent commits, use the average since the start.
         let (commits, commit_time) = match self.commits - before.commits {
             0 => (self.commits, self.commit_time),
             commits => (commits, self.commit_time - before.commit_time),
@@ -82,13 +81,12 @@ impl Sums {
 pub struct Recent(Mutex<VecDeque<Sums>>);
 
 impl Recent {
-    /// Nothing is older than `start`.
     #[must_use]
     pub fn from(start: Sums) -> Self {
         Self(Mutex::new(VecDeque::from([start])))
     }
 
-    /// What holds now.
+    /// Records `now`, and returns the rates over the window that ends with it.
     pub fn rates(&self, now: Sums) -> Rates {
         let mut kept = self.0.lock();
         while kept.get(1).is_some_and(|next| now.at.saturating_sub(next.at) >= WINDOW) {

@@ -1,8 +1,8 @@
-//! The one table of metrics: a row each, with its name, kind, labels, help and where its value comes from.
+//! The table of metrics: one row each, with its name, type, labels, help text and source.
 //!
-//! Names are those that dashboards ask for already: kafka_exporter's, and those that the rules of Strimzi make of Kafka's own
-//! metrics (JMX). What Kafka has no name for begins with `klamm_`. Sums over all brokers are right: a partition is told of by
-//! its leader, a group by its coordinator, the cluster by one broker.
+//! The names are those that existing dashboards query: kafka_exporter's, and those that Strimzi's rules derive from
+//! Kafka's JMX metrics. Metrics without a Kafka name start with `klamm_`. Summing over all brokers is correct: a
+//! partition is reported by its leader, a group by its coordinator, and the cluster by one broker.
 
 use klamm_controller::quorum::RoleName;
 use klamm_coordinator::share::ShareKey;
@@ -13,11 +13,8 @@ use klamm_replication::Passed;
 use super::reading::{BrokerReading, Led, NodeReading, Replica};
 use crate::request::request_times::BOUNDS_MICROS;
 
-/// Where the value of a metric comes from.
 enum Source {
-    /// Every node has it.
     Node(fn(&NodeReading, &mut Samples<'_>)),
-    /// Only brokers have it.
     Broker(fn(&BrokerReading, &mut Samples<'_>)),
 }
 
@@ -26,7 +23,7 @@ struct Row {
     source: Source,
 }
 
-/// The page that says all of it.
+/// Renders all metrics in Prometheus text format.
 pub fn page(node: &NodeReading, broker: Option<&BrokerReading>) -> String {
     let mut page = Exposition::default();
     for Row { metric, source } in ROWS {
@@ -73,7 +70,7 @@ const fn of_partition(name: &'static str, help: &'static str) -> Metric {
     metric(name, Kind::Gauge, &["topic", "partition"], help)
 }
 
-/// Without a topic it is the sum over all, as in Kafka: whoever adds up topics leaves that out.
+/// The series without a topic is the total, as in Kafka. Exclude it when summing over topics.
 const fn of_topic(name: &'static str, help: &'static str) -> Metric {
     metric(name, Kind::Counter, &["topic"], help)
 }
@@ -85,7 +82,7 @@ fn passed(it: &BrokerReading, out: &mut Samples<'_>, what: Passed) {
     }
 }
 
-/// A value that the leader of a partition says.
+/// A value that only the partition's leader reports.
 fn led(it: &BrokerReading, out: &mut Samples<'_>, value: impl Fn(&Replica, Led) -> i64) {
     for (replica, led) in it.led() {
         out.add([&replica.topic, &replica.partition], value(replica, led));
@@ -100,8 +97,8 @@ fn number(count: usize) -> i64 {
     i64::try_from(count).unwrap_or(i64::MAX)
 }
 
-/// What a group has committed in the partitions whose ends are known, with its lag there. Of a share group it is the
-/// start offset.
+/// Calls `tell` per group and topic with (partition, committed offset, lag if known). For a share group the offset is
+/// the start offset.
 fn lags<'a>(it: &'a BrokerReading, mut tell: impl FnMut(&'a str, &'a str, &[(i32, i64, Option<i64>)])) {
     for group in &it.groups {
         for (topic, partitions) in &group.topics {
@@ -135,12 +132,13 @@ fn is_at_min(led: Led) -> bool {
     led.in_sync == led.in_sync_min
 }
 
-/// As in Kafka's own metrics, replicas that a reassignment is adding are not missed yet; kafka_exporter misses them.
+/// As in Kafka's own metrics, replicas that a reassignment is adding do not count as missing; in kafka_exporter's they
+/// do.
 fn is_under_replicated(led: Led) -> bool {
     led.in_sync + led.arriving < led.replicas
 }
 
-/// What a node is to the quorum, in Kafka's words.
+/// Kafka's name for the node's Raft state.
 fn state_name(role: RoleName, votes: bool) -> &'static str {
     match role {
         RoleName::Unattached => "unattached",
@@ -187,7 +185,7 @@ static ROWS: &[Row] = &[
         }
     })),
     broker(exporter::GROUP_LAG_SUM, |it, out| lags(it, |group, topic, partitions| {
-        // A sum that lacks a partition would be wrong.
+        // A partial sum would be misleading.
         if let Some(sum) = partitions.iter().map(|(_, _, lag)| *lag).sum::<Option<i64>>() {
             out.add([group, topic], sum);
         }
@@ -201,7 +199,7 @@ static ROWS: &[Row] = &[
     }),
     broker(exporter::GROUP_MEMBERS, |it, out| it.groups.iter().for_each(|group| out.add([&group.id], group.members))),
 
-    // What passes through
+    // Traffic
     broker(of_topic("kafka_server_brokertopicmetrics_messagesin_total",
         "Records appended. The series without a topic label is the total over all topics."),
         |it, out| passed(it, out, Passed::MessagesIn)),

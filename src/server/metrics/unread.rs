@@ -1,8 +1,8 @@
-//! How long groups have let the next record wait, in the partitions that this broker leads.
+//! Consumer lag in seconds, for the partitions that this broker leads.
 //!
-//! A group is as late as the oldest record is old that it has still to read: no marker, and nothing that a transaction took
-//! back. A batch is looked up as for a consumer's fetch, and its header is read without the partition's lock. What was found
-//! holds for as long as the group stays where it is, so that groups that nobody runs any more cost nothing.
+//! The lag is the age of the first record that a group has yet to read, skipping markers and aborted records. The batch
+//! is located as for a fetch, and its header is read without the partition's lock. The result is cached while the
+//! committed offset stays the same, so that abandoned groups cost nothing.
 
 use std::collections::{HashMap, HashSet};
 use std::io;
@@ -18,14 +18,14 @@ use parking_lot::Mutex;
 
 use crate::core::Core;
 
-/// Looking for records ends here, for one page: who is left has no value on it.
+/// The time budget for one scrape. Offsets that are not reached have no value in it.
 const PATIENCE: Duration = Duration::from_secs(1);
-/// Who has passed over so many batches has found no record.
+/// The search stops after skipping this many batches.
 const BATCHES_MAX: usize = 64;
-/// The header speaks for all records of a batch that are no further apart.
+/// If a batch's timestamps span no more than this, the header stands for all its records.
 const SPAN_MS_MAX: i64 = 100;
 
-/// Where a group goes on to read.
+/// A committed offset.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Place {
     pub topic: Str,
@@ -33,21 +33,22 @@ pub struct Place {
     pub offset: i64,
 }
 
-/// What is behind a place.
+/// The first record at or after an offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Found {
-    /// The timestamp of the first record, since 1970; `None` where no record is left.
+    /// Its timestamp; `None` if no record is left.
     pub written_ms: Option<i64>,
-    /// The life of the partition in which it stays so; `None` where it may change.
+    /// The topic id and leader epoch for which this can be cached; `None` if it may change.
     stays_in: Option<(Uuid, LeaderEpoch)>,
 }
 
-/// What was found for the last page.
+/// The results of the previous scrape.
 #[derive(Debug, Default)]
 pub struct Unread(Mutex<Arc<HashMap<Place, Found>>>);
 
 impl Unread {
-    /// Looks behind `places`. They come in any order, so that each has its turn where there are too many.
+    /// Finds the first record at each of `places`. The order is random, so that all get a turn if the time budget is
+    /// too small.
     pub fn look(&self, core: &Core, places: HashSet<Place>) -> Arc<HashMap<Place, Found>> {
         let known = Arc::clone(&self.0.lock());
         let deadline = core.clock.elapsed() + PATIENCE;
@@ -67,9 +68,9 @@ impl Unread {
     }
 }
 
-/// The first record at `from` or behind it; `None` where nobody knows.
+/// The first record at or after `from`; `None` if it cannot be determined.
 fn find(partition: &Partition, life: (Uuid, LeaderEpoch), from: Offset) -> Option<Found> {
-    // Compaction may take the record away.
+    // Compaction may remove the record.
     let stays_in = (!partition.config().cleanup_policy.compact).then_some(life);
     let mut from = from;
     for _ in 0..BATCHES_MAX {
@@ -95,7 +96,7 @@ fn find(partition: &Partition, life: (Uuid, LeaderEpoch), from: Offset) -> Optio
     None
 }
 
-/// The header alone: a batch may be large.
+/// Reads only the header, because the batch may be large.
 fn beginning(batch: &Region) -> io::Result<bytes::Bytes> {
     let len = batch.len().min(BATCH_HEADER_SIZE);
     match batch {
@@ -114,7 +115,7 @@ fn is_aborted(header: &BatchHeader, aborted: &[AbortedTransaction]) -> bool {
         })
 }
 
-/// The timestamp of the first record of a batch at `from` or behind it; `None` inside where it has none, and outside where it
+/// The timestamp of the batch's first record at or after `from`. `Some(None)` if there is none, `None` if the batch
 /// cannot be read.
 fn first_timestamp(header: BatchHeader, batch: &Region, from: Offset) -> Option<Option<i64>> {
     let is_whole =

@@ -1,6 +1,5 @@
-//! DescribeConfigs (32) at the controller's listener, for tools that connect to a controller
-//! (`--bootstrap-controller`, KIP-919). The answer is that of a broker, from the image and this node's own
-//! settings.
+//! DescribeConfigs (32) on the controller listener, for tools that use `--bootstrap-controller` (KIP-919). The response
+//! is the same as a broker's.
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
-//! DescribeCluster (60) at the controller's listener: the controllers, for tools that connect to one of them
-//! (`--bootstrap-controller`, KIP-919).
+//! DescribeCluster (60) on the controller listener: lists the controllers, for tools that use `--bootstrap-controller`
+//! (KIP-919).
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use super::ControllerService;
 use crate::handlers::cluster::{EndpointType, describe_served};
 use crate::request::call::Call;
 
-/// DescribeCluster, versions 0 to 2; the first knows brokers only.
+/// DescribeCluster, versions 0 to 2. Version 0 can describe brokers only.
 pub(super) fn describe(service: &Arc<ControllerService>, call: &Call) -> Result<Reply, DecodeError> {
     describe_served(call, EndpointType::Controllers, |response, _| {
         let image = service.controller.image();
@@ -23,7 +23,7 @@ pub(super) fn describe(service: &Arc<ControllerService>, call: &Call) -> Result<
     })
 }
 
-/// Where it listens by the name of the listener that was asked, else by its first.
+/// The controller's endpoint on the listener that the request came in on, or else its first.
 fn endpoint_of(controller: &RegisterControllerRecord, call: &Call) -> Option<DescribeClusterBroker> {
     let same_name = controller.end_points.iter().find(|endpoint| *endpoint.name == *call.peer.listener);
     let endpoint = same_name.or_else(|| controller.end_points.first())?;

@@ -1,4 +1,4 @@
-//! Envelope (58): a request that a broker passes on, served as if its client had sent it here.
+//! Envelope (58): a request that a broker forwards, handled as if the client had sent it here.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use super::{APIS, ControllerService};
 use crate::request::call::{Call, Refusal};
 use crate::request::session::Session;
 
-/// The size in front of an answer.
+/// The length prefix of a response frame.
 const SIZE_BYTES: usize = 4;
 
 /// Envelope, version 0.
@@ -52,7 +52,7 @@ pub(super) fn handle(
 }
 
 fn wrapped(answer: Answer) -> EnvelopeResponse {
-    // Whoever passed it on holds its client back.
+    // The forwarding broker throttles its client.
     let (Answer::Send(pieces) | Answer::Hold { pieces, .. }) = answer else {
         return refused(ErrorCode::UnknownServerError);
     };
@@ -60,7 +60,7 @@ fn wrapped(answer: Answer) -> EnvelopeResponse {
     for piece in pieces {
         match piece {
             Piece::Bytes(piece) => bytes.extend_from_slice(&piece),
-            // No answer of a controller comes from a file.
+            // Controller responses contain no file ranges.
             Piece::File { .. } => return refused(ErrorCode::UnknownServerError),
         }
     }

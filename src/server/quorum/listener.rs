@@ -1,5 +1,5 @@
-//! The controller's listener and its connections. They have a runtime of their own with one thread, so that many
-//! clients delay neither elections nor heartbeats.
+//! The controller listener and its connections. They run on a separate single-threaded runtime, so that client load
+//! delays neither elections nor heartbeats.
 
 use std::io;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use tokio::runtime::{Builder, EnterGuard, Runtime};
 
 use super::ControllerService;
 
-/// The runtime. It ends with its owner, without waiting for anybody.
+/// Shuts down when dropped, without waiting for its tasks.
 pub struct ControllerRuntime(Option<Runtime>);
 
 impl ControllerRuntime {
@@ -22,7 +22,7 @@ impl ControllerRuntime {
         Ok(Self(Some(runtime)))
     }
 
-    /// What is bound and spawned while the guard lives belongs to this runtime.
+    /// Sockets and tasks created while the guard lives belong to this runtime.
     pub fn enter(&self) -> Option<EnterGuard<'_>> {
         self.0.as_ref().map(Runtime::enter)
     }
@@ -37,14 +37,13 @@ impl Drop for ControllerRuntime {
     }
 }
 
-/// The open door.
 pub struct ControllerListener {
     pub gate: Gate<ControllerService>,
     pub runtime: ControllerRuntime,
 }
 
 impl ControllerListener {
-    /// Answers what was read, and ends.
+    /// Responds to the requests already read, waiting up to `patience`, then closes.
     pub async fn close(self, patience: Duration) {
         self.gate.close(patience).await;
         drop(self.runtime);

@@ -1,5 +1,5 @@
-//! What the controller's listener serves: the quorum's own requests, and whatever only the active controller decides.
-//! A node that is not in office says so (NOT_CONTROLLER, NOT_LEADER_OR_FOLLOWER): nothing is passed on from here.
+//! The APIs of the controller listener: the quorum's Raft requests, and requests for the active controller. An inactive
+//! controller returns NOT_CONTROLLER or NOT_LEADER_OR_FOLLOWER and never forwards.
 
 mod configs;
 mod controllers;
@@ -61,19 +61,18 @@ use crate::handlers::decided::AsksController;
 use crate::handlers::{acls, api_versions, sasl, users};
 use crate::request::session::Session;
 
-/// What stands behind the controller's listener.
+/// The state behind the controller listener.
 pub struct ControllerService {
     controller: Controller,
     cluster_id: String,
     node_id: i32,
-    /// What it was started with.
+    /// The static configuration.
     config: Arc<BrokerConfig>,
     logins: Arc<Logins>,
-    /// Who decides what clients may do; nobody where they may do everything.
+    /// `None` if ACLs are not enforced.
     authorizer: Option<Arc<Authorizer>>,
 }
 
-/// What a controller's listener serves.
 static APIS: ApiTable<ControllerService> = ApiTable::new(&[
     needs::<FetchRequest, _>(Operation::ClusterAction, peers::fetch),
     anyone(ApiKey::SaslHandshake, |_, _, call| sasl::handshake(&call)),
@@ -135,7 +134,6 @@ static APIS: ApiTable<ControllerService> = ApiTable::new(&[
 ]);
 
 impl ControllerService {
-    /// Serves for this controller, which must not ask another one.
     pub fn new(
         controller: &Controller,
         cluster_id: &str,
@@ -179,6 +177,6 @@ impl AsksController for ControllerService {
         self.authorizer.as_ref()
     }
 
-    /// What a broker carries out of it is that broker's concern.
+    /// A controller does not wait for brokers to apply a change.
     async fn carried_out(&self) {}
 }

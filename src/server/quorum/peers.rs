@@ -1,6 +1,6 @@
-//! Requests between the nodes of a quorum: Vote (52), BeginQuorumEpoch (53), EndQuorumEpoch (54), Fetch (1) of the
-//! metadata log, FetchSnapshot (59), UpdateRaftVoter (82). A request from another cluster, or about another topic,
-//! gets its error code and a line in the log, and changes nothing.
+//! Raft requests between quorum nodes: Vote (52), BeginQuorumEpoch (53), EndQuorumEpoch (54), Fetch (1) of the metadata
+//! log, FetchSnapshot (59), UpdateRaftVoter (82). A request from another cluster or for another topic is rejected and
+//! logged.
 
 use std::sync::Arc;
 
@@ -22,10 +22,10 @@ use crate::request::call::Call;
 use crate::request::refusals::refuse;
 use crate::request::session::Session;
 
-/// Whoever fetches the metadata log says the epoch of its last record since this version.
+/// The first Fetch version with LastFetchedEpoch.
 const FETCH_WITH_EPOCHS_FROM: i16 = 12;
 
-/// Has the quorum answer, or refuses.
+/// Passes a valid request to the quorum, and rejects an invalid one.
 fn answer<M: Message + 'static>(
     service: &Arc<ControllerService>,
     mut call: Call,
@@ -52,8 +52,9 @@ fn answer<M: Message + 'static>(
     }
 }
 
-/// Vote, versions 0 to 2. It needs CLUSTER_ACTION. One with this cluster's id and no partition is invalid whoever sends
-/// it, so that a new node can confirm the id that it derives from the list of voters before it has any right.
+/// Vote, versions 0 to 2. It requires CLUSTER_ACTION. A request with this cluster's id and no partitions gets
+/// INVALID_REQUEST from any sender, so that a new node can confirm the cluster id that it derived from the voter list
+/// before it is authorized.
 pub(super) fn vote(
     service: &Arc<ControllerService>,
     _: &mut Session,

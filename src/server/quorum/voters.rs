@@ -1,5 +1,5 @@
-//! DescribeQuorum (55), AddRaftVoter (80), RemoveRaftVoter (81): how the quorum is, and who votes in it. The quorum's
-//! leader answers; a broker passes them on to it.
+//! DescribeQuorum (55), AddRaftVoter (80), RemoveRaftVoter (81). The quorum leader handles them; a broker forwards them
+//! to it.
 
 use klamm_controller::quorum::{
     Endpoint, ReplicaKey, ReplicaProgress, Response, Voter, VoterChangeRequest, wire,
@@ -19,7 +19,7 @@ use klamm_types::Uuid;
 
 use crate::request::call::{Call, text};
 
-/// From this version on answers say which directory a replica has, and where voters are.
+/// The first version whose response has directory ids and voter endpoints.
 const DIRECTORIES_FROM: i16 = 2;
 
 /// DescribeQuorum, versions 0 to 2.
@@ -46,7 +46,7 @@ pub fn describe(controller: &Controller, mut call: Call) -> Result<Reply, Decode
     })))
 }
 
-/// Only partition 0 of the metadata log has a quorum: each of these is told so by itself.
+/// Only partition 0 of the metadata log has a quorum, so every requested partition gets an error.
 fn without_quorum(request: DescribeQuorumRequest) -> DescribeQuorumResponse {
     let error = ErrorCode::UnknownTopicOrPartition;
     let partition = |partition_index| PartitionData {
@@ -63,7 +63,7 @@ fn without_quorum(request: DescribeQuorumRequest) -> DescribeQuorumResponse {
     DescribeQuorumResponse { topics: topics.collect(), ..Default::default() }
 }
 
-/// Takes out what older versions have no place for.
+/// Clears the fields that older versions cannot encode.
 fn forget_directories(response: &mut DescribeQuorumResponse) {
     response.nodes.clear();
     let partitions = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
@@ -102,7 +102,6 @@ fn described(known: &QuorumDescription) -> DescribeQuorumResponse {
     }
 }
 
-/// Why this node does not describe the quorum.
 fn not_leading(leader: Option<i32>) -> Str {
     Str::from(match leader {
         None => "The quorum has no leader. Check that a majority of the voters is running.".to_owned(),
@@ -132,7 +131,7 @@ fn listener(endpoint: &Endpoint) -> Listener {
     }
 }
 
-/// Has the quorum's leader change the voters, here or where it is, and answers with a code and words for the user.
+/// Has the quorum leader change the voter set, forwarding the request if necessary.
 fn change<R: Request + Send + Sync + 'static>(
     controller: &Controller,
     mut call: Call,
@@ -151,7 +150,7 @@ fn change<R: Request + Send + Sync + 'static>(
         let (code, message) = match checked {
             Ok(change) => match controller.change_voters(change).await {
                 Some(Response::VoterChange { error, message }) => (error, message.map(Str::from)),
-                // A node that is alone, as it will be when it is asked again.
+                // A standalone node: not retriable.
                 _ => (ErrorCode::InvalidRequest, text("This node is not part of a quorum.")),
             },
             Err(refused) => refused,

@@ -1,4 +1,4 @@
-//! One request on its way through a handler: its content, its client, and its answer.
+//! [`Call`]: one request in a handler, with its frame, its client, and the means to encode its response.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,58 +16,39 @@ use thiserror::Error;
 
 use crate::access::client_quotas::Charge;
 
-/// Why a request cannot be served at all: its connection ends.
+/// A protocol violation that closes the connection.
 #[derive(Debug, Error)]
 pub enum Refusal {
-    /// The bytes are not the request that the header announces.
     #[error("malformed request: {0}")]
     Malformed(#[from] DecodeError),
-    /// No such API, or none that is served here.
     #[error("API key {0} is not supported on this listener")]
     UnknownApi(i16),
-    /// Another request has to come first.
     #[error("unexpected request, expected {expected}")]
-    OutOfTurn {
-        /// The API's name.
-        expected: &'static str,
-    },
-    /// The API has no such version.
+    OutOfTurn { expected: &'static str },
     #[error("{api} version {version} is not supported")]
-    UnsupportedVersion {
-        /// The API's name.
-        api: &'static str,
-        /// The version asked for.
-        version: i16,
-    },
+    UnsupportedVersion { api: &'static str, version: i16 },
 }
 
-/// One request.
 #[derive(Debug)]
 pub struct Call {
     pub key: ApiKey,
-    /// The request's version.
     pub version: i16,
     correlation_id: i32,
-    /// The frame from the header on. Whoever owns it alone may write into it.
+    /// The frame, starting at the header. Its sole owner may modify it in place.
     pub frame: Bytes,
     body_at: usize,
-    /// Whether the client is Kafka's admin client, which may write to internal topics.
+    /// Kafka's admin client may write to internal topics.
     pub from_admin_client: bool,
     pub peer: Arc<Peer>,
-    /// What its client pays for it, where it has a quota.
+    /// Set if client quotas are configured.
     pub charge: Option<Charge>,
-    /// What the client may do.
     pub rights: Rights,
 }
 
-/// What Kafka's admin client calls itself.
 const ADMIN_CLIENT_ID: &str = "__admin_client";
 
 impl Call {
-    /// Reads the header of a frame.
-    ///
-    /// # Errors
-    /// [`Refusal`]: the header is none, or names no API.
+    /// Parses the request header.
     pub fn parse(frame: Bytes, peer: &Arc<Peer>) -> Result<Self, Refusal> {
         let mut decoder = Decoder::new(frame.clone());
         let header = RequestHeader::decode(&mut decoder)?;
@@ -80,7 +61,7 @@ impl Call {
         })
     }
 
-    /// A request whose frame somebody else has read.
+    /// A call for a request that was decoded elsewhere.
     pub(crate) fn without_frame(key: ApiKey, version: i16, correlation_id: i32, peer: &Arc<Peer>) -> Self {
         Self {
             key,
@@ -95,7 +76,7 @@ impl Call {
         }
     }
 
-    /// Has `authorizer` decide what the client may do, by the entries of `image`. Without one that is everything.
+    /// Sets the client's permissions from the ACLs in `image`. Without an authorizer everything stays allowed.
     pub(crate) fn judge_by(
         &mut self,
         authorizer: Option<&Arc<Authorizer>>,
@@ -114,7 +95,7 @@ impl Call {
         }
     }
 
-    /// The controller as it decides for this client.
+    /// A controller handle that authorizes and forwards requests on behalf of this client.
     #[must_use]
     pub fn controller(&self, controller: &Controller) -> Controller {
         controller.on_behalf_of(Client {
@@ -124,10 +105,7 @@ impl Call {
         })
     }
 
-    /// The request behind the header.
-    ///
-    /// # Errors
-    /// [`DecodeError`]: the bytes are not a request of this API and version.
+    /// Decodes the request body.
     pub fn decode<R: Request>(&self) -> Result<R, DecodeError> {
         R::decode(&mut self.body(), self.version)
     }
@@ -136,34 +114,34 @@ impl Call {
         Decoder::new(self.frame.slice(self.body_at..))
     }
 
-    /// What the client calls itself, in a buffer of its own.
+    /// The client id, copied so that it does not keep the frame alive.
     #[must_use]
     pub fn client_id(&self) -> Str {
         let header = RequestHeader::decode(&mut Decoder::new(self.frame.clone()));
         header.ok().and_then(|header| header.client_id).map(|id| id.detached()).unwrap_or_default()
     }
 
-    /// Lets go of the frame, which may be large, before waiting.
+    /// Releases the frame, which may be large. Call it before waiting.
     pub fn forget_frame(&mut self) {
         self.frame = Bytes::new();
     }
 
-    /// The answer, in the request's own version.
+    /// Encodes a response in the request's version.
     pub fn answer(&self, response: &dyn AnyMessage) -> Answer {
         self.answer_in_version(self.version, response, Vec::new())
     }
 
-    /// The answer in a given version, its gaps filled with `regions` in order.
+    /// Encodes a response in `version`, filling its gaps with `regions` in order.
     pub fn answer_in_version(&self, version: i16, response: &dyn AnyMessage, regions: Vec<Region>) -> Answer {
         let least_ms = |bytes| self.charge.as_ref().map_or(0, |charge| charge.settle(self.key, bytes));
         match encode_throttled(self.correlation_id, self.key, version, response, least_ms) {
             Ok((pieces, hold_ms)) => hold(fill(pieces, regions), hold_ms),
-            // Our own mistake: say so in the log and end this connection, not the broker.
+            // A bug in the broker: log it and close this connection only.
             Err(error) => Answer::Close { reason: format!("cannot encode the response: {error}") },
         }
     }
 
-    /// What a request gets that asks for no answer.
+    /// For a request that expects no response. The client may still be throttled.
     #[must_use]
     pub fn silence(&self) -> Answer {
         match self.charge.as_ref().map_or(0, |charge| charge.settle(self.key, 0)) {
@@ -172,20 +150,19 @@ impl Call {
         }
     }
 
-    /// Where the client reaches `broker` through the listener that it asked.
+    /// The endpoint of `broker` on the listener that the request came in on, or else its first.
     #[must_use]
     pub fn endpoint_of<'a>(&self, broker: &'a BrokerRegistration) -> Option<&'a BrokerEndpoint> {
         let by_name = broker.endpoints.iter().find(|endpoint| *endpoint.name == *self.peer.listener);
         by_name.or_else(|| broker.endpoints.first())
     }
 
-    /// The answer, ready at once.
     pub fn reply(&self, response: &dyn AnyMessage) -> Reply {
         Reply::Now(self.answer(response))
     }
 }
 
-/// An answer to a client that is held back for so long.
+/// A response after which the client is throttled for `hold_ms`.
 fn hold(pieces: Vec<Piece>, hold_ms: i32) -> Answer {
     match u64::try_from(hold_ms) {
         Ok(0) | Err(_) => Answer::Send(pieces),
@@ -219,13 +196,11 @@ fn piece_of(region: Region) -> Piece {
     }
 }
 
-/// An error code as messages carry it.
 #[must_use]
 pub fn code(error: ErrorCode) -> i16 {
     error.code()
 }
 
-/// An error message as messages carry it.
 #[must_use]
 pub fn text(message: impl Into<String>) -> Option<Str> {
     Some(Str::from(message.into()))

@@ -1,41 +1,40 @@
-//! Who is connected: connections by listener, and by the software that their clients say they are.
+//! Counts open connections by listener and by client software.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-/// What a client is called that does not say what it is.
+/// For a client that has not reported its software.
 const UNKNOWN: &str = "unknown";
-/// How many kinds are told apart. Clients choose their names: all others are one more kind.
+/// Clients choose these names, so combinations beyond this number are counted as "other".
 const KINDS_MAX: usize = 1_000;
 const OTHER: &str = "other";
-/// What a kind has of a name.
+/// Longer names are truncated.
 const NAME_LENGTH_MAX: usize = 64;
 
-/// Connections that have this in common.
+/// The labels of one connection count.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Kind {
     pub listener: Arc<str>,
     pub software: Arc<str>,
-    /// Of the software.
     pub version: Arc<str>,
 }
 
 #[derive(Debug, Default)]
 pub struct Census(Mutex<BTreeMap<Kind, usize>>);
 
-/// A connection that is counted for as long as it lives.
+/// Counts a connection until dropped.
 #[derive(Debug)]
 pub struct Counted {
     census: Arc<Census>,
     kind: Kind,
-    /// The software and its version, as the client has said them: a kind may have less of them.
+    /// The software name and version as reported; `kind` may hold truncated ones.
     software: (Arc<str>, Arc<str>),
 }
 
 impl Census {
-    /// Counts a connection of which nothing is known yet but its listener.
+    /// Counts a new connection, whose software is not known yet.
     #[must_use]
     pub fn count(self: &Arc<Self>, listener: &Arc<str>) -> Counted {
         let unknown: Arc<str> = UNKNOWN.into();
@@ -44,7 +43,6 @@ impl Census {
         Counted { census: Arc::clone(self), kind: self.enter(kind), software }
     }
 
-    /// How many there are of each kind.
     #[must_use]
     pub fn kinds(&self) -> Vec<(Kind, usize)> {
         self.0.lock().iter().map(|(kind, count)| (kind.clone(), *count)).collect()
@@ -81,13 +79,13 @@ impl Kind {
 }
 
 impl Counted {
-    /// The software and its version, whole; `unknown` is what a client is that does not say them, as in Kafka.
+    /// The untruncated software name and version; `unknown` if not reported, as in Kafka.
     #[must_use]
     pub fn software(&self) -> (&str, &str) {
         (&self.software.0, &self.software.1)
     }
 
-    /// The client has said what it is.
+    /// Records the software name and version from ApiVersions.
     pub fn greet(&mut self, software: &str, version: &str) {
         let name = |text: &str| -> Arc<str> { if text.is_empty() { UNKNOWN.into() } else { text.into() } };
         self.software = (name(software), name(version));

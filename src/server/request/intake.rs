@@ -1,8 +1,7 @@
 //! The order of appends on one connection.
 //!
-//! Appends happen in the order of arrival. A request that has to wait *before* its append (its partition is
-//! being made, a transaction is to be verified) holds later appends of its connection to the same partitions,
-//! and only those.
+//! Appends happen in arrival order. A request that must wait *before* its append (for its partition to be created, or
+//! for transaction verification) blocks later appends of its connection to the same partitions, and only those.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -11,7 +10,7 @@ use std::task::{Context, Poll, Waker};
 
 use parking_lot::Mutex;
 
-/// A partition as the intake tells it from others: any number that is the same for the same partition.
+/// Any number that is the same for the same partition.
 pub type Place = u64;
 
 /// What a request waits for before it may append.
@@ -45,7 +44,7 @@ pub struct Turn {
 }
 
 impl Intake {
-    /// Queues a request that will append to `places`. `None`: it may do so at once.
+    /// Queues a request that will append to `places`. Returns `None` if it may append immediately.
     #[must_use]
     pub fn enter(&self, places: Vec<Place>, wait: Option<Wait>) -> Option<Turn> {
         let mut held = self.held.lock();
@@ -57,7 +56,7 @@ impl Intake {
         Some(Turn { held: Arc::clone(&self.held), number, wait })
     }
 
-    /// Queues a request that has begun and goes on later: whoever comes to its `places` is behind it.
+    /// Queues a request that has started and continues later. Later requests for its `places` wait for it.
     #[must_use]
     pub fn hold(&self, places: Vec<Place>) -> Turn {
         let mut held = self.held.lock();
@@ -65,7 +64,7 @@ impl Intake {
         Turn { held: Arc::clone(&self.held), number, wait: None }
     }
 
-    /// Whether nothing waits: then a request without a wait of its own need not be queued.
+    /// If so, a request with nothing to wait for can skip the queue.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.held.lock().tickets.is_empty()

@@ -1,4 +1,5 @@
-//! Answers to whoever lacks the right to the cluster that an API needs, as Kafka gives them.
+//! Responses to clients that are not authorized for the cluster operation that an API requires, in the form that Kafka
+//! gives them.
 
 use klamm_controller::quorum::wire::{begin, end, fetch, snapshot, vote};
 use klamm_coordinator::share::state::{Refusal, StateApi};
@@ -33,13 +34,11 @@ use klamm_protocol::{DecodeError, ErrorCode, Request};
 
 use super::call::{Call, text};
 
-/// A request that can be refused as a whole.
+/// A request that can be denied as a whole.
 pub(crate) trait Refusable: Request {
-    /// The answer to it.
     fn refused(&self, denied: &Denied) -> Self::Response;
 }
 
-/// Answers a request that is refused.
 pub(crate) fn refuse<R: Refusable>(call: &Call, denied: &Denied) -> Result<Reply, DecodeError> {
     Ok(call.reply(&call.decode::<R>()?.refused(denied)))
 }
@@ -48,7 +47,7 @@ fn code(denied: &Denied) -> ErrorCode {
     denied.clone().into()
 }
 
-/// Answers that have a code for the whole.
+/// Responses with a top-level error code.
 macro_rules! by_code {
     ($($request:ty,)*) => {$(
         impl Refusable for $request {
@@ -61,7 +60,7 @@ macro_rules! by_code {
     )*};
 }
 
-/// Answers that have words besides.
+/// Responses with a top-level error code and message.
 macro_rules! by_code_and_message {
     ($($request:ty,)*) => {$(
         impl Refusable for $request {
@@ -74,7 +73,7 @@ macro_rules! by_code_and_message {
     )*};
 }
 
-/// Answers of the quorum.
+/// Raft responses.
 macro_rules! by_quorum {
     ($($request:ty => $module:ident,)*) => {$(
         impl Refusable for $request {
@@ -85,7 +84,7 @@ macro_rules! by_quorum {
     )*};
 }
 
-/// Answers of the share coordinator, which have a code for each partition.
+/// Share coordinator responses, which have an error code per partition.
 macro_rules! by_share_partition {
     ($($request:ty,)*) => {$(
         impl Refusable for $request {

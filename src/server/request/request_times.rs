@@ -1,7 +1,7 @@
-//! How long requests take, by API: from when all of a request is there until its answer is.
+//! Request latency histograms by API, measured from the complete request to its response.
 //!
-//! Each thread counts in a part of its own, so that no two processors write to the same memory; the parts are added up when
-//! somebody asks.
+//! Each thread counts in its own stripe, so that no two processors write to the same memory. A scrape adds the stripes
+//! up.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -14,26 +14,26 @@ use klamm_net::{Reply, Served};
 use klamm_protocol::ApiKey;
 use klamm_types::Clock;
 
-/// The upper ends of the buckets, in microseconds; there is one more for what takes longer.
+/// The buckets' upper bounds, in microseconds. One more bucket takes everything above.
 pub const BOUNDS_MICROS: [u64; 16] = [
     50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000,
     2_500_000, 10_000_000,
 ];
 
-/// API keys from here on are not told apart: there are none.
+/// Above every existing API key.
 const APIS_MAX: usize = 128;
 
-/// The requests of one API.
+/// One API's counters in one stripe.
 #[derive(Debug, Default)]
 struct Times {
     buckets: [AtomicU64; BOUNDS_MICROS.len() + 1],
     sum_nanos: AtomicU64,
 }
 
-/// The requests of one API, added up.
+/// One API's counters, summed over all stripes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Histogram {
-    /// How many fell into each bucket.
+    /// Per bucket, not cumulative.
     pub buckets: [u64; BOUNDS_MICROS.len() + 1],
     pub sum: Duration,
 }
@@ -47,7 +47,7 @@ thread_local! {
     static PART: Cell<Option<usize>> = const { Cell::new(None) };
 }
 
-/// The part of this thread, as one of so many.
+/// The index of this thread's stripe.
 fn part(parts: usize) -> usize {
     static NEXT: AtomicUsize = AtomicUsize::new(0);
     let own = PART.get().unwrap_or_else(|| NEXT.fetch_add(1, Ordering::Relaxed));
@@ -56,23 +56,22 @@ fn part(parts: usize) -> usize {
 }
 
 impl RequestTimes {
-    /// Nothing has been asked yet.
     #[must_use]
     pub fn new(clock: Arc<dyn Clock>) -> Arc<Self> {
-        // The runtime has a thread for each processor; where others come in between, two may share a part.
+        // The runtime has one worker per processor. With additional threads, two may share a stripe.
         let parts = available_parallelism().map_or(2, usize::from);
         let part = |_| (0..APIS_MAX).map(|_| Times::default()).collect();
         Arc::new(Self { clock, parts: (0..parts).map(part).collect() })
     }
 
-    /// Has `serve` answer a request, and takes the time.
+    /// Times `serve` until its response is ready.
     pub fn measure(self: &Arc<Self>, frame: Bytes, serve: impl FnOnce(Bytes) -> Reply) -> Reply {
         let api = frame.first_chunk().map_or(usize::MAX, |key| usize::from(u16::from_be_bytes(*key)));
         let begun = self.clock.elapsed();
         self.until_answered(api, 1, begun, serve(frame))
     }
 
-    /// The same for requests of one API that are served together.
+    /// Times several requests of one API that are handled together.
     pub fn measure_run(
         self: &Arc<Self>,
         api: ApiKey,
@@ -111,7 +110,7 @@ impl RequestTimes {
         times.sum_nanos.fetch_add(nanos.saturating_mul(count), Ordering::Relaxed);
     }
 
-    /// The APIs that were asked for.
+    /// The APIs that have had requests.
     #[must_use]
     pub fn by_api(&self) -> Vec<(&'static str, Histogram)> {
         let sum = |api: usize| {

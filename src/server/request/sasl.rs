@@ -1,12 +1,12 @@
-//! Logins (SASL) at the listeners that ask for one: what a connection may say before it, who it is after it, and when
-//! it has to prove that again (KIP-368).
+//! The SASL state of a connection: what a client may send before it authenticates, its principal afterwards, and
+//! re-authentication (KIP-368).
 //!
 //! ```text
-//! SaslHandshake 1, SaslAuthenticate 0 to 2     tokens come in requests
-//! SaslHandshake 0, tokens                      bare, with their size alone, from clients before Kafka 1.0
+//! SaslHandshake 1, SaslAuthenticate 0 to 2     SASL tokens inside requests
+//! SaslHandshake 0, tokens                      size-prefixed tokens, from clients before Kafka 1.0
 //! ```
-//! Promised: before its login nothing of a client is parsed but ApiVersions and these requests; a refusal is told late,
-//! does not say whether there is such a user, and is the last that the connection hears.
+//! Before authentication only ApiVersions and these requests are parsed. A failure is reported after a delay, does not
+//! reveal whether the user exists, and closes the connection.
 
 use std::fmt;
 use std::sync::Arc;
@@ -27,12 +27,11 @@ use crate::access::authentication::exchange::{self, Exchange, Step, World};
 use crate::access::authentication::rules::{ListenerRules, MechanismRules};
 use crate::access::authentication::{Logins, shown};
 
-/// From this version of SaslHandshake on, tokens come in requests.
+/// The first SaslHandshake version that is followed by SaslAuthenticate requests.
 const TOKENS_IN_REQUESTS_FROM: i16 = 1;
-/// A connection proves no more often than this again who it is.
+/// The minimum interval between re-authentications of a connection.
 const REAUTHENTICATION_PAUSE: Duration = Duration::from_secs(1);
 
-/// The login of one connection.
 pub(crate) struct Login {
     logins: Arc<Logins>,
     listener: Arc<ListenerRules>,
@@ -41,10 +40,9 @@ pub(crate) struct Login {
 
 enum State {
     Stranger,
-    /// Tokens go to and fro.
     Proving(Proving),
     Known(Known),
-    /// The answer that ends the connection is on its way.
+    /// The final response is pending; the connection closes after it.
     Refused,
 }
 
@@ -52,7 +50,7 @@ struct Proving {
     mechanism: Arc<MechanismRules>,
     exchange: Exchange,
     is_bare: bool,
-    /// Who proves it once more.
+    /// The current identity, during re-authentication.
     before: Option<Known>,
 }
 
@@ -60,9 +58,9 @@ struct Proving {
 struct Known {
     mechanism: Mechanism,
     principal: Arc<Principal>,
-    /// When it proved that again, if it has.
+    /// When it last re-authenticated.
     again: Option<Duration>,
-    /// When it has to have proved again who it is.
+    /// When the session expires without re-authentication.
     until: Option<Duration>,
 }
 
@@ -72,12 +70,11 @@ impl fmt::Debug for Login {
     }
 }
 
-/// What became of a frame.
 pub(crate) enum Taken {
-    /// It is for the listener's APIs.
+    /// Not part of authentication: dispatch it.
     Passed,
     Answered(Reply),
-    /// It was the last of a login: the client is this one now.
+    /// Authentication succeeded; the peer carries the new principal.
     Proved(Arc<Peer>, Reply),
 }
 
@@ -88,7 +85,7 @@ impl Login {
         Some(Box::new(Self { logins: Arc::clone(logins), listener, state: State::Stranger }))
     }
 
-    /// What holds until the client has proved who it is.
+    /// The frame size limits that apply until the client has authenticated.
     pub(crate) fn stranger(&self) -> Option<Stranger> {
         let is_bare = match &self.state {
             State::Known(_) => return None,
@@ -100,7 +97,7 @@ impl Login {
         Some(Stranger { frame_bytes: min..=self.logins.rules.receive_bytes_max })
     }
 
-    /// Serves what belongs to the login, and ends the connection for what must not come before it.
+    /// Handles SASL frames, and closes the connection for requests that require authentication first.
     pub(crate) fn take(&mut self, peer: &Arc<Peer>, frame: &Bytes) -> Taken {
         let now = self.logins.clock.elapsed();
         match std::mem::replace(&mut self.state, State::Refused) {
@@ -135,13 +132,13 @@ impl Login {
         }
     }
 
-    /// Whether the client has logged in, and that has not run out.
+    /// Whether the client has authenticated and its session has not expired.
     pub(crate) fn holds(&self) -> bool {
         let State::Known(known) = &self.state else { return false };
         known.until.is_none_or(|until| self.logins.clock.elapsed() <= until)
     }
 
-    /// The client names its mechanism.
+    /// SaslHandshake: the client chooses a mechanism.
     fn shake_hands(&mut self, before: Option<Known>, peer: &Arc<Peer>, frame: &Bytes) -> Taken {
         let (call, request) = match read::<SaslHandshakeRequest>(peer, frame) {
             Ok(read) => read,
@@ -149,7 +146,7 @@ impl Login {
         };
         let wanted = request.mechanism.as_str();
         let known = self.listener.mechanism(wanted);
-        // Whoever is in stays with its mechanism.
+        // Re-authentication cannot change the mechanism.
         let found =
             known.filter(|found| before.as_ref().is_none_or(|before| before.mechanism == found.mechanism));
         let mechanisms = self.listener.names().map(Into::into).collect();
@@ -165,7 +162,7 @@ impl Login {
         Taken::Answered(call.reply(&SaslHandshakeResponse { mechanisms, ..Default::default() }))
     }
 
-    /// The client sends a token.
+    /// SaslAuthenticate, or a bare token.
     fn prove(&mut self, proving: Proving, peer: &Arc<Peer>, frame: &Bytes) -> Taken {
         let Proving { mechanism, exchange, is_bare, before } = proving;
         let (call, token) = if is_bare {
@@ -212,14 +209,14 @@ impl Login {
                     error_message: text(told),
                     ..SaslAuthenticateResponse::default()
                 };
-                // Whoever sends bare tokens is told by the connection's end.
+                // A client that sends bare tokens only sees the connection close.
                 let last = call.map_or(Answer::Silence, |call| call.answer(&response));
                 self.refuse(last, format!("{} authentication failed: {refused}", mechanism.mechanism))
             }
         }
     }
 
-    /// Ends the connection with this answer, after the delay that makes guessing slow.
+    /// Sends `last` and closes the connection, after a delay that slows down password guessing.
     fn refuse(&self, last: Answer, reason: String) -> Taken {
         let pieces = if let Answer::Send(pieces) = last { pieces } else { Vec::new() };
         let (clock, delay) = (Arc::clone(&self.logins.clock), self.logins.rules.refusal_delay);
@@ -230,7 +227,7 @@ impl Login {
     }
 }
 
-/// What a frame asks for; nothing else of it is read.
+/// Reads the API key and nothing else.
 fn api_key(frame: &Bytes) -> Option<ApiKey> {
     let key = frame.get(..2)?;
     ApiKey::from_key(i16::from_be_bytes([key[0], key[1]]))
@@ -240,7 +237,7 @@ fn closed(reason: impl Into<String>) -> Taken {
     Taken::Answered(Reply::Now(Answer::Close { reason: reason.into() }))
 }
 
-/// The one request that may come now.
+/// Decodes the only request that is valid in the current state.
 fn read<R: Request>(peer: &Arc<Peer>, frame: &Bytes) -> Result<(Call, R), Refusal> {
     if api_key(frame) != Some(R::KEY) {
         return Err(Refusal::OutOfTurn { expected: R::KEY.name() });
@@ -253,7 +250,7 @@ fn read<R: Request>(peer: &Arc<Peer>, frame: &Bytes) -> Result<(Call, R), Refusa
     Ok((call, request))
 }
 
-/// A token of the broker's, as the client's came.
+/// The server's token, framed the same way as the client's.
 fn answer(call: Option<&Call>, token: &[u8], lifetime: Option<Duration>) -> Answer {
     let token = Bytes::copy_from_slice(token);
     let Some(call) = call else {

@@ -1,4 +1,4 @@
-//! What the broker remembers of one connection.
+//! The state of one connection.
 
 use std::sync::Arc;
 
@@ -14,27 +14,23 @@ use crate::access::client_quotas::{Account, ClientQuotas};
 use crate::lifeline::Lifeline;
 use crate::share::ShareConnection;
 
-/// One connection, as its requests see it.
 #[derive(Debug)]
 pub struct Session {
-    /// Who is on the other end.
     pub peer: Arc<Peer>,
-    /// How far it has proved that, where its listener asks for a login.
+    /// Set if the listener requires SASL.
     pub(crate) login: Option<Box<Login>>,
-    /// The order of its appends.
     pub intake: Intake,
-    /// The broker whose heartbeats come here, if any do.
+    /// Set if a broker sends its heartbeats on this connection.
     pub lifeline: Option<Lifeline>,
-    /// Whom its requests are charged to, where clients come in.
+    /// The quota account; `None` on a controller listener.
     pub account: Option<Account>,
-    /// Keeps the share sessions alive that it has opened.
+    /// Keeps the connection's share sessions open.
     pub(crate) shares: Option<Arc<ShareConnection>>,
-    /// Its place among the connections, where clients come in.
+    /// `None` on a controller listener.
     counted: Option<Counted>,
 }
 
 impl Session {
-    /// A connection that has asked nothing yet.
     #[must_use]
     pub(crate) fn new(peer: Peer, logins: &Arc<Logins>) -> Self {
         Self {
@@ -48,26 +44,27 @@ impl Session {
         }
     }
 
-    /// What holds until the client has logged in, where it has to.
+    /// The limits that apply until the client has authenticated, if it has to.
     #[must_use]
     pub fn stranger(&self) -> Option<Stranger> {
         self.login.as_ref()?.stranger()
     }
 
-    /// Whether nothing comes between its next requests and the logs: no login that is due, no quota, no append that waits.
+    /// Whether requests can go straight to the log: authentication is current, there are no quotas, and no append is
+    /// waiting.
     pub(crate) fn is_unhindered(&self) -> bool {
         self.login.as_ref().is_none_or(|login| login.holds())
             && self.account.as_ref().is_none_or(Account::is_free)
             && self.intake.is_empty()
     }
 
-    /// The same for a client, which is held to its quotas.
+    /// Subjects the connection to client quotas.
     #[must_use]
     pub fn held_to(self, quotas: &Arc<ClientQuotas>) -> Self {
         Self { account: Some(Account::new(quotas)), ..self }
     }
 
-    /// The same for a connection that is counted.
+    /// Includes the connection in the connection metrics.
     #[must_use]
     pub fn counted_in(self, census: &Arc<Census>) -> Self {
         let counted = census.count(&self.peer.listener);
@@ -83,7 +80,7 @@ impl Session {
         call
     }
 
-    /// The client has said which software it is (ApiVersions 3 and later).
+    /// Records the client's software name and version (ApiVersions 3 and later).
     pub fn greet(&mut self, name: &str, version: &str) {
         if let Some(counted) = &mut self.counted {
             counted.greet(name, version);
@@ -91,7 +88,7 @@ impl Session {
         debug!(peer = &*self.peer.address, name, version, "client");
     }
 
-    /// The client's software and its version, where clients come in.
+    /// The client's software name and version; `None` on a controller listener.
     #[must_use]
     pub fn software(&self) -> Option<(&str, &str)> {
         self.counted.as_ref().map(Counted::software)

@@ -62,7 +62,8 @@ pub(super) fn open_core(options: &BrokerOptions, threads: usize) -> Result<Arc<C
     }))
 }
 
-/// Names the directories that the metadata has offline partitions in, and that this node was not started with.
+/// Logs the directories that hold offline partitions according to the metadata, but that this node was not started
+/// with.
 fn report_absent_directories(options: &BrokerOptions, image: &Image, partitions: &Partitions) {
     let mut absent: BTreeMap<Uuid, Vec<TopicPartition>> = BTreeMap::new();
     let present = options.directories.log_dir_ids();

@@ -18,21 +18,21 @@ use crate::core::Core;
 use crate::tasks::{cleaner, housekeeping};
 use crate::transactions::Transactions;
 
-/// After so long a command begins to compact no further log.
+/// No further log is compacted after this time.
 const COMPACTION_TIME: Duration = Duration::from_secs(1);
-/// The most that a command compacts in one log: a segment of the default size, and as much that is clean already.
+/// The most that a command compacts in one log: a segment of the default size, plus as many clean bytes.
 const COMPACTION_BYTES_MAX: u64 = 2 << 30;
-/// How long markers of decided transactions are waited for, and how often they are looked after.
+/// The timeout and the polling interval for the markers of prepared transactions.
 const MARKERS_WAIT: Duration = Duration::from_secs(10);
 const MARKERS_LOOK: Duration = Duration::from_millis(5);
 
-/// Resolves when the work is done, or with `None` where the broker has begun to stop before: the directory's next holder has
-/// to be asked then. The work goes on where nobody waits for it, and a stop waits for its end.
+/// Resolves when the work is done, or with `None` if the broker began to stop first; the caller must then ask the next
+/// process that locks the directory. The work continues if this future is dropped, and shutdown waits for it.
 pub type Work<T> = Boxed<'static, Option<T>>;
 
 impl RunningBroker {
-    /// Syncs all that has been acknowledged, and frees the space of what was deleted or trimmed; with `retention` it applies
-    /// the topics' retention too.
+    /// Flushes everything that has been acknowledged, and frees the space of deleted topics and records. With
+    /// `retention`, also applies retention.
     pub fn sync(&mut self, retention: bool) -> Work<Result<(), StorageError>> {
         self.work(move |broker| async move {
             settle(&broker).await?;
@@ -45,8 +45,8 @@ impl RunningBroker {
         })
     }
 
-    /// The housekeeping of a broker that is about to stop: retention, a bounded step of compaction, a metadata snapshot where
-    /// one is due, and the removal of deleted files.
+    /// Housekeeping for a broker that is about to stop: retention, a bounded amount of compaction, a metadata snapshot
+    /// if one is due, and removal of deleted files.
     pub fn maintain(&mut self) -> Work<()> {
         self.work(|broker| async move {
             settle(&broker).await?;
@@ -70,7 +70,7 @@ impl RunningBroker {
     }
 }
 
-/// Waits until the logs are as the acknowledged requests have left them; `None` where the broker begins to stop.
+/// Waits until the logs reflect all acknowledged requests; `None` if the broker begins to stop.
 async fn settle(broker: &Broker) -> Option<()> {
     let core = &broker.core;
     tokio::select! {
@@ -82,7 +82,7 @@ async fn settle(broker: &Broker) -> Option<()> {
 
 fn flush_all(core: &Core) -> Result<(), StorageError> {
     let partitions = core.partitions.all();
-    // The flushing threads sync them side by side; this one then waits for each, or finds nothing left to do.
+    // The flusher threads work in parallel; this thread then waits for each log or finds it flushed.
     for partition in &partitions {
         if partition.look(|log| log.flushed_offset() < log.log_end_offset()) {
             partition.flush_soon();
@@ -91,13 +91,13 @@ fn flush_all(core: &Core) -> Result<(), StorageError> {
     let flushed = partitions.iter().try_for_each(|partition| partition.flush());
     core.failures.look_again();
     flushed?;
-    // A log of a failed directory is not flushed at all.
+    // Logs in a failed directory are skipped without an error above.
     let failure = core.directories.all().iter().find_map(|directory| directory.health().failure());
     failure.map_or(Ok(()), |offline| Err(offline.clone().into()))
 }
 
-/// Waits until every transaction that is decided has its markers: readers of the directory go by those alone, and the
-/// process that decided it may have been killed since.
+/// Waits until every prepared transaction has its markers. Readers of the directory rely on markers alone, and the
+/// process that prepared the transaction may have been killed.
 async fn markers_written(transactions: &Transactions) {
     let core = &transactions.core;
     let state_filters = ["PrepareCommit", "PrepareAbort"].map(Str::from_static).to_vec();

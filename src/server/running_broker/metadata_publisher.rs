@@ -1,4 +1,4 @@
-//! The task that applies each new image of the metadata to a broker.
+//! The task that applies each new metadata image to the broker, like Kafka's `BrokerMetadataPublisher`.
 
 use std::sync::Arc;
 
@@ -13,8 +13,8 @@ use crate::access::connection_limits;
 use crate::broker::Broker;
 use crate::tasks::fetcher_sources::NodeSources;
 
-/// Follows the images until the broker begins to stop: dynamic configuration first, then partitions. What it is at
-/// then it ends.
+/// Applies dynamic configuration first, then partitions, then coordinators. When the broker begins to stop, it finishes
+/// the current image.
 pub(super) async fn follow(broker: Arc<Broker>, quotas: ConnectionQuotas) {
     let mut changes = broker.core.controller.changes();
     let fetchers = Fetchers::new(Arc::new(NodeSources(Arc::clone(&broker.core))));
@@ -25,7 +25,7 @@ pub(super) async fn follow(broker: Arc<Broker>, quotas: ConnectionQuotas) {
             let before = worker.core.config();
             let config = Arc::new(image.broker_config(&before, worker.core.id.0));
             let config = if *before == *config {
-                // The same settings keep their identity: nothing is applied anew.
+                // Keep the same `Arc`, so that nothing is reconfigured.
                 before
             } else {
                 warn_of_passed_over(&before, &config);
@@ -62,7 +62,7 @@ pub(super) fn limit_connections(quotas: &ConnectionQuotas, config: &BrokerConfig
     }
 }
 
-/// Says of each dynamic setting once that it is passed over: `before` were others.
+/// Warns about each ignored dynamic setting that `before` did not already ignore.
 pub(super) fn warn_of_passed_over(before: &BrokerConfig, config: &BrokerConfig) {
     let known: Vec<_> = before.passed_over().collect();
     for error in config.passed_over().filter(|error| !known.contains(error)) {

@@ -1,4 +1,5 @@
-//! The states of share partitions as the runtime has them coordinated, in `__share_group_state`.
+//! The share coordinator's [`Shard`]: one partition of `__share_group_state`, which stores the state of share
+//! partitions.
 
 use std::sync::Arc;
 
@@ -17,14 +18,13 @@ use crate::coordinators::{
 };
 use crate::inter_broker::internal_producer::setting;
 
-/// The share coordinators.
 pub type ShareStates = Coordinators<state::Shard>;
 
 /// The log below this offset may be deleted.
 pub struct Prune(Offset);
 
 impl ShareStates {
-    /// Asks for this broker or another. `id` is the request's key as text.
+    /// Handles a request from this broker or another one. `id` is the share key as text.
     pub fn ask_as_broker(&self, id: &str, request: Request) -> Asking<Answer> {
         self.ask(Ok(Allowed::by_broker(id)), Client::default(), 0, request)
     }
@@ -49,10 +49,10 @@ impl Shard for state::Shard {
             replication_factor: replicas,
             configs: vec![
                 setting("compression.type", "producer"),
-                // Updates have one key and all count: the coordinator alone knows what may go.
+                // Updates share one key and none supersedes another: only the coordinator knows what can be deleted.
                 setting("cleanup.policy", "delete"),
                 setting("retention.ms", &-1),
-                // Kafka leaves this one to the broker's default, which then deletes states that are in use.
+                // Kafka leaves this at the broker's default, which can delete state that is in use.
                 setting("retention.bytes", &-1),
                 setting("min.insync.replicas", &min_isr),
                 setting("segment.bytes", &settings.topic_segment_bytes),
@@ -86,7 +86,7 @@ impl Shard for state::Shard {
             Step::Follow(changes) if changes.gone.is_empty() => {}
             Step::Follow(_) => records = self.forget_deleted(&around),
             Step::Expire => {
-                // A topic may have been deleted while nobody coordinated this partition.
+                // A topic may have been deleted while this partition had no coordinator.
                 records = self.forget_deleted(&around);
                 errands.push(Prune(self.needed_from(log_end)));
             }
@@ -118,7 +118,7 @@ impl Shard for state::Shard {
         for Prune(offset) in errands.into_iter().filter(|prune| prune.0 > start) {
             let slot = Arc::clone(slot);
             spawn_blocking(move || {
-                // The next round tries again, here or at the next leader.
+                // The next round retries, here or on the next leader.
                 if let Err(error) = prune(&slot, offset) {
                     slot.core.note_failure(&slot.partition, &error);
                 }
@@ -128,7 +128,7 @@ impl Shard for state::Shard {
 }
 
 fn prune(slot: &Slot<state::Shard>, offset: Offset) -> Result<Offset, PartitionError> {
-    // A power cut must not take the new snapshots once the old ones are gone.
+    // The new snapshots must be on disk before the old ones are deleted.
     slot.partition.flush()?;
     slot.partition.delete_records_before(Some(offset))
 }

@@ -1,7 +1,8 @@
-//! Dead letters (KIP-1191): a record in another topic for each one that a share group gives up, with Kafka's headers.
+//! Dead letters (KIP-1191): for each record that a share group rejects or stops redelivering, a record with Kafka's
+//! headers in the dead-letter topic.
 //!
-//! A letter is written at least once, however long its topic is out of reach. Where the topic may not take letters, the
-//! records are archived without, as in Kafka, and the log says why.
+//! A dead letter is written at least once, however long its topic is unavailable. If the topic is misconfigured, the
+//! records are archived without dead letters, as in Kafka, and the reason is logged.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,12 +20,12 @@ use super::slot::ShareSlot;
 use crate::core::error_map::Failure;
 use crate::inter_broker::internal_producer::make_topic;
 
-/// The pause after a failure that may pass.
+/// The backoff after a retriable error.
 const RETRY: Duration = Duration::from_millis(500);
-/// What a header takes besides its name and value, at most.
+/// The most bytes that a header needs besides its key and value.
 const HEADER_OVERHEAD: usize = 4;
 
-/// Writes the letters; `false`, after a pause, where that has to be tried again.
+/// Writes the dead letters. After a retriable error, backs off and returns `false`.
 pub(super) async fn write(shares: &Shares, slot: &ShareSlot, letters: &[DeadLetters]) -> bool {
     let settings = shares.delivery_settings(&slot.key.group);
     let Some(topic) = &settings.dead_letter_topic else { return true };
@@ -45,14 +46,14 @@ pub(super) async fn write(shares: &Shares, slot: &ShareSlot, letters: &[DeadLett
     !may_pass
 }
 
-/// The letters of one share partition on their way.
+/// Batches the dead letters of one share partition.
 struct Post<'a> {
     shares: &'a Shares,
     slot: &'a ShareSlot,
     topic: &'a str,
     index: i32,
     batch_bytes_max: usize,
-    /// The topic is compacted, and refuses a batch for one record without a key.
+    /// The topic is compacted, so it rejects records without a key.
     needs_keys: bool,
     batch: BatchBuilder,
 }
@@ -114,9 +115,9 @@ impl<'a> Post<'a> {
         self.send().await
     }
 
-    /// The records from `first` to `last` as far as one batch has them, and how far that is.
+    /// The records from `first` to `last` in the next batch, and the last offset that this covers.
     fn originals(&self, first: i64, last: i64) -> Result<(BTreeMap<i64, Record>, i64), Failure> {
-        // A new leader sees them when its followers have fetched.
+        // On a new leader they become readable when the followers have fetched.
         if self.slot.with_log(|log| Ok((log.high_watermark().0..log.log_end_offset().0).contains(&first)))? {
             return Err(ErrorCode::OffsetNotAvailable.into());
         }
@@ -125,7 +126,7 @@ impl<'a> Post<'a> {
         let Some(batch) = reader.batch(first).filter(|batch| batch.first <= last) else {
             return Ok((records, last));
         };
-        // What is deleted or damaged gets a letter of headers alone.
+        // A deleted or corrupt record gets a dead letter with headers only.
         let _ = reader.read_records(batch, (first.max(batch.first), last.min(batch.last)), &mut |record| {
             if (first..=last).contains(&record.offset.0) {
                 records.insert(record.offset.0, record.to_record());
@@ -176,7 +177,7 @@ impl<'a> Post<'a> {
     }
 }
 
-/// Applications tell causes apart by these values, which are Kafka's.
+/// Applications distinguish causes by these values, which are Kafka's.
 fn headers(slot: &ShareSlot, letters: &DeadLetters, offset: i64) -> [(&'static str, String); 6] {
     let cause = match letters.cause {
         Cause::Rejected => "Offset rejected by client.",

@@ -1,5 +1,5 @@
-//! Large batches that members take a few records at a time. Each is read, checked and inflated once, so that a record costs
-//! the same in a batch of any size.
+//! A cache of large batches that members acquire a few records at a time. Each batch is read, checked and decompressed
+//! once, so that the cost per record does not depend on the batch size.
 
 use std::collections::{HashMap, VecDeque};
 use std::ops::RangeInclusive;
@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 
 use super::reader::read;
 
-/// What all batches together may keep in memory. Only compressed ones need more than a hundredth of their size.
+/// The size of the cache. Only compressed batches take more than 1 % of their size.
 const KEPT_BYTES_MAX: usize = 64 << 20;
 const INFLATED_MAX: InflateLimits = InflateLimits { floor_bytes: 32 << 20, ratio: 1 };
 /// A batch up to this size is sent whole.
@@ -42,7 +42,8 @@ struct Opened {
 }
 
 impl Excerpts {
-    /// A batch with just these offsets. `None` where the whole batch is cheaper, or is damaged: its reader will say so.
+    /// A batch with only these offsets. `None` if sending the whole batch is cheaper, or if it is corrupt, which its
+    /// consumer then reports.
     pub fn cut(
         &self,
         partition: &Partition,
@@ -70,7 +71,6 @@ impl Excerpts {
         Some(Region::Bytes(excerpt.build().into()))
     }
 
-    /// Gives all memory back.
     pub fn clear(&self) {
         *self.0.lock() = Kept::default();
     }
@@ -95,7 +95,7 @@ impl Excerpts {
 impl Opened {
     fn new(bytes: &[u8]) -> Option<Self> {
         let batch = BatchRef::first(bytes).ok()?;
-        // An excerpt has a CRC of its own, which must not vouch for damaged records.
+        // An excerpt gets a new CRC, which must not hide corruption.
         batch.check_crc().ok()?;
         let inflated: Option<Box<[u8]>> = match batch.header.codec().ok()? {
             Codec::None => None,

@@ -1,7 +1,8 @@
-//! The task of a share partition: it reads the state, writes changes, expires locks, and has dead letters written.
+//! The task of a share partition: it loads the state, persists changes, expires acquisition locks, and starts writing
+//! dead letters.
 //!
-//! One write is under way at a time, and the next has all that was acknowledged meanwhile. A write that fails is repeated for
-//! as long as this broker leads.
+//! One write is in flight at a time, and the next one carries everything that was acknowledged meanwhile. A failed
+//! write is retried for as long as this broker is the leader.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,10 +18,10 @@ use super::sessions::Shares;
 use super::slot::ShareSlot;
 use crate::core::error_map::Failure;
 
-/// The pause before the share coordinator is asked again.
+/// The backoff while the share coordinator is unavailable.
 const RETRY: Duration = Duration::from_millis(200);
 
-/// Runs until the slot is of no more use.
+/// Runs until leadership is lost, the share partition is unused, or the broker stops.
 pub(super) async fn run(shares: Arc<Shares>, slot: Arc<ShareSlot>) {
     let keeper = Keeper { shares, slot };
     let Keeper { shares, slot } = &keeper;
@@ -140,7 +141,7 @@ impl Keeper {
         }
         drop(held);
         for receipt in receipts {
-            // Its member may be gone.
+            // The member may have disconnected.
             let _ = receipt.send(outcome.map_err(for_members));
         }
         if is_reset { Ok(()) } else { outcome.map_err(for_members) }
@@ -154,12 +155,12 @@ impl Keeper {
         if share.next_expiry_ms().is_some_and(|due_ms| due_ms <= now_ms) {
             share.expire_locks(slot.terms(&shares.delivery_settings(&slot.key.group)));
         }
-        // An earlier time stays, so that not every acquisition has to wake this task.
+        // Keep an earlier deadline, so that not every acquisition has to wake this task.
         held.expiry_ms =
             held.expiry_ms.filter(|due_ms| *due_ms > now_ms).into_iter().chain(share.next_expiry_ms()).min();
     }
 
-    /// In a task of their own: acknowledgements do not wait for another topic.
+    /// Uses a separate task, so that acknowledgements do not wait for another topic.
     fn begin_dead_letters(&self) {
         let mut held = self.slot.lock();
         let letters = held.share.as_ref().map(SharePartition::dead_letters).unwrap_or_default();
@@ -189,7 +190,7 @@ impl Keeper {
     }
 }
 
-/// What members are told of the share coordinator's refusal, in the codes that they know.
+/// Translates a share coordinator's error into a code that share consumers handle.
 fn for_members(code: ErrorCode) -> Failure {
     let known = match code {
         ErrorCode::FencedLeaderEpoch | ErrorCode::FencedStateEpoch => ErrorCode::NotLeaderOrFollower,

@@ -1,13 +1,16 @@
-//! Share groups at work in a broker: the share partitions that it leads. `coordinator::share` decides.
+//! Share groups on a broker: the share partitions that it leads, and the share coordinator. `klamm_coordinator::share`
+//! makes the decisions.
 //!
-//! | file | what it is |
+//! | file | contents |
 //! |---|---|
-//! | `sessions` | which members fetch here, and the share partitions that they use |
+//! | `sessions` | share sessions, and the share partitions that they use |
 //! | `slot` | one share partition behind its lock |
-//! | `keeper` | its task: loading, writing, expiry of locks |
-//! | `reader`, `excerpts` | its log, and few records of a large batch |
-//! | `dead_letters` | what becomes of the records that it gives up |
-//! | `persister` | the way to the share coordinator |
+//! | `keeper` | its task: loading, persisting, expiring locks |
+//! | `reader`, `excerpts` | reading its log, and parts of large batches |
+//! | `dead_letters` | the dead-letter queue |
+//! | `coordinator` | the share coordinator, which stores the state of share partitions |
+//! | `persister` | the client of the share coordinators |
+//! | `offsets` | start offsets and lag, for admin requests and metrics |
 
 mod coordinator;
 mod dead_letters;
@@ -28,11 +31,10 @@ pub use slot::{Receipt, ShareSlot};
 
 use crate::core::Core;
 
-/// What a client is told where [`is_switched_on`] does not hold.
+/// The error message for clients unless [`is_switched_on`].
 pub const SWITCHED_OFF: &str =
     "share groups are disabled; enable them with `klamm cluster set-feature share.version=2 --execute`";
 
-/// Whether the cluster has share groups.
 #[must_use]
 pub fn is_switched_on(core: &Core) -> bool {
     core.image().feature("share.version") > 0

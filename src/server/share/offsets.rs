@@ -1,4 +1,4 @@
-//! How far share groups have come: start offsets from the share coordinators, lags by the ends that leaders know.
+//! The progress of share groups: start offsets from the share coordinators, and lag from the high watermarks.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -12,7 +12,6 @@ use super::Persister;
 use crate::core::Core;
 use crate::inter_broker::end_offsets::{self, Leaders};
 
-/// Where share groups stand in some partitions.
 #[derive(Debug, Default)]
 pub struct ShareOffsets {
     summaries: HashMap<ShareKey, Result<Summary, ErrorCode>>,
@@ -20,7 +19,7 @@ pub struct ShareOffsets {
 }
 
 impl ShareOffsets {
-    /// Asks the share coordinators, and waits no longer than `patience` for them.
+    /// Queries the share coordinators, waiting up to `patience`.
     pub async fn read(persister: &Arc<Persister>, keys: HashSet<ShareKey>, patience: Duration) -> Self {
         let mut summaries = HashMap::new();
         let mut asked = JoinSet::new();
@@ -41,7 +40,7 @@ impl ShareOffsets {
         Self { summaries, lags: HashMap::new() }
     }
 
-    /// Asks the partitions' leaders for their ends. State of a Kafka before 4.2 does not count what is finished.
+    /// Adds the lag. It stays unknown for state written by Kafka before 4.2, which does not count completed deliveries.
     pub async fn with_lags(mut self, core: &Arc<Core>, leaders: &Arc<Leaders>) -> Self {
         let image = core.image();
         let counted = self.summaries.iter().filter_map(|(key, summary)| {
@@ -58,12 +57,11 @@ impl ShareOffsets {
         self
     }
 
-    /// What the share coordinator said.
     pub fn summary(&self, key: &ShareKey) -> Result<Summary, ErrorCode> {
         self.summaries.get(key).copied().unwrap_or(Err(ErrorCode::CoordinatorNotAvailable))
     }
 
-    /// How many offsets are neither acknowledged nor given up (KIP-1226), where that is known.
+    /// How many offsets are neither acknowledged nor archived (KIP-1226), if known.
     pub fn lag(&self, key: &ShareKey) -> Option<i64> {
         self.lags.get(key).copied()
     }

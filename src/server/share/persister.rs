@@ -1,8 +1,8 @@
-//! The way to the share coordinators, for the leaders of partitions and the coordinators of groups.
+//! The client of the share coordinators, used by partition leaders and by the group coordinator.
 //!
-//! This broker's own coordinator is asked without a socket. Another broker gets what has come up while it was last asked
-//! in one request for each group. A request is repeated while its coordinator moves or loads; after
-//! COORDINATOR_NOT_AVAILABLE nobody knows whether it has counted.
+//! The local coordinator is called directly. Calls to another broker are batched into one request per group. A request
+//! is retried while its coordinator moves or loads. After COORDINATOR_NOT_AVAILABLE it is unknown whether the request
+//! took effect.
 
 use std::collections::HashMap;
 use std::marker::PhantomData;
@@ -25,19 +25,18 @@ use crate::coordinators::{Shard as _, coordinator_of};
 use crate::core::Core;
 use crate::inter_broker::channel::{BrokerLanes, Gathered};
 
-/// A request is given up after so many times `share.coordinator.write.timeout.ms`. By default that outlasts the session of
-/// a broker that has fallen silent.
+/// A request times out after this many times `share.coordinator.write.timeout.ms`. By default that is longer than the
+/// session of an unresponsive broker.
 const TIMEOUTS: u32 = 3;
 const PAUSE_MIN: Duration = Duration::from_millis(5);
 const PAUSE_MAX: Duration = Duration::from_millis(250);
 
-/// The connections to the share coordinators of other brokers.
 pub struct Persister {
     pub(super) core: Arc<Core>,
     local: Arc<ShareStates>,
-    /// The last [`State::sequence`] that was drawn or seen.
+    /// The highest [`State::sequence`] issued or seen.
     sequence: AtomicI64,
-    /// Held by the one request of many that has the topic made.
+    /// Lets only one of many concurrent requests create the topic.
     making_topic: tokio::sync::Mutex<()>,
     initializations: Lanes<InitializeShareGroupStateRequest>,
     reads: Lanes<ReadShareGroupStateRequest>,
@@ -66,20 +65,20 @@ impl Persister {
         State { leader_epoch, sequence: Some(sequence), progress }
     }
 
-    /// Takes a share partition over, as its leader: no write that was begun before this counts after it.
+    /// Reads the state as the new leader. No write that began earlier takes effect afterwards.
     ///
-    /// # Errors
-    /// FENCED_LEADER_EPOCH; INVALID_REQUEST where it is not initialized; those of [`summary`].
+    /// Fails with FENCED_LEADER_EPOCH, with INVALID_REQUEST if the state is not initialized, or as [`Self::summary`]
+    /// does.
     pub async fn read(&self, key: &ShareKey, leader_epoch: i32) -> Result<Progress, ErrorCode> {
         let state = self.ask(&self.reads, key, self.numbered(leader_epoch, Progress::default())).await?;
         self.sequence.fetch_max(state.sequence.unwrap_or(0), Ordering::Relaxed);
         Ok(state.progress)
     }
 
-    /// Stores what has changed. A leader has one write on its way for a share partition, and repeats what a failed one had.
+    /// Stores changes. A leader has one write in flight per share partition, and includes a failed write's changes in
+    /// the next.
     ///
-    /// # Errors
-    /// FENCED_STATE_EPOCH where the state has to be read again; those of [`read`].
+    /// Fails with FENCED_STATE_EPOCH if the state must be read again, or as [`Self::read`] does.
     pub async fn write(
         &self,
         key: &ShareKey,
@@ -89,7 +88,7 @@ impl Persister {
         self.ask(&self.writes, key, self.numbered(leader_epoch, progress)).await.map(drop)
     }
 
-    /// Begins a share partition anew, unless that has been done in this state epoch.
+    /// Resets a share partition to `start_offset`, once per state epoch.
     pub async fn initialize(
         &self,
         key: &ShareKey,
@@ -99,19 +98,16 @@ impl Persister {
         self.ask(&self.initializations, key, State::initial(state_epoch, start_offset)).await.map(drop)
     }
 
-    /// Has a share partition forgotten.
     pub async fn delete(&self, key: &ShareKey) -> Result<(), ErrorCode> {
         match self.ask(&self.deletions, key, State::default()).await {
-            // The coordinator forgets those of a deleted topic by itself.
+            // The coordinator drops the state of deleted topics on its own.
             Ok(_) | Err(ErrorCode::UnknownTopicOrPartition) => Ok(()),
             Err(code) => Err(code),
         }
     }
 
-    /// How far a share partition has come. One that is not initialized has no start offset.
-    ///
-    /// # Errors
-    /// UNKNOWN_TOPIC_OR_PARTITION, COORDINATOR_NOT_AVAILABLE.
+    /// The progress of a share partition; an uninitialized one has no start offset. Fails with
+    /// UNKNOWN_TOPIC_OR_PARTITION or COORDINATOR_NOT_AVAILABLE.
     pub async fn summary(&self, key: &ShareKey) -> Result<Summary, ErrorCode> {
         Ok(self.ask(&self.summaries, key, State::default()).await?.summary())
     }
@@ -130,7 +126,7 @@ impl Persister {
                     Err(code) if self.may_pass(key, code) => {
                         self.core.clock.wait_until(self.core.clock.elapsed() + pause).await;
                     }
-                    // The state has gone with its topic.
+                    // The state was deleted with its topic.
                     Err(ErrorCode::InvalidRequest) if !key.is_in(&self.core.image()) => {
                         return Err(ErrorCode::UnknownTopicOrPartition);
                     }
@@ -147,7 +143,7 @@ impl Persister {
                 .await;
         };
         tokio::select! {
-            // An answer that is there at once costs no timer.
+            // An immediate response then creates no timer.
             biased;
             outcome = asking => outcome,
             () = patience => Err(ErrorCode::CoordinatorNotAvailable),
@@ -161,7 +157,7 @@ impl Persister {
             | ErrorCode::CoordinatorLoadInProgress
             | ErrorCode::NotCoordinator
             | ErrorCode::NetworkException => true,
-            // One of the two brokers is behind with the metadata.
+            // One of the two brokers has stale metadata.
             ErrorCode::UnknownTopicOrPartition => key.is_in(&self.core.image()),
             _ => false,
         }
@@ -193,7 +189,6 @@ impl Persister {
 
 type Lanes<A> = BrokerLanes<Question<A>>;
 
-/// A request on its way to another broker, by the API `A`.
 struct Question<A>(Request, PhantomData<fn() -> A>);
 
 impl<A: StateApi> Gathered for Question<A> {

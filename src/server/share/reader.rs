@@ -1,7 +1,7 @@
-//! A partition's log as a share group sees it, for the length of one acquisition.
+//! A share group's view of a partition's log, for the duration of one acquisition.
 //!
-//! Only the headers of batches are read, unless the topic delays records. Batches that follow each other in a segment leave
-//! as one range of its file.
+//! Only batch headers are read, unless the topic delays records. Consecutive batches of a segment are sent as one file
+//! range.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -19,25 +19,25 @@ use klamm_types::Offset;
 use super::slot::ShareSlot;
 use crate::core::error_map::Failure;
 
-/// How much of a segment the log is asked for at a time.
+/// How much of a segment is requested from the log at a time.
 const STRETCH_BYTES: usize = 4 << 20;
-/// Behind a batch of up to this size, the headers of many are read at once.
+/// After a batch of up to this size, many headers are read at once.
 const SMALL_BATCH_BYTES: usize = 2 << 10;
 const HEADERS_AT_ONCE: usize = 32;
 
-/// How many bytes of records an answer still takes.
+/// The space left for records in a response.
 #[derive(Clone, Copy, Debug)]
 pub struct Room {
     pub bytes: usize,
-    /// It has none yet, and takes one batch of any size.
+    /// The response has no records yet, so it accepts one batch of any size.
     pub is_empty: bool,
 }
 
 impl Room {
-    /// Of a reader that fills no answer.
+    /// For a reader that builds no response.
     pub(super) const NONE: Self = Self { bytes: 0, is_empty: false };
 
-    /// What is left beside these batches.
+    /// The space left after adding `batches`.
     pub fn after(self, batches: &Region) -> Self {
         Self { bytes: self.bytes.saturating_sub(batches.len()), is_empty: false }
     }
@@ -48,10 +48,10 @@ pub(super) struct Reader<'a> {
     reads_committed: bool,
     room: Room,
     start_offset: i64,
-    /// The group sees nothing from here on.
+    /// The high watermark or last stable offset.
     end_offset: i64,
     stretch: Option<Stretch>,
-    /// The batches that have been found, by their last offsets.
+    /// The batches found so far, by last offset.
     found: BTreeMap<i64, Found>,
     sent: Vec<Region>,
     failure: Option<Failure>,
@@ -64,13 +64,13 @@ struct Found {
     region: Region,
 }
 
-/// Batches that follow each other in a segment.
+/// Consecutive batches of one segment.
 struct Stretch {
     rest: Region,
-    /// The offset behind the batch before `rest`, and that batch's size.
+    /// The offset after the batch that precedes `rest`, and that batch's size.
     next_offset: i64,
     size_before: usize,
-    /// The first bytes of `rest`, as far as they have been read.
+    /// The prefix of `rest` that has been read.
     front: Bytes,
     aborted: Vec<AbortedTransaction>,
 }
@@ -95,7 +95,7 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// All that was sent. A failure is told only where there is nothing else: it comes again with the next fetch.
+    /// The batches to send. An error is returned only if there are none; otherwise the next fetch runs into it again.
     pub fn finish(mut self) -> Result<Region, Failure> {
         if self.sent.len() > 1 {
             let pieces: io::Result<Vec<Bytes>> = self.sent.iter().map(read).collect();
@@ -112,7 +112,7 @@ impl<'a> Reader<'a> {
         self.with_slice(offset, bytes_max, |_, slice| Ok(slice.region.len() + slice.left_out))
     }
 
-    /// Shows `look` the records of a batch that has been found, at least those from `first` to `last`.
+    /// Calls `look` for the records of a batch that was found earlier, at least for offsets `first` to `last`.
     pub fn read_records(
         &mut self,
         batch: LogBatch,
@@ -149,7 +149,8 @@ impl<'a> Reader<'a> {
         self.stretch.insert(stretch).next_batch()
     }
 
-    /// Shows `look` the batches from `offset` on, under the partition's lock. The disk is waited for without that lock.
+    /// Calls `look` with the batches from `offset` on, under the partition's lock. Waits for the disk without that
+    /// lock.
     fn with_slice<T>(
         &self,
         offset: i64,
@@ -211,14 +212,14 @@ impl ShareLog for Reader<'_> {
 
     fn times(&mut self, batch: LogBatch) -> Option<Vec<Timed>> {
         let mut times = Vec::new();
-        // A header that names no time came before the topic asked for delays.
+        // An unparsable header was written before the topic enabled delays.
         let read = self.read_records(batch, (batch.first, batch.last), &mut |record| {
             if let Ok(Some(not_before_ms)) = record.not_before_ms() {
                 times.push(Timed { not_before_ms, offset: record.offset.0 });
             }
         });
         match read {
-            // It is handed out, and its consumer rejects it: else it would stop the partition for good.
+            // Deliver the batch and let its consumer reject it; otherwise it would block the partition forever.
             Err(failure) if failure.code == ErrorCode::CorruptMessage => Some(times),
             read => self.unless_failed(read.map(|()| times)),
         }
@@ -237,7 +238,7 @@ impl ShareLog for Reader<'_> {
 }
 
 impl Stretch {
-    /// `None` where no whole batch is left.
+    /// `None` if no complete batch is left.
     fn next_batch(&mut self) -> Result<Option<Found>, Failure> {
         if self.rest.len() < BATCH_HEADER_SIZE {
             return Ok(None);
@@ -262,7 +263,7 @@ impl Stretch {
     }
 
     fn is_aborted(&self, header: &BatchHeader) -> bool {
-        // They are in the order of their markers.
+        // The list is ordered by marker offset.
         let later =
             &self.aborted[self.aborted.partition_point(|aborted| aborted.last_offset < header.base_offset)..];
         let own = || later.iter().find(|aborted| aborted.producer_id == header.producer_id);
@@ -270,7 +271,7 @@ impl Stretch {
     }
 }
 
-/// Another thread serves the runtime where this one has to wait for the disk.
+/// If the data is not in the page cache, another thread takes over the runtime while this one waits for the disk.
 pub(super) fn read(region: &Region) -> io::Result<Bytes> {
     region.read_cached().unwrap_or_else(|| wait_for_disk(|| region.read()))
 }

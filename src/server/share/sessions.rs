@@ -1,8 +1,8 @@
 //! The share sessions of this broker, and the share partitions that they use.
 //!
-//! A session is one member's list of partitions and the epoch of its next request. It ends with its last request or with the
-//! connection that opened it, and the member's records are available again at once. A group without a session here keeps
-//! nothing in memory.
+//! A session holds one member's partitions and the epoch of its next request. It ends with its final request or with
+//! the connection that opened it, and the member's records are released immediately. A group without sessions on this
+//! broker uses no memory.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Weak};
@@ -32,12 +32,12 @@ pub const OPENING_EPOCH: i32 = 0;
 pub const CLOSING_EPOCH: i32 = -1;
 /// More partitions than a broker leads.
 const PARTITIONS_MAX: usize = 200_000;
-/// How long the last answer of a session waits for what its end has caused.
+/// How long the final response of a session waits for the release of its records to be persisted.
 const CLOSING_PATIENCE: Duration = Duration::from_secs(1);
-/// From this level of `share.version` on there are dead letters.
+/// The first `share.version` with dead letters.
 const DEAD_LETTERS_FROM: i16 = 2;
 
-/// A topic's id and the index of a partition.
+/// Topic id and partition index.
 pub type PartitionId = (Uuid, i32);
 
 pub struct Shares {
@@ -45,7 +45,7 @@ pub struct Shares {
     pub persister: Arc<Persister>,
     groups: Mutex<HashMap<Arc<str>, Group>>,
     excerpts: Arc<Excerpts>,
-    /// Of dead letters.
+    /// Writes dead letters.
     pub(super) producer: OwnProducer,
 }
 
@@ -64,7 +64,7 @@ struct ShareSession {
     turns: watch::Sender<()>,
 }
 
-/// What a connection holds once it has opened a session. Dropping it ends its sessions.
+/// Held by a connection that has opened share sessions. Dropping it closes them.
 #[derive(Debug)]
 pub struct ShareConnection(Weak<Shares>);
 
@@ -73,9 +73,9 @@ pub struct Turn {
     pub group: Arc<str>,
     pub member: Arc<str>,
     pub settings: DeliverySettings,
-    /// How many fetches the session had before.
+    /// The number of earlier fetches in the session.
     pub fetches: usize,
-    /// Where the request closes the session, the member's records use up no delivery.
+    /// If the request closes the session, released records keep their delivery count.
     pub is_uncounted: bool,
     turns: watch::Receiver<()>,
 }
@@ -86,9 +86,9 @@ impl Turn {
         self.turns.has_changed().unwrap_or(true)
     }
 
-    /// Resolves when it is over.
+    /// Resolves when [`Turn::is_over`] becomes true.
     pub async fn over(&self) {
-        // An error is the session's end.
+        // An error means that the session has ended.
         let _ = self.turns.clone().changed().await;
     }
 }
@@ -104,7 +104,7 @@ impl Shares {
         })
     }
 
-    /// How a share group's records are handed out now.
+    /// The effective delivery settings of a share group.
     pub(super) fn delivery_settings(&self, group: &str) -> DeliverySettings {
         let image = self.core.image();
         let own = image.configs(&ConfigResource::new(ConfigResourceType::Group, group));
@@ -113,10 +113,8 @@ impl Shares {
         settings
     }
 
-    /// Opens a session without partitions, in place of one that the member has. The member keeps its records.
-    ///
-    /// # Errors
-    /// The broker has all the sessions that it may have.
+    /// Opens an empty session, replacing the member's previous one. The member keeps its acquired records. Fails at
+    /// `group.share.max.share.sessions`.
     pub fn open(
         self: &Arc<Self>,
         (group, member): (AllowedGroup<'_>, &str),
@@ -142,10 +140,7 @@ impl Shares {
         Ok(())
     }
 
-    /// Begins the next request of a session.
-    ///
-    /// # Errors
-    /// There is no such session, or it expects another epoch.
+    /// Begins the next request of a session, after checking its epoch.
     pub fn turn(&self, (group, member): (AllowedGroup<'_>, &str), epoch: i32) -> Result<Turn, Failure> {
         let settings = self.delivery_settings(group.name());
         let mut groups = self.groups.lock();
@@ -166,10 +161,7 @@ impl Shares {
         })
     }
 
-    /// Changes the partitions of a session for a fetch, and gives all that it has then.
-    ///
-    /// # Errors
-    /// The session has ended, or would have too many.
+    /// Adds and removes partitions for a fetch, and returns all partitions of the session, sorted.
     pub fn update(
         &self,
         turn: &Turn,
@@ -195,7 +187,8 @@ impl Shares {
         Ok(all)
     }
 
-    /// Ends a session now. The future resolves when what that has changed is written, or soon anyway.
+    /// Closes a session immediately. The future resolves when the resulting changes are persisted, or after a short
+    /// timeout.
     pub fn close(&self, turn: &Turn) -> impl Future<Output = ()> + Send + use<> {
         let mut groups = self.groups.lock();
         let mut slots = Vec::new();
@@ -213,10 +206,8 @@ impl Shares {
         }
     }
 
-    /// The group's share of a partition; it is loaded in the background where it is new.
-    ///
-    /// # Errors
-    /// This broker does not lead the partition, or the session has ended.
+    /// The group's share partition for `partition`. A new one loads in the background. Fails if this broker is not the
+    /// leader or the session has ended.
     pub fn slot(
         self: &Arc<Self>,
         turn: &Turn,
@@ -243,14 +234,14 @@ impl Shares {
         Ok(slot)
     }
 
-    /// Ends the share partitions that this broker leads no longer.
+    /// Stops the share partitions that this broker no longer leads.
     pub fn follow(&self) {
         let groups = self.groups.lock();
         let slots = groups.values().flat_map(|group| group.slots.values());
         slots.filter(|slot| !slot.is_in_office()).for_each(|slot| slot.work.notify_one());
     }
 
-    /// What is unfinished in those partitions of a group that members fetch from here.
+    /// The in-flight records of the group's share partitions on this broker.
     pub fn in_flight(&self, group: &str) -> Vec<(ShareKey, InFlight)> {
         let slots: Vec<_> =
             self.groups.lock().get(group).into_iter().flat_map(|it| it.slots.values().cloned()).collect();
@@ -261,7 +252,7 @@ impl Shares {
         slots.iter().filter_map(look).collect()
     }
 
-    /// Forgets a slot if it has written everything and its group has no session here.
+    /// Removes a share partition if all its changes are persisted and its group has no session here.
     pub(super) fn retire(&self, slot: &Arc<ShareSlot>) -> bool {
         let mut groups = self.groups.lock();
         let is_unused = groups.get(&slot.key.group).is_none_or(|group| group.sessions.is_empty());
@@ -306,7 +297,7 @@ impl Group {
 
 impl Drop for ShareConnection {
     fn drop(&mut self) {
-        // A broker that stops costs no record a delivery.
+        // A broker shutdown must not increase delivery counts.
         let Some(shares) = self.0.upgrade().filter(|shares| !shares.core.is_stopping()) else { return };
         let mut groups = shares.groups.lock();
         for (id, group) in groups.iter_mut() {

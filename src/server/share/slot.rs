@@ -1,4 +1,4 @@
-//! A share partition that runs: its lock, and the requests that wait for records or for a write. `keeper` is its task.
+//! A running share partition: its lock, and the requests that wait for records or for a write. Its task is in `keeper`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +21,7 @@ use crate::coordinators::now_of;
 use crate::core::Core;
 use crate::core::error_map::Failure;
 
-/// One group's share of a partition, for one leader epoch.
+/// One group's share partition, for one leader epoch.
 pub struct ShareSlot {
     core: Arc<Core>,
     pub(super) excerpts: Arc<Excerpts>,
@@ -29,35 +29,35 @@ pub struct ShareSlot {
     pub(super) partition: Arc<Partition>,
     pub(super) epoch: LeaderEpoch,
     held: Mutex<Held>,
-    /// Wakes the keeper.
+    /// Wakes the share partition's task.
     pub(super) work: Notify,
-    /// They look again after each change but an acquisition.
+    /// Woken after every change except an acquisition.
     pub(super) waiters: Waiters,
 }
 
 #[derive(Default)]
 pub(super) struct Held {
-    /// `None` while it is read from the share coordinator, and after the end.
+    /// `None` while loading and after the share partition has stopped.
     pub share: Option<SharePartition>,
-    /// Why the slot serves no more.
+    /// Why the share partition has stopped.
     pub end: Option<Failure>,
-    /// The share coordinator has taken the last write, and no member has come since. Else nothing is handed out.
+    /// The share coordinator accepted the last write, and no member has joined since. Records are acquired only while
+    /// this is true.
     pub is_confirmed: bool,
-    /// Who waits for the next write that begins.
+    /// Acknowledgements that wait for the next write.
     pub receipts: Vec<oneshot::Sender<Result<(), Failure>>>,
-    /// When the keeper looks at the locks next, by the timer's clock.
+    /// When the task next checks for expired locks, on the monotonic clock.
     pub expiry_ms: Option<i64>,
     pub is_writing_dead_letters: bool,
     /// The group's last session on this broker may have ended.
     pub may_be_unused: bool,
 }
 
-/// Says when acknowledgements are safe.
+/// Resolves when acknowledgements are persisted.
 #[derive(Default)]
 pub struct Receipt(Option<oneshot::Receiver<Result<(), Failure>>>);
 
 impl Receipt {
-    /// Waits for the share coordinator.
     pub async fn outcome(self) -> Result<(), Failure> {
         match self.0 {
             None => Ok(()),
@@ -86,10 +86,7 @@ impl ShareSlot {
         }
     }
 
-    /// Locks records for the member whose turn it is, and gives their batches.
-    ///
-    /// # Errors
-    /// The slot has ended, or the log cannot be read.
+    /// Acquires records for the member, and returns their batches.
     pub fn acquire(
         &self,
         turn: &Turn,
@@ -99,7 +96,7 @@ impl ShareSlot {
         let mut guard = self.lock();
         let held = &mut *guard;
         held.end.clone().map_or(Ok(()), Err)?;
-        // Under the lock, so that a session that has ended and given its records back gets no new ones.
+        // Checked under the lock, so that a closed session that has released its records acquires no new ones.
         let Some(share) = held.share.as_mut().filter(|_| held.is_confirmed && !turn.is_over()) else {
             return Ok((Acquisition::default(), Region::empty()));
         };
@@ -119,21 +116,21 @@ impl ShareSlot {
         Ok((acquisition, records))
     }
 
-    /// Whoever holds the lock for long reads a backlog from the disk: another thread then serves the runtime.
+    /// The lock is held for long only while a backlog is read from disk. Another thread then takes over the runtime.
     pub(super) fn lock(&self) -> MutexGuard<'_, Held> {
         self.held
             .try_lock_for(Duration::from_micros(200))
             .unwrap_or_else(|| wait_for_disk(|| self.held.lock()))
     }
 
-    /// About how many bytes of records there are to acquire.
+    /// An estimate of the bytes available to acquire.
     pub fn bytes_ahead(&self, turn: &Turn, bytes_max: usize) -> usize {
         let Some(next) = self.lock().share.as_ref().map(SharePartition::next_offset) else { return 0 };
         let reader = Reader::new(self, turn.settings.reads_committed, Room::NONE);
         reader.and_then(|reader| reader.bytes_from(next, bytes_max)).unwrap_or(usize::MAX)
     }
 
-    /// Takes what a member says of its records.
+    /// Applies a member's acknowledgements.
     pub fn acknowledge(&self, turn: &Turn, said: &[Acknowledgement]) -> Result<Receipt, Failure> {
         let mut held = self.lock();
         held.end.clone().map_or(Ok(()), Err)?;
@@ -153,8 +150,8 @@ impl ShareSlot {
         Ok(Receipt(Some(receipt)))
     }
 
-    /// Has the share coordinator confirm the state before more is handed out. A member is new here, and while the group
-    /// had none, its offsets may have been changed.
+    /// Stops acquisitions until the share coordinator has confirmed the state. Called for a new member, because the
+    /// group's offsets may have been altered while it was empty.
     pub(super) fn doubt(&self) {
         let held = &mut *self.lock();
         if let Some(share) = &mut held.share {
@@ -164,7 +161,7 @@ impl ShareSlot {
         }
     }
 
-    /// Takes back what a member holds.
+    /// Releases the records that a member has acquired.
     pub(super) fn release(&self, member: &str, settings: &DeliverySettings, is_uncounted: bool) {
         let mut held = self.lock();
         match &mut held.share {
@@ -176,7 +173,7 @@ impl ShareSlot {
         self.work.notify_one();
     }
 
-    /// `waiter` is told when there may be more to acquire.
+    /// Wakes `waiter` when there may be more records to acquire.
     pub fn wait_for_records(&self, waiter: &Waiter) {
         self.partition.wait_for_bytes(waiter);
         self.waiters.wait_for_bytes(waiter);
@@ -221,7 +218,7 @@ impl ShareSlot {
             outcome
         });
         outcome.map_err(|error| match error {
-            // Share consumers know no leader epochs.
+            // Share consumers do not track leader epochs.
             PartitionError::FencedLeaderEpoch { .. } => ErrorCode::NotLeaderOrFollower.into(),
             error => {
                 self.core.note_failure(&self.partition, &error);

@@ -1,9 +1,8 @@
-//! The log cleaner: looks for the filthiest compacted log, cleans it, and rests when there is none.
+//! The log cleaner: compacts the dirtiest log, and backs off when none is due.
 //!
-//! Up to `log.cleaner.threads` logs are cleaned at a time, each by one task whose work runs where it may block.
-//! Nothing is taken, and no log is looked at, while no topic is compacted. A log whose cleaning fails for another
-//! reason than the disk is left alone until the next start, with one line in the log. Settings that change act
-//! with the next log, the rate at once.
+//! Up to `log.cleaner.threads` logs are cleaned concurrently, each by a task that works on blocking threads. Without
+//! compacted topics it allocates nothing and scans no logs. A log whose cleaning fails for a reason other than the disk
+//! is logged and skipped until the next restart. Changed settings apply from the next log on, the throttle immediately.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -25,13 +24,12 @@ use crate::core::Core;
 /// Half a thread's share of `log.cleaner.io.buffer.size` is read at a time, within these bounds.
 const BUFFER_BYTES: (u64, u64) = (16 << 10, 16 << 20);
 
-/// What the cleaner of a broker knows.
 struct Cleaner {
     core: Arc<Core>,
     throttle: Mutex<Throttle>,
-    /// Topic id and number of the partitions that cannot be cleaned.
+    /// Topic id and index of the uncleanable partitions.
     uncleanable: Mutex<BTreeSet<(Uuid, i32)>>,
-    /// Logs of which a round would read more are left alone.
+    /// Logs for which a round would read more than this are skipped.
     round_bytes_max: u64,
 }
 
@@ -41,15 +39,14 @@ struct Job {
     cleaning: Cleaning,
 }
 
-/// Why a job stopped working.
 enum Pause {
-    /// It has read and written as much as it may for now.
+    /// The throttle requires a pause.
     Rest(Duration),
     Done(Cleaned),
     Failed(CleanError),
 }
 
-/// Runs until the broker stops; then what is under way is ended and cleared away.
+/// Runs until the broker stops, then aborts the rounds in progress and removes their files.
 pub async fn run(core: Arc<Core>) {
     let cleaner = Cleaner::new(core, u64::MAX);
     let core = &cleaner.core;
@@ -77,8 +74,8 @@ pub async fn run(core: Arc<Core>) {
     while running.join_next().await.is_some() {}
 }
 
-/// For a broker that is about to stop: cleans the logs that are due, one after the other, and begins no further one after
-/// `budget`. A round cannot be resumed, so it either runs to its end or, above `round_bytes_max`, not at all.
+/// For a broker that is about to stop: cleans the logs that are due, one at a time, and starts no new one after
+/// `budget`. A round cannot be resumed, so it runs to completion or, above `round_bytes_max`, not at all.
 pub async fn catch_up(core: Arc<Core>, budget: Duration, round_bytes_max: u64) {
     const LOOK: Duration = Duration::from_millis(10);
     let cleaner = Cleaner::new(core, round_bytes_max);
@@ -97,7 +94,7 @@ pub async fn catch_up(core: Arc<Core>, budget: Duration, round_bytes_max: u64) {
             warn!(partition = %partition.id(), "the log is too large to be compacted by a short command: run 'klamm serve'");
             continue;
         }
-        // The stop would abort a round that `run` has begun.
+        // Shutdown would abort a round that `run` has started.
         while partition.look(Log::is_being_cleaned) {
             core.clock.wait(LOOK).await;
         }
@@ -152,7 +149,7 @@ impl Cleaner {
         dirtiness.clean_bytes + dirtiness.cleanable_bytes <= self.round_bytes_max
     }
 
-    /// Claims the log with the largest dirty share among those that are due and not being cleaned.
+    /// Claims the log with the highest dirty ratio among those that are due and not being cleaned.
     fn grab_filthiest(&self) -> Option<Job> {
         let mut due = self.due();
         due.retain(|(_, dirtiness)| self.takes(dirtiness));
@@ -192,7 +189,7 @@ impl Cleaner {
         let secret = random::bytes();
         let begun = partition.with_log(-1, |log| Ok(Cleaning::begin(log, &rules, &limits, secret, now_ms)?));
         match begun {
-            // Asked once it is begun: a move that begins later ends it. Nothing is written yet.
+            // Check after starting: a move that starts later aborts the round. Nothing has been written yet.
             Ok(_) if partition.is_moving() => None,
             Ok(cleaning) => cleaning.map(|cleaning| Job { partition, cleaning }),
             Err(error) => {
@@ -202,7 +199,7 @@ impl Cleaner {
         }
     }
 
-    /// Works until there is a reason to stop.
+    /// Cleans until the round ends or is throttled.
     fn work(&self, job: &mut Job) -> Pause {
         loop {
             if *self.core.stopping.borrow() {
@@ -228,7 +225,7 @@ impl Cleaner {
         }
     }
 
-    /// Notes how far the log is clean, and deletes what waited for the round's end.
+    /// Checkpoints the cleaner offset, and applies the retention that waited for the round.
     fn finish(&self, partition: &Partition, cleaned: &Cleaned) {
         info!(
             partition = %partition.id(),
@@ -270,7 +267,7 @@ impl Cleaner {
     }
 }
 
-/// What one of the threads may take.
+/// One thread's share of the buffers.
 fn limits(config: &CleanerConfig) -> CleaningLimits {
     let threads = config.threads.max(1) as u64;
     let buffer_bytes = (config.io_buffer_bytes / threads / 2).clamp(BUFFER_BYTES.0, BUFFER_BYTES.1);

@@ -1,4 +1,4 @@
-//! What the fetchers of followers need of this broker.
+//! Gives the replica fetchers access to this broker's metadata, configuration and failure handling.
 
 use std::sync::Arc;
 
@@ -10,7 +10,6 @@ use klamm_types::{BrokerId, Clock};
 use crate::core::Core;
 use crate::inter_broker::channel::inter_broker_address;
 
-/// This broker, as its fetchers see it.
 pub struct NodeSources(pub Arc<Core>);
 
 impl Sources for NodeSources {

@@ -1,7 +1,7 @@
-//! Group commit: threads sync the logs that have asked for it, each its own.
+//! Group commit: a pool of threads flushes the logs that have requested it, one log per thread.
 //!
-//! The file system joins syncs that come together, so that sixteen logs are safe hardly later than one. A broker that never
-//! needs more than two threads has no more.
+//! The file system merges concurrent syncs, so sixteen logs take hardly longer than one. The pool grows only when
+//! flushes queue up.
 
 use std::io;
 use std::sync::Arc;
@@ -12,14 +12,13 @@ use klamm_storage::StorageError;
 use parking_lot::Mutex;
 use tracing::error;
 
-/// Told about a log that could not be synced. Nobody tries again: what reached the disk is unknown.
+/// Called when a log cannot be flushed. There is no retry, because it is unknown what reached the disk.
 pub type OnFailure = dyn Fn(&Partition, &StorageError) + Send + Sync;
 
-/// How many logs are synced at the same time: at first, and where more are waiting.
+/// The initial and the maximum number of threads.
 const THREADS: usize = 2;
 const THREADS_MAX: usize = 16;
 
-/// The threads.
 pub struct Flusher {
     crew: Arc<Crew>,
 }
@@ -31,7 +30,7 @@ struct Crew {
 }
 
 impl Flusher {
-    /// Serves the queue of `surroundings` from now on.
+    /// Starts serving the flush queue of `surroundings`.
     pub fn start(surroundings: &Arc<Surroundings>, on_failure: &Arc<OnFailure>) -> io::Result<Self> {
         let (surroundings, on_failure) = (Arc::clone(surroundings), Arc::clone(on_failure));
         let flusher = Self { crew: Arc::new(Crew { surroundings, on_failure, threads: Mutex::default() }) };
@@ -41,10 +40,10 @@ impl Flusher {
         Ok(flusher)
     }
 
-    /// Syncs what is queued and ends the threads.
+    /// Flushes what is queued and joins the threads.
     pub fn close(&self) {
         self.crew.surroundings.flushes().close();
-        // While one is waited for, another may still make one more.
+        // A thread may spawn another while one is being joined.
         while let Some(thread) = self.crew.take_thread() {
             if thread.join().is_err() {
                 error!("a log flusher thread panicked");
@@ -60,7 +59,7 @@ impl Drop for Flusher {
 }
 
 impl Crew {
-    /// One more thread, unless there are enough.
+    /// Adds a thread, up to the maximum.
     fn grow(self: &Arc<Self>) -> io::Result<()> {
         let mut threads = self.threads.lock();
         if threads.len() < THREADS_MAX {
@@ -79,7 +78,7 @@ impl Crew {
         let queue = self.surroundings.flushes();
         while let Some(partition) = queue.next() {
             if queue.is_behind() {
-                // Those that there are do the work where the system gives no more.
+                // If no thread can be spawned, the existing ones do the work.
                 let _ = self.grow();
             }
             if let Err(error) = partition.flush() {

@@ -1,5 +1,5 @@
-//! Periodic work of a broker: retention, `flush.ms`, checkpoints, expiry of producers, removal of deleted files,
-//! metadata snapshots. One task waits for the time; the work runs on threads that may block.
+//! Periodic work of a broker: retention, `flush.ms`, checkpoints, producer expiration, removal of deleted files,
+//! metadata snapshots. One task keeps the schedule; the work runs on blocking threads.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,14 +12,13 @@ use tracing::{error, info};
 
 use crate::core::Core;
 
-/// How often `flush.ms` is looked at where a topic sets it: Kafka's scheduler never runs unless told to.
+/// How often `flush.ms` is checked if a topic sets it. Kafka's flush scheduler does not run by default.
 const FLUSH_LOOK: Duration = Duration::from_millis(500);
-/// How often the metadata log is looked at, as in Kafka: its retention, and snapshots by time.
+/// How often the metadata log's retention and time-based snapshots are checked, as in Kafka.
 const METADATA_LOOK: Duration = Duration::from_secs(60);
-/// How long nothing waits for longer, so that a clock that jumps is noticed.
+/// The longest sleep, so that a clock jump is noticed.
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
 
-/// The jobs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Job {
     Retention,
@@ -45,7 +44,7 @@ const JOBS: [Job; 9] = [
     Job::Metadata,
 ];
 
-/// Runs until the broker begins to stop, and ends what it is at: nobody else writes when this returns.
+/// Runs until the broker begins to stop. Finishes the current jobs, so none is writing when this returns.
 pub async fn run(core: Arc<Core>) {
     let first = duration_of_ms(core.config().log_initial_task_delay_ms);
     let mut due = JOBS.map(|job| core.clock.elapsed() + first.min(interval(&core, job)));
@@ -61,7 +60,7 @@ pub async fn run(core: Arc<Core>) {
         for (due, job) in
             due.iter_mut().zip(JOBS).filter(|(_, job)| matches!(job, Job::Deletions | Job::Flush))
         {
-            // What was deleted meanwhile may be due before anything that waited then, and so may the first flush.
+            // A new deletion or the first timed flush may be due earlier than scheduled.
             *due = (*due).min(now + interval(&core, job));
         }
         let mut ready = Vec::new();
@@ -86,7 +85,7 @@ pub async fn run(core: Arc<Core>) {
     }
 }
 
-/// Whether a job has anything to look at: an idle broker wakes no other thread, and touches none of its logs.
+/// An idle broker wakes no other thread and touches none of its logs.
 fn has_work(core: &Core, job: Job) -> bool {
     let is_touched = |checkpoint| core.partitions.surroundings().is_touched(checkpoint);
     match job {
@@ -150,14 +149,14 @@ fn work(core: &Core, job: Job) {
     }
 }
 
-/// Frees the space of deleted topics and trimmed records now, without the delays of a broker that stays. With `retention`,
-/// also that of what the topics' settings no longer keep. Blocks.
+/// Frees the space of deleted topics and records immediately, without the usual deletion delay. With `retention`, also
+/// applies retention. Blocks.
 pub fn free_space(core: &Core, retention: bool) {
     let now_ms = core.clock.now_ms();
     let mut trimmed = Vec::new();
     for partition in core.partitions.all() {
         let is_trimmed = partition.with_log(-1, |log| {
-            // The active segment goes neither by a trim nor by its size.
+            // The active segment is never deleted, so roll it first.
             if log.log_start_offset() >= log.log_end_offset()
                 || (retention && log.is_active_segment_over_retention())
             {
@@ -175,11 +174,11 @@ pub fn free_space(core: &Core, retention: bool) {
     if retention {
         retain_all(core, now_ms);
     }
-    // Readers keep the files that they have open.
+    // Readers can still use the files that they have open.
     core.directories.tick(i64::MAX);
 }
 
-/// Log starts are moved, then they are written down, and only then files go: see [`Log::retire`].
+/// Advances log start offsets, checkpoints them, and only then deletes files: see [`Log::retire`].
 ///
 /// [`Log::retire`]: klamm_storage::Log::retire
 fn retain_all(core: &Core, now_ms: i64) {

@@ -1,5 +1,5 @@
-//! Asks the controller for the changes of ISRs that leaders propose (AlterPartition, KIP-497): one request at a time,
-//! for all partitions that wait; and looks twice in every `replica.lag.time.max.ms` for followers that lag.
+//! Sends the ISR changes that leaders propose to the controller (AlterPartition, KIP-497), one request at a time for
+//! all waiting partitions. Also checks for lagging followers twice per `replica.lag.time.max.ms`.
 
 use std::collections::{HashMap, VecDeque};
 use std::future::Future;
@@ -21,18 +21,18 @@ use tracing::{debug, info};
 use super::partition_queue::PartitionQueue;
 use crate::core::Core;
 
-/// How long nothing is sent after a request that failed, as in Kafka.
+/// The backoff after a failed request, as in Kafka.
 const RETRY: Duration = Duration::from_millis(50);
-/// How often followers that lag are looked for at the least.
+/// The longest interval between checks for lagging followers.
 const LONGEST_LOOK_MS: i64 = 15_000;
 
-/// The partitions that have something to ask.
+/// The partitions with a proposed ISR change.
 pub struct IsrQueue {
     queue: PartitionQueue,
     controller: Box<dyn AlterPartitions>,
 }
 
-/// The way to the active controller, for partitions that change their in-sync replicas.
+/// Sends AlterPartition to the active controller.
 pub struct AskController(pub Controller);
 
 impl AlterPartitions for AskController {
@@ -45,13 +45,11 @@ impl AlterPartitions for AskController {
 }
 
 impl IsrQueue {
-    /// What is proposed goes to `controller`.
     #[must_use]
     pub fn new(controller: Box<dyn AlterPartitions>) -> Self {
         Self { queue: PartitionQueue::default(), controller }
     }
 
-    /// `partition` has a proposal.
     pub fn enqueue(&self, partition: &Arc<Partition>) {
         self.queue.enqueue(partition);
     }
@@ -82,7 +80,7 @@ pub async fn run(core: Arc<Core>, isr: Arc<IsrQueue>) {
     }
 }
 
-/// A broker that is alone has no followers.
+/// A single broker has no followers.
 fn look_for_laggards(core: &Core, isr: &IsrQueue) {
     if core.image().brokers().len() > 1 {
         for partition in core.partitions.all() {
@@ -93,7 +91,7 @@ fn look_for_laggards(core: &Core, isr: &IsrQueue) {
     }
 }
 
-/// Sends what `partitions` propose; `false` where some of it has to be sent again.
+/// Sends the proposals of `partitions`. Returns `false` if some must be retried.
 async fn ask(core: &Core, isr: &IsrQueue, partitions: &VecDeque<Arc<Partition>>) -> bool {
     let mut proposals: HashMap<(Uuid, i32), (&Arc<Partition>, Proposal)> = HashMap::new();
     for partition in partitions {

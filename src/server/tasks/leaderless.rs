@@ -1,5 +1,5 @@
-//! Log lines while the quorum has no leader: which controllers this node waits for, and which do not answer. An
-//! election takes less than a second and is not mentioned.
+//! Logs warnings while the quorum has no leader, naming the controllers that are unreachable. A normal election takes
+//! under a second and is not logged.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,13 +9,13 @@ use klamm_controller::Controller;
 use klamm_net::outgoing::{Address, Connection, ConnectionError, ConnectionOptions};
 use tracing::{info, warn};
 
-/// The pauses before the first lines; the last one stands before all that follow.
+/// The delays before successive warnings; the last one repeats.
 const PAUSES: [Duration; 4] =
     [Duration::from_secs(1), Duration::from_secs(10), Duration::from_secs(30), Duration::from_secs(120)];
-/// How long a controller may take to answer before it counts as silent.
+/// How long a controller may take to respond before it counts as unreachable.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// Watches for as long as it is polled. Ends with the controller's thread, and at once on a node that is alone.
+/// Runs until the controller thread ends. Returns immediately on a standalone node.
 pub async fn watch(controller: Controller, config: Arc<BrokerConfig>, calls: ConnectionOptions) {
     let Some(quorum) = &config.quorum else { return };
     let clock = Arc::clone(&calls.clock);
@@ -44,7 +44,7 @@ pub async fn watch(controller: Controller, config: Arc<BrokerConfig>, calls: Con
     }
 }
 
-/// The controllers that do not answer, each with what happened.
+/// The unreachable controllers, each with its error.
 async fn silent(quorum: &QuorumConfig, own: Option<i32>, calls: &ConnectionOptions) -> Vec<String> {
     let named = quorum.voters.iter().filter(|(id, _)| Some(*id) != own);
     let mut controllers: Vec<(String, &ControllerAddress)> =
@@ -68,10 +68,10 @@ async fn silent(quorum: &QuorumConfig, own: Option<i32>, calls: &ConnectionOptio
     silent
 }
 
-/// Why a controller does not answer, for a line that names its address already.
+/// Describes a connection error without repeating the address.
 pub fn reason(error: ConnectionError) -> String {
     match error {
-        // Where the system has no number for it, the words say more than the kind: a name that does not exist.
+        // Without an OS error code, as for an unknown host name, the message says more than the kind.
         ConnectionError::Connect { source, .. } if source.raw_os_error().is_some() => {
             source.kind().to_string()
         }

@@ -1,4 +1,4 @@
-//! What a broker does by itself, on a clock or because something has changed. No task names a handler.
+//! The broker's background tasks, driven by timers or by changes.
 
 pub(crate) mod cleaner;
 pub(crate) mod fetcher_sources;

@@ -1,10 +1,9 @@
-//! Carries out moves of partitions between log directories: one after the other, at
-//! `replica.alter.log.dirs.io.max.bytes.per.second` at most.
+//! Moves replicas between log directories, one at a time, throttled by
+//! `replica.alter.log.dirs.io.max.bytes.per.second`.
 //!
-//! The order at the end is what survives a kill at any point: the copy is complete and synced, the metadata log
-//! says where the replica will be, then the future folder gets the partition's name, and only then the old one
-//! is put away. A start that finds a future folder goes on copying; one that finds the partition twice takes the
-//! log that the metadata names.
+//! The final steps are ordered to survive a crash at any point: the copy is complete and flushed, the metadata log
+//! records the new directory, the future replica's directory is renamed, and only then is the old one removed. At
+//! startup, a future replica resumes copying; if a partition exists twice, the metadata decides.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,24 +18,22 @@ use tracing::{error, info, warn};
 use super::partition_queue::PartitionQueue;
 use crate::core::Core;
 
-/// How much is copied at a time.
+/// The bytes copied per step.
 const PIECE_BYTES: usize = 1 << 20;
 
-/// The partitions whose moves have begun; each is carried out in its turn.
+/// The partitions whose moves have begun, in order.
 pub type Mover = PartitionQueue;
 
-/// How a step of a move ended.
 enum Step {
-    /// More is to be copied, after so long.
+    /// More remains to be copied after this pause.
     Rest(Duration),
-    /// All that was there a moment ago is copied.
+    /// The future replica has caught up.
     Near,
-    /// Somebody gave it up.
+    /// The move was cancelled.
     Gone,
 }
 
-/// Runs until the broker stops, and ends after the step that is under way: the rest of its move goes on at the
-/// next start.
+/// Runs until the broker stops. An unfinished move resumes at the next start.
 pub async fn run(core: Arc<Core>, mover: Arc<Mover>) {
     let resumed = core.partitions.all().into_iter().filter(|it| it.future_directory().is_some());
     resumed.for_each(|partition| mover.enqueue(&partition));
@@ -59,7 +56,7 @@ fn assignment(core: &Core, partition: &Partition) -> Option<ReplicaDirectory> {
     Some(ReplicaDirectory { topic_id: partition.topic_id(), partition: partition.id().partition, directory })
 }
 
-/// Moves one partition, or says why it stays.
+/// Moves one replica, or logs why it cannot.
 async fn carry_out(core: &Arc<Core>, partition: &Arc<Partition>) {
     let begun = core.clock.elapsed();
     match copy_and_swap(core, partition).await {
@@ -81,7 +78,7 @@ async fn carry_out(core: &Arc<Core>, partition: &Arc<Partition>) {
     }
 }
 
-/// `false` where the move was given up meanwhile.
+/// Returns `false` if the move was cancelled meanwhile.
 async fn copy_and_swap(core: &Arc<Core>, partition: &Arc<Partition>) -> Result<bool, StorageError> {
     loop {
         let (worker, moved) = (Arc::clone(core), Arc::clone(partition));
@@ -104,7 +101,7 @@ async fn copy_and_swap(core: &Arc<Core>, partition: &Arc<Partition>) -> Result<b
     let (worker, moved) = (Arc::clone(core), Arc::clone(partition));
     let swapped = blocking(move || swap(&worker, &moved)).await;
     if let (Err(_) | Ok(false), Some(here)) = (&swapped, here) {
-        // It stays where it was; where that cannot be written down, the next start sees it.
+        // The replica stays where it was. If this cannot be recorded, the next start corrects it.
         let _ = core.controller.assign_directories(vec![here]).await;
     }
     swapped
@@ -116,7 +113,7 @@ fn copy(core: &Core, partition: &Partition) -> Result<Step, StorageError> {
             return Ok(Step::Gone);
         };
         if copied.lag == 0 {
-            // What comes from now on is copied under the partition's locks, where there is then little to sync.
+            // The rest is copied under the partition's locks, so leave little to flush there.
             partition.flush_future()?;
             return Ok(Step::Near);
         }
@@ -127,7 +124,7 @@ fn copy(core: &Core, partition: &Partition) -> Result<Step, StorageError> {
     }
 }
 
-/// How long `bytes` take at that rate; nothing below a millisecond.
+/// How long `bytes` take at this rate, rounded down to milliseconds.
 fn rest_after(bytes: usize, bytes_per_second: i64) -> Duration {
     let rate = u64::try_from(bytes_per_second).unwrap_or(0).max(1);
     Duration::from_millis(bytes as u64 * 1_000 / rate)
@@ -137,10 +134,10 @@ fn swap(core: &Core, partition: &Partition) -> Result<bool, StorageError> {
     let now_ms = core.clock.now_ms();
     let finished = core.partitions.with_points(Some(partition), |mut points| {
         partition.finish_move(now_ms, |point| {
-            // What lies before the log's start must not come back with a start that follows a kill here.
+            // Records below the log start offset must not reappear after a crash here.
             if let Some(directory) = core.directories.at(&point.directory) {
                 points.push(point);
-                // A failure is the directory's, and the rename meets it.
+                // A failure marks the directory as failed, and the rename then fails too.
                 let _ = directory.write_checkpoint(Checkpoint::LogStartOffset, &points);
             }
         })

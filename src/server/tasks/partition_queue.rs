@@ -1,4 +1,4 @@
-//! Partitions that wait for a task, which is woken when one comes.
+//! A FIFO queue of partitions that wakes its task when one is added.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -14,23 +14,20 @@ pub struct PartitionQueue {
 }
 
 impl PartitionQueue {
-    /// `partition` waits behind all others.
     pub fn enqueue(&self, partition: &Arc<Partition>) {
         self.waiting.lock().push_back(Arc::clone(partition));
         self.filled.notify_one();
     }
 
-    /// The partition that has waited longest.
     pub(super) fn next(&self) -> Option<Arc<Partition>> {
         self.waiting.lock().pop_front()
     }
 
-    /// All that wait.
     pub(super) fn take(&self) -> VecDeque<Arc<Partition>> {
         std::mem::take(&mut *self.waiting.lock())
     }
 
-    /// Resolves when a partition has come since it last resolved.
+    /// Resolves when a partition has been added since it last resolved.
     pub(super) async fn filled(&self) {
         self.filled.notified().await;
     }

@@ -1,8 +1,8 @@
-//! Tells the controller in which log directories the replicas of this broker are, where the metadata has another
-//! directory or none: after somebody moved folders, after a move, or for a new replica.
+//! Reports the log directory of a replica to the controller (AssignReplicasToDirs) if the metadata has another one or
+//! none: for a new replica, after a move, or after an operator moved partition directories.
 //!
-//! It repeats this until the controller has accepted it. Until then, the controller would not remove these replicas
-//! from the ISR if their directory failed.
+//! It retries until the controller accepts. Until then, the controller would not remove these replicas from the ISR if
+//! their directory failed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,17 +14,16 @@ use tracing::{debug, warn};
 
 use crate::core::Core;
 
-/// The pause before what could not be told is told again.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
-/// What is to be told: of each replica the directory that it was found in last.
+/// The directory assignments that the controller has not recorded yet.
 #[derive(Default)]
 pub(crate) struct Untold {
     replicas: BTreeMap<(Uuid, i32), Uuid>,
 }
 
 impl Untold {
-    /// Takes what has come up; whether everything is told.
+    /// Sends the pending assignments, including new ones. Returns whether all were recorded.
     pub(crate) async fn tell(&mut self, core: &Core) -> bool {
         for replica in core.partitions.take_misplaced() {
             self.replicas.insert((replica.topic_id, replica.partition), replica.directory);
@@ -51,7 +50,7 @@ impl Untold {
     }
 }
 
-/// Follows the images until the broker begins to stop. Nobody waits for it: a controller may be away for long.
+/// Runs until the broker begins to stop. Nothing else waits for it, because the controller may be unavailable for long.
 pub(crate) async fn run(core: Arc<Core>, mut untold: Untold) {
     let mut applied = core.partitions.applied();
     loop {
@@ -66,7 +65,7 @@ pub(crate) async fn run(core: Arc<Core>, mut untold: Untold) {
         }
     }
     if !core.controller.is_member() {
-        // Its own controller answers at once, and the next start has to know on which disk each partition is.
+        // The local controller responds immediately, and the next start must know each partition's directory.
         untold.tell(&core).await;
     }
 }

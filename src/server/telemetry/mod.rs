@@ -1,7 +1,7 @@
-//! Metrics that clients push (KIP-714): who is asked for which, and what the last pushes said.
+//! Client metrics (KIP-714): the subscriptions, and each client's latest push.
 //!
-//! They are shown on the broker's page of metrics, so without one no client is asked. What is kept is bounded in clients and
-//! in bytes; the clients that have been silent the longest go first.
+//! The metrics appear on the broker's `/metrics` page, so clients push only if there is a metrics listener. The number
+//! of clients and their bytes are bounded; the least recently seen are evicted first.
 
 mod otlp;
 
@@ -19,34 +19,34 @@ use tracing::warn;
 
 use self::otlp::{PushError, Sample, Series, samples};
 
-/// The codecs that clients may pack their metrics with, the best first.
+/// The accepted compression types, in order of preference.
 pub const CODECS: [Codec; 4] = [Codec::Zstd, Codec::Lz4, Codec::Gzip, Codec::Snappy];
 
 /// As in Kafka.
 const CLIENTS_MAX: usize = 16_384;
 
-/// What all series together may take: about a thousand bytes each.
+/// The memory limit for all series; each takes about 1,000 bytes.
 const BYTES_MAX: usize = 64 << 20;
-/// What those of one client may.
+/// The memory limit for one client's series.
 const CLIENT_BYTES_MAX: usize = 4 << 20;
-/// What is shown of a client's id.
+/// Longer client ids are truncated.
 const CLIENT_ID_LENGTH_MAX: usize = 256;
 
-/// How long a silent client is remembered, at least; else three of its intervals.
+/// An idle client is kept for three push intervals, but at least this long.
 const SILENCE_MS_MIN: i64 = 60_000;
 
-/// What a client's connection says of it.
+/// The client properties that subscriptions match on.
 #[derive(Debug, Clone, Default)]
 pub struct ClientFacts {
     pub client_id: String,
-    /// From ApiVersions, where the client has said it.
+    /// From ApiVersions, if the client sent it.
     pub software_name: Option<String>,
     pub software_version: Option<String>,
     pub address: Option<String>,
     pub port: Option<String>,
 }
 
-/// The answer to a client that asks which metrics it is to push.
+/// The subscription that a client is given.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Granted {
     pub instance_id: Uuid,
@@ -54,7 +54,6 @@ pub struct Granted {
     pub wanted: WantedMetrics,
 }
 
-/// One push.
 #[derive(Debug)]
 pub struct Push<'p> {
     pub instance_id: Uuid,
@@ -73,18 +72,18 @@ pub struct Telemetry {
 struct State {
     subscriptions: Subscriptions,
     clients: HashMap<Uuid, Client>,
-    /// Of all clients' series.
+    /// The total size of all clients' series.
     bytes: usize,
 }
 
-/// The subscriptions of an image, read once.
+/// The parsed subscriptions, cached until their configuration changes.
 #[derive(Debug, Default)]
 struct Subscriptions {
     settings: Vec<BTreeMap<String, String>>,
     parsed: Vec<MetricsSubscription>,
 }
 
-/// What a page takes of a client, so that others need not wait for the page.
+/// A snapshot of one client, so that the page is rendered without the lock.
 struct Shown {
     id: Arc<str>,
     instance_id: String,
@@ -99,7 +98,7 @@ struct Client {
     asked_ms: Option<i64>,
     pushed_ms: Option<i64>,
     seen_ms: i64,
-    /// It may ask again at once: its last push was refused for what another question mends.
+    /// Its last push failed in a way that a new subscription fixes, so it may request one immediately.
     may_ask: bool,
     has_ended: bool,
     series: Arc<BTreeMap<Series, Sample>>,
@@ -107,10 +106,8 @@ struct Client {
 }
 
 impl Telemetry {
-    /// A client asks what it is to push, `instance_id` being zero at the first time.
-    ///
-    /// # Errors
-    /// The code for a client that asks again before its interval is over.
+    /// GetTelemetrySubscriptions. `instance_id` is zero in a client's first request. Fails if the client asks again
+    /// within its push interval.
     pub fn ask(
         &self,
         image: &Image,
@@ -130,10 +127,7 @@ impl Telemetry {
         Ok(Granted { instance_id, subscription_id: client.subscription_id, wanted })
     }
 
-    /// A client pushes its metrics; they take the place of its earlier ones.
-    ///
-    /// # Errors
-    /// Kafka's code for what is wrong with the push.
+    /// PushTelemetry. The metrics replace the client's previous ones.
     pub fn push(
         &self,
         image: &Image,
@@ -150,7 +144,7 @@ impl Telemetry {
             return Ok(());
         }
         let codec = Codec::from_id(push.codec.unsigned_abs()).ok_or(ErrorCode::UnsupportedCompressionType)?;
-        // Reading may take milliseconds, in which other clients go on.
+        // Decoding can take milliseconds, so do it without the lock.
         let samples = read(codec, push.metrics, bytes_max)?;
         self.state.lock().keep(push.instance_id, samples);
         Ok(())
@@ -181,7 +175,7 @@ impl Telemetry {
     }
 }
 
-/// The samples of a push.
+/// Decompresses and decodes a push.
 fn read(codec: Codec, metrics: &[u8], bytes_max: usize) -> Result<BTreeMap<Series, Sample>, ErrorCode> {
     if metrics.len() > bytes_max {
         return Err(ErrorCode::TelemetryTooLarge);
@@ -198,7 +192,7 @@ fn read(codec: Codec, metrics: &[u8], bytes_max: usize) -> Result<BTreeMap<Serie
 }
 
 impl State {
-    /// The client of this id, with what it is asked for. Where that has changed, it begins anew.
+    /// Finds or creates the client, with its requested metrics. A changed subscription resets its timers.
     fn client(
         &mut self,
         image: &Image,
@@ -264,14 +258,15 @@ impl State {
 }
 
 impl Subscriptions {
-    /// Reads those of `image`, where they are others.
+    /// Parses the subscriptions in `image` if they have changed.
     fn follow(&mut self, image: &Image) {
         if image.metrics_subscriptions().map(|(_, settings)| settings).eq(&self.settings) {
             return;
         }
         self.settings = image.metrics_subscriptions().map(|(_, settings)| settings.clone()).collect();
         let parse = |(name, settings): (&str, &BTreeMap<String, String>)| {
-            // Java has patterns that klamm has not. The controller refuses them; one of Kafka's may have taken them.
+            // Some Java regular expressions are not supported. klamm's controller rejects them, but a Kafka controller
+            // may have accepted them.
             let parsed = MetricsSubscription::parse(settings);
             parsed
                 .inspect_err(|error| warn!(name, %error, "ignoring an invalid client metrics subscription"))
@@ -297,13 +292,13 @@ impl Client {
         }
     }
 
-    /// Whether this push comes in time, and for what the client was asked.
+    /// Checks the push's timing, subscription id and compression type.
     fn admit(&mut self, push: &Push<'_>, now_ms: i64) -> Result<(), ErrorCode> {
         if self.has_ended {
             return Err(ErrorCode::InvalidRequest);
         }
         self.has_ended = push.is_last;
-        // The first push after a question may come at any time: clients spread theirs.
+        // The first push after a subscription request may come at any time, because clients add jitter.
         let follows_question = self.asked_ms > self.pushed_ms;
         let is_due = self.asked_ms.max(self.pushed_ms).is_none_or(|last| now_ms - last >= self.interval_ms);
         if !follows_question && !is_due && !push.is_last {
@@ -321,12 +316,12 @@ impl Client {
         fault.map_or(Ok(()), Err)
     }
 
-    /// Puts the samples in the place of the earlier ones; what is counted from push to push is added up.
+    /// Replaces the previous samples. Deltas are added to their previous values.
     fn take(&mut self, mut samples: BTreeMap<Series, Sample>) {
         for (series, sample) in samples.iter_mut().filter(|(_, sample)| sample.is_delta) {
             sample.value += self.series.get(series).map_or(0.0, |before| before.value);
         }
-        // A counter that did not move may be left out of a push of deltas.
+        // A push of deltas may omit unchanged counters.
         for (series, before) in self.series.iter().filter(|(_, before)| before.is_delta) {
             if !samples.contains_key(series) {
                 samples.insert(series.clone(), *before);
@@ -352,11 +347,11 @@ impl ClientFacts {
     }
 }
 
-/// The same on every broker, so that a client may push to any after it has asked one.
+/// Identical on every broker, so that a client may push to any of them.
 fn subscription_id(instance_id: Uuid, wanted: &WantedMetrics) -> i32 {
     let mut hasher = DefaultHasher::new();
     (instance_id.0, &wanted.metrics, wanted.interval_ms).hash(&mut hasher);
-    // The lower half is as good as any.
+    // Truncating the hash is intended.
     hasher.finish() as i32
 }
 

@@ -1,6 +1,6 @@
-//! What clients push: OpenTelemetry's `MetricsData`, as far as Kafka's clients fill it in, and the samples in it.
+//! Decodes the part of OpenTelemetry's `MetricsData` that Kafka clients push.
 //!
-//! Fields that are not named here are skipped. Histograms and summaries are, too: KIP-714 has no metric of these kinds.
+//! Other fields are skipped. So are histograms and summaries, which no KIP-714 metric uses.
 
 use std::collections::BTreeMap;
 
@@ -93,28 +93,27 @@ struct AnyValue {
 /// The number of OpenTelemetry's `AGGREGATION_TEMPORALITY_DELTA`.
 const DELTA: i32 = 1;
 
-/// A metric of a client, by its name and labels as Prometheus takes them.
+/// A metric name and its labels, in a form that is valid for Prometheus.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Series {
     pub name: String,
     pub labels: BTreeMap<String, String>,
 }
 
-/// What a map of a few labels takes besides their text.
+/// The memory overhead of a small label map.
 const LABELS_BYTES: usize = 600;
 
-/// Why a push is not taken.
 #[derive(Debug, Error)]
 pub(super) enum PushError {
     #[error("malformed OTLP metrics: {0}")]
     Malformed(#[from] prost::DecodeError),
-    /// Its attributes belong to each of its samples, so that a short push can be worth a long page.
+    /// Resource attributes are copied to every sample, so a small push can expand greatly.
     #[error("the metrics take more than {0} bytes")]
     TooLarge(usize),
 }
 
 impl Series {
-    /// About what it takes in memory.
+    /// The approximate size in memory.
     pub fn size_bytes(&self) -> usize {
         let labels =
             self.labels.iter().map(|(name, value)| name.len() + value.len() + 2 * size_of::<String>());
@@ -122,16 +121,15 @@ impl Series {
     }
 }
 
-/// What a series was worth when it was pushed.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) struct Sample {
     pub kind: Kind,
     pub value: f64,
-    /// Whether it is what came in addition to earlier pushes.
+    /// Whether the value is a delta since the previous push.
     pub is_delta: bool,
 }
 
-/// The samples of one push, which may take `bytes_max` in memory.
+/// Decodes a push whose samples may take up to `bytes_max` in memory.
 pub(super) fn samples(body: &[u8], bytes_max: usize) -> Result<BTreeMap<Series, Sample>, PushError> {
     let (mut samples, mut bytes) = (BTreeMap::new(), 0);
     for pushed in MetricsData::decode(body)?.resources {
@@ -162,7 +160,7 @@ pub(super) fn samples(body: &[u8], bytes_max: usize) -> Result<BTreeMap<Series, 
     Ok(samples)
 }
 
-/// Kafka's own names as they are, but for the characters. Others get a prefix that no metric of the broker has.
+/// Kafka's metric names are only sanitized. Others get a prefix that no broker metric has.
 fn family_name(name: &str) -> String {
     let name = identifier(name);
     if name.starts_with("org_apache_kafka_") { name } else { format!("client_{name}") }
@@ -178,11 +176,11 @@ fn labels(attributes: Vec<KeyValue>) -> BTreeMap<String, String> {
             .or_else(|| value.double.map(|it| it.to_string()))?;
         Some((identifier(&attribute.key), text))
     };
-    // Prometheus keeps names that begin with two of these for itself.
+    // Prometheus reserves label names that start with `__`.
     attributes.into_iter().filter_map(label).filter(|(name, _)| !name.starts_with("__")).collect()
 }
 
-/// What Prometheus takes as a name: letters, digits and `_`, no digit first.
+/// A valid Prometheus name: letters, digits and `_`, not starting with a digit.
 fn identifier(name: &str) -> String {
     let valid = |character: char| if character.is_ascii_alphanumeric() { character } else { '_' };
     let name: String = name.chars().map(valid).collect();
@@ -202,7 +200,7 @@ pub(super) mod tests {
         KeyValue { key: key.to_owned(), value: Some(value) }
     }
 
-    /// A push as a client makes it: a counter with `total`, and a gauge of its own.
+    /// A client's push: a counter with value `total`, and a custom gauge.
     pub fn push(total: i64, is_delta: bool) -> Vec<u8> {
         let point = Point {
             attributes: vec![attribute("node.id", "1"), attribute("__name__", "up")],

@@ -1,6 +1,6 @@
-//! Tells partitions how transactions ended (WriteTxnMarkers): those that this broker leads at once, the others through
-//! their leaders. What comes of it goes back to the coordinator, which says what is to be sent again. Where a leader leads
-//! none of them any more, its successors are told at once.
+//! Sends transaction markers: directly to partitions that this broker leads, and with WriteTxnMarkers to other leaders.
+//! Results go back to the coordinator, which decides what to retry. If a broker stops leading all partitions of a
+//! request, the new leaders get the marker immediately.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -19,7 +19,6 @@ use crate::coordinators::Slot;
 use crate::groups::Groups;
 use crate::inter_broker::channel::{BrokerLanes, Gathered};
 
-/// The way of markers to their partitions.
 pub struct MarkerSender {
     groups: Arc<Groups>,
     others: BrokerLanes<WritableTxnMarker>,
@@ -30,7 +29,7 @@ impl MarkerSender {
         Self { groups, others: BrokerLanes::default() }
     }
 
-    /// Sends markers of `slot`, which hears what became of each partition.
+    /// Sends the markers of `slot`, and reports the result for each partition to it.
     pub fn send(&self, slot: &Arc<Slot<Shard>>, markers: Vec<Marker>) {
         let image = slot.core.image();
         let mut known = Vec::new();
@@ -56,7 +55,7 @@ impl MarkerSender {
     }
 }
 
-/// Writes a marker to partitions that this broker leads. What has to be replicated first is told later.
+/// Writes a marker to local partitions. Returns `None` if the result is reported later, after replication.
 fn write_here(slot: &Arc<Slot<Shard>>, marker: &Marker, partitions: &[Partition]) -> Option<Marked> {
     let mut written =
         marker_writer::write(&slot.core, &slot.services.markers.groups, &writable(marker, partitions));
@@ -89,14 +88,14 @@ async fn send_there(slot: Arc<Slot<Shard>>, marker: Marker, leader: i32, partiti
         biased;
         () = slot.core.stopping() => return,
         Ok(_) = changes.wait_for(leads_none) => {
-            // A marker that is written twice counts once.
+            // A duplicate marker is harmless.
             return slot.services.markers.send(&slot, vec![Marker { partitions, ..marker }]);
         }
         answered = answered => answered,
     };
     let marked = match answered {
         Ok(mut codes) => {
-            // Who says nothing of a partition has not written there.
+            // A partition that is missing from the response was not written.
             let code = |partition: Partition| {
                 let code = codes.remove(&partition).unwrap_or(ErrorCode::NetworkException);
                 (partition, code)
@@ -129,7 +128,7 @@ fn all(marker: &Marker, partitions: Vec<Partition>, result: MarkerResult) -> Mar
     }
 }
 
-/// A marker for some of its partitions, which are in the order of their topics.
+/// The wire form of a marker. `partitions` must be grouped by topic.
 fn writable(marker: &Marker, partitions: &[Partition]) -> WritableTxnMarker {
     let mut topics: Vec<WritableTxnMarkerTopic> = Vec::new();
     for (name, index) in partitions {

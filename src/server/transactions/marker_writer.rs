@@ -1,8 +1,8 @@
-//! Markers that end transactions, written to the partitions that this broker leads: for other brokers' coordinators
-//! (`handlers/markers`) and for its own (`tasks/marker_sender`).
+//! Appends commit and abort markers to partitions that this broker leads, for remote coordinators (WriteTxnMarkers) and
+//! for the local one (`marker_sender`).
 //!
-//! A marker for `__consumer_offsets` goes through the coordinator of that partition's groups: with it the offsets of the
-//! transaction hold, or are dropped.
+//! A marker for `__consumer_offsets` goes through the group coordinator, which applies or drops the transaction's
+//! offsets.
 
 use std::sync::Arc;
 
@@ -18,25 +18,21 @@ use crate::core::acknowledgement::until_safe;
 use crate::core::error_map;
 use crate::groups::{EndOfTransaction, Groups, OFFSETS_TOPIC};
 
-/// What became of a marker in one partition.
+/// The result of appending a marker to one partition.
 pub struct Written {
-    /// Whose transaction it ends.
     pub producer_id: i64,
-    /// The partition's topic.
     pub topic: Str,
-    /// Its number.
     pub partition_index: i32,
     outcome: Result<(Arc<Partition>, Accepted), ErrorCode>,
 }
 
 impl Written {
-    /// What its coordinator is told.
     pub fn code(&self) -> ErrorCode {
         self.outcome.as_ref().err().copied().unwrap_or(ErrorCode::None)
     }
 }
 
-/// Writes one marker to the partitions that it names. They are answered for by themselves.
+/// Appends one marker to each partition that it names. Partitions succeed or fail independently.
 pub fn write(core: &Core, groups: &Groups, marker: &WritableTxnMarker) -> Vec<Written> {
     let mut written = Vec::new();
     let (id, epoch) = (ProducerId(marker.producer_id), ProducerEpoch(marker.producer_epoch));
@@ -62,14 +58,14 @@ pub fn write(core: &Core, groups: &Groups, marker: &WritableTxnMarker) -> Vec<Wr
     written
 }
 
-/// Whether any of these has to be committed before it is answered.
+/// Whether any marker still has to be replicated or flushed.
 pub fn is_waiting(written: &[Written]) -> bool {
     written.iter().any(|written| {
         written.outcome.as_ref().is_ok_and(|(_, accepted)| !accepted.durability.is_immediate())
     })
 }
 
-/// Waits until all of these are committed, or have failed.
+/// Waits until every marker is committed or has failed.
 pub async fn until_committed(core: &Core, written: &mut [Written]) {
     let timeout_ms = core.config().request_timeout_ms;
     let deadline = core.clock.elapsed() + duration_of_ms(timeout_ms);
@@ -97,7 +93,7 @@ fn append(
     Ok((partition, accepted))
 }
 
-/// A transaction's coordinator tries again after these codes; others it takes for the end of the matter.
+/// A transaction coordinator retries after NOT_LEADER_OR_FOLLOWER, but treats these codes as final.
 fn as_coordinators_know(code: ErrorCode) -> ErrorCode {
     match code {
         ErrorCode::CoordinatorNotAvailable

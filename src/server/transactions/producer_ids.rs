@@ -1,4 +1,4 @@
-//! The producer ids of this broker, which the controller hands out in blocks.
+//! This broker's producer ids, which the controller allocates in blocks (AllocateProducerIds).
 
 use std::ops::Range;
 
@@ -10,26 +10,24 @@ use parking_lot::Mutex;
 
 use crate::core::Core;
 
-/// Producer ids that the controller has given to this broker and no producer has yet.
+/// The unassigned ids of the current block.
 #[derive(Debug, Default)]
 pub struct ProducerIds {
     block: Mutex<Range<i64>>,
-    /// One block is asked for at a time.
+    /// Allows one allocation at a time.
     refill: tokio::sync::Mutex<()>,
 }
 
 impl ProducerIds {
-    /// The next id, if one is left.
     pub fn next(&self) -> Option<ProducerId> {
         self.block.lock().next().map(ProducerId)
     }
 
-    /// Whether an id is left.
     pub fn is_empty(&self) -> bool {
         self.block.lock().is_empty()
     }
 
-    /// The next id, of a new block if need be.
+    /// The next id, allocating a new block if necessary.
     pub async fn next_or_refill(&self, core: &Core) -> Result<ProducerId, ErrorCode> {
         loop {
             if let Some(id) = self.next() {
@@ -39,7 +37,7 @@ impl ProducerIds {
         }
     }
 
-    /// Gets a new block where no id is left.
+    /// Allocates a new block if the current one is exhausted.
     pub async fn refill(&self, core: &Core) -> Result<(), ErrorCode> {
         let _refilling = self.refill.lock().await;
         while self.is_empty() {
@@ -51,7 +49,7 @@ impl ProducerIds {
             let block = core.controller.allocate_producer_ids(request).await;
             match ErrorCode::from_wire(block.error_code) {
                 ErrorCode::None => {}
-                // Whoever asked may ask again: the controller changes, or this broker registers anew.
+                // Retriable: the controller is changing, or this broker is registering again.
                 ErrorCode::NotController | ErrorCode::StaleBrokerEpoch => {
                     return Err(ErrorCode::CoordinatorLoadInProgress);
                 }
@@ -65,8 +63,8 @@ impl ProducerIds {
     }
 }
 
-/// The end of the block that no producer in a log has an id of. A lone node whose metadata log has lost its end gives
-/// blocks out again, and the batches of a new producer with an old id would be dropped as duplicates.
+/// The part of `block` above every producer id in the local logs. A standalone node whose metadata log has lost its
+/// tail allocates blocks again, and a new producer with an old id would have its batches dropped as duplicates.
 fn unused_part(core: &Core, block: Range<i64>) -> Range<i64> {
     let last_used = |log: &Log| {
         log.active_producers().map(|producer| producer.producer_id.0).filter(|id| block.contains(id)).max()

@@ -1,4 +1,4 @@
-//! Transactions as the runtime has them coordinated, in `__transaction_state`.
+//! The transaction coordinator's [`Shard`]: one partition of `__transaction_state`.
 
 use std::sync::Arc;
 
@@ -19,7 +19,6 @@ use crate::coordinators::{Around, Asked, Coordinators, Effects, MIN_IN_SYNC, Sha
 use crate::groups::Groups;
 use crate::inter_broker::internal_producer::setting;
 
-/// The coordinators of transactions.
 pub type Transactions = Coordinators<transactions::Shard>;
 
 /// What the transaction coordinator needs besides its log.
@@ -35,9 +34,9 @@ impl TransactionServices {
     }
 }
 
-/// What follows a decision on a transaction.
+/// A side effect of the transaction coordinator.
 pub enum Errand {
-    /// The partitions of a transaction are told how it ended.
+    /// Write the commit or abort marker to the transaction's partitions.
     Mark(Marker),
     /// Producer ids are running out.
     DrawProducerIds,
@@ -100,7 +99,7 @@ impl Shard for transactions::Shard {
             Step::Hear(marked) => self.marked(surroundings, &marked),
         };
         let batches = batches_of(&effects.records, around.now.wall_ms, around.record_bytes_max)?;
-        // Whoever came while there was no producer id comes again, and finds some.
+        // Requests that found no producer id get a retriable error; ids will have been allocated by the retry.
         let refused = effects.again.iter().map(|asked| {
             (asked.token, asked.request.refuse(asked.version, ErrorCode::CoordinatorLoadInProgress))
         });
@@ -133,7 +132,7 @@ impl Shard for transactions::Shard {
                 Errand::Mark(marker) => markers.push(marker),
                 Errand::DrawProducerIds => {
                     let slot = Arc::clone(slot);
-                    // Where there are none to be had, the next one who needs one asks again.
+                    // After a failure, the next request that needs an id tries again.
                     task::spawn(async move {
                         let _ = slot.services.producer_ids.refill(&slot.core).await;
                     });

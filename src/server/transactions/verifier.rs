@@ -1,8 +1,9 @@
-//! Asks the coordinators of transactions about partitions that a transaction comes to for the first time (KIP-890).
+//! Transaction verification (KIP-890): before a transaction first writes to a partition, the leader checks with the
+//! transaction coordinator.
 //!
-//! This broker's own coordinator is asked without a socket. Another broker gets one AddPartitionsToTxn request at a
-//! time, for all transactions that have come up meanwhile; one of them that comes up twice waits for the next. Where
-//! another broker takes the coordinator over, that one is asked at once.
+//! The local coordinator is called directly. Another broker gets one AddPartitionsToTxn request at a time, for all
+//! transactions that have queued up; a transaction that is queued twice waits for the next request. If the coordinator
+//! moves, the new one gets the request immediately.
 
 use std::collections::HashMap;
 use std::future::Future;
@@ -28,29 +29,27 @@ use crate::coordinators::{Shard as _, coordinator_of};
 use crate::core::Core;
 use crate::inter_broker::channel::{BrokerLanes, Gathered};
 
-/// An answer to come.
 pub type Answering = Pin<Box<dyn Future<Output = Result<AddPartitionsToTxnResult, ErrorCode>> + Send>>;
 
-/// A coordinator of transactions, as the leaders of partitions ask it.
+/// A transaction coordinator as partition leaders use it.
 pub trait VerifyTransactions: Send + Sync {
-    /// Adds partitions to a transaction, or with `verify_only` says whether they belong to it: what a coordinator makes of
-    /// one transaction in AddPartitionsToTxn 5.
+    /// Handles one transaction of AddPartitionsToTxn version 5: adds its partitions, or with `verify_only` checks that
+    /// they have been added.
     fn add_partitions(&self, transaction: AddPartitionsToTxnTransaction) -> Answering;
 }
 
-/// What a client makes of transactions, by the version of its request.
+/// What a client supports, judging by its request version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Understanding {
-    /// It knows the first errors only.
+    /// Only the original error codes.
     Plain,
-    /// It knows TRANSACTION_ABORTABLE.
+    /// Also TRANSACTION_ABORTABLE.
     Abortable,
-    /// It adds partitions by writing to them, and has an epoch for each transaction.
+    /// Transactions version 2: writing adds the partition, and each transaction has its own epoch.
     ImplicitAdds,
 }
 
 impl Understanding {
-    /// Of a producer, by the version of Produce.
     #[must_use]
     pub fn of_produce(version: i16) -> Self {
         match version {
@@ -60,7 +59,6 @@ impl Understanding {
         }
     }
 
-    /// Of a producer, by the version of TxnOffsetCommit.
     #[must_use]
     pub fn of_offset_commit(version: i16) -> Self {
         match version {
@@ -70,7 +68,7 @@ impl Understanding {
         }
     }
 
-    /// Whether its partitions are added to the transaction, and not only looked for in it.
+    /// Whether partitions are added to the transaction rather than only verified.
     #[must_use]
     pub fn adds(self) -> bool {
         self == Self::ImplicitAdds
@@ -78,7 +76,7 @@ impl Understanding {
 
     fn translate(self, code: ErrorCode) -> ErrorCode {
         match code {
-            // The one that producers expect where they write.
+            // Producers expect this code in a Produce response.
             ErrorCode::ProducerFenced => ErrorCode::InvalidProducerEpoch,
             ErrorCode::TransactionAbortable if self == Self::Plain => ErrorCode::InvalidTxnState,
             code => code,
@@ -92,9 +90,9 @@ pub struct Question {
     pub transactional_id: Str,
     pub producer_id: ProducerId,
     pub producer_epoch: ProducerEpoch,
-    /// By topic and number.
+    /// Topic and partition index.
     pub partitions: Vec<(Str, i32)>,
-    /// Who is to understand the answer.
+    /// Selects the error codes that the client understands.
     pub understanding: Understanding,
 }
 
@@ -121,7 +119,7 @@ impl Question {
         }
     }
 
-    /// What the answer says of each partition, in their order.
+    /// The error code for each partition, in order.
     fn read(&self, answer: Result<AddPartitionsToTxnResult, ErrorCode>) -> Vec<ErrorCode> {
         let result = match answer {
             Ok(result) => result,
@@ -135,7 +133,7 @@ impl Question {
             }
         }
         let code = |(name, index): &(Str, i32)| {
-            // Who says nothing has not said yes.
+            // A partition that is missing from the response is not verified.
             let said = codes.get(&(&**name, *index)).copied().unwrap_or(ErrorCode::NetworkException);
             self.understanding.translate(said)
         };
@@ -143,11 +141,10 @@ impl Question {
     }
 }
 
-/// The way to the coordinators of transactions.
 pub struct TransactionVerifier {
     core: Arc<Core>,
     transactions: Arc<Transactions>,
-    /// On this broker.
+    /// Replaces the local coordinator in tests.
     own: Mutex<Option<Arc<dyn VerifyTransactions>>>,
     others: BrokerLanes<AddPartitionsToTxnTransaction>,
 }
@@ -162,16 +159,15 @@ impl TransactionVerifier {
         }
     }
 
-    /// From now on `own` answers where this broker is the coordinator.
     pub fn set_own(&self, own: Arc<dyn VerifyTransactions>) {
         *self.own.lock() = Some(own);
     }
 
-    /// Asks a transaction's coordinator. Returns a code for each partition, in their order.
+    /// Returns an error code for each partition, in order.
     pub async fn verify(&self, question: &Question) -> Vec<ErrorCode> {
         let answer = tokio::select! {
             answer = self.ask(question) => answer,
-            // A client that is kept waiting would keep the broker from stopping.
+            // A waiting client would delay shutdown.
             () = self.core.stopping() => Err(ErrorCode::NetworkException),
         };
         question.read(answer)
@@ -197,7 +193,7 @@ impl TransactionVerifier {
             };
             tokio::select! {
                 biased;
-                // To ask twice does no harm: a transaction has a partition or has it not.
+                // The request is idempotent, so it can be sent to the new coordinator too.
                 Ok(_) = changes.wait_for(is_another) => {}
                 answer = self.others.ask(&self.core, broker, transaction) => return answer,
             }
@@ -205,7 +201,6 @@ impl TransactionVerifier {
     }
 }
 
-/// Asks this broker's own coordinator.
 async fn ask_own(
     transactions: &Transactions,
     transaction: AddPartitionsToTxnTransaction,
@@ -240,7 +235,7 @@ impl Gathered for AddPartitionsToTxnTransaction {
     ) -> Result<HashMap<Str, AddPartitionsToTxnResult>, ErrorCode> {
         match ErrorCode::from_wire(response.error_code) {
             ErrorCode::None => {}
-            // This broker may not ask; its client has done nothing wrong, but is not verified either.
+            // This broker is not authorized. The client is not at fault, but its write stays unverified.
             ErrorCode::ClusterAuthorizationFailed => return Err(ErrorCode::InvalidTxnState),
             code => return Err(code),
         }
@@ -269,7 +264,6 @@ mod tests {
 
     type Lane = BrokerLane<AddPartitionsToTxnTransaction>;
 
-    /// What a coordinator does with one request.
     #[derive(Clone, Copy)]
     enum Act {
         Agree,
@@ -278,7 +272,7 @@ mod tests {
         KeepSilent,
     }
 
-    /// A coordinator that tells who was in each request, and then does what comes next.
+    /// A mock coordinator that reports the transactional ids of each request, then performs the next of `acts`.
     async fn coordinator(
         highest: i16,
         acts: impl IntoIterator<Item = Act>,
@@ -310,7 +304,7 @@ mod tests {
         (Lane::new(End { broker: 2, epoch: 7, address }), asked_for)
     }
 
-    /// Brokers and their epochs; broker 2 in its life 7 is the coordinator.
+    /// An image with broker 2. The mock coordinator is broker 2 with epoch 7.
     fn image(epoch: i64, fenced: bool) -> Arc<Image> {
         let mut builder = Image::default().builder();
         let broker = RegisterBrokerRecord { broker_id: 2, broker_epoch: epoch, fenced, ..Default::default() };
@@ -359,7 +353,7 @@ mod tests {
     #[tokio::test]
     async fn one_request_serves_all_that_came_while_another_was_on_its_way() {
         let (lane, mut asked) = coordinator(5, []).await;
-        // None of them has run before all are queued: this runtime has one thread.
+        // The runtime has one thread, so all four are queued before anything is sent.
         let codes = tokio::join!(ask(&lane, "a"), ask(&lane, "b"), ask(&lane, "a"), ask(&lane, "c"));
         assert_eq!(codes, (ErrorCode::None, ErrorCode::None, ErrorCode::None, ErrorCode::None));
         assert_eq!(asked.recv().await.unwrap(), ["a", "b", "c"]);
@@ -394,7 +388,7 @@ mod tests {
         for after in [image(7, true), image(8, false), Arc::default()] {
             let (lane, mut asked) = coordinator(5, [Act::KeepSilent]).await;
             let changes = watch::Sender::new(image(7, false));
-            // The second question waits for the answer to the first.
+            // The second request queues behind the first.
             let then = async {
                 assert_eq!(asked.recv().await.unwrap(), ["a"]);
                 let fence = async { changes.send_replace(after) };
@@ -402,7 +396,7 @@ mod tests {
             };
             let codes = tokio::join!(ask_while(&lane, "a", changes.subscribe()), then);
             assert_eq!(codes, (ErrorCode::NetworkException, ErrorCode::NetworkException));
-            // Back again, over a connection of its own.
+            // Once unfenced, the broker is reached over a new connection.
             changes.send_replace(image(7, false));
             assert_eq!(ask_while(&lane, "c", changes.subscribe()).await, ErrorCode::None);
         }

@@ -1,4 +1,5 @@
-//! How this node logs in at the listeners of others: by the name and password of its own JAAS line, as Kafka has it.
+//! The credentials with which this node authenticates to other nodes: the user name and password in its JAAS
+//! configuration, as in Kafka.
 
 use std::sync::Arc;
 
@@ -10,7 +11,7 @@ use klamm_security::{Mechanism, plain};
 
 use super::rules::{LoginError, Why, jaas_of, own_key};
 
-/// What others are shown at listeners of this name; `None` where these ask for no login.
+/// The credentials for the listener of this name; `None` if it does not use SASL.
 pub(crate) fn login(config: &BrokerConfig, listener: &str) -> Result<Option<Arc<Login>>, LoginError> {
     let Some(settings) = config.sasl_calls.get(listener) else { return Ok(None) };
     let is_of_controllers = config.controller_listener.as_deref() == Some(listener);

@@ -1,4 +1,4 @@
-//! The broker's side of a login, whichever mechanism: tokens in, questions out, and in the end a principal.
+//! The server side of a SASL exchange, for every mechanism: client tokens in, challenges out, and finally a principal.
 
 use klamm_config::NODES;
 use klamm_metadata::Image;
@@ -12,53 +12,53 @@ use super::rules::{Check, MechanismRules};
 use super::shown;
 use super::tokens::TokenLogins;
 
-/// What a login is judged by.
+/// What credentials are verified against.
 pub(crate) struct World<'a> {
     pub image: &'a Image,
-    /// What the cluster's nodes log in by, whatever the image says of them.
+    /// The nodes' own SCRAM credential, which takes precedence over the image.
     pub nodes: Option<&'a (Hash, Credential)>,
     pub tokens: &'a TokenLogins,
     pub now_ms: i64,
 }
 
-/// How far a login is.
+/// The state of an exchange.
 pub(crate) enum Exchange {
     Plain,
     Scram(Hash),
-    /// The question is asked.
+    /// The server-first message has been sent.
     ScramAsked {
-        /// The name that was given, for the log.
+        /// For log messages.
         user: String,
         subject: Result<Subject, Refused>,
         server: Box<scram::Server>,
     },
     Bearer,
-    /// The client has been told that its token is not accepted, and is to say that it has understood.
+    /// The token was rejected, and the client must acknowledge the error.
     BearerRefused(Refused),
 }
 
-/// Whom a login by SCRAM is for.
+/// The identity behind a SCRAM exchange.
 pub(crate) struct Subject {
     pub principal: Principal,
-    /// When what proves it expires, in milliseconds since 1970.
+    /// When the credential expires, in milliseconds since the Unix epoch.
     pub expires_ms: Option<i64>,
 }
 
-/// What becomes of a token.
+/// The result of processing a client token.
 pub(crate) enum Step {
-    /// The client has to answer this.
+    /// A challenge for the client.
     Asked(Vec<u8>, Exchange),
     Proved {
-        /// What the client still has to hear.
+        /// The server's final message.
         last: Vec<u8>,
         principal: Principal,
-        /// When what it proved itself by expires, in milliseconds since 1970.
+        /// When the credential expires, in milliseconds since the Unix epoch.
         expires_ms: Option<i64>,
     },
 }
 
 impl Step {
-    /// The same, unless it makes somebody else of whoever is in already.
+    /// Fails if re-authentication would change the principal.
     pub(crate) fn by(self, before: Option<&Principal>) -> Result<Self, Refused> {
         match (&self, before) {
             (Self::Proved { principal, .. }, Some(before)) if !principal.is_same_as(before) => {
@@ -72,7 +72,7 @@ impl Step {
     }
 }
 
-/// What a client hears that is refused: the same, whatever was wrong.
+/// The error message for the client. It is the same whatever the cause.
 pub(crate) fn told(mechanism: Mechanism, is_again: bool) -> String {
     if mechanism == Mechanism::OAuthBearer {
         return String::from_utf8_lossy(INVALID_TOKEN).into_owned();
@@ -90,7 +90,7 @@ impl Exchange {
         }
     }
 
-    /// Takes the client's next token.
+    /// Processes the client's next token.
     pub(crate) fn step(
         self,
         token: &[u8],
@@ -143,7 +143,7 @@ fn about(user: &str, refused: &Refused) -> Refused {
     Refused::new(format!("{:?}: {refused}", shown(user)))
 }
 
-/// Whoever does not exist has a password too, which nobody can give.
+/// An unknown user is compared against a dummy password, so that timing does not reveal who exists.
 fn check_password(login: &plain::Login, check: &Check) -> Result<(), Refused> {
     let Check::Passwords(passwords) = check else {
         return Err(Refused::new("no passwords are configured for PLAIN"));
@@ -158,7 +158,8 @@ fn check_password(login: &plain::Login, check: &Check) -> Result<(), Refused> {
     }
 }
 
-/// What a user's client is asked by, and who the user is, if there is one. The work is the same for both.
+/// The credential for the challenge, and the user if it exists. An unknown user gets a fake credential at the same
+/// cost.
 fn find_user(hash: Hash, user: &str, world: &World<'_>) -> (Credential, Result<Subject, Refused>) {
     let found = || Ok(Subject { principal: Principal::user(user), expires_ms: None });
     if let Some((_, known)) = world.nodes.filter(|(of, _)| *of == hash && user == NODES) {

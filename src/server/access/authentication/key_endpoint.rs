@@ -1,6 +1,6 @@
-//! The keys that tokens are checked with, from an identity provider's address. No login waits for it: they are fetched
-//! before the listeners open, then every `sasl.oauthbearer.jwks.endpoint.refresh.ms`, and soon after a token has named a key
-//! that is not there. While the provider does not answer, the keys stay as they are.
+//! The JWKS of an identity provider, for validating OAUTHBEARER tokens. Authentication never waits for it: it is
+//! fetched before the listeners open, then every `sasl.oauthbearer.jwks.endpoint.refresh.ms`, and soon after a token
+//! names an unknown key. While the provider is unavailable, the previous keys stay in use.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,12 +19,12 @@ use tracing::{info, warn};
 
 use super::keys::KeysError;
 
-/// What a provider's keys may take.
+/// The largest JWKS accepted.
 const KEYS_BYTES_MAX: usize = 1 << 20;
 
-/// Whoever sends tokens with keys that nobody has makes this node ask no more often than so.
+/// The minimum interval between fetches that tokens with unknown key ids trigger.
 const UNKNOWN_KEY_PAUSE: Duration = Duration::from_secs(10);
-/// The shortest time between two refreshes, whatever is configured.
+/// The minimum refresh interval, whatever is configured.
 const REFRESH_MIN: Duration = Duration::from_secs(1);
 
 pub(crate) struct KeyEndpoint {
@@ -32,14 +32,14 @@ pub(crate) struct KeyEndpoint {
     tls: Option<Arc<TlsClient>>,
     refresh: KeyRefresh,
     known: ArcSwapOption<Jwks>,
-    /// A token has named a key that is not there.
+    /// A token has named an unknown key.
     is_missing: Notify,
-    /// The provider did not answer the last time, and how long to wait until the next.
+    /// The current backoff, if the last fetch failed.
     retry: Mutex<Option<Duration>>,
 }
 
 impl KeyEndpoint {
-    /// The keys at `url`. The login module may say whom to trust there, in the words of `ssl.*`.
+    /// The login module's `ssl.*` options configure TLS to the provider.
     pub(super) fn new(url: Url, refresh: KeyRefresh, module: Option<&Entry>) -> Result<Arc<Self>, KeysError> {
         let tls = url.has_tls.then(|| {
             let option = |name: &str| Some(module?.option(name)?.reveal().to_owned());
@@ -61,7 +61,7 @@ impl KeyEndpoint {
         }))
     }
 
-    /// Accepts a token by the keys that are known.
+    /// Validates a token against the cached keys.
     pub(super) fn check(
         &self,
         token: &Secret,
@@ -77,7 +77,7 @@ impl KeyEndpoint {
         jwt::check_signed(token, &keys, rules, now_ms)
     }
 
-    /// Asks the provider once.
+    /// Fetches the keys once.
     pub(super) async fn fetch(&self, clock: &dyn Clock) {
         let outcome = match self.url.get(self.tls.as_ref(), KEYS_BYTES_MAX, clock).await {
             Ok(document) => {
@@ -108,7 +108,7 @@ impl KeyEndpoint {
         }
     }
 
-    /// Keeps the keys up to date, after the first [`KeyEndpoint::fetch`].
+    /// Refreshes the keys, after the first [`KeyEndpoint::fetch`].
     pub(super) async fn keep(self: Arc<Self>, clock: Arc<dyn Clock>) {
         loop {
             let fetched = clock.elapsed();

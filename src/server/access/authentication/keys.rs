@@ -1,5 +1,5 @@
-//! The keys that tokens are checked with: from an identity provider's address, or from a file that may change while the
-//! broker runs.
+//! The keys that validate OAUTHBEARER tokens: a JWKS from an identity provider, or from a file that may change while
+//! the broker runs.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -16,7 +16,6 @@ use tracing::{info, warn};
 
 use super::key_endpoint::KeyEndpoint;
 
-/// Why there are no keys.
 #[derive(Debug, Error)]
 pub enum KeysError {
     #[error("invalid JWKS URL {url:?}: {why} (expected https://HOST/PATH, http://HOST/PATH or file:///PATH)")]
@@ -34,13 +33,12 @@ pub(crate) enum Keys {
     Endpoint(Arc<KeyEndpoint>),
 }
 
-/// Keys in a file.
 pub(crate) struct KeyFile {
     path: PathBuf,
     known: Mutex<Known>,
 }
 
-/// What was read, and when it was written.
+/// The keys, and the file's modification time when they were read.
 #[derive(Clone)]
 struct Known {
     modified: Option<SystemTime>,
@@ -48,7 +46,7 @@ struct Known {
 }
 
 impl Keys {
-    /// The keys at an address. `module` is the login module of the tokens, which may have words on TLS.
+    /// `module` is the OAUTHBEARER login module, which may have TLS options.
     pub(super) fn open(url: &str, refresh: KeyRefresh, module: Option<&Entry>) -> Result<Self, KeysError> {
         if let Some(path) = url.strip_prefix("file://").filter(|path| path.starts_with('/')) {
             let path = PathBuf::from(path);
@@ -59,7 +57,6 @@ impl Keys {
         Ok(Self::Endpoint(KeyEndpoint::new(parsed, refresh, module)?))
     }
 
-    /// Accepts a token.
     pub(super) fn check(
         &self,
         token: &Secret,
@@ -74,7 +71,7 @@ impl Keys {
 }
 
 impl KeyFile {
-    /// Accepts a token. One that is refused is looked at again where the file has changed.
+    /// If validation fails and the file has changed, reloads it and tries again.
     fn check(&self, token: &Secret, rules: &jwt::Rules, now_ms: i64) -> Result<jwt::Accepted, Refused> {
         let known = self.known.lock().clone();
         match jwt::check_signed(token, &known.keys, rules, now_ms) {

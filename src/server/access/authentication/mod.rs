@@ -18,7 +18,7 @@ pub(crate) use self::calls::login as login_to;
 pub use self::rules::{LoginError, Rules};
 use self::tokens::TokenLogins;
 
-/// What the logins of a node share.
+/// What all SASL exchanges of a node share.
 pub struct Logins {
     pub(crate) rules: Rules,
     pub(crate) tokens: TokenLogins,
@@ -27,13 +27,12 @@ pub struct Logins {
 }
 
 impl Logins {
-    /// Logins by these rules, of the users that the cluster has.
     pub fn new(rules: Rules, controller: Controller, clock: Arc<dyn Clock>) -> Arc<Self> {
         let tokens = TokenLogins::new(controller.token_key());
         Arc::new(Self { rules, tokens, controller, clock })
     }
 
-    /// Keeps up to date what comes from addresses, for as long as it is polled.
+    /// Refreshes the keys from JWKS endpoints for as long as it is polled.
     pub async fn keep_keys(self: Arc<Self>) {
         let mut keepers = JoinSet::new();
         for endpoint in self.rules.key_endpoints() {
@@ -43,7 +42,7 @@ impl Logins {
     }
 }
 
-/// The beginning of a text that a stranger chose, for the log.
+/// Truncates text from an unauthenticated client for logging.
 pub(crate) fn shown(text: &str) -> String {
     text.chars().take(64).collect()
 }

@@ -1,5 +1,5 @@
-//! What the configuration asks of logins, checked at the start: which mechanisms a listener has, and what each of them
-//! goes by. The JAAS lines of Kafka are read for whose passwords they have.
+//! The SASL configuration, validated at startup: the mechanisms of each listener, and what each verifies credentials
+//! against. Passwords come from Kafka's JAAS configuration.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,23 +19,20 @@ use super::calls;
 use super::key_endpoint::KeyEndpoint;
 use super::keys::{Keys, KeysError};
 
-/// Kerberos, by its names in SASL and in people's mouths.
 const KERBEROS: &str = "GSSAPI";
 
-/// Kafka's classes that check tokens.
+/// Kafka's callback handlers that validate tokens.
 const SIGNED_TOKENS: &str = "OAuthBearerValidatorCallbackHandler";
 const UNSECURED_TOKENS: &str = "OAuthBearerUnsecuredValidatorCallbackHandler";
 
-/// Why nobody could log in at a listener as it is configured.
+/// A listener's SASL configuration is unusable.
 #[derive(Debug, Error)]
 #[error("listener {listener}: {why}")]
 pub struct LoginError {
-    /// Its name.
     pub listener: String,
     pub why: Why,
 }
 
-/// See [`LoginError`].
 #[derive(Debug, Error)]
 pub enum Why {
     #[error(
@@ -52,12 +49,12 @@ pub enum Why {
         required user_NAME=\"PASSWORD\";"
     )]
     NoPasswords {
-        /// The key that names users.
+        /// The configuration key that defines users.
         key: String,
     },
     #[error("{key}: {error}")]
     Jaas { key: String, error: JaasError },
-    /// What answers for a mechanism is code that Kafka would load.
+    /// A custom login module or callback handler.
     #[error("{key}={class} is a Java class, which klamm cannot run")]
     JavaClass { key: String, class: String },
     #[error("OAUTHBEARER is enabled without keys to validate tokens: set sasl.oauthbearer.jwks.endpoint.url")]
@@ -66,12 +63,12 @@ pub enum Why {
         "OAUTHBEARER cannot validate the token's {1} without {0}: set it, or sasl.oauthbearer.allow.unverified.{1}=true"
     )]
     Unverified(&'static str, &'static str),
-    /// This node would have to log in to others by it.
+    /// The mechanism is not supported between nodes.
     #[error(
         "nodes authenticate to each other with SCRAM-SHA-512, SCRAM-SHA-256 or PLAIN, not {mechanism}: set {key}"
     )]
     NotAmongNodes {
-        /// The key that chooses.
+        /// The configuration key that selects the mechanism.
         key: &'static str,
         mechanism: String,
     },
@@ -84,10 +81,11 @@ pub enum Why {
     Keys(#[from] KeysError),
 }
 
-/// The logins of a node.
+/// The SASL configuration of a node.
 pub struct Rules {
     listeners: Vec<Arc<ListenerRules>>,
-    /// What [`NODES`] log in by. Each of them has the password, so that no change of the cluster's users parts them.
+    /// The credential of the [`NODES`] user. Every node derives it from its own configuration, so that no change to the
+    /// cluster's users can lock nodes out.
     pub(crate) nodes: Option<(Hash, Credential)>,
     /// `sasl.server.max.receive.size`
     pub(crate) receive_bytes_max: usize,
@@ -95,13 +93,12 @@ pub struct Rules {
     pub(crate) refusal_delay: Duration,
 }
 
-/// What one listener asks for.
+/// The SASL configuration of one listener.
 pub(crate) struct ListenerRules {
     name: String,
     mechanisms: Vec<Arc<MechanismRules>>,
 }
 
-/// One mechanism at one listener.
 pub(crate) struct MechanismRules {
     pub(crate) mechanism: Mechanism,
     pub(crate) check: Check,
@@ -109,19 +106,18 @@ pub(crate) struct MechanismRules {
     reauthentication: Option<Duration>,
 }
 
-/// What somebody's proof is held against.
+/// What credentials are verified against.
 pub(crate) enum Check {
-    /// The passwords of a JAAS line.
+    /// The passwords in the JAAS configuration.
     Passwords(BTreeMap<String, Secret>),
-    /// The cluster's users.
+    /// The SCRAM credentials in the metadata.
     Users,
     Tokens(Keys, jwt::Rules),
-    /// Tokens that nobody has signed.
+    /// Unsigned tokens.
     UnsecuredTokens(jwt::Rules),
 }
 
 impl Rules {
-    /// Reads what a node is configured with.
     pub fn read(config: &BrokerConfig) -> Result<Self, LoginError> {
         let listeners = config.sasl.iter().map(|(name, sasl)| {
             let rules = ListenerRules::read(name, sasl);
@@ -135,7 +131,7 @@ impl Rules {
         })
     }
 
-    /// The addresses that keys come from.
+    /// All JWKS endpoints in use.
     pub(crate) fn key_endpoints(&self) -> impl Iterator<Item = &Arc<KeyEndpoint>> {
         let mechanisms = self.listeners.iter().flat_map(|listener| &listener.mechanisms);
         mechanisms.filter_map(|rules| match &rules.check {
@@ -144,14 +140,14 @@ impl Rules {
         })
     }
 
-    /// Asks for the keys that come from addresses. Whoever does not answer is asked again later.
+    /// Fetches the keys from all JWKS endpoints. Failures are retried later.
     pub async fn fetch_keys(&self, clock: &dyn Clock) {
         for endpoint in self.key_endpoints() {
             endpoint.fetch(clock).await;
         }
     }
 
-    /// Those of the listener of this name, where it asks for a login.
+    /// `None` if the listener does not use SASL.
     pub(crate) fn of(&self, listener: &str) -> Option<&Arc<ListenerRules>> {
         self.listeners.iter().find(|rules| rules.name == listener)
     }
@@ -184,7 +180,7 @@ impl ListenerRules {
         self.mechanisms.iter().find(|rules| rules.mechanism.name() == name)
     }
 
-    /// The mechanisms that a client is told.
+    /// The enabled mechanisms, for the SaslHandshake response.
     pub(crate) fn names(&self) -> impl Iterator<Item = &'static str> {
         self.mechanisms.iter().map(|rules| rules.mechanism.name())
     }
@@ -232,14 +228,14 @@ impl MechanismRules {
         Ok(Self { mechanism, check, reauthentication })
     }
 
-    /// How long a login holds whose proof expires after so many milliseconds; `None` is for ever.
+    /// The session lifetime for a credential that expires after `expires_after_ms`. `None` means unlimited.
     pub(crate) fn lifetime(&self, expires_after_ms: Option<i64>) -> Option<Duration> {
         let expires_after = expires_after_ms.map(duration_of_ms);
         self.reauthentication.into_iter().chain(expires_after).min()
     }
 }
 
-/// `None` where brokers have another login, or cannot log in to each other: that is told where they try.
+/// `None` if brokers use other credentials. Invalid ones are reported when the outgoing connections are configured.
 fn credential_of_nodes(config: &BrokerConfig) -> Option<(Hash, Credential)> {
     let listener = config.replication.inter_broker_listener.as_deref()?;
     match &*calls::login(config, listener).ok()?? {
@@ -251,13 +247,13 @@ fn credential_of_nodes(config: &BrokerConfig) -> Option<(Hash, Credential)> {
     }
 }
 
-/// The finest key of this name, which holds for one mechanism at one listener.
+/// The most specific form of a configuration key: for one mechanism on one listener.
 pub(crate) fn own_key(listener: &str, settings: &SaslMechanism, name: &str) -> String {
     let (listener, mechanism) = (listener.to_ascii_lowercase(), settings.name.to_ascii_lowercase());
     format!("listener.name.{listener}.{mechanism}.{name}")
 }
 
-/// What the JAAS line of a mechanism says.
+/// Parses the JAAS configuration of a mechanism.
 pub(crate) fn jaas_of(listener: &str, settings: &SaslMechanism) -> Result<Vec<Entry>, Why> {
     let Some(line) = &settings.jaas else { return Ok(Vec::new()) };
     let key = || own_key(listener, settings, "sasl.jaas.config");
@@ -284,7 +280,7 @@ fn tokens(listener: &str, settings: &SaslMechanism, jaas: &[Entry], handler: &st
         };
         return Ok(Check::Tokens(Keys::open(url, oauth.jwks_refresh, module)?, rules));
     }
-    // As in Kafka, whoever names the login module and no keys gets tokens that nobody has signed: for tests.
+    // As in Kafka, the login module without a JWKS accepts unsigned tokens, which is meant for tests.
     let Some(module) = module.filter(|_| handler != SIGNED_TOKENS) else { return Err(Why::NoKeys) };
     warn!(
         listener,

@@ -1,5 +1,5 @@
-//! Logins by delegation tokens. What such a login is held against follows from the token and takes milliseconds to compute,
-//! so it is kept as long as the token.
+//! Authentication with delegation tokens. Deriving a token's SCRAM credential takes milliseconds, so it is cached for
+//! the life of the token.
 
 use std::collections::HashMap;
 
@@ -11,19 +11,19 @@ use parking_lot::Mutex;
 use super::exchange::{Subject, World};
 
 pub(crate) struct TokenLogins {
-    /// `None` where there are no tokens.
+    /// `None` if delegation tokens are disabled.
     key: Option<TokenKey>,
     credentials: Mutex<HashMap<(i8, String), Credential>>,
 }
 
 impl TokenLogins {
-    /// Logins by tokens that are signed with this key.
     pub(crate) fn new(key: Option<TokenKey>) -> Self {
         Self { key, credentials: Mutex::default() }
     }
 
-    /// What the client is asked by that has this token, and whom the token stands for, if it is good. The first login by a
-    /// token takes longer than one by none: ids are random, and whoever guesses one still lacks its HMAC.
+    /// The credential for the challenge, and the token's owner if the token is valid. The first use of an existing
+    /// token takes longer than an unknown id. That is harmless: ids are random, and an attacker who guesses one still
+    /// lacks its HMAC.
     pub(crate) fn find(
         &self,
         hash: Hash,
@@ -56,7 +56,7 @@ impl TokenLogins {
         if let Some(known) = self.credentials.lock().get(&place) {
             return known.clone();
         }
-        // Others need not wait for it.
+        // Derive it without holding the lock.
         let credential = key.credential(hash, id);
         let mut credentials = self.credentials.lock();
         credentials.retain(|(_, id), _| world.image.delegation_tokens().contains_key(id));

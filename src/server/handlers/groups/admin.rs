@@ -44,7 +44,7 @@ pub fn describe(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> 
     }))
 }
 
-/// DeleteGroups, versions 0 to 3. One that is named twice is asked for once.
+/// DeleteGroups, versions 0 to 3. Duplicate group ids are removed.
 pub fn delete(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
     let mut request: DeleteGroupsRequest = call.decode()?;
     let mut seen = HashSet::new();
@@ -68,7 +68,7 @@ pub fn delete(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
     }))
 }
 
-/// Asks the coordinator of each group that the client may do this to.
+/// Sends one request per group to its coordinator, if the client is authorized for `operation` on it.
 pub(super) fn each(
     coordinator: &Groups,
     call: &Call,
@@ -85,7 +85,7 @@ pub(super) fn each(
     group_ids.iter().map(ask).collect()
 }
 
-/// ListGroups, versions 0 to 5: of all coordinators here.
+/// ListGroups, versions 0 to 5, over all shards on this broker.
 pub fn list(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
     let request: ListGroupsRequest = call.decode()?;
     let asked = coordinator.ask_all(call.version, || Request::ListGroups {
@@ -99,7 +99,7 @@ pub fn list(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
         for (_, outcome) in outcomes {
             match outcome {
                 Ok(Answer::ListGroups(groups)) => response.groups.extend(groups),
-                // It is another broker's, which will list its groups itself.
+                // The shard has moved to another broker, which lists its groups.
                 Err(ErrorCode::NotCoordinator) => {}
                 outcome => response.error_code = failure(&outcome),
             }

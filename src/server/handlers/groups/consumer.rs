@@ -56,7 +56,7 @@ pub fn heartbeat(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError>
     }))
 }
 
-/// Whether the member subscribes to a topic that it may not know of.
+/// The denial, if the member subscribes to a topic that it is not authorized to describe.
 fn refused_subscription(rights: &Rights, request: &ConsumerGroupHeartbeatRequest) -> Option<Denied> {
     let mut names = request.subscribed_topic_names.iter().flatten();
     names.find_map(|name| rights.topic(Operation::Describe, name).err())
@@ -68,13 +68,14 @@ fn has_hidden_topic(rights: &Rights, group: &DescribedGroup) -> bool {
     hides_any(rights, topics.map(|topic| &topic.topic_name))
 }
 
-/// Whether the client may not know of one of these topics.
+/// Whether the client is not authorized to describe one of these topics.
 pub(super) fn hides_any<'a>(rights: &Rights, names: impl Iterator<Item = &'a Str>) -> bool {
     let is_hidden = |name: &Str| rights.topic(Operation::Describe, name).is_err();
     rights.are_limited() && names.collect::<BTreeSet<_>>().into_iter().any(is_hidden)
 }
 
-/// ConsumerGroupDescribe, versions 0 and 1. A group with a topic that the client may not know of is refused as a whole.
+/// ConsumerGroupDescribe, versions 0 and 1. A group with a topic that the client may not describe gets an error
+/// instead.
 pub fn describe(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
     let request: ConsumerGroupDescribeRequest = call.decode()?;
     let shows_operations = request.include_authorized_operations;

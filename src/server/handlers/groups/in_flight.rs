@@ -1,5 +1,5 @@
-//! DescribeShareGroupOffsets with klamm's own tag (`protocol/in_flight`): what this broker has in flight for share
-//! groups, in the partitions that it leads. It takes the same rights as the request without the tag.
+//! DescribeShareGroupOffsets with klamm's own tagged field (`klamm_protocol::in_flight`): the in-flight records of
+//! share groups in the partitions that this broker leads. Authorization is the same as without the field.
 
 use std::collections::HashSet;
 
@@ -14,7 +14,7 @@ use klamm_security::rights::{Operation, ResourceType};
 
 use crate::share::Shares;
 
-/// Each group once, however often it is named: a small request must not make a huge answer.
+/// Describes each group once, so that a small request cannot cause a huge response.
 pub(super) fn answer(
     shares: &Shares,
     rights: &Rights,
@@ -32,7 +32,7 @@ pub(super) fn answer(
     DescribeShareGroupOffsetsResponse { groups: groups.collect(), ..Default::default() }
 }
 
-/// Those of the group's partitions that the client may know of.
+/// The group's partitions whose topics the client is authorized to describe.
 fn partitions(shares: &Shares, rights: &Rights, group: &str) -> Vec<InFlight> {
     let image = shares.core.image();
     let seen = shares.in_flight(group).into_iter().filter_map(|(key, own)| {

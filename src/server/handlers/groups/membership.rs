@@ -1,4 +1,4 @@
-//! JoinGroup (11), Heartbeat (12), LeaveGroup (13), SyncGroup (14), each from its first version on.
+//! The classic group protocol: JoinGroup (11), Heartbeat (12), LeaveGroup (13), SyncGroup (14).
 
 use klamm_coordinator::{Answer, Request};
 use klamm_net::Reply;
@@ -18,11 +18,11 @@ use crate::groups::Groups;
 use crate::handlers::coordinated::{answer, client_of, failure};
 use crate::request::call::Call;
 
-/// From this version on LeaveGroup names several members.
+/// The first LeaveGroup version with several members.
 const LEAVE_MANY_FROM: i16 = 3;
-/// From this version on JoinGroup answers with null where there is no protocol, before it with an empty name.
+/// The first JoinGroup version whose protocol name is null, rather than empty, if there is none.
 const PROTOCOL_NULLABLE_FROM: i16 = 7;
-/// From this version on SyncGroup says which protocol its member believes to be in use.
+/// The first SyncGroup version with the protocol type and name.
 const PROTOCOL_SAID_FROM: i16 = 5;
 
 /// JoinGroup, versions 0 to 9.
@@ -73,7 +73,7 @@ pub fn heartbeat(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError>
     let asking = coordinator.ask(allowed, client_of(&call), call.version, Request::Heartbeat(request));
     Ok(answer(call, asking, |outcome: Outcome<Answer>| match outcome {
         Ok(Answer::Heartbeat(response)) => response,
-        // The member will be given its time once its group is loaded.
+        // The member's session timeout restarts when its group is loaded.
         Err(ErrorCode::CoordinatorLoadInProgress) => HeartbeatResponse::default(),
         outcome => HeartbeatResponse { error_code: failure(&outcome), ..HeartbeatResponse::default() },
     }))

@@ -1,4 +1,4 @@
-//! What members of groups ask their coordinator, of all types: a file a family of requests.
+//! The APIs of the group coordinator, for classic, consumer and share groups.
 
 mod admin;
 mod consumer;

@@ -1,4 +1,5 @@
-//! OffsetCommit (8), OffsetFetch (9), OffsetDelete (47): topics are found in the image first, by name or by id.
+//! OffsetCommit (8), OffsetFetch (9), OffsetDelete (47). Topics are resolved in the metadata image, by name or id,
+//! before the coordinator sees the request.
 
 use std::collections::HashMap;
 
@@ -28,11 +29,11 @@ use crate::groups::Groups;
 use crate::handlers::coordinated::{answer, answer_all, client_of, failure};
 use crate::request::call::Call;
 
-/// From these versions on topics are named by id.
+/// The first version of OffsetCommit and OffsetFetch that names topics by id.
 const TOPIC_IDS_FROM: i16 = 10;
-/// From this version on OffsetFetch asks for several groups.
+/// The first OffsetFetch version with several groups.
 const MANY_GROUPS_FROM: i16 = 8;
-/// From this version on OffsetFetch has an error for the whole.
+/// The first OffsetFetch version with a top-level error code.
 const TOP_LEVEL_ERROR_FROM: i16 = 2;
 
 /// OffsetCommit, versions 2 to 10.
@@ -72,7 +73,7 @@ pub fn commit(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
     }))
 }
 
-/// Sorts a topic's partitions into those that are there and those that are refused.
+/// Splits a topic's partitions into those to commit and those that are unknown or not authorized.
 pub(super) fn split_commit(
     image: &Image,
     (rights, by_id): (&Rights, bool),
@@ -92,7 +93,7 @@ pub(super) fn split_commit(
     let (there, absent): (Vec<_>, Vec<_>) = partitions
         .into_iter()
         .partition(|asked| found.is_some_and(|found| found.partitions.contains_key(&asked.partition_index)));
-    // A topic that is not there is answered for, even if nothing was asked about it.
+    // An unknown topic appears in the response even if the request lists no partitions for it.
     if !absent.is_empty() || found.is_none() {
         let refuse = |index: i32| OffsetCommitResponsePartition {
             partition_index: index,
@@ -137,7 +138,7 @@ pub(super) fn refuse_commit(
     topics.iter().map(refuse).collect()
 }
 
-/// What was answered, with the partitions that were refused before anybody was asked at their topics.
+/// Adds the partitions that were rejected up front to the coordinator's response.
 pub(super) fn merged(
     refused: Vec<OffsetCommitResponseTopic>,
     mut answered: Vec<OffsetCommitResponseTopic>,
@@ -214,7 +215,7 @@ pub fn fetch(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
     }))
 }
 
-/// The one group of an old request.
+/// The single group of a request before version 8.
 fn single_group(request: &OffsetFetchRequest) -> OffsetFetchRequestGroup {
     let topics = request.topics.as_ref().map(|topics| {
         let topic = topics.iter().map(|topic| OffsetFetchRequestTopics {
@@ -231,7 +232,7 @@ fn single_group(request: &OffsetFetchRequest) -> OffsetFetchRequestGroup {
     }
 }
 
-/// Gives topics their names; those that are not there are taken out, and come back refused.
+/// Resolves topic ids to names. Removes unknown topics and returns their error responses.
 fn name_topics(image: &Image, group: &mut OffsetFetchRequestGroup) -> Vec<OffsetFetchResponseTopics> {
     let Some(topics) = group.topics.take() else { return Vec::new() };
     let mut unknown = Vec::new();
@@ -249,7 +250,7 @@ fn name_topics(image: &Image, group: &mut OffsetFetchRequestGroup) -> Vec<Offset
     unknown
 }
 
-/// Takes out the topics that the client may not know of; they come back refused.
+/// Removes the topics that the client is not authorized to describe, and adds their errors to `refused`.
 fn hide_topics(
     rights: &Rights,
     group: &mut OffsetFetchRequestGroup,
@@ -265,7 +266,7 @@ fn hide_topics(
     }
 }
 
-/// Gives topics their ids where all were asked for; those that have none any more are left out.
+/// Fills in topic ids when all topics were requested, and drops topics that no longer exist.
 fn identify_topics(image: &Image, group: &mut OffsetFetchResponseGroup) {
     let ids: HashMap<Str, _> = group
         .topics
@@ -297,8 +298,7 @@ fn nothing_of(topic: &OffsetFetchRequestTopics, error_code: i16) -> OffsetFetchR
     }
 }
 
-/// A refused group. Its topics stand in the answer all the same, for versions that have no other place for the
-/// error.
+/// The response for a failed group. It still lists the topics, because old versions have only per-partition errors.
 fn fetched_nothing(asked: &OffsetFetchRequestGroup, error_code: i16) -> OffsetFetchResponseGroup {
     let topics = asked.topics.iter().flatten().map(|topic| nothing_of(topic, error_code));
     OffsetFetchResponseGroup {
@@ -309,7 +309,7 @@ fn fetched_nothing(asked: &OffsetFetchRequestGroup, error_code: i16) -> OffsetFe
     }
 }
 
-/// The answer to an old request.
+/// The response to a request before version 8.
 fn as_single(groups: Vec<OffsetFetchResponseGroup>, version: i16) -> OffsetFetchResponse {
     let mut response = OffsetFetchResponse::default();
     let Some(group) = groups.into_iter().next() else { return response };

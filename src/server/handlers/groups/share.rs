@@ -1,4 +1,4 @@
-//! What the coordinator of a share group decides: ShareGroupHeartbeat (76), ShareGroupDescribe (77),
+//! The group coordinator's APIs for share groups: ShareGroupHeartbeat (76), ShareGroupDescribe (77),
 //! AlterShareGroupOffsets (91), DeleteShareGroupOffsets (92).
 
 use klamm_coordinator::{Answer, Request};
@@ -42,7 +42,7 @@ pub fn heartbeat(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError>
     }))
 }
 
-/// ShareGroupDescribe, version 1. A group with a topic that the client may not know of is refused as a whole.
+/// ShareGroupDescribe, version 1. A group with a topic that the client may not describe gets an error instead.
 pub fn describe(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
     let ShareGroupDescribeRequest { group_ids, include_authorized_operations, .. } = call.decode()?;
     let asked = group_ids.iter().map(|id| {
@@ -76,7 +76,7 @@ fn described(rights: &Rights, group_id: Str, outcome: Outcome<Answer>) -> Descri
     DescribedGroup { group_id, error_code, error_message, ..Default::default() }
 }
 
-/// AlterShareGroupOffsets, version 0. The coordinator asks for the right to each topic.
+/// AlterShareGroupOffsets, version 0. The coordinator authorizes each topic.
 pub fn alter_offsets(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
     let request: AlterShareGroupOffsetsRequest = call.decode()?;
     let group_id = request.group_id.clone();
@@ -91,7 +91,7 @@ pub fn alter_offsets(coordinator: &Groups, call: Call) -> Result<Reply, DecodeEr
     }))
 }
 
-/// DeleteShareGroupOffsets, version 0. The coordinator asks for the right to each topic.
+/// DeleteShareGroupOffsets, version 0. The coordinator authorizes each topic.
 pub fn delete_offsets(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
     let request: DeleteShareGroupOffsetsRequest = call.decode()?;
     let group_id = request.group_id.clone();
@@ -106,7 +106,7 @@ pub fn delete_offsets(coordinator: &Groups, call: Call) -> Result<Reply, DecodeE
     }))
 }
 
-/// Whether the cluster has share groups switched on.
+/// Fails unless share groups are enabled.
 pub(super) fn check_served(core: &Core) -> Outcome<()> {
     if is_switched_on(core) { Ok(()) } else { Err(ErrorCode::UnsupportedVersion) }
 }
@@ -123,7 +123,7 @@ fn ask(
     }
 }
 
-/// ErrorCode and ErrorMessage of what is no answer.
+/// The error code and message for an outcome that is not the expected response.
 pub(super) fn refusal<A>(outcome: &Outcome<A>) -> (i16, Option<Str>) {
     let code = ErrorCode::from_wire(failure(outcome));
     let message = match code {

@@ -1,5 +1,5 @@
-//! DescribeShareGroupOffsets (90). Any broker answers for partitions that are named; only the group's coordinator knows
-//! all of them.
+//! DescribeShareGroupOffsets (90). Any broker can describe named partitions; only the group coordinator can list them
+//! all.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,21 +26,21 @@ use crate::coordinators::Outcome;
 use crate::request::call::Call;
 use crate::share::ShareOffsets;
 
-/// From this version on the answer has lags.
+/// The first version whose response has the lag.
 const LAG_FROM: i16 = 1;
-/// How long the share coordinators of one group are waited for.
+/// How long to wait for the share coordinators of one group.
 const PATIENCE: Duration = Duration::from_secs(15);
 
-/// Partitions of one topic that are to be described.
+/// The partitions of one topic to describe.
 struct Wanted {
     name: Str,
-    /// `None` where it does not exist.
+    /// `None` if the topic does not exist.
     topic: Outcome<Option<Arc<Topic>>>,
     partitions: Vec<i32>,
 }
 
-/// DescribeShareGroupOffsets, versions 0 and 1. A partition that the group has not begun, or that does not exist, has
-/// start offset -1.
+/// DescribeShareGroupOffsets, versions 0 and 1. The start offset is -1 for a partition that is uninitialized or does
+/// not exist.
 pub fn describe(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
     let request: DescribeShareGroupOffsetsRequest = call.decode()?;
     if in_flight::is_asked(&request) {
@@ -63,7 +63,7 @@ pub fn describe(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> 
     })))
 }
 
-/// What the request names, else all that the group has and the client may know of.
+/// The requested partitions, or else all of the group's that the client is authorized to describe.
 async fn wanted(broker: &Arc<Broker>, rights: &Rights, asked: AskedGroup) -> Outcome<Vec<Wanted>> {
     check_served(&broker.core)?;
     let allowed = rights.group(Operation::Describe, &asked.group_id)?;

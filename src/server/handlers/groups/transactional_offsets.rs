@@ -1,7 +1,7 @@
-//! TxnOffsetCommit (28), versions 0 to 6: offsets that hold once a transaction is committed.
+//! TxnOffsetCommit (28), versions 0 to 6: offsets that take effect when their transaction commits.
 //!
-//! It is an OffsetCommit but for the transaction, which has to be open and to know of the group's partition of
-//! `__consumer_offsets`: as a producer's first batch, the first commit is verified.
+//! It works like OffsetCommit, but the transaction must be open and include the group's partition of
+//! `__consumer_offsets`. The first commit is verified, like a producer's first batch.
 
 use std::sync::Arc;
 
@@ -32,12 +32,11 @@ use crate::handlers::coordinated::{answer, client_of, failure};
 use crate::request::call::Call;
 use crate::transactions::verifier::{Question, Understanding};
 
-/// From this version on topics are named by id.
+/// The first version that names topics by id.
 const TOPIC_IDS_FROM: i16 = 6;
-/// Older clients do not expect a coordinator that is loading.
+/// Older clients do not handle COORDINATOR_LOAD_IN_PROGRESS.
 const LOADING_FROM: i16 = 2;
 
-/// Keeps offsets until their transaction ends.
 pub fn commit(broker: &Arc<Broker>, mut call: Call) -> Result<Reply, DecodeError> {
     let request: TxnOffsetCommitRequest = call.decode()?;
     let version = call.version;
@@ -75,7 +74,7 @@ pub fn commit(broker: &Arc<Broker>, mut call: Call) -> Result<Reply, DecodeError
         let said = broker.verifier.verify(&question).await;
         let asking = match said.first().copied().unwrap_or(ErrorCode::NetworkException) {
             ErrorCode::None => broker.groups.ask_in_transaction((client, version), commit, Some(Some(guard))),
-            // Clients try again after this one, and do not look for another coordinator first.
+            // Clients retry after this code without looking up the coordinator again.
             ErrorCode::NetworkException => Asking::Now(Err(ErrorCode::CoordinatorLoadInProgress)),
             code => Asking::Now(Err(code)),
         };
@@ -83,7 +82,7 @@ pub fn commit(broker: &Arc<Broker>, mut call: Call) -> Result<Reply, DecodeError
     })))
 }
 
-/// The request as an OffsetCommit of those partitions that are there, and the answer for the others.
+/// Converts the request into an OffsetCommit for the valid partitions, and error responses for the others.
 fn take_apart(
     broker: &Arc<Broker>,
     rights: &Rights,
@@ -137,11 +136,11 @@ fn plain(topic: TxnOffsetCommitRequestTopic) -> OffsetCommitRequestTopic {
 
 #[derive(Debug, PartialEq)]
 enum Verification {
-    /// Not wanted.
+    /// Verification is disabled.
     Off,
-    /// The transaction has offsets in this partition already.
+    /// The transaction already has offsets in this partition.
     Open,
-    /// Its coordinator is to be asked.
+    /// The transaction coordinator must verify the partition.
     Due(Question, VerificationGuard),
 }
 

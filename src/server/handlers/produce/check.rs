@@ -1,4 +1,4 @@
-//! Everything that a produced batch is held to before its partition's lock is taken.
+//! Validates a produced batch before its partition's lock is taken.
 
 use std::borrow::Cow;
 use std::cell::RefCell;
@@ -10,29 +10,28 @@ use super::{counted, objections, schemas};
 use crate::core::error_map::Failure;
 use crate::schema_check::SchemaCheck;
 
-/// From this version on batches may be packed with zstd.
+/// The first version that allows zstd.
 const ZSTD_FROM: i16 = 7;
 
 thread_local! {
-    /// The window that compressed batches stream through: one a thread, whatever the number of connections.
+    /// The decompression buffer: one per thread, however many connections there are.
     static SCRATCH: RefCell<Scratch> = RefCell::new(Scratch::default());
 }
 
-/// What one partition asks of batches at one moment.
+/// A snapshot of one partition's validation rules.
 pub(super) struct Check<'a> {
     schema_check: &'a SchemaCheck,
     partition: &'a Partition,
     rules: WalkRules,
-    /// Of keys, and of values.
+    /// For keys, then for values.
     schemas_wanted: [bool; 2],
     delays_delivery: bool,
 }
 
-/// A batch as it is to be stored, and its header as it came.
+/// The batch to store, and its header as received.
 type Checked<'a> = (Cow<'a, [u8]>, BatchHeader);
 
 impl<'a> Check<'a> {
-    /// For requests of this version.
     pub(super) fn new(
         schema_check: &'a SchemaCheck,
         partition: &'a Partition,
@@ -50,7 +49,7 @@ impl<'a> Check<'a> {
         }
     }
 
-    /// Walks a batch, and rewrites it where that is due.
+    /// Validates a batch, and rewrites it if the topic's settings require that.
     pub(super) fn batch<'b>(&self, bytes: &'b [u8]) -> Result<Checked<'b>, Failure> {
         let checked = SCRATCH.with_borrow_mut(|scratch| self.with(bytes, scratch));
         checked.map_err(|failure| counted(self.partition, failure))

@@ -1,12 +1,12 @@
-//! Produce (0), versions 3 to 13: appends batches and answers when they are as safe as `acks` asks.
+//! Produce (0), versions 3 to 13: appends batches and responds when they are as durable as `acks` requires.
 //!
-//! Every batch is walked before any lock is taken; then appends happen in the order of the request, each
-//! partition by itself: one that is refused costs the others nothing. acks=1 is answered when the append is done, or
-//! synced where `flush.messages` says so; acks=all when every replica in sync has it; acks=0 never, and an error
-//! then ends the connection, as it does in Kafka. Whoever asks the wrong broker is told who leads.
+//! Every batch is validated before any lock is taken. Appends then happen in request order, and partitions succeed or
+//! fail independently. With acks=1 the response follows the append, or the flush if `flush.messages` requires one. With
+//! acks=all it waits for every in-sync replica. With acks=0 there is no response, and an error closes the connection,
+//! as in Kafka. A client that reaches the wrong broker is told the current leader.
 //!
-//! The first batch of a transaction waits for the transaction's coordinator (`verification`), and keeps its place in
-//! the order of its connection meanwhile. Most requests of a single batch take the shorter way of `run`.
+//! The first batch of a transaction waits for the transaction coordinator (`verification`), and keeps its position in
+//! the connection's order meanwhile. Most single-batch requests take the fast path in `run`.
 
 mod check;
 mod objections;
@@ -44,13 +44,13 @@ use crate::request::call::{Call, text};
 use crate::request::intake::{Place, Turn, Wait};
 use crate::request::session::Session;
 
-/// From this version on answers say who leads.
+/// The first version whose response names the current leader.
 const HINTS_FROM: i16 = 10;
 
-/// Producers do not say which leader epoch they know.
+/// Producers do not send a leader epoch.
 const ANY_EPOCH: i32 = -1;
 
-/// Appends, or queues the append behind those that wait.
+/// Appends immediately, or queues behind earlier requests that are waiting.
 pub fn handle(broker: &Arc<Broker>, session: &mut Session, call: Call) -> Result<Reply, DecodeError> {
     let request: ProduceRequest = call.decode()?;
     let mut job = Job::new(broker, call, &request);
@@ -69,14 +69,14 @@ pub fn handle(broker: &Arc<Broker>, session: &mut Session, call: Call) -> Result
     Ok(Reply::Later(Box::pin(async move { job.append_in_turn(&broker, turn).await.answered().await })))
 }
 
-/// A topic that a request names, and the cluster may have.
+/// A requested topic that the client is authorized to write to.
 struct Found {
-    /// Its partitions, unless they are still being made here.
+    /// Its local partitions, unless it has none here yet.
     here: Option<Arc<Topic>>,
     name: Str,
 }
 
-/// One request, taken apart.
+/// One Produce request in progress.
 struct Job {
     call: Call,
     transactional_id: Option<Str>,
@@ -86,9 +86,9 @@ struct Job {
     parts: Vec<Part>,
 }
 
-/// One partition's share of the request.
+/// One partition of the request.
 struct Part {
-    /// Which of the job's topics.
+    /// An index into `topics`.
     topic: usize,
     index: i32,
     state: State,
@@ -96,20 +96,20 @@ struct Part {
 
 enum State {
     Refused(Failure),
-    /// Known to the cluster, but its log is still being made here.
+    /// Assigned to this broker, but its log is still being created.
     Expected(Bytes),
     Ready(Batch),
-    /// Its transaction's coordinator has to be asked.
+    /// Waiting for transaction verification.
     Unverified(Batch),
     Appended(Arc<Partition>, Accepted),
 }
 
-/// A batch that may be appended: walked, and rewritten where that was due.
+/// A validated batch, rewritten if necessary.
 #[derive(Clone)]
 struct Batch {
     partition: Arc<Partition>,
     bytes: Bytes,
-    /// Where it is part of a transaction.
+    /// Set if the batch is transactional.
     opening: Option<Opening>,
     guard: Option<VerificationGuard>,
 }
@@ -198,13 +198,13 @@ impl Job {
         State::Ready(Batch { partition: Arc::clone(partition), bytes, opening, guard: None })
     }
 
-    /// The partitions of those parts that are `chosen`, as the connection's order knows them.
+    /// The ordering keys of the `chosen` parts.
     fn places(&self, chosen: impl Fn(&Part) -> bool) -> Vec<Place> {
         let parts = self.parts.iter().filter(|part| chosen(part));
         parts.map(|part| place(&self.topics[part.topic], part.index)).collect()
     }
 
-    /// The request's place in the queue of its connection, where it has to wait.
+    /// The request's position in the connection's queue, if it has to wait.
     fn turn(&self, broker: &Arc<Broker>, session: &Session) -> Option<Turn> {
         let expected = self.parts.iter().any(|part| matches!(part.state, State::Expected(_)));
         if !expected && session.intake.is_empty() {
@@ -224,7 +224,7 @@ impl Job {
         for at in 0..self.parts.len() {
             if let State::Expected(batch) = &self.parts[at].state {
                 let (name, _) = &self.topics[self.parts[at].topic];
-                // Whether the client may was asked when the request came.
+                // Authorized when the request arrived.
                 let partition = broker.core.partition(Allowed::by_broker(name), self.parts[at].index);
                 self.parts[at].state = match partition {
                     Ok(partition) => self.walk(broker, &partition, batch),
@@ -233,7 +233,7 @@ impl Job {
             }
         }
         self.append(broker);
-        // More than once where a marker comes between the coordinator's answer and the append.
+        // Repeats if a marker arrives between the verification and the append.
         while self.is_unverified() {
             self.verify(broker).await;
         }
@@ -241,7 +241,7 @@ impl Job {
         self.acknowledge(broker)
     }
 
-    /// Appends what is ready.
+    /// Appends the batches that are ready.
     fn append(&mut self, broker: &Broker) {
         self.check_producers();
         let acks = acks_of(self.acks);
@@ -253,7 +253,7 @@ impl Job {
         self.call.forget_frame();
     }
 
-    /// The answer comes now, or when what has to be synced or replicated is.
+    /// Responds once the appends are flushed and replicated as required.
     fn acknowledge(mut self, broker: &Arc<Broker>) -> Reply {
         let is_waiting = |part: &Part| match &part.state {
             State::Appended(_, accepted) => !accepted.durability.is_immediate(),
@@ -358,7 +358,7 @@ impl From<LeaderHint> for LeaderIdAndEpoch {
     }
 }
 
-/// Only what is wrong counts as a failure: that another broker leads by now is not.
+/// Counts a failed produce request, unless the leader has merely changed.
 fn counted(partition: &Partition, failure: Failure) -> Failure {
     if failure.code != ErrorCode::NotLeaderOrFollower {
         partition.traffic().refused_batch();
@@ -388,9 +388,9 @@ fn append_one(broker: &Broker, batch: &Batch, version: i16, acks: Acks) -> State
     }
 }
 
-/// Why nothing of the request is taken.
+/// The error for a request that is rejected as a whole.
 fn refuse_whole(request: &ProduceRequest, rights: &Rights) -> Option<Failure> {
-    // What a batch says of itself counts, not what the request says.
+    // The batch's own transactional flag decides, not the request's transactional id.
     let is_transactional = |data: &PartitionProduceData| match &data.records {
         Some(Records::Inline(batch)) => BatchHeader::parse(batch).is_ok_and(|it| it.is_transactional()),
         _ => false,
@@ -414,7 +414,7 @@ fn is_internal(name: &str) -> bool {
     TopicName::new(name).is_ok_and(|name| name.is_internal())
 }
 
-/// The same number for the same partition within a connection.
+/// A partition's ordering key within a connection.
 fn place(topic: &(Str, Uuid), index: i32) -> Place {
     use std::hash::{DefaultHasher, Hash as _, Hasher as _};
     let mut hasher = DefaultHasher::new();

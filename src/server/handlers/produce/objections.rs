@@ -1,17 +1,17 @@
-//! What a topic asks of each record beyond Kafka's rules.
+//! Per-record validation that goes beyond Kafka's rules.
 
 use klamm_protocol::ErrorCode;
 use klamm_record::{BatchRef, InflateLimits, NoTime, RECORD_ERRORS_MAX, RecordError, RecordRef, Scratch};
 
 use crate::core::error_map::Failure;
 
-/// Why a walked batch is refused, where the topic delays records and one has a time that cannot be read: it would come
-/// out too early.
+/// For a topic with delayed delivery: rejects a batch in which a record has an unparsable delivery time, because it
+/// would be delivered too early.
 pub(super) fn check_delays(batch: &[u8], scratch: &mut Scratch) -> Option<Failure> {
     check(batch, scratch, &NoTime, &|record| record.not_before_ms().err().map(|error| error.to_string()))
 }
 
-/// Refuses a walked batch with `message` where there is an objection to any of its records.
+/// Rejects a validated batch with `message` if `objection` finds fault with any record.
 pub(super) fn check(
     batch: &[u8],
     scratch: &mut Scratch,
@@ -19,7 +19,7 @@ pub(super) fn check(
     objection: &dyn Fn(&RecordRef<'_>) -> Option<String>,
 ) -> Option<Failure> {
     let mut record_errors = Vec::new();
-    // The batch was walked: it can be read.
+    // The batch has been validated, so it can be read.
     let mut records = BatchRef::first(batch).ok()?.records(&InflateLimits::default(), scratch).ok()?;
     let mut index = 0;
     while let Some(Ok(record)) = records.next() {

@@ -1,7 +1,8 @@
-//! A run: requests of one batch each for the same partition, which a connection has read together. They share the search for the
-//! partition, one write, one sync and the buffer of their answers, and each is decided as if it were alone.
+//! The Produce fast path. A run is a sequence of single-batch requests for the same partition that a connection has
+//! read together. They share the partition lookup, one write, one flush and one response buffer, and each gets the
+//! result that it would get alone.
 //!
-//! Nothing waits for company: a single request is a run, too.
+//! There is no lingering: a single request is a run too.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -23,20 +24,20 @@ use crate::core::error_map::Failure;
 use crate::request::call::Call;
 use crate::request::session::Session;
 
-/// Requests that have been appended or refused.
+/// Requests that have been appended or rejected.
 #[derive(Clone)]
 struct Run {
     peer: Arc<Peer>,
-    /// Without the topic's name, which the frames had.
+    /// Without the topic name, which is borrowed from the frames.
     terms: Terms<'static>,
     topic: Arc<Topic>,
     partition: Arc<Partition>,
-    /// By correlation id, in their order.
+    /// Correlation id and result, in request order.
     outcomes: Vec<(i32, Result<Accepted, Failure>)>,
 }
 
-/// Serves the run at the front of `frames`. `None`, with nothing done, where the first frame is for [`super::handle`] or for
-/// another handler.
+/// Handles the run at the front of `frames`. Returns `None`, having done nothing, if the first frame needs
+/// [`super::handle`] or another handler.
 pub fn serve(broker: &Arc<Broker>, session: &Session, mut frames: Frames<'_>) -> Option<Vec<Served>> {
     let first = read(frames.next()?)?;
     if !session.is_unhindered() || !(-1..=1).contains(&first.terms.acks) {
@@ -58,9 +59,9 @@ fn read(frame: &[u8]) -> Option<SingleBatch<'_>> {
 }
 
 impl Run {
-    /// `None` unless the partition is here, and one for clients.
+    /// `None` unless the partition is on this broker and not internal.
     fn begin(broker: &Broker, session: &Session, terms: &Terms<'_>) -> Option<Self> {
-        // Whether the client may have it is asked for each request, as the audit log expects.
+        // Each request is authorized separately later, as the audit log expects.
         let topic = match terms.version {
             ..TOPIC_IDS_FROM => broker.core.partitions.topic(terms.topic),
             _ => broker.core.partitions.topic_by_id(terms.topic_id),
@@ -71,7 +72,7 @@ impl Run {
         Some(Self { peer, terms: Terms { topic: "", ..*terms }, topic, partition, outcomes: Vec::new() })
     }
 
-    /// Appends the batches in their order. The first one that its check refuses ends the run.
+    /// Appends the batches in order. The first one that fails validation ends the run.
     fn take(&mut self, broker: &Broker, requests: &[SingleBatch<'_>]) {
         let mut call = Call::without_frame(ApiKey::Produce, self.terms.version, 0, &self.peer);
         call.judge_by(broker.authorizer.as_ref(), || broker.core.controller.image());
@@ -111,7 +112,8 @@ impl Run {
         }
     }
 
-    /// Followers may fetch the front of a run and never get its end: each request that waits for them has a reply of its own.
+    /// Followers may replicate the start of a run and never its end, so each request that waits for them gets its own
+    /// reply.
     fn replies(mut self, broker: &Arc<Broker>) -> Vec<Served> {
         let served = |run: Self| Served { frames: run.outcomes.len(), reply: run.acknowledge(broker) };
         if !self.durabilities().any(|durability| durability.must_commit) {
@@ -125,7 +127,7 @@ impl Run {
         self.outcomes.iter().flat_map(|(_, outcome)| outcome).map(|accepted| &accepted.durability)
     }
 
-    /// The answers come now, or when what has to be synced or replicated is.
+    /// Responds once the appends are flushed and replicated as required.
     fn acknowledge(mut self, broker: &Arc<Broker>) -> Reply {
         if self.terms.acks == 0 || self.durabilities().all(Durability::is_immediate) {
             return Reply::Now(self.answer(broker));
@@ -133,7 +135,7 @@ impl Run {
         let broker = Arc::clone(broker);
         Reply::Later(Box::pin(async move {
             let deadline = broker.core.clock.elapsed() + duration_of_ms(self.terms.timeout_ms);
-            // The last one first: its sync is that of all before it.
+            // Wait for the last one first: its flush covers all earlier ones.
             let mut safe = None;
             for (_, outcome) in self.outcomes.iter_mut().rev() {
                 let Ok(Accepted { durability, .. }) = *outcome else { continue };

@@ -1,4 +1,4 @@
-//! Topics whose records have to name a schema: `confluent.key.schema.validation` and `confluent.value.schema.validation`.
+//! Schema validation: `confluent.key.schema.validation` and `confluent.value.schema.validation`.
 
 use klamm_protocol::ErrorCode;
 use klamm_record::{RecordRef, Scratch};
@@ -7,10 +7,10 @@ use klamm_replication::Partition;
 use crate::core::error_map::Failure;
 use crate::schema_check::{NamedSchema, SchemaCheck};
 
-/// The headers that name a schema where the bytes themselves do not.
+/// The headers that identify a schema if the payload does not.
 const HEADERS: [&[u8]; 2] = [b"__key_schema_id", b"__value_schema_id"];
 
-/// Why a walked batch is refused, where its records lack schemas that the topic asks for.
+/// Rejects a validated batch whose records do not reference a schema of their topic.
 pub(super) fn check(
     schemas: &SchemaCheck,
     partition: &Partition,
@@ -20,7 +20,7 @@ pub(super) fn check(
 ) -> Option<Failure> {
     let Some(known) = schemas.known.get() else {
         if schemas.is_awaited() {
-            // Producers send again after this code; after INVALID_RECORD they give their records up.
+            // Producers retry after this code; after INVALID_RECORD they would drop their records.
             return Some(Failure::new(ErrorCode::LeaderNotAvailable, "the broker is still loading schemas"));
         }
         let message = "the topic requires schema validation, but this broker has no schema registry: start it with --registry";

@@ -1,7 +1,7 @@
-//! Batches of a transaction that is new to their partitions: its coordinator is asked before they are appended.
+//! Verifies a transaction's first batch in a partition with the transaction coordinator before it is appended.
 //!
-//! Nothing is asked for the others. A first attempt to append finds out, so that a transaction costs one question for
-//! each partition, and who writes outside transactions pays nothing.
+//! A first attempt to append shows whether that is necessary. So a transaction costs one verification per partition,
+//! and other producers pay nothing.
 
 use std::sync::Arc;
 
@@ -16,12 +16,12 @@ use crate::core::error_map::Failure;
 use crate::transactions::verifier::{Question, Understanding};
 
 impl Job {
-    /// Whether a batch waits for its transaction's coordinator.
+    /// Whether any batch still needs verification.
     pub(super) fn is_unverified(&self) -> bool {
         self.parts.iter().any(|part| matches!(part.state, State::Unverified(_)))
     }
 
-    /// Refuses a request whose transactional batches are not all of one producer.
+    /// Rejects a request whose transactional batches come from more than one producer.
     pub(super) fn check_producers(&mut self) {
         let mut openings = self.parts.iter().filter_map(|part| match &part.state {
             State::Ready(Batch { opening: Some(opening), .. }) => Some((opening.producer_id, opening.epoch)),
@@ -38,7 +38,7 @@ impl Job {
         }
     }
 
-    /// Has the transaction's coordinator asked, and appends what it approves of.
+    /// Verifies the unverified batches, and appends those that pass.
     pub(super) async fn verify(&mut self, broker: &Arc<Broker>) {
         let understanding = Understanding::of_produce(self.call.version);
         let config = broker.core.config();
@@ -46,7 +46,8 @@ impl Job {
         let deadline = broker.core.clock.elapsed() + duration_of_ms(patience_ms);
         while let Some((question, asked)) = self.begin_verification(broker, understanding) {
             let codes = broker.verifier.verify(&question).await;
-            // The transaction before is still being completed: that is soon over, and the batches are here already.
+            // The previous transaction is still completing. That is brief, so retry here and spare the producer a
+            // resend.
             if understanding.adds()
                 && codes.contains(&ErrorCode::ConcurrentTransactions)
                 && broker.core.clock.elapsed() < deadline
@@ -66,7 +67,7 @@ impl Job {
         self.append(broker);
     }
 
-    /// What is to be asked, and for which parts. Those that need no question any more are ready.
+    /// The verification request, and the parts that it covers. Parts that no longer need verification become ready.
     fn begin_verification(
         &mut self,
         broker: &Broker,
@@ -96,7 +97,7 @@ impl Job {
     }
 }
 
-/// What a transaction's coordinator is asked about, where a batch is part of one.
+/// The producer state to verify, if the batch is transactional.
 pub(super) fn opening(version: i16, header: &BatchHeader) -> Option<Opening> {
     header.is_transactional().then(|| Opening {
         producer_id: header.producer_id,
@@ -106,13 +107,13 @@ pub(super) fn opening(version: i16, header: &BatchHeader) -> Option<Opening> {
     })
 }
 
-/// Whether coordinators are asked at all.
+/// Whether transactional batches are verified at all.
 pub(super) fn is_due(broker: &Broker, version: i16) -> bool {
     Understanding::of_produce(version).adds() || broker.core.config().verification.is_enabled
 }
 
-/// What a producer is told. Old ones do not try again after the errors of coordinators where they write, but they do
-/// after NOT_ENOUGH_REPLICAS.
+/// The error for the producer. Old producers do not retry a Produce after coordinator errors, but they do after
+/// NOT_ENOUGH_REPLICAS.
 fn refusal(code: ErrorCode, understanding: Understanding) -> Failure {
     let is_passing = match code {
         ErrorCode::NetworkException

@@ -16,7 +16,7 @@ use crate::handlers::leader_hints::LeaderHints;
 use crate::request::call::Call;
 use crate::share::{CLOSING_EPOCH, OPENING_EPOCH, Shares, Turn};
 
-/// Takes acknowledgements, and answers when they are safe.
+/// Applies acknowledgements, and responds once they are persisted.
 pub fn acknowledge(shares: &Arc<Shares>, mut call: Call) -> Result<Reply, DecodeError> {
     let request: ShareAcknowledgeRequest = call.decode()?;
     let turn = match begin(shares, &call, &request) {

@@ -1,7 +1,7 @@
-//! ShareFetch (78), versions 1 and 2: acknowledges, then locks records for the member.
+//! ShareFetch (78), versions 1 and 2: applies acknowledgements, then acquires records for the member.
 //!
-//! It waits up to `max_wait_ms` for records that are new, given back or due; nothing polls. Each request begins with another
-//! of the session's partitions, so that a full one starves no others.
+//! It waits up to `max_wait_ms`, without polling, for records that are new, released or due. Each request starts at
+//! another of the session's partitions, so that a busy one does not starve the others.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,7 +31,6 @@ use crate::share::{CLOSING_EPOCH, OPENING_EPOCH, PartitionId, Room, ShareSlot, S
 /// The acquire mode in which a member takes no more than `max_records` (KIP-1206).
 const RECORD_LIMIT: i8 = 1;
 
-/// Takes acknowledgements, and answers with records.
 pub fn fetch(shares: &Arc<Shares>, session: &mut Session, mut call: Call) -> Result<Reply, DecodeError> {
     let request: ShareFetchRequest = call.decode()?;
     call.forget_frame();
@@ -52,7 +51,7 @@ pub fn fetch(shares: &Arc<Shares>, session: &mut Session, mut call: Call) -> Res
 
 async fn refuse(shares: Arc<Shares>, call: Call, failure: Failure, deadline: Duration) -> Answer {
     if failure.code == ErrorCode::ShareSessionLimitReached {
-        // Clients ask again at once.
+        // Clients retry immediately, so delay the response.
         tokio::select! {
             () = shares.core.clock.wait_until(deadline) => {}
             () = shares.core.stopping() => {}
@@ -80,9 +79,9 @@ fn said_in(request: &ShareFetchRequest) -> Vec<Said> {
 /// One request whose partitions have been looked up.
 struct Fetch {
     turn: Turn,
-    /// Those that may have records, in the order in which they are asked.
+    /// The share partitions that may have records, in the order to try them.
     slots: Vec<(PartitionId, Arc<ShareSlot>)>,
-    /// Those that the answer names.
+    /// The partitions to include in the response.
     parts: BTreeMap<PartitionId, Part>,
     room: Room,
     min_bytes: usize,
@@ -166,7 +165,8 @@ impl Fetch {
                 Err(failure) => self.parts.entry(id).or_default().failure = Some(failure),
             }
         }
-        // Not by the epoch: a member that acknowledges in requests of their own fetches in every second one.
+        // Rotate by the fetch count, not the epoch: a member that sends separate ShareAcknowledge requests fetches at
+        // every second epoch.
         let first = self.turn.fetches.checked_rem(self.slots.len()).unwrap_or(0);
         self.slots.rotate_left(first);
         Ok(())
@@ -186,7 +186,7 @@ impl Fetch {
                 continue;
             }
             let Some(registered) = waiter.take() else {
-                // It is registered first and the partitions are asked again, so that no change falls between the two.
+                // Register first and then try again, so that no change is missed in between.
                 let waiter = waiter.insert(Waiter::new(1));
                 self.slots.iter().for_each(|(_, slot)| slot.wait_for_records(waiter));
                 continue;
@@ -207,7 +207,7 @@ impl Fetch {
         self.min_bytes <= 1 || ahead.fold(0, usize::saturating_add) >= self.min_bytes
     }
 
-    /// Asks each partition once. Says after how long one may have more without anybody's doing.
+    /// Tries each share partition once. Returns the time after which one may have more records without being woken.
     fn acquire(&mut self) -> Option<Duration> {
         let (member, batch_size, is_strict) = (&self.turn.member, self.batch_size, self.is_strict);
         let mut again_after_ms = None;

@@ -1,7 +1,7 @@
-//! ShareFetch (78) and ShareAcknowledge (79): members of share groups get records, and say what became of them.
+//! ShareFetch (78) and ShareAcknowledge (79): share consumers acquire and acknowledge records.
 //!
-//! Both are requests of a share session, and both carry acknowledgements. These count in the order of arrival, and are
-//! answered when the share coordinator has them.
+//! Both belong to a share session, and both carry acknowledgements. These are applied in arrival order, and the
+//! response is sent once the share coordinator has persisted them.
 
 mod acknowledge;
 mod fetch;
@@ -26,13 +26,13 @@ use crate::share::{
 /// The length of a UUID as text.
 const MEMBER_ID_MAX: usize = 36;
 
-/// What a request says of one partition's records.
+/// A request's acknowledgements for one partition.
 type Said = (PartitionId, Result<Vec<Acknowledgement>, AcknowledgeError>);
 
-/// What came of it, by partition.
+/// The results of the acknowledgements, by partition.
 type Outcomes = BTreeMap<PartitionId, Result<(), Failure>>;
 
-/// The group and the member that a request is of.
+/// Validates the group id and member id, and authorizes the group.
 fn identify<'a>(
     shares: &Shares,
     call: &Call,
@@ -53,7 +53,7 @@ fn invalid(message: &str) -> Failure {
     Failure::new(ErrorCode::InvalidRequest, message)
 }
 
-/// The group's share of a partition that the client may read.
+/// The group's share partition, if the client is authorized to read the topic.
 fn find(
     shares: &Arc<Shares>,
     call: &Call,
@@ -62,7 +62,7 @@ fn find(
 ) -> Result<Arc<ShareSlot>, Failure> {
     let image = shares.core.image();
     let topic = image.topic_by_id(topic_id).ok_or(ErrorCode::UnknownTopicId)?;
-    // The code alone: who may not read a topic does not learn its name.
+    // No message: an unauthorized client must not learn the topic's name.
     let topic = call.rights.topic(Operation::Read, topic.name.as_str()).map_err(ErrorCode::from)?;
     let partition = shares.core.partition(topic, index)?;
     if partition.topic_id() != topic_id {
@@ -71,8 +71,8 @@ fn find(
     Ok(shares.slot(turn, &partition)?)
 }
 
-/// Takes a request's acknowledgements now, and ends the session where the epoch says so. The future resolves when they are
-/// safe.
+/// Applies a request's acknowledgements immediately, and closes the session at the final epoch. The future resolves
+/// when they are persisted.
 fn settle(
     shares: &Arc<Shares>,
     call: &Call,
@@ -90,7 +90,7 @@ fn settle(
         let mut outcomes = Outcomes::new();
         for (id, receipt) in receipts {
             let outcome = async { receipt?.outcome().await }.await;
-            // A partition may stand in a request twice.
+            // A partition may appear twice in a request.
             if outcomes.get(&id).is_none_or(Result::is_ok) {
                 outcomes.insert(id, outcome);
             }
@@ -102,14 +102,14 @@ fn settle(
     }
 }
 
-/// A failure, or none, as answers carry it.
+/// The ErrorCode and ErrorMessage fields of a response.
 fn code_and_message(failure: Option<Failure>) -> (i16, Option<Str>) {
     failure.map_or((0, None), |Failure { code, message, .. }| {
         (code.code(), Some(message.map_or_else(|| code.message().into(), Str::from)))
     })
 }
 
-/// Who leads instead, where one of these codes says that this broker does not. Kafka leaves zeros where all is well.
+/// The current leader, if one of `codes` is NOT_LEADER_OR_FOLLOWER. Otherwise zeros, as in Kafka.
 fn hint(shares: &Shares, hints: &mut LeaderHints, id: PartitionId, codes: &[i16]) -> LeaderHint {
     match codes.iter().find(|code| **code == ErrorCode::NotLeaderOrFollower.code()) {
         Some(code) => hints.look_up_by_id(&shares.core, id, *code),
